@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the compiled tests, and ends with the line `N passed, N failed`.
 //
-//   node scripts/run-tests.mjs [--all | --area AREA | --only GROUP[,GROUP]] [--no-skips] [--isolate] [--concurrency N] [PART-OF-A-PATH ...]
+//   node scripts/run-tests.mjs [--all | --area AREA | --only GROUP[,GROUP]] [--no-skips] [--isolate] [--concurrency N]
+//                              [--list] [--watch] [--coverage] [PART-OF-A-PATH ...]
 //
 // A group is a folder of test/; run-tests/tiers.mjs defines the areas. Without arguments the quick tier runs. A file that crashes,
 // hangs or exits with a failure counts as one failed test, and with --no-skips so does each skipped test. Deterministic unit
@@ -32,12 +33,15 @@ function parseArguments(given) {
     if (argument === '--all') options.all = true
     else if (argument === '--no-skips') options.allowsSkips = false
     else if (argument === '--isolate') options.isolates = true
+    else if (argument === '--list') options.lists = true
+    else if (argument === '--watch') options.watches = true
+    else if (argument === '--coverage') options.measuresCoverage = true
     else if (argument === '--area') options.area = left.shift() ?? ''
     else if (argument === '--only') options.only = (left.shift() ?? '').split(',')
     else if (argument === '--concurrency') options.concurrency = Number(left.shift())
     else if (argument.startsWith('-'))
       throw new UsageError(
-        `run-tests does not know ${argument}; it knows --all, --area AREA, --only GROUP, --no-skips, --isolate and --concurrency N`,
+        `run-tests does not know ${argument}; it knows --all, --area AREA, --only GROUP, --no-skips, --isolate, --list, --watch, --coverage and --concurrency N`,
       )
     else options.parts.push(argument)
   }
@@ -135,6 +139,13 @@ function printSummary(results, wallMs) {
 async function main() {
   const options = parseArguments(process.argv.slice(2))
   const sources = select(listTests(), options)
+  if (options.lists) return console.log(sources.join('\n'))
+  if (options.watches || options.measuresCoverage) {
+    const { watch, withCoverage } = await import('./run-tests/wrappers.mjs')
+    const without = (flag) => process.argv.slice(1).filter((argument) => argument !== flag)
+    process.exitCode = await (options.watches ? watch(ROOT, without('--watch')) : withCoverage(ROOT, without('--coverage')))
+    return
+  }
   const results = []
   const startMs = performance.now()
   const onResult = (result) => {
@@ -143,7 +154,7 @@ async function main() {
     printResult(result)
   }
   await runJobs(planJobs(ROOT, sources, !options.isolates), options, (job) => runJob(job, onResult))
-  if (options.area === 'quick') printLeftOut(listTests())
+  if (options.area === 'quick' && options.parts.length === 0) printLeftOut(listTests())
   process.exitCode = printSummary(results, performance.now() - startMs) ? 0 : 1
 }
 

@@ -74,7 +74,7 @@ function listFiles(root, directory) {
 }
 
 /** Names, sizes and times instead of contents: reading everything would cost more than the whole set-up may. */
-function fingerprint(root, sources) {
+export function fingerprint(root, sources = listSources(root)) {
   const hash = createHash('sha256')
   for (const file of ['tsconfig.json', 'package-lock.json', ...sources]) {
     const status = statSync(path.join(root, file), { throwIfNoEntry: false })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The areas of the full test tier: the programs that each needs, and the commands that it runs.
-import { randomInt } from 'node:crypto'
+import { execFileSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 
 const MQTT_CLIENTS = ['mosquitto', 'mosquitto-clients', 'python3-paho-mqtt']
@@ -11,30 +11,49 @@ const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'systemd', 'redis-server']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
-/** Fresh in every run, and printed with the commands that use it. */
-const SEED = process.env['TEST_SEED'] ?? String(randomInt(1_000_000, 1_000_000_000))
+const SEED_RANGES = 4
+const SEEDS_PER_RANGE = 25
 
-const tests = (...words) => ({ command: ['scripts/run-tests.mjs', '--no-skips', ...words] })
-const files = (area) => tests('--isolate', '--area', area)
-const simulator = (...words) => ({ command: ['dist/test/sim/main.js', ...words] })
-const onNode = (node, ...parts) => ({ ...tests('--all', 'unit/runtime', 'unit/roles', 'smoke/', 'installed-package', ...parts), node })
+const SEEDS = {
+  command: ['dist/test/sim/main.js', '--seeds', String(SEEDS_PER_RANGE), '--from'],
+  list: (seed) => Array.from({ length: SEED_RANGES }, (_, at) => String(seed + at * SEEDS_PER_RANGE)),
+  runsOneItem: true,
+}
+
+const MUTANTS = {
+  command: ['dist/test/sim/main.js', '--mutants'],
+  list: async () => (await import('../../dist/test/sim/mutants/mutant-hunt.js')).MUTANTS.map(({ name }) => name),
+}
+
+function tests(options, parts = []) {
+  const command = ['scripts/run-tests.mjs', '--no-skips', ...options]
+  const inRoot = { cwd: new URL('../..', import.meta.url), encoding: 'utf8' }
+  const listed = () => execFileSync(process.execPath, [...command, '--list', ...parts], inRoot)
+  return { command, list: () => listed().trimEnd().split('\n') }
+}
+
+const files = (area) => tests(['--isolate', '--area', area])
+const onNode = (node, ...parts) => ({ ...tests(['--all'], ['unit/runtime', 'unit/roles', 'smoke/', 'installed-package', ...parts]), node })
 
 function conformance(layout, coresPerCluster) {
   const concurrency = Math.max(1, Math.floor(availableParallelism() / coresPerCluster))
-  return { ...tests('--only', 'conformance', '--concurrency', String(concurrency)), env: { TEST_NODES: layout } }
+  return { ...tests(['--only', 'conformance', '--concurrency', String(concurrency)]), env: { TEST_NODES: layout } }
 }
 
-/** A step is `{ command, env?, node? }`: arguments for Node.js, added environment variables, and another version of Node.js. */
+/**
+ * A step's `command` holds arguments for Node.js, and is followed by some of the items of `list(seed)`. It prints a result for each, or
+ * with `runsOneItem` takes one and answers by its exit code. `env` adds environment variables, and `node` selects a version of Node.js.
+ */
 export const FULL_AREAS = {
   quick: { debian: ['openssl'], steps: [files('quick')] },
   extended: { debian: ['openssl'], steps: [{ ...files('extended'), env: { FUZZ_SECONDS: '30' } }] },
   simulator: { steps: [files('simulator')] },
-  seeds: { steps: [simulator('--seeds', '100', '--from', SEED)] },
+  seeds: { steps: [SEEDS] },
   soak: {
     debian: ['gcc', 'libc6-dev', 'postgresql', 'python3-confluent-kafka'],
-    steps: [{ command: ['dist/test/soak/main.js', '--seed', SEED] }],
+    steps: [{ command: ['dist/test/soak/main.js', '--seed'], list: (seed) => [String(seed)], runsOneItem: true }],
   },
-  mutants: { steps: [simulator('--mutants')] },
+  mutants: { steps: [MUTANTS] },
   conformance: { steps: [conformance('3', 1)] },
   'split-conformance': { steps: [conformance('split', 2)] },
   clients: { debian: [...CLIENTS, 'haproxy'], steps: [files('clients')] },
@@ -79,4 +98,4 @@ export const FULL_AREAS = {
 }
 
 /** What `.ci/run` adds to the quick tier. Its files also belong to the areas above, so it runs only when named. */
-export const CORE_AREA = { debian: [...CLIENTS, 'chromium', 'postgresql'], steps: [files('core')] }
+export const CORE_AREA = { debian: [...CLIENTS, 'chromium', 'postgresql'], step: files('core') }
