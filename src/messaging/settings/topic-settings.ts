@@ -129,7 +129,6 @@ export class TopicSettings implements Component {
     const keepsMore = (this.#resolver.unreadQuota()?.value ?? 0) > this.#resolver.sharedLimit('maxBytes').value
     return [
       ...(keepsMore ? ['unread messages beyond engine.retention.max_bytes would be deleted, although stored_bytes allows more'] : []),
-      ...rows.flatMap((row) => (row.inherit === undefined ? [] : `${describeRow(row)} has the key inherit, which 0.2.0 refuses`)),
       ...keptLonger.map(
         ({ name }) => `the Kafka topic '${name}' would lose its messages older than engine.retention.max_age; set retention.ms`,
       ),
