@@ -20,8 +20,8 @@ describe('D9: commands of one turn', () => {
       service.defaultTenant.saveCursors([{ uid: 5, epoch: 1, cursors: [cursor(1, 1)] }]),
       service.registerNode(1, NOW_MS),
     ])
-    // The first node to register raises the version of the cluster, too.
-    assert.deepEqual([data[0]?.entries.length, offset[0]?.entries.length, metadata.entries.length], [2, 1, 2])
+    // The first node to register also records the creating version, and raises that of the cluster.
+    assert.deepEqual([data[0]?.entries.length, offset[0]?.entries.length, metadata.entries.length], [2, 1, 3])
     await service.defaultTenant.openSession(opening('later'))
     assert.equal(data[0]?.entries.length, 3)
   })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { loadConfig } from '#base/config/load'
+import { exposureErrors, loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -203,10 +203,15 @@ describe('advertised addresses', () => {
     })
   }
 
+  test('kafka.bind=0.0.0.0 needs users', () => {
+    const outcome = load('kafka.bind=0.0.0.0')
+    assert.ok(outcome.kind === 'loaded')
+    assert.match(JSON.stringify(exposureErrors(outcome, '')), /kafka\.bind/)
+  })
+
   for (const [setting, path] of [
     ['kafka.advertised_address=0.0.0.0:9092', 'kafka.advertised_address'],
     ['kafka.advertised_address=PLAINTEXT://a:9092', 'kafka.advertised_address'],
-    ['kafka.bind=0.0.0.0', 'kafka.bind'],
     ['kafka.port=1883', 'kafka.port'],
     ['kafka.tls_port=9093', 'kafka.tls_port'],
   ] as const) {
