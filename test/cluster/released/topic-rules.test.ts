@@ -77,7 +77,7 @@ it('shared and independent logs have the released limits', async () => {
   const machineOf = (log: number) => ({ log, storage: 'segment', stored: {} }) as StripeMachine
   for (const { what, config, resolver } of CASES) {
     const { maxAge, maxBytes } = config.engine.retention
-    const [was, is] = [new old.RetentionPlan({ maxAgeMs: maxAge, maxBytes }, metricsOf), new RetentionPlan(metricsOf, {} as never)]
+    const [was, is] = [new old.RetentionPlan({ maxAgeMs: maxAge, maxBytes }, metricsOf), new RetentionPlan(0, { metricsOf } as never)]
     was.setTopics(old.topicLimits(config.topic))
     is.setTopics(resolver)
     assert.deepEqual(is.limitsOf(machineOf(0)), was.limitsOf(machineOf(0)), what)
