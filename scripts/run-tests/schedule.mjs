@@ -7,9 +7,16 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { DETERMINISTIC, EXCLUSIVE, isIn, LONGEST_FIRST } from './tiers.mjs'
 
 const FILES_PER_PROCESS = 25
-/** Signs of a file that needs its own process: top-level hooks, real I/O, or the state of the process. */
-const NEEDS_PROCESS =
-  /^(before|after)(Each)?\(|\b(process|mock|globalThis)\.|'#runtime'|'node:(child_process|net|v8|worker_threads)'|\/(server-process|admin-node)/m
+/** Signs of a file that needs its own process. */
+const NEEDS_PROCESS = [
+  /^(before|after)(Each)?\(/m,
+  // The mocks of a test's context end with the test, but those of the module stay.
+  /\bmock\b.*'node:test'/,
+  /\bglobalThis\.|\bprocess\.(?!env\b)\w|\bprocess\.env\S* = /,
+  // Real time and I/O. Hashing, compression and randomness leave nothing running.
+  /\b(Node(?!Hashing|Compression)|Prometheus|Rocks).*'#runtime'|^\} from '#runtime'/m,
+  /'node:(child_process|net|v8|worker_threads)'|\/(server-process|admin-node)/,
+]
 
 const IDLE_SAMPLE_MS = 1_000
 /** The spare lane starts a job when at least this much of a core was idle. */
@@ -17,8 +24,9 @@ const IDLE_CORES_MIN = 0.5
 
 /** Splits the files into jobs, the longest first. A job is the files of one process. `exclusive` jobs need the machine to themselves. */
 export function planJobs(root, sources, sharesProcesses) {
+  const needsProcess = (text) => NEEDS_PROCESS.some((sign) => sign.test(text))
   const isShareable = (source) =>
-    sharesProcesses && isIn(DETERMINISTIC, source) && !NEEDS_PROCESS.test(readFileSync(path.join(root, source), 'utf8'))
+    sharesProcesses && isIn(DETERMINISTIC, source) && !needsProcess(readFileSync(path.join(root, source), 'utf8'))
   const rank = (source) => [...LONGEST_FIRST, ''].findIndex((prefix) => isIn([prefix], source))
   const exclusive = sources.filter((source) => isIn(EXCLUSIVE, source))
   const others = sources.filter((source) => !exclusive.includes(source)).toSorted((a, b) => rank(a) - rank(b))
