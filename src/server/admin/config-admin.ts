@@ -48,6 +48,8 @@ const VERSION = CHANGED.extend({
   id: 'ConfigVersion',
 })
 
+const COMMON = { tag: 'Configuration', role: 'admin' } as const
+
 const VALUES = z.record(z.string(), JSON_VALUE.nullable())
 const VALUES_TEXT = 'By key: a value as in the configuration file, or null to remove the override. The change is atomic.'
 
@@ -57,37 +59,16 @@ export function configRoutes(
   config: RuntimeConfig,
   effects: ConfigEffects,
 ): readonly ApiRoute[] {
-  const common = { tag: 'Configuration', role: 'admin' } as const
   const preview = async (edit: ValuesEdit, { isDryRun, estimate }: PreviewContext) => {
     const proposed = config.propose(edit)
     if (isDryRun) await config.validate(proposed.values)
     return await effects.of(proposed, estimate)
   }
   return [
+    effectiveRoute(settings, config),
     route(
       {
-        ...common,
-        method: 'get',
-        path: '/config',
-        summary: 'Show the configuration in effect, and where each value comes from',
-        isNodeScoped: true,
-        query: z.object({ key: z.string().max(200).optional().describe('Only this key or section.') }),
-        reply: z.object({ data: z.array(SETTING) }),
-      },
-      async ({ query: { key } }) => {
-        const pendingRestart = config.afterRestart
-        const shown = settings().filter(({ path }) => key === undefined || isWithin(path, key))
-        return {
-          data: shown.map((setting) => ({
-            ...setting,
-            ...(pendingRestart.has(setting.path) && { next: pendingRestart.get(setting.path) ?? AS_IN_FILE }),
-          })),
-        }
-      },
-    ),
-    route(
-      {
-        ...common,
+        ...COMMON,
         method: 'patch',
         path: '/config',
         summary: 'Set configuration keys on all nodes',
@@ -101,7 +82,7 @@ export function configRoutes(
     ),
     route(
       {
-        ...common,
+        ...COMMON,
         method: 'get',
         path: '/config/history',
         summary: 'List the last 100 runtime changes, newest first',
@@ -119,7 +100,7 @@ export function configRoutes(
     ),
     route(
       {
-        ...common,
+        ...COMMON,
         method: 'post',
         path: '/config/rollback',
         summary: 'Roll back to a version; version 0 has no runtime overrides',
@@ -133,6 +114,29 @@ export function configRoutes(
     ),
   ]
 }
+
+const effectiveRoute = (settings: () => readonly EffectiveSetting[], config: RuntimeConfig): ApiRoute =>
+  route(
+    {
+      ...COMMON,
+      method: 'get',
+      path: '/config',
+      summary: 'Show the configuration in effect, and where each value comes from',
+      isNodeScoped: true,
+      query: z.object({ key: z.string().max(200).optional().describe('Only this key or section.') }),
+      reply: z.object({ data: z.array(SETTING) }),
+    },
+    async ({ query: { key } }) => {
+      const pendingRestart = config.afterRestart
+      const shown = settings().filter(({ path }) => key === undefined || isWithin(path, key))
+      return {
+        data: shown.map((setting) => ({
+          ...setting,
+          ...(pendingRestart.has(setting.path) && { next: pendingRestart.get(setting.path) ?? AS_IN_FILE }),
+        })),
+      }
+    },
+  )
 
 const AS_IN_FILE = 'as the files say'
 
