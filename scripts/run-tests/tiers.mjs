@@ -50,6 +50,7 @@ export const CORE = [
   'cluster/released/released-versions',
   'cluster/released/version-floor',
   'cluster/released/rollback',
+  'cluster/released/topic-rules',
   'cluster/nodes/rolling-upgrade',
   'cluster/nodes/all-protocols-failover',
   'cluster/disk/durability',
@@ -72,6 +73,7 @@ export const CORE = [
   'sim/group/group-smoke',
   'sim/link/link-smoke',
   'sim/settings/settings-smoke',
+  'sim/retention/',
 ]
 
 /** The order in which files start, so that no long one is left to run alone at the end. Files that match nothing follow. */

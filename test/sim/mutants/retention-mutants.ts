@@ -17,7 +17,7 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: 'resolver.localAge(topic.name, partitions).value',
     to: 'Math.min(resolver.localAge(topic.name, partitions).value, partitions.held ? Infinity : (partitions.retentionMs ?? resolver.sharedLimit("maxAge").value))',
     expected: ['lost'],
-    seedFirst: 1,
+    seedFirst: 13,
   },
   {
     name: 'topic-rules-one-key-drops-the-others',
@@ -25,7 +25,7 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: 'merged(base, settings)',
     to: 'merged({}, settings)',
     expected: ['lost'],
-    seedFirst: 1,
+    seedFirst: 7,
   },
   {
     name: 'topic-rules-shared-packs-keep-expired-payloads',

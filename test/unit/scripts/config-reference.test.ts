@@ -66,6 +66,7 @@ describe('the reference of configuration keys', () => {
     const lines = rows.filter(({ name }) => name !== 'archive' && name !== 'keep_local').map(({ line }) => line)
     const placement = {
       filter: 'sensors/+/raw',
+      inherit: false,
       storage: 'memory',
       model: 'independent',
       replicas: 1,
