@@ -49,5 +49,6 @@ async function withFile<Result>(disk: Disk, path: string, use: (file: DiskFile) 
 export async function removeDirectory(disk: Disk, directory: string): Promise<void> {
   if (!(await disk.exists(directory))) return
   for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`)
+  await disk.syncDirectory(directory)
   await disk.removeDirectory(directory)
 }
