@@ -277,7 +277,7 @@ export class TenantView implements TenantEngine, TenantScope {
   unreleased(publisher: number): ReturnType<EngineClient['unreleased']> {
     const finding = this.#sequences.unreleased(publisher)
     if (this.#memoryLog === undefined) return finding
-    return finding.then((found) => found.map(({ sequence, log }) => ({ sequence, log: this.shown(log) })))
+    return finding.then((found) => found.map((one) => ({ ...one, log: this.shown(one.log) })))
   }
 
   async forgetOrigins(publisher: number): Promise<void> {
