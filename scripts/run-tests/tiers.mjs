@@ -72,6 +72,7 @@ export const CORE = [
   'sim/queue/queue-smoke',
   'sim/group/group-smoke',
   'sim/link/link-smoke',
+  'sim/operation/operation-smoke',
   'sim/settings/settings-smoke',
   'sim/retention/',
 ]

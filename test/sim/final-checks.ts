@@ -75,6 +75,7 @@ export class FinalChecks {
     }
     const { entries, connectingSinceMs } = await read('earliest')
     this.#oracle.history.checkWhole(entries, connectingSinceMs, this.#world.nowMs)
+    this.#oracle.retained.noteStored(new Set(entries.map(({ payload }) => payload)))
     if (entries.length === 0) return
     const { offset } = random.pick(entries)
     this.#oracle.history.checkFrom(offset, (await read(String(offset))).entries, entries, this.#world.nowMs)

@@ -9,9 +9,9 @@ interface ProbedRun extends InspectableRun {
   run(): Promise<ReadonlyMap<string, number>>
 }
 
-/** `name` is also the command line flag. The runner resolves with the exit code. */
-export function seedRunner(name: string, Simulation: new (options: { seed: number; recording?: boolean }) => ProbedRun) {
-  return async ({ from, count, brief, tailLines }: ClusterArguments): Promise<number> => {
+/** The runner takes the name of its command-line flag, and resolves with the exit code. */
+export function seedRunner(Simulation: new (options: { seed: number; recording?: boolean }) => ProbedRun) {
+  return async ({ from, count, brief, tailLines }: ClusterArguments, name: string): Promise<number> => {
     const reached: Reached = new Map()
     for (let seed = from; seed < from + count; seed++) {
       try {

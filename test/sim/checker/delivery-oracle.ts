@@ -6,11 +6,14 @@
 //   exactly once   QoS 2 on both sides: one copy per matching filter and session
 //   in order       first arrivals per publisher, topic and QoS within a session, except delayed messages and the cases in `flow-order.ts`
 //   never          an unsent, refused or expired message, a cancelled will, an early will or delayed message, or an overstated expiry
+
 import type { ClientObserver, ConnectionEnd, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client/client-observer.ts'
+import type { RestorePoint, TopicDeletion } from '../operation/operation.ts'
 import { SimFailure } from '../world/world.ts'
 import { FlowOrder, type OrderedPublish } from './flow-order.ts'
 import { HistoryChecker } from './history-checker.ts'
 import { Lifetimes } from './lifetimes.ts'
+import { MessageFates } from './message-fates.ts'
 import { RetainedChecker } from './retained-checker.ts'
 import type { ShareChecker } from './share-checker.ts'
 import { type SubscriptionLifetime, SubscriptionModel, within } from './subscription-model.ts'
@@ -37,6 +40,8 @@ interface Receipt {
   readonly deaths: number
   /** The receiver's connection count at the first delivery. */
   readonly connections: number
+  /** When the first PUBREL arrived. */
+  releasedMs?: number
 }
 
 /** A server counts in whole milliseconds. */
@@ -45,6 +50,7 @@ const CLOCK_MS = 1
 export class DeliveryOracle implements ClientObserver {
   readonly retained = new RetainedChecker()
   readonly history: HistoryChecker
+  readonly fates: MessageFates
   readonly #lifetimes = new Lifetimes()
   readonly #wills: WillChecker
   /** The groups that get the same messages. */
@@ -55,8 +61,8 @@ export class DeliveryOracle implements ClientObserver {
   readonly #messages = new Map<string, Tracked>()
   /** The receipts of the current session, by client and payload. */
   readonly #receipts = new Map<string, Map<string, Receipt>>()
-  /** Every payload that each client has ever received. */
-  readonly #arrived = new Map<string, Set<string>>()
+  /** Every payload that each client has ever received, with the time of its first arrival. */
+  readonly #arrived = new Map<string, Map<string, number>>()
   /** The order checker of each receiver's current session. */
   readonly #orders = new Map<string, FlowOrder>()
   /** The number of sessions started, by client. */
@@ -71,7 +77,8 @@ export class DeliveryOracle implements ClientObserver {
   constructor(server: ServerHistory, nowMs: () => number) {
     this.#server = server
     this.#nowMs = nowMs
-    this.history = new HistoryChecker(this.#messages, this.#lifetimes)
+    this.fates = new MessageFates(nowMs)
+    this.history = new HistoryChecker(this.#messages, this.#lifetimes, this.fates)
     this.#wills = new WillChecker(server, nowMs)
   }
 
@@ -90,6 +97,7 @@ export class DeliveryOracle implements ClientObserver {
   connectSent(client: string): void {
     this.#connections.set(client, this.#connectionsOf(client) + 1)
     this.#wills.connectSent(client)
+    this.fates.connectSent(client)
   }
 
   sessionResumed(client: string): void {
@@ -120,6 +128,7 @@ export class DeliveryOracle implements ClientObserver {
 
   publishRepeated(message: TestMessage): void {
     this.#now++
+    this.fates.repeated(message)
     if (message.retain) this.retained.repeated(message, this.#now)
     for (const share of this.shares) share.repeated(message)
     const tracked = this.#messages.get(message.payload)
@@ -154,7 +163,7 @@ export class DeliveryOracle implements ClientObserver {
   }
 
   subscribed(client: string, filter: string): void {
-    this.#subscriptions.granted(client, filter)
+    this.#subscriptions.granted(client, filter, this.#nowMs())
   }
 
   unsubscribeSent(client: string, filter: string): void {
@@ -196,10 +205,39 @@ export class DeliveryOracle implements ClientObserver {
     if (qos > message.qos) this.#violated(client, delivered, `it was published with QoS ${message.qos}`)
     if (delivered.retain && !message.retain) this.#violated(client, delivered, 'it was not published with RETAIN')
     if (tracked.outcome === 'refused') this.#violated(client, delivered, 'its publish was refused, so it is certainly not stored (Q2)')
+    if (this.fates.isErased(message)) this.#violated(client, delivered, 'it was sent after the backup that was restored')
     const broken = this.#wills.violation(message) ?? this.#lifetimes.violation(message, delivered, this.#nowMs())
     if (broken !== undefined) this.#violated(client, delivered, broken)
     if (tracked.dueMs !== undefined && this.#nowMs() < tracked.dueMs) this.#violated(client, delivered, 'it is delayed, and came early')
-    if (!delivered.retain) this.#receive(client, delivered, tracked, copiesMax)
+    if (!delivered.retain) this.#receive(client, delivered, tracked, copiesMax * (1 + this.fates.extraCopies(message)))
+  }
+
+  released(client: string, payload: string): void {
+    const receipt = this.#receipts.get(client)?.get(payload)
+    if (receipt !== undefined) receipt.releasedMs ??= this.#nowMs()
+  }
+
+  onDeletion(deletion: Readonly<TopicDeletion>): void {
+    this.fates.onDeletion(deletion)
+  }
+
+  /** What arrived after the backup must arrive again, and in order. What was released before it must not. */
+  onRestore(point: RestorePoint): void {
+    const { fromMs, toMs } = point
+    this.fates.onRestore(point, ({ payload }) => [...this.#arrived.values()].some((arrived) => (arrived.get(payload) ?? fromMs) < fromMs))
+    this.#subscriptions.rewindTo(fromMs)
+    this.#wills.rewindTo(fromMs)
+    for (const checker of [this.retained, ...this.shares]) checker.onRestore(point)
+    this.#orders.clear()
+    for (const [client, arrived] of this.#arrived)
+      for (const [payload, arrivedMs] of arrived) {
+        const receipts = this.#receipts.get(client)
+        const receipt = receipts?.get(payload)
+        if (receipt !== undefined && (receipt.releasedMs ?? fromMs) >= fromMs) Object.assign(receipt, { exact: 0, live: 1 })
+        if (arrivedMs <= toMs) continue
+        arrived.delete(payload)
+        receipts?.delete(payload)
+      }
   }
 
   /** Whether the client has ever got a message with this payload. */
@@ -225,7 +263,7 @@ export class DeliveryOracle implements ClientObserver {
 
   #eachMissing(visit: (message: TestMessage, lifetime: SubscriptionLifetime) => void): void {
     for (const { message, outcome, wanted } of this.#messages.values()) {
-      if (outcome !== 'acknowledged' || this.#lifetimes.mayBeOver(message, this.#nowMs())) continue
+      if (outcome !== 'acknowledged' || this.fates.mayBeGone(message) || this.#lifetimes.mayBeOver(message, this.#nowMs())) continue
       for (const lifetime of wanted) {
         if (isOwed(lifetime) && !this.#arrived.get(lifetime.client)?.has(message.payload)) visit(message, lifetime)
       }
@@ -242,6 +280,7 @@ export class DeliveryOracle implements ClientObserver {
     if (this.#messages.has(message.payload)) throw new SimFailure(`the workload sent ${message.payload} twice as a new message`)
     const dueMs = message.delaySeconds === undefined ? undefined : this.#nowMs() + message.delaySeconds * 1000 - CLOCK_MS
     this.#noteDue(message)
+    this.fates.sent(message, this.#wills.has(message))
     const { publisher } = message
     const span = isSentOnce ? `connection ${this.#connectionsOf(publisher)}` : `session ${this.#sessionsOf(publisher)}`
     const mayComeLate = isSentOnce && this.#server.mayLag
@@ -256,11 +295,13 @@ export class DeliveryOracle implements ClientObserver {
   #settle(message: TestMessage, outcome: 'acknowledged' | 'refused'): void {
     const tracked = this.#messages.get(message.payload)
     if (tracked !== undefined) tracked.outcome = outcome
+    if (outcome === 'acknowledged') this.fates.acknowledged(message)
   }
 
   #receive(client: string, delivered: DeliveredMessage, tracked: Tracked, copiesMax: number): void {
     const { message } = tracked
-    within(this.#arrived, client, () => new Set<string>()).add(message.payload)
+    const arrived = within(this.#arrived, client, () => new Map<string, number>())
+    within(arrived, message.payload, this.#nowMs)
     const receipts = within(this.#receipts, client, () => new Map<string, Receipt>())
     const { deaths, mayLag } = this.#server
     const connections = this.#connectionsOf(client)
@@ -298,7 +339,7 @@ export class DeliveryOracle implements ClientObserver {
     const { message, repeats, wanted } = tracked
     if (message.delaySeconds !== undefined) return
     const wasWanted = wanted.some((lifetime) => lifetime.client === client && isOwed(lifetime))
-    if (repeats > 0 && (!wasWanted || this.#lifetimes.mayBeOver(message, this.#nowMs()))) return
+    if (repeats > 0 && (!wasWanted || this.fates.mayBeDeleted(message) || this.#lifetimes.mayBeOver(message, this.#nowMs()))) return
     // An unstored message may still be in flight from the publisher's previous node.
     const lifetime = message.qos === 0 ? this.#server.deaths : 0
     const flow = `${message.publisher} ${message.topic} ${message.qos} ${delivered.qos} ${lifetime}`

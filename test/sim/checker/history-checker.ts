@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks the stored history against the run's publishes (D8, Q1, Q3, Q13). Every acknowledged QoS 1 or 2 message, wills included, is stored
 // in send order at rising offsets per topic. Only QoS 1 retransmissions may add copies.
+
 import type { HistoryEntry } from '../client/history-reader.ts'
 import { SimFailure } from '../world/world.ts'
 import { FlowOrder, type OrderedPublish } from './flow-order.ts'
 import type { Lifetimes } from './lifetimes.ts'
+import type { MessageFates } from './message-fates.ts'
 import { within } from './subscription-model.ts'
 
 export interface KnownPublish extends OrderedPublish {
@@ -16,8 +18,10 @@ export class HistoryChecker {
   /** Publishes by payload. */
   readonly #publishes: ReadonlyMap<string, KnownPublish>
   readonly #lifetimes: Lifetimes
+  readonly #fates: MessageFates
 
-  constructor(publishes: ReadonlyMap<string, KnownPublish>, lifetimes: Lifetimes) {
+  constructor(publishes: ReadonlyMap<string, KnownPublish>, lifetimes: Lifetimes, fates: MessageFates) {
+    this.#fates = fates
     this.#publishes = publishes
     this.#lifetimes = lifetimes
   }
@@ -28,7 +32,11 @@ export class HistoryChecker {
     const copies = this.#countCopies(entries, fromMs, toMs)
     for (const publish of this.#publishes.values()) {
       const { message, outcome } = publish
-      const owed = outcome === 'acknowledged' && message.qos > 0 && message.delaySeconds === undefined
+      const owed = outcome === 'acknowledged' && message.qos > 0 && message.delaySeconds === undefined && !this.#fates.mayBeGone(message)
+      // The first transmission of a QoS 1 message may be stored after the second was acknowledged.
+      const isDeleted = this.#fates.isDeleted(message) && (message.qos === 2 || publish.repeats === 0)
+      if ((isDeleted || this.#fates.isErased(message)) && copies.has(message.payload))
+        throw new SimFailure(`the history has a message that must be gone: ${message.payload} on ${message.topic}`)
       if (owed && !copies.has(message.payload) && !this.#lifetimes.mayBeOver(message, toMs))
         throw new SimFailure(`${message.payload} (QoS ${message.qos}, ${message.topic}) is acknowledged and not in the history (Q1)`)
     }
@@ -69,11 +77,11 @@ export class HistoryChecker {
       if (this.#lifetimes.isOver(message, fromMs)) throw new SimFailure(`${payload} is replayed after its lifetime [MQTT-3.3.2-5]`)
       const count = within(copies, payload, () => 0) + 1
       copies.set(payload, count)
-      const countMax = message.qos === 1 ? 1 + repeats : 1
+      const countMax = (message.qos === 1 ? 1 + repeats : 1) + this.#fates.extraCopies(message)
       if (count > countMax)
         throw new SimFailure(`copy ${count} of ${payload} (QoS ${message.qos}) is stored, but it was sent ${countMax} times`)
       // A resent copy outlives the first one, and is then the only one in the history.
-      const mayBeResent = countMax > 1 && this.#lifetimes.mayBeOver(message, toMs)
+      const mayBeResent = countMax > 1 && (this.#lifetimes.mayBeOver(message, toMs) || this.#fates.mayBeDeleted(message))
       if (count === 1 && message.delaySeconds === undefined && !mayBeResent) checkOrder(publish, order)
     }
     return copies

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks that the final retained values are consistent with the run's publishes (Q14).
+
 import type { TestMessage } from '../client/client-observer.ts'
+import type { RestorePoint } from '../operation/operation.ts'
 import { SimFailure } from '../world/world.ts'
 import { within } from './subscription-model.ts'
 
@@ -13,6 +15,8 @@ interface RetainedPublish {
   /** Undefined while the outcome is unknown. */
   acknowledged: number | undefined
   acknowledgedMs: number
+  /** Set if a restore may have lost the publish. It then replaces no other, unless it turns out to be stored. */
+  restore?: RestorePoint | undefined
 }
 
 export class RetainedChecker {
@@ -31,7 +35,9 @@ export class RetainedChecker {
 
   repeated(message: TestMessage, now: number): void {
     const publish = this.#find(message)
-    if (publish !== undefined) publish.lastSent = now
+    if (publish === undefined) return
+    publish.lastSent = now
+    publish.restore = undefined
   }
 
   acknowledged(message: TestMessage, now: number, nowMs: number): void {
@@ -53,17 +59,30 @@ export class RetainedChecker {
     if (at >= 0) publishes.splice(at, 1)
   }
 
+  onRestore(point: RestorePoint): void {
+    for (const publish of [...this.#byTopic.values()].flat()) if (publish.acknowledgedMs >= point.fromMs) publish.restore = point
+  }
+
+  /** A message in the restored history must be retained too. Only a survivor's metadata may lack it. */
+  noteStored(payloads: ReadonlySet<string>): void {
+    for (const publish of [...this.#byTopic.values()].flat()) {
+      const { message, restore } = publish
+      if (restore?.kind !== 'survivor' && message.payload !== '' && payloads.has(message.payload)) publish.restore = undefined
+    }
+  }
+
   /** `values` has the retained payload of each topic, as a new subscriber read it in a time interval after traffic ended. */
   check(values: ReadonlyMap<string, string>, fromMs: number, toMs: number): void {
     for (const [topic, payload] of values) {
       if (!this.#byTopic.has(topic)) throw new SimFailure(`retained value ${payload} of ${topic}, which nobody published`)
     }
-    for (const [topic, publishes] of this.#byTopic) {
+    for (const [topic, all] of this.#byTopic) {
+      const publishes = all.filter(({ beganMs, restore }) => restore === undefined || beganMs <= restore.toMs)
       const value = values.get(topic) ?? ''
       const last = publishes.filter((publish) => !publishes.some((other) => supersedes(other, publish)))
       const candidates = last.filter((publish) => !hasExpired(publish, fromMs)).map(({ message }) => message.payload)
       if (last.some((publish) => mayHaveExpired(publish, toMs))) candidates.push('')
-      if (publishes.every((publish) => publish.acknowledged === undefined)) candidates.push('')
+      if (!publishes.some(isStored)) candidates.push('')
       if (candidates.includes(value)) continue
       throw new SimFailure(
         `retained value of ${topic} is '${value}', which can only be one of: ${candidates.map((c) => `'${c}'`).join(', ')}`,
@@ -76,12 +95,14 @@ export class RetainedChecker {
   }
 }
 
+const isStored = ({ acknowledged, restore }: RetainedPublish): boolean => acknowledged !== undefined && restore === undefined
+
 /**
  * Whether `later` has certainly replaced `earlier`: it is stored, and was sent either after `earlier` was acknowledged, or by the same
  * publisher at the same QoS after the last transmission of `earlier`.
  */
 function supersedes(later: RetainedPublish, earlier: RetainedPublish): boolean {
-  if (later === earlier || later.acknowledged === undefined) return false
+  if (later === earlier || !isStored(later)) return false
   if (earlier.acknowledged !== undefined && later.began > earlier.acknowledged) return true
   const { publisher, qos } = earlier.message
   if (later.message.publisher !== publisher || later.began < earlier.lastSent) return false

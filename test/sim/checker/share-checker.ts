@@ -5,9 +5,12 @@
 //   must arrive    acknowledged, QoS 1 or 2, and one member's persistent session has been subscribed since before the publish
 //   exactly once   QoS 2 reaches exactly one member under any fault, and QoS 0 at most one
 //   only once      QoS 1 in a run without faults, unless the publish was retransmitted
+
 import { matches } from '#base/topic-filter'
 import type { ClientObserver, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client/client-observer.ts'
+import type { RestorePoint } from '../operation/operation.ts'
 import { SimFailure } from '../world/world.ts'
+import type { MessageFates } from './message-fates.ts'
 
 interface Tracked {
   readonly message: TestMessage
@@ -17,6 +20,8 @@ interface Tracked {
   repeats: number
   arrivals: number
   arrivalsAtQos2: number
+  firstArrivalMs?: number
+  releasedMs?: number
 }
 
 export class ShareChecker implements ClientObserver {
@@ -31,9 +36,12 @@ export class ShareChecker implements ClientObserver {
   readonly #qos = new Map<string, Qos>()
   /** No member leaves, and nothing fails. */
   readonly #calm: boolean
-  #effective = false
+  readonly #fates: MessageFates
+  /** Since when the permanent member is subscribed. */
+  #effectiveMs: number | undefined
 
-  constructor(group: string, filter: string, permanentMember: string, calm: boolean, server: ServerHistory) {
+  constructor(group: string, filter: string, permanentMember: string, calm: boolean, server: ServerHistory, fates: MessageFates) {
+    this.#fates = fates
     this.name = `$share/${group}/${filter}`
     this.#filter = filter
     this.#permanentMember = permanentMember
@@ -46,7 +54,7 @@ export class ShareChecker implements ClientObserver {
   /** `isCertain` means that an acknowledgement guarantees publication, which is not so for a will. */
   began(message: TestMessage, isCertain: boolean): void {
     if (message.payload === '' || !matches(this.#filter, message.topic)) return
-    const wanted = this.#effective && isCertain && message.qos > 0 && message.expirySeconds === undefined
+    const wanted = this.#effectiveMs !== undefined && isCertain && message.qos > 0 && message.expirySeconds === undefined
     this.#messages.set(message.payload, { message, wanted, acknowledged: false, repeats: 0, arrivals: 0, arrivalsAtQos2: 0 })
   }
 
@@ -67,7 +75,7 @@ export class ShareChecker implements ClientObserver {
   }
 
   subscribed(client: string): void {
-    if (client === this.#permanentMember) this.#effective = true
+    if (client === this.#permanentMember) this.#effectiveMs ??= this.#fates.nowMs()
   }
 
   sessionBegan(client: string): void {
@@ -89,11 +97,27 @@ export class ShareChecker implements ClientObserver {
     if (qos > message.qos || qos > (this.#qos.get(client) ?? 0))
       this.#violated(client, delivered, 'its QoS is higher than granted or published')
     tracked.arrivals++
-    if (qos === 2 && ++tracked.arrivalsAtQos2 > 1)
+    tracked.firstArrivalMs ??= this.#fates.nowMs()
+    const copies = 1 + this.#fates.extraCopies(message)
+    if (qos === 2 && ++tracked.arrivalsAtQos2 > copies)
       this.#violated(client, delivered, 'another member had it at QoS 2 [MQTT-4.8.2-4] [MQTT-4.8.2-5]')
-    if (message.qos === 0 && tracked.arrivals > 1) this.#violated(client, delivered, 'another member had it at QoS 0')
+    if (message.qos === 0 && tracked.arrivals > copies) this.#violated(client, delivered, 'another member had it at QoS 0')
     if (this.#calm && this.#server.deaths === 0 && repeats === 0 && !duplicate && tracked.arrivals > 1)
       this.#violated(client, delivered, 'another member had it, and none has left')
+  }
+
+  released(_client: string, payload: string): void {
+    const tracked = this.#messages.get(payload)
+    if (tracked !== undefined) tracked.releasedMs ??= this.#fates.nowMs()
+  }
+
+  /** What arrived after the backup must arrive again. What was released before it must not. */
+  onRestore({ fromMs, toMs }: RestorePoint): void {
+    if ((this.#effectiveMs ?? 0) >= fromMs) this.#ended(this.#permanentMember)
+    for (const tracked of this.#messages.values()) {
+      if ((tracked.firstArrivalMs ?? 0) > toMs) tracked.arrivals = 0
+      if ((tracked.releasedMs ?? fromMs) >= fromMs) tracked.arrivalsAtQos2 = 0
+    }
   }
 
   get missingCount(): number {
@@ -123,12 +147,14 @@ export class ShareChecker implements ClientObserver {
   /** Undelivered messages may be discarded with the group's last session. */
   #ended(client: string): void {
     if (client !== this.#permanentMember) return
-    this.#effective = false
+    this.#effectiveMs = undefined
     for (const tracked of this.#messages.values()) tracked.wanted = false
   }
 
   #missing(): readonly Tracked[] {
-    return [...this.#messages.values()].filter(({ wanted, acknowledged, arrivals }) => wanted && acknowledged && arrivals === 0)
+    return [...this.#messages.values()].filter(
+      ({ message, wanted, acknowledged, arrivals }) => wanted && acknowledged && arrivals === 0 && !this.#fates.mayBeGone(message),
+    )
   }
 
   #violated(client: string, { topic, payload, qos, duplicate }: DeliveredMessage, rule: string): never {

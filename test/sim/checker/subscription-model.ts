@@ -9,6 +9,7 @@ export interface SubscriptionLifetime {
   readonly filter: string
   /** Set on SUBACK: every later publish must reach the subscription (Q16). */
   effective: boolean
+  grantedMs?: number
   /** Bounds of the granted QoS while a change is pending, and after it. */
   qosMin: Qos
   qosMax: Qos
@@ -33,9 +34,17 @@ export class SubscriptionModel {
     }
   }
 
-  granted(client: string, filter: string): void {
+  granted(client: string, filter: string, nowMs: number): void {
     const lifetime = this.#active.get(client)?.get(filter)
-    if (lifetime !== undefined) lifetime.effective = true
+    if (lifetime === undefined) return
+    lifetime.effective = true
+    lifetime.grantedMs ??= nowMs
+  }
+
+  /** Ends the subscriptions that a backup from this time may lack. */
+  rewindTo(atMs: number): void {
+    for (const lifetimes of this.#active.values())
+      for (const { client, filter, grantedMs = atMs } of lifetimes.values()) if (grantedMs >= atMs) this.unsubscribed(client, filter)
   }
 
   unsubscribed(client: string, filter: string): void {

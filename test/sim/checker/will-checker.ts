@@ -16,7 +16,7 @@ interface TrackedWill {
   /** The server incarnation that accepted the connection, if any is known to have. */
   armed: number | undefined
   released: ConnectionEnd | undefined
-  cancelled: boolean
+  cancelledMs: number | undefined
 }
 
 /** A server counts in whole milliseconds. */
@@ -49,7 +49,7 @@ export class WillChecker {
       connects: this.#connectsOf(client),
       armed: undefined,
       released: undefined,
-      cancelled: false,
+      cancelledMs: undefined,
     })
   }
 
@@ -71,12 +71,22 @@ export class WillChecker {
   /** Called when the client resumes its session. */
   resumed(client: string): void {
     const will = this.#takeWaiting(client)
-    if (will !== undefined && this.#nowMs() < will.sentMs + will.delayMs - CLOCK_MS) will.cancelled = true
+    if (will !== undefined && this.#nowMs() < will.sentMs + will.delayMs - CLOCK_MS) will.cancelledMs = this.#nowMs()
   }
 
   /** Called when the client gets a new session. Returns the previous session's will if that makes it due. */
   ended(client: string): TestMessage | undefined {
     return this.#takeWaiting(client)?.message
+  }
+
+  has({ payload }: TestMessage): boolean {
+    return this.#wills.has(payload)
+  }
+
+  /** Forgets the cancellations that a backup from this time may lack. */
+  rewindTo(atMs: number): void {
+    this.#waiting.clear()
+    for (const will of this.#wills.values()) if ((will.cancelledMs ?? 0) >= atMs) will.cancelledMs = undefined
   }
 
   /** The rule that delivering this will violates, if any. */
@@ -86,7 +96,7 @@ export class WillChecker {
     // A server may see the end of a connection before its client does, so an early will without a delay is no violation.
     if (will.released === 'farewell' && will.armed === this.#server.incarnations)
       return 'the will of a client that said goodbye [MQTT-3.14.4-3]'
-    if (will.cancelled) return 'the will of a client that was back before its delay had passed [MQTT-3.1.3-9]'
+    if (will.cancelledMs !== undefined) return 'the will of a client that was back before its delay had passed [MQTT-3.1.3-9]'
     const alone = this.#connectsOf(will.client) === will.connects
     if (alone && this.#nowMs() < will.sentMs + will.delayMs - CLOCK_MS) return 'a will before its delay has passed [MQTT-3.1.3-9]'
     return undefined

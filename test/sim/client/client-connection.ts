@@ -30,6 +30,7 @@ export interface ConnectionOwner {
 
 export class ClientConnection {
   readonly #world: World
+  readonly #login: SimNetwork['login']
   readonly #random: SimRandom
   readonly #options: ConnectionOptions
   readonly #owner: ConnectionOwner
@@ -46,6 +47,7 @@ export class ClientConnection {
   constructor(world: World, network: SimNetwork, random: SimRandom, options: ConnectionOptions, owner: ConnectionOwner) {
     this.#world = world
     this.#random = random
+    this.#login = network.login
     this.#options = options
     this.#owner = owner
     this.#lastSentMs = this.#confirmedMs = world.nowMs
@@ -72,7 +74,9 @@ export class ClientConnection {
     if (this.#over || this.#endpoint === undefined) return
     this.#note('>', packet)
     this.#lastSentMs = this.#world.nowMs
-    this.#endpoint.write(generate(packet, { protocolVersion: this.#options.version }))
+    const login = packet.cmd === 'connect' && this.#login
+    const sent = login ? { ...packet, username: login.username, password: Buffer.from(login.password) } : packet
+    this.#endpoint.write(generate(sent, { protocolVersion: this.#options.version }))
   }
 
   /** Stops reading for a while: a slow consumer. */
@@ -85,6 +89,7 @@ export class ClientConnection {
 
   /** Ends without a DISCONNECT: with a reset, or silently, which leaves the server half-open. */
   drop(how: 'reset' | 'vanish'): void {
+    this.#leaving = false
     if (this.#over) return
     this.#over = true
     if (how === 'reset') this.#endpoint?.destroy()

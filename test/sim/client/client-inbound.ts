@@ -91,14 +91,20 @@ export class ClientInbound {
     return qos === 1 || known === undefined
   }
 
-  /** Handles a PUBREL. */
-  release(id: number): void {
+  /** Handles a PUBREL. Returns the message's payload, unless its flow was complete. */
+  release(id: number): string | undefined {
     const entry = this.#unfinished.get(id)
     if (entry?.phase === 'received') this.#violated('PUBREL comes after PUBREC', id)
     if (this.#releasedHere.has(id)) this.#violated('PUBREL is not repeated on one connection', id)
     if (entry === undefined && !this.#present) this.#violated('PUBREL of an id that was never used', id)
     this.#releasedHere.add(id)
     this.#completions.push(id)
+    return entry?.payload
+  }
+
+  /** Forgets the incomplete flows. */
+  discard(): void {
+    this.#unfinished.clear()
   }
 
   get owesAcknowledgements(): boolean {

@@ -65,6 +65,8 @@ export interface ClientObserver {
   unsubscribeSent(client: string, filter: string): void
   /** The application received a message. Not called for deduplicated QoS 2 retransmissions. */
   delivered(client: string, message: DeliveredMessage): void
+  /** PUBREL has arrived, which proves that the server will not send the message again. */
+  released?(client: string, payload: string): void
   /** CONNECT with a will was sent. With a delay of 0 nothing can cancel it, once the connection is lost. */
   willSent(client: string, will: TestMessage, delaySeconds: number): void
   /** The server has accepted the connection with this will. */

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A simulated MQTT client (3.1.1 or 5.0) that follows the specification strictly, keeps its session across connections, and checks the
 // server's compliance: Session Present, packet ids, DUP flags, order, receive maximum.
+
 import type { IConnackPacket, IConnectPacket, IPublishPacket, ISubackPacket, Packet } from 'mqtt-packet'
 import { must } from '#base/assert'
+import type { RestorePoint } from '../operation/operation.ts'
 import type { SimNetwork } from '../port/network.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure, type World } from '../world/world.ts'
@@ -60,6 +62,7 @@ interface Request {
 
 const REFUSALS_5 = [0x88, 0x89, 0x8b, 0x97, 0x9f]
 const REFUSAL_4 = 3
+const BAD_LOGIN = { 4: 4, 5: 0x86 } as const
 const RECEIVE_MAXIMUM_DEFAULT = 65_535
 const LATE_CONNECT_MS = 30_000
 
@@ -91,6 +94,9 @@ export class MqttClient {
   #will: Will | undefined
   #deathsSeen = 0
   #confirmedMs = 0
+  /** When the CONNECT that began the session was sent, and when it was answered. */
+  #sessionRequestedMs = 0
+  #sessionBeganMs = Number.POSITIVE_INFINITY
   #acknowledging = false
 
   constructor(
@@ -176,6 +182,20 @@ export class MqttClient {
     if (this.#state === 'offline') return
     this.#connection?.drop(how)
     this.#lost()
+  }
+
+  /**
+   * A session that is older than the backup must resume, and the client sends its unacknowledged messages again. Any other starts clean.
+   * The client forgets the server's packet ids, which a restored server assigns again.
+   */
+  onRestore({ fromMs }: RestorePoint): void {
+    this.drop('reset')
+    this.#inbound.discard()
+    this.#subscribed.clear()
+    this.#confirmedMs = Math.min(this.#confirmedMs, this.#sessionRequestedMs)
+    if (this.#serverSession === 'there' && this.#sessionBeganMs < fromMs) return
+    this.#needsCleanStart = true
+    this.#sessionEnded()
   }
 
   stall(durationMs: number): void {
@@ -269,8 +289,7 @@ export class MqttClient {
         this.#recorded(packet.messageId ?? 0, packet.reasonCode)
         break
       case 'pubrel':
-        this.#inbound.release(packet.messageId ?? 0)
-        this.#acknowledgeLater()
+        this.#released(packet.messageId ?? 0)
         break
       case 'pubcomp':
         this.#settle(this.#outbound.completed(packet.messageId ?? 0), 0)
@@ -292,8 +311,8 @@ export class MqttClient {
     if (this.#state !== 'connecting') this.#violated('CONNACK came twice')
     const code = (this.options.version === 5 ? packet.reasonCode : packet.returnCode) ?? 0
     if (code !== 0) {
-      const allowed = this.options.version === 5 ? REFUSALS_5.includes(code) : code === REFUSAL_4
-      if (!allowed || packet.sessionPresent) this.#violated(`CONNECT was refused with code ${code}, present ${packet.sessionPresent}`)
+      if (!this.#mayBeRefusedWith(code) || packet.sessionPresent)
+        this.#violated(`CONNECT was refused with code ${code}, present ${packet.sessionPresent}`)
       return
     }
     if (this.#serverSession === 'there' && this.#mayHaveExpired()) {
@@ -317,6 +336,8 @@ export class MqttClient {
     if (!packet.sessionPresent) {
       for (const message of this.#outbound.discard()) this.#observer.publishAbandoned(message)
       this.#subscribed.clear()
+      this.#sessionRequestedMs = this.#connectingSinceMs
+      this.#sessionBeganMs = this.#world.nowMs
       this.#observer.sessionBegan(this.options.id)
     } else this.#observer.sessionResumed(this.options.id)
     if (this.options.assignsAliases) this.#aliases.begin(packet.properties?.topicAliasMaximum ?? 0)
@@ -324,6 +345,12 @@ export class MqttClient {
     for (const message of repeated) this.#observer.publishRepeated(message)
     for (const resent of packets) this.#send(resent)
     this.#flush()
+  }
+
+  #mayBeRefusedWith(code: number): boolean {
+    const { version } = this.options
+    if (code === BAD_LOGIN[version]) return this.#network.login?.mayBeRefused === true
+    return version === 5 ? REFUSALS_5.includes(code) : code === REFUSAL_4
   }
 
   /** Q11: Session Present is truthful. */
@@ -355,6 +382,12 @@ export class MqttClient {
       supportsExpiry,
       connectingSinceMs,
     })
+  }
+
+  #released(id: number): void {
+    const payload = this.#inbound.release(id)
+    if (payload !== undefined) this.#observer.released?.(this.options.id, payload)
+    this.#acknowledgeLater()
   }
 
   #recorded(id: number, reasonCode = 0): void {

@@ -27,7 +27,12 @@ class InlineCompression extends NodeCompression {
 }
 
 export function withLinks(ports: Ports, incarnation: Incarnation, dialler: Dialler): Ports {
-  const { network, sources } = ports
+  const { network } = ports
+  const sources: Ports['sources'] = {
+    ...ports.sources,
+    confinedTo: () => sources,
+    webSocket: (_, handler) => dial(ports, incarnation, dialler, handler),
+  }
   const listener: Network['listener'] = (options) => {
     if (options.transport !== 'ws') return network.listener(options)
     const plain = network.listener({ host: options.host, port: options.port, transport: 'tcp' })
@@ -41,7 +46,7 @@ export function withLinks(ports: Ports, incarnation: Incarnation, dialler: Diall
   return {
     ...ports,
     network: { ...network, listener },
-    sources: { ...sources, webSocket: (_, handler) => dial(ports, incarnation, dialler, handler) },
+    sources,
     compression: new InlineCompression(),
   }
 }

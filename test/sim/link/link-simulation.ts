@@ -1,22 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // A cluster that runs a rule and links to itself, so that every fault hits the edge, the hub and the logs with the origin marks. In
-// half of the runs the stripes are split too. Afterwards each copy must equal the stored inputs, topic by topic.
+// half of the runs the stripes are split too.
+
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
 import { PageReader } from '#contract/client/page-reader'
-import type { EngineService } from '#engine'
+import type { MessagingEngine } from '#engine'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { ClientConnection } from '../client/client-connection.ts'
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS, WorkloadRun } from '../cluster/broker/workload-run.ts'
+import type { AdminClient } from '../operation/admin-client.ts'
+import { type OperationPlan, Operator, withPlan } from '../operation/operator.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
 import { SplitOperator } from '../stripe-split/split-operator.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
+import { COPIES, CopyLedger, CopyViolation, INPUT_TOPICS, type Stored } from './copy-ledger.ts'
 import { type Dialler, withLinks } from './link-ports.ts'
 
 const WS_PORT_OFFSET = 30_000
@@ -24,40 +28,39 @@ const DURATION_MS = 25_000
 const ROUND_MS = 1_000
 const PUBLISH_MS = 150
 const CATCH_UP_MS_MAX = 240_000
-const TOPICS = 6
+/** A link reports every 10 s, and its hub saves every 5 s. */
+const CHECKPOINT_MS = 15_000
 const SITE = { userName: 'site', password: 'password', link: true }
+const RULE = { type: 'republish', filter: 'in/+', each: 'payload', topic: 'each/${topic.1}' }
 
-/** By the first level of its topics: the payloads that a copy has for one input. */
-const COPIES: Readonly<Record<string, (payload: string) => readonly string[]>> = {
-  up: (payload) => [payload],
-  down: (payload) => [payload],
-  each: (payload) => (JSON.parse(payload) as number[]).map(String),
-}
-
-export class CopyViolation extends Error {
-  override readonly name = 'CopyViolation'
-  readonly checker: 'exact' | 'complete'
-
-  constructor(checker: CopyViolation['checker'], message: string) {
-    super(`${checker}: ${message}`)
-    this.checker = checker
-  }
-}
-
-type Stored = ReadonlyMap<string, readonly string[]>
-
-function withConnectors(config: Config, hasRate: boolean): Config {
+function linkSettings(username: string, hasRate: boolean) {
   const route = (side: string) => [{ filter: 'in/#', strip_prefix: 'in/', prefix: `${side}/` }]
-  const link = { url: 'ws://hub/link', username: SITE.userName, password: SITE.password, up: route('up'), down: route('down') }
-  const rule = { type: 'republish', filter: 'in/+', each: 'payload', topic: 'each/${topic.1}' }
-  return {
-    ...config,
-    meta: { ...config.meta, heartbeatInterval: HEARTBEAT_MS },
-    mqtt: { ...config.mqtt, wsPort: config.mqtt.tcpPort + WS_PORT_OFFSET },
-    security: { ...config.security, allowAnonymous: true, users: [SITE] },
-    link: [{ name: 'self', settings: { ...link, ...(hasRate && { byte_rate: '1KiB' }) } }],
-    connector: [{ name: 'rule', settings: rule }],
-  }
+  const routes = { up: route('up'), down: route('down') }
+  return { url: 'ws://hub/link', username, password: SITE.password, ...routes, ...(hasRate && { byte_rate: '1KiB' }) }
+}
+
+const withListener = (config: Config): Config => ({
+  ...config,
+  meta: { ...config.meta, heartbeatInterval: HEARTBEAT_MS },
+  mqtt: { ...config.mqtt, wsPort: config.mqtt.tcpPort + WS_PORT_OFFSET },
+})
+
+const withConnectors = (config: Config, hasRate: boolean): Config => ({
+  ...config,
+  security: { ...config.security, allowAnonymous: true, users: [SITE] },
+  link: [{ name: 'self', settings: linkSettings(SITE.userName, hasRate) }],
+  connector: [{ name: 'rule', settings: RULE }],
+})
+
+const setConnector = (admin: AdminClient, name: string, settings: object): Promise<void> =>
+  admin.request('PUT /connectors/{name}', { params: { name }, body: { settings } })
+
+/** A tenant has no configuration file. */
+async function createConnectors(admin: AdminClient, hasRate: boolean): Promise<void> {
+  const { userName: username, ...user } = SITE
+  await admin.request('POST /users', { body: { username, ...user, allowAnonymous: admin.tenant === undefined } })
+  await setConnector(admin, 'self', { type: 'link', ...linkSettings(admin.loginOf(username), hasRate) })
+  await setConnector(admin, 'rule', RULE)
 }
 
 export class LinkSimulation {
@@ -69,11 +72,13 @@ export class LinkSimulation {
   readonly #cluster: BrokerCluster
   readonly #dialler: Dialler
   readonly #run: WorkloadRun
+  readonly #ledger: CopyLedger
+  readonly #operator: Operator | undefined
+  readonly #hasRate: boolean
   #publisher: ClientConnection | undefined
   #isConnected = false
-  #count = 0
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, recording = false, plan }: { readonly seed: number; readonly recording?: boolean; readonly plan?: OperationPlan }) {
     const world = new World({ seed, recording })
     const random = world.random.stream('link')
     const drawn = drawWorkloadCluster(random.stream('cluster'))
@@ -84,22 +89,70 @@ export class LinkSimulation {
     this.log = new LogCollector(world)
     this.#random = random
     this.#dialler = { network, endpoints: [], choosePort: () => this.#cluster.portFor('edge') + WS_PORT_OFFSET }
-    this.configuration = {
+    this.#hasRate = hasRate
+    this.#ledger = new CopyLedger(() => world.nowMs)
+    const configuration: BrokerConfiguration = {
       ...drawn,
       settings: withSettings(drawn.settings, settings),
-      adjust: (config) => withConnectors(config, hasRate),
+      adjust: (config) => withListener(plan === undefined ? withConnectors(config, hasRate) : config),
       adjustPorts: (ports, incarnation) => withLinks(ports, incarnation, this.#dialler),
     }
+    this.configuration = withPlan(configuration, plan)
     this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     this.#cluster = new BrokerCluster(world, this.configuration, network, this.log, this.#probe)
     this.#run = new WorkloadRun(this.#cluster, random, () => this.#cluster.describe())
+    this.#operator =
+      plan &&
+      new Operator(this.#cluster, plan, {
+        topics: INPUT_TOPICS,
+        checkpointMs: CHECKPOINT_MS,
+        onDeletion: (deletion) => this.#ledger.onDeletion(deletion),
+        onRestore: (point) => {
+          this.#publisher?.drop('reset')
+          this.#onLost()
+          this.#ledger.onRestore(point)
+        },
+      })
+  }
+
+  get cluster(): BrokerCluster {
+    return this.#cluster
   }
 
   /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     await this.#run.start()
+    await (this.#operator === undefined ? this.#runWithSplits() : this.#runOperated(this.#operator))
+    await this.#run.until('all nodes serve', () => this.#cluster.isServing)
+    const inputs = await this.#untilCopied()
+    return new Map([...this.#probe.counts(), ['link.inputs', inputs], ['link.connections', this.#dialler.endpoints.length]])
+  }
+
+  async #runWithSplits(): Promise<void> {
     await this.#untilCopying()
     const splits = this.#random.chance(0.5) ? new SplitOperator(this.#cluster, this.world.random.stream('splits'), DURATION_MS) : undefined
+    await this.#publishUnderFaults(DURATION_MS)
+    splits?.stop()
+  }
+
+  /** In some runs the rule is paused throughout, and must keep its backlog when it resumes with another filter. */
+  async #runOperated(operator: Operator): Promise<void> {
+    const { admin } = operator
+    const change = (verb: string): Promise<void> =>
+      this.#run.finish(`${verb} succeeds`, admin.request(`POST /connectors/{name}/${verb}`, { params: { name: 'rule' } }))
+    await operator.prepare()
+    await this.#run.finish('the connectors are created', createConnectors(admin, this.#hasRate))
+    await this.#untilCopying()
+    void this.#observeRule()
+    if (this.#random.chance(0.7)) return await this.#publishUnderFaults(DURATION_MS / 2)
+    await change('pause')
+    await this.world.runFor(2 * ROUND_MS)
+    await this.#publishUnderFaults(DURATION_MS / 2)
+    await this.#run.finish('the rule is edited', setConnector(admin, 'rule', { ...RULE, filter: 'in/#' }))
+    await change('resume')
+  }
+
+  async #publishUnderFaults(durationMs: number): Promise<void> {
     let isPublishing = true
     const clients = {
       stop: () => {
@@ -107,14 +160,15 @@ export class LinkSimulation {
       },
       run: async () => {
         for (; isPublishing; await this.#sleep(PUBLISH_MS))
-          for (let left = this.#random.range(0, 6); left > 0; left--) this.#publish(`in/${this.#random.range(1, TOPICS)}`)
+          for (let left = this.#random.range(0, 6); left > 0; left--) this.#publish(this.#random.pick(INPUT_TOPICS))
       },
     }
-    await this.#run.underFaults(clients, DURATION_MS, () => this.#disturb())
-    splits?.stop()
-    await this.#run.until('all nodes serve', () => this.#cluster.isServing)
-    const inputs = await this.#untilCopied()
-    return new Map([...this.#probe.counts(), ['link.inputs', inputs], ['link.connections', this.#dialler.endpoints.length]])
+    await this.#run.underFaults(clients, durationMs, () => this.#disturb(), this.#operator)
+  }
+
+  #onLost(): void {
+    this.#publisher = undefined
+    this.#isConnected = false
   }
 
   #sleep(ms: number): Promise<void> {
@@ -131,19 +185,24 @@ export class LinkSimulation {
       { ...options, port: this.#cluster.portFor('device') },
       {
         opened: () => this.#publisher?.send({ cmd: 'connect', protocolVersion: 5, clientId: '', clean: true }),
-        packet: ({ cmd }) => {
-          this.#isConnected ||= cmd === 'connack'
+        packet: (packet) => {
+          this.#isConnected ||= packet.cmd === 'connack'
+          if (packet.cmd === 'puback' && (packet.reasonCode ?? 0) < 0x80) this.#ledger.acknowledge((packet.messageId ?? 0) - 1)
         },
-        lost: () => {
-          this.#publisher = undefined
-          this.#isConnected = false
-        },
+        lost: () => this.#onLost(),
       },
     )
     if (!this.#isConnected) return
-    const count = ++this.#count
-    const packet = { topic, payload: `[${count},-${count}]`, qos: 1, messageId: (count % 65_535) + 1, dup: false, retain: false } as const
+    const { count, payload } = this.#ledger.publish(topic)
+    const packet = { topic, payload, qos: 1, messageId: count + 1, dup: false, retain: false } as const
     this.#publisher.send({ cmd: 'publish', ...packet })
+  }
+
+  async #observeRule(): Promise<void> {
+    for (const endMs = this.world.nowMs + DURATION_MS / 2; this.world.nowMs < endMs; await this.#sleep(ROUND_MS)) {
+      const engine = this.#engine()
+      if (engine !== undefined) readAll(engine, ['each/#']).then((outputs) => this.#ledger.observe(outputs), ignoreFailure)
+    }
   }
 
   #disturb(): void {
@@ -152,7 +211,7 @@ export class LinkSimulation {
     if (fault === 'reset') endpoint?.destroy()
     else if (fault === 'silence' && this.#random.chance(0.3)) endpoint?.vanish()
     else if (fault === 'log') {
-      const logs = this.#engine()?.defaultTenant.logs() ?? []
+      const logs = this.#engine()?.logs() ?? []
       if (logs.length > 0) this.#run.disturbGroup(GROUP.log + this.#random.pick(logs).id)
     }
   }
@@ -172,7 +231,7 @@ export class LinkSimulation {
     let isEqual = false
     for (const deadlineMs = this.world.nowMs + CATCH_UP_MS_MAX; ; await this.world.runFor(isEqual ? 15 * ROUND_MS : 2 * ROUND_MS)) {
       const stored = await this.#read()
-      const missing = stored === undefined ? 'the logs cannot be read' : firstMissing(stored)
+      const missing = stored === undefined ? 'the logs cannot be read' : this.#ledger.firstMissing(stored)
       if (missing === undefined && isEqual)
         return [...(stored ?? [])].reduce((sum, [topic, all]) => sum + (topic.startsWith('in/') ? all.length : 0), 0)
       isEqual = missing === undefined
@@ -180,8 +239,8 @@ export class LinkSimulation {
     }
   }
 
-  #engine(): EngineService | undefined {
-    return this.#cluster.withRole('engine').find(({ serving }) => serving)?.program?.engine
+  #engine(): MessagingEngine | undefined {
+    return this.#cluster.viewOf(this.#cluster.withRole('engine').find(({ serving }) => serving)?.program)
   }
 
   /** The copies are read first, so that they hold nothing that the inputs lack. */
@@ -205,13 +264,13 @@ export class LinkSimulation {
 }
 
 /** A split's child has a higher id than its parent, so this is each topic's order. */
-async function readAll(engine: EngineService, filters: readonly string[]): Promise<Stored> {
+async function readAll(engine: MessagingEngine, filters: readonly string[]): Promise<Stored> {
   const stored = new Map<string, string[]>()
-  const logs = engine.defaultTenant.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : id))
-  await engine.defaultTenant.partitions.catchUp(logs)
+  const logs = engine.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : id))
+  await engine.partitions.catchUp(logs)
   for (const log of logs)
     for (let from = 0, atEnd = false; !atEnd; ) {
-      const page = await engine.defaultTenant.read({ log, from, filters, bytesMax: 1 << 20 })
+      const page = await engine.read({ log, from, filters, bytesMax: 1 << 20 })
       for (const reader = new PageReader(page.batches); reader.next(from); ) {
         const payloads = stored.get(reader.topic) ?? []
         payloads.push(reader.batch.bytes.toString('utf8', reader.record.payloadStart, reader.record.end))
@@ -220,17 +279,4 @@ async function readAll(engine: EngineService, filters: readonly string[]): Promi
       ;({ next: from, atEnd } = page)
     }
   return stored
-}
-
-/** Throws unless every copy is a prefix of what its inputs yield. */
-function firstMissing(stored: Stored): string | undefined {
-  let missing: string | undefined
-  for (let topic = 1; topic <= TOPICS; topic++)
-    for (const [copy, outputsOf] of Object.entries(COPIES)) {
-      const [found, expected] = [stored.get(`${copy}/${topic}`) ?? [], (stored.get(`in/${topic}`) ?? []).flatMap(outputsOf)]
-      const at = found.findIndex((payload, index) => payload !== expected[index])
-      if (at >= 0) throw new CopyViolation('exact', `message ${at} of ${copy}/${topic} is ${found[at]}, but should be ${expected[at]}`)
-      if (found.length < expected.length) missing ??= `${copy}/${topic} lacks ${expected[found.length]}`
-    }
-  return missing
 }

@@ -2,7 +2,7 @@
 // Injected bugs in remote access to meta groups, and in the switch between a replica and the remote leader.
 import type { Mutant } from './mutant.ts'
 
-const COMMON = { hunt: 'metaClients', expected: ['meta client', 'liveness', 'ended itself'], seedsMax: 120 } as const
+const COMMON = { hunt: 'meta-clients', expected: ['meta client', 'liveness', 'ended itself'], seedsMax: 120 } as const
 
 export const META_CLIENT_MUTANTS: readonly Mutant[] = [
   {

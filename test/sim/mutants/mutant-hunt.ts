@@ -15,8 +15,9 @@ import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
 import { META_SPLIT_MUTANTS } from './meta-split-mutants.ts'
 import { MQTT_MUTANTS } from './mqtt-mutants.ts'
-import type { Hunt, Mutant } from './mutant.ts'
+import type { Mutant } from './mutant.ts'
 import { MutatedProgram, mutate, StaleMutant } from './mutated-program.ts'
+import { OPERATION_MUTANTS } from './operation-mutants.ts'
 import { PARTITION_MUTANTS } from './partition-mutants.ts'
 import { QUEUE_MUTANTS } from './queue-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
@@ -45,31 +46,13 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROUP_MUTANTS,
   ...EXTERNAL_MUTANTS,
   ...LINK_MUTANTS,
+  ...OPERATION_MUTANTS,
 ]
 
-const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
-  cluster: ['--cluster'],
-  topology: ['--topologies'],
-  mqtt: ['--single'],
-  meta: ['--meta'],
-  metaClients: ['--meta-clients'],
-  engine: ['--engine'],
-  brokers: ['--brokers', '--fixed-roles'],
-  splits: ['--splits'],
-  archive: ['--archive'],
-  partitions: ['--partitions'],
-  settings: ['--settings'],
-  retention: ['--retention'],
-  stalls: ['--stalls'],
-  returns: ['--returns'],
-  queues: ['--queues'],
-  kafka: ['--kafka'],
-  groups: ['--groups'],
-  external: ['--external'],
-  links: ['--links'],
+function flagsOf({ hunt, scenario }: Mutant): readonly string[] {
+  if (scenario !== undefined) return ['--story', scenario]
+  return hunt === 'brokers' ? ['--brokers', '--fixed-roles'] : [`--${hunt}`]
 }
-
-const flagsOf = ({ hunt, scenario }: Mutant): readonly string[] => (scenario === undefined ? FLAGS[hunt] : ['--story', scenario])
 
 /** Each part selects the mutant of that name, or else all whose names contain it. No parts select every mutant. */
 export function selectMutants(parts: readonly string[]): readonly Mutant[] {

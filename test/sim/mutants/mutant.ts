@@ -1,27 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A mutant is a deliberate bug that the simulation must detect: an exact text replacement in the compiled program.
-
-/** The simulation to run against a mutant. 'topology' means permanent partial failures. */
-export type Hunt =
-  | 'cluster'
-  | 'topology'
-  | 'mqtt'
-  | 'meta'
-  | 'metaClients'
-  | 'engine'
-  | 'brokers'
-  | 'splits'
-  | 'archive'
-  | 'partitions'
-  | 'settings'
-  | 'retention'
-  | 'stalls'
-  | 'returns'
-  | 'queues'
-  | 'kafka'
-  | 'groups'
-  | 'external'
-  | 'links'
+import type { SimulationName } from '../simulations.ts'
 
 export interface Replacement {
   /** The path relative to the compiled program's directory. */
@@ -37,7 +16,7 @@ export interface Mutant extends Replacement {
   readonly rule: string
   /** Further replacements that remove redundant guards, which would mask the bug. */
   readonly also?: Replacement | readonly Replacement[]
-  readonly hunt: Hunt
+  readonly hunt: SimulationName
   /** Runs only the scenarios whose names contain this string. */
   readonly scenario?: string
   /** The failures that count as a detection: parts of what `kindOf` returns. 'assertion' means an assertion in the product. */

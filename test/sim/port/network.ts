@@ -26,7 +26,16 @@ interface Binding {
   readonly accept: (channel: Channel) => ChannelHandler
 }
 
+interface Login {
+  readonly username: string
+  readonly password: string
+  /** Whether the user's tenant may be suspended. */
+  mayBeRefused: boolean
+}
+
 export class SimNetwork {
+  /** The credentials of all simulated clients. Undefined while they are anonymous. */
+  login: Login | undefined
   readonly #world: World
   readonly #random: SimRandom
   readonly #conditions: NetworkConditions

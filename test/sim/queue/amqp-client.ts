@@ -26,6 +26,7 @@ const HEARTBEAT_MS = 2_000
 const SILENCE_MS_MAX = 6_000
 /** The reply codes that a fault explains: connection-forced and internal-error. */
 const FAULT_CODES = [320, 541]
+const ACCESS_REFUSED = 403
 const NORMAL_CLOSE = { replyCode: 200, replyText: '', classId: 0, methodId: 0 } as const
 
 type DeliveryMethod = Method<'basic.deliver' | 'basic.get-ok'>
@@ -41,6 +42,7 @@ export class AmqpClient {
   #endpoint: Endpoint | undefined
   #ended: Disconnected | undefined
   #heardMs: number
+  #login: SimNetwork['login']
   #isClosing = false
   #isTuned = false
   #replies: Method[] = []
@@ -59,6 +61,7 @@ export class AmqpClient {
   }
 
   async open(network: SimNetwork, port: number): Promise<void> {
+    this.#login = network.login
     const decoder = new FrameDecoder({
       onFrame: (type, _channel, bytes, start, end) => this.#onFrame(type, Buffer.from(bytes.subarray(start, end))),
     })
@@ -73,7 +76,8 @@ export class AmqpClient {
       },
     })
     await this.#reply()
-    const response = Buffer.from('\0guest\0guest')
+    const { username = 'guest', password = 'guest' } = network.login ?? {}
+    const response = Buffer.from(`\0${username}\0${password}`)
     await this.call({ name: 'connection.start-ok', clientProperties: EMPTY_TABLE, mechanism: 'PLAIN', response, locale: 'en_US' })
     this.send({ name: 'connection.tune-ok', channelMax: 1, frameMax: FRAME_BYTES_MIN, heartbeat: (2 * HEARTBEAT_MS) / 1000 })
     this.#isTuned = true
@@ -158,7 +162,8 @@ export class AmqpClient {
     if (method.name === 'basic.deliver' || method.name === 'basic.get-ok') this.#incoming = { method, frames: [] }
     else if (method.name === 'basic.ack' || method.name === 'basic.nack') this.onConfirm(method)
     else if (method.name !== 'connection.close' && method.name !== 'channel.close') this.#replies.push(method)
-    else if (FAULT_CODES.includes(method.replyCode)) this.drop('reset', method.replyText)
+    else if (FAULT_CODES.includes(method.replyCode) || (method.replyCode === ACCESS_REFUSED && this.#login?.mayBeRefused))
+      this.drop('reset', method.replyText)
     else throw new QueueViolation('protocol', `${this.#name} got ${describe(method)}`)
   }
 

@@ -12,6 +12,8 @@ import { AmqpClient, Disconnected } from './amqp-client.ts'
 import { AMQP_PORT_OFFSET, argumentsOf, LATE_EXCHANGE, type QueueConfiguration } from './queue-configuration.ts'
 import { type Delivery, type Published, QUEUES, type QueueLedger, type QueueName, QueueViolation } from './queue-ledger.ts'
 
+export const DEVICE_TOPIC = 'sensor/mqtt'
+
 const RECONNECT_MS = 300
 const BURST = { everyMs: 350, messagesMax: 6, perConnection: 10 } as const
 /** Short enough for most leader changes to find a message in flight. */
@@ -34,8 +36,8 @@ export interface Recount {
 }
 
 export class QueueClients {
-  /** The names of the AMQP connections that have not finished. */
-  readonly connected = new Set<string>()
+  /** The AMQP connections that have not finished, by name. */
+  readonly connected = new Map<string, AmqpClient>()
   readonly #world: World
   readonly #random: SimRandom
   readonly #cluster: BrokerCluster
@@ -44,6 +46,7 @@ export class QueueClients {
   readonly #ledger: QueueLedger
   #connections = 0
   #isStopped = false
+  #isRestored = false
 
   constructor(cluster: BrokerCluster, network: SimNetwork, configuration: QueueConfiguration, ledger: QueueLedger) {
     this.#world = cluster.world
@@ -82,6 +85,12 @@ export class QueueClients {
       for (; !this.#isStopped; await this.#pause(RECONNECT_MS)) await act()
     }
     await Promise.all([...actors.map(repeat), this.#bindLate()])
+    if (this.#isRestored) await this.#bindLate()
+  }
+
+  onRestore(): void {
+    this.#isRestored = true
+    for (const client of this.connected.values()) client.drop('reset')
   }
 
   stop(): void {
@@ -115,7 +124,7 @@ export class QueueClients {
       for (const delivery of deliveries) delivery.end = { at: this.#ledger.now(), how: 'ack' }
       client.send({ name: 'basic.ack', deliveryTag: 0, multiple: true })
       await client.closeChannel()
-      session.isClean = true
+      this.#ledger.close(session)
       return recount
     })
   }
@@ -123,7 +132,7 @@ export class QueueClients {
   async #connect<Result>(role: string, work: Work<Result>): Promise<Result | undefined> {
     const name = `${role}#${++this.#connections}`
     const client = new AmqpClient(this.#world, name)
-    this.connected.add(name)
+    this.connected.set(name, client)
     try {
       await client.open(this.#network, this.#cluster.portFor(role) + AMQP_PORT_OFFSET)
       return await work(client, name)
@@ -182,8 +191,9 @@ export class QueueClients {
     for (let burst = 0; burst < BURST.perConnection && !state.isLost && !this.#isStopped; burst++) {
       if (state.isConnected) {
         const message = this.#ledger.publish('topic', client, 0, 20)
+        message.topic = DEVICE_TOPIC
         const messageId = sent.push(message)
-        connection.send({ cmd: 'publish', topic: 'sensor/mqtt', payload: message.body, qos: 1, dup: false, retain: false, messageId })
+        connection.send({ cmd: 'publish', topic: DEVICE_TOPIC, payload: message.body, qos: 1, dup: false, retain: false, messageId })
       }
       await this.#pause(BURST.everyMs)
     }
@@ -218,7 +228,7 @@ export class QueueClients {
     if (random.chance(0.2)) client.drop(random.pick(['reset', 'reset', 'vanish'] as const))
     for (const delivery of held) delivery.end = { at: this.#ledger.now(), how: 'requeue' }
     await client.closeChannel()
-    session.isClean = true
+    this.#ledger.close(session)
   }
 
   async #bindLate(): Promise<void> {
@@ -247,7 +257,7 @@ export class QueueClients {
     const { messageCount } = (await client.call(declare)) as Method<'queue.declare-ok'>
     await client.call({ name: 'basic.cancel', consumerTag: CONSUME.consumerTag, nowait: false })
     await client.closeChannel()
-    session.isClean = true
+    this.#ledger.close(session)
     const from = marks.find(({ ms }) => ms > this.#world.nowMs - OUTAGE_MS_MAX)
     if (messageCount === 0 && from !== undefined) this.#ledger.verifyConsumed('expiring', from.at, to)
   }

@@ -3,7 +3,9 @@
 //
 // A client cannot see a commit, but channel.close-ok proves that the channel's leases lasted and its settlements are committed. Such a
 // channel is "clean". Any other channel may have lost its leases at any time, and its settlements may or may not have taken effect.
+
 import { decodeProperties, encodeProperties } from '../../../src/protocol/amqp/codec/properties.ts'
+import type { RestorePoint, TopicDeletion } from '../operation/operation.ts'
 
 const ID_DIGITS = 6
 
@@ -45,7 +47,13 @@ export interface Published extends Content {
   readonly flow: string
   readonly sentAt: number
   confirmedAt: number
-  readonly deliveries: Delivery[]
+  deliveries: Delivery[]
+  /** The topic to which an MQTT client has published the message. */
+  topic?: string
+  /** Set by a restore that does not certainly include the message, until it is delivered again. */
+  restored?: 'unknown' | 'erased' | undefined
+  /** A survivor may have the message both in its queue and as a dead letter, or may forward it again. */
+  mayRepeat?: boolean
 }
 
 /** One channel that consumes one queue. */
@@ -58,14 +66,16 @@ export interface Session {
   /** The last id of each flow. */
   readonly flows: Map<string, number>
   isClean: boolean
+  closedAt: number
 }
 
 export interface Delivery {
   readonly session: Session
   readonly receivedAt: number
-  readonly isRedelivered: boolean
+  /** Also set for a first delivery that a restore may have undone. */
+  isRedelivered: boolean
   /** What the client sent to end the lease. Closing the channel requeues. */
-  end?: { readonly at: number; readonly how: 'ack' | 'requeue' | 'reject' }
+  end?: { readonly at: number; readonly how: 'ack' | 'requeue' | 'reject' } | undefined
 }
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -73,19 +83,23 @@ const NEVER = Number.POSITIVE_INFINITY
 export class QueueLedger {
   readonly #messages: Published[] = []
   /** A purge without a response may take effect at any later time. */
-  readonly #purges: { readonly sentAt: number; doneAt: number }[] = []
+  #purges: { readonly sentAt: number; doneAt: number; isCertain: boolean }[] = []
   readonly #deliveryLimit: number | undefined
   /** When grants were revoked, unless they have explained a late delivery. */
   readonly #revocations: number[] = []
-  #time = 0
+  /** The virtual time of each tick of the logical clock. */
+  readonly #timesMs: number[] = []
+  readonly #nowMs: () => number
+  #deletion: Readonly<TopicDeletion> | undefined
 
-  constructor(deliveryLimit: number | undefined) {
+  constructor(deliveryLimit: number | undefined, nowMs: () => number) {
+    this.#nowMs = nowMs
     this.#deliveryLimit = deliveryLimit
   }
 
   /** A logical clock over the actions of all clients. */
   now(): number {
-    return ++this.#time
+    return this.#timesMs.push(this.#nowMs())
   }
 
   get confirmed(): number {
@@ -103,14 +117,46 @@ export class QueueLedger {
   }
 
   async purge(call: () => Promise<unknown>): Promise<void> {
-    const purge = { sentAt: this.now(), doneAt: NEVER }
+    const purge = { sentAt: this.now(), doneAt: NEVER, isCertain: false }
     this.#purges.push(purge)
     await call()
     purge.doneAt = this.now()
+    purge.isCertain = true
   }
 
   open(name: string, queue: QueueName, isAlone = false): Session {
-    return { name, queue, isAlone, openedAt: this.now(), flows: new Map(), isClean: false }
+    return { name, queue, isAlone, openedAt: this.now(), flows: new Map(), isClean: false, closedAt: NEVER }
+  }
+
+  /** Called on channel.close-ok. */
+  close(session: Session): void {
+    session.isClean = true
+    session.closedAt = this.now()
+  }
+
+  onDeletion(deletion: Readonly<TopicDeletion>): void {
+    this.#deletion = deletion
+  }
+
+  /** Undoes what the clients did after the backup, so those messages are owed again. What they did during it may or may not count. */
+  onRestore(point: RestorePoint): void {
+    this.verify()
+    const isKept = (at: number): boolean => this.#msOf(at) < point.fromMs
+    const isUndone = (at: number): boolean => this.#msOf(at) > point.toMs
+    this.#purges = this.#purges
+      .filter(({ sentAt }) => !isUndone(sentAt))
+      .map(({ sentAt, doneAt }) => ({ sentAt, doneAt: Math.min(doneAt, this.now()), isCertain: isKept(doneAt) }))
+    for (const message of this.#messages) {
+      message.deliveries = message.deliveries.filter(({ receivedAt }) => !isUndone(receivedAt))
+      for (const delivery of message.deliveries) {
+        delivery.session.isClean = isKept(delivery.session.closedAt)
+        delivery.isRedelivered ||= !isKept(delivery.receivedAt)
+        if (isUndone(delivery.end?.at ?? NEVER)) delivery.end = undefined
+      }
+      message.mayRepeat = point.kind === 'survivor' && this.#mayBeMoving(message)
+      if (isUndone(message.sentAt)) message.restored = 'erased'
+      else if (!isKept(message.confirmedAt) || message.mayRepeat) message.restored = 'unknown'
+    }
   }
 
   /** A message whose grant never reached its broker returns to the queue undelivered. Other consumers may have got later ones meanwhile. */
@@ -126,7 +172,10 @@ export class QueueLedger {
         `${session.name} got a message that was not sent to ${session.queue}: ${content.body.subarray(0, 20)}`,
       )
     const { id, flow, deliveries } = message
-    if (!isRedelivered && deliveries.some((other) => other.session.queue === session.queue && !other.isRedelivered))
+    if (message.restored === 'erased') throw violation('content', message, 'was sent after the backup that was restored')
+    message.restored = undefined
+    const firsts = deliveries.filter((other) => other.session.queue === session.queue && !other.isRedelivered)
+    if (!isRedelivered && firsts.length > (message.mayRepeat ? 1 : 0))
       throw violation('duplicate', message, `had a second first delivery, to ${session.name}`)
     if (session.queue !== 'dead' && (!isRedelivered || session.isAlone)) {
       const last = session.flows.get(flow) ?? 0
@@ -134,7 +183,7 @@ export class QueueLedger {
       else if (session.isAlone || (this.#revocations.pop() ?? 0) < session.openedAt)
         throw violation('order', message, `reached ${session.name} after ${last}`)
     }
-    if (message.queue === 'purged' && this.#purges.some(({ sentAt, doneAt }) => sentAt > message.confirmedAt && doneAt < NEVER))
+    if (message.queue === 'purged' && this.#purges.some(({ sentAt, isCertain }) => sentAt > message.confirmedAt && isCertain))
       throw violation('settled', message, 'was delivered after a purge')
     const delivery = { session, receivedAt: this.now(), isRedelivered }
     deliveries.push(delivery)
@@ -143,7 +192,11 @@ export class QueueLedger {
 
   /** A violation for the first stored message that no client has acknowledged or purged. */
   firstOwed(): QueueViolation | undefined {
-    const owed = this.#messages.find(({ queue, sentAt, confirmedAt, deliveries }) => {
+    const owed = this.#messages.find(({ queue, sentAt, confirmedAt, deliveries, topic, restored }) => {
+      if (restored !== undefined) return false
+      // A deletion does not reach the messages that are in the queue already.
+      const deletion = deliveries.length === 0 ? this.#deletion : undefined
+      if (deletion !== undefined && deletion.topic === topic && this.#msOf(sentAt) <= deletion.keptAfterMs) return false
       if (queue === 'purged' && this.#purges.some(({ doneAt }) => doneAt > sentAt)) return false
       return (confirmedAt < NEVER || deliveries.length > 0) && !deliveries.some(({ end }) => end?.how === 'ack')
     })
@@ -162,6 +215,7 @@ export class QueueLedger {
   /** Checks the deliveries of each message against each other. */
   verify(): void {
     for (const message of this.#messages) {
+      if (message.mayRepeat) continue
       const { deliveries } = message
       for (const [at, earlier] of deliveries.entries()) for (const later of deliveries.slice(at + 1)) verifyPair(message, earlier, later)
       const atSource = deliveries.filter(({ session }) => session.queue !== 'dead')
@@ -171,6 +225,17 @@ export class QueueLedger {
       if (message.queue === 'work' && this.#deliveryLimit === undefined && !atSource.some(({ end }) => end?.how === 'reject'))
         throw violation('dead letter', message, 'was dead-lettered without a reason')
     }
+  }
+
+  /** Whether the message may be on its way from one log to another. */
+  #mayBeMoving({ queue, deliveries }: Published): boolean {
+    if (queue === 'stalled' || queue === 'purged') return false
+    if (deliveries.some(({ session, end }) => session.isClean && session.queue === queue && end?.how === 'ack')) return false
+    return queue !== 'work' || this.#deliveryLimit !== undefined || deliveries.some(({ end }) => end?.how === 'reject')
+  }
+
+  #msOf(at: number): number {
+    return this.#timesMs[at - 1] ?? NEVER
   }
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queues on whole nodes, used by AMQP clients under faults. Afterwards all replicas must hold the same messages, a drain must return
 // exactly the unsettled messages, even on full disks, and every replica must give its space back.
+
 import { crc32c } from '#base/binary/crc32c'
 import { ignoreFailure } from '#base/error'
 import type { QueueStats } from '#contract/client/queue-client'
@@ -12,12 +13,13 @@ import { machinesOf } from '../archive/archive-cluster.ts'
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { DISK_FREE_MIN_BYTES } from '../cluster/broker/broker-configuration.ts'
 import { WorkloadRun } from '../cluster/broker/workload-run.ts'
+import { type OperationPlan, Operator, withPlan } from '../operation/operator.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
-import { QueueClients } from './queue-clients.ts'
+import { DEVICE_TOPIC, QueueClients } from './queue-clients.ts'
 import { drawQueueConfiguration, type QueueConfiguration } from './queue-configuration.ts'
 import { QUEUES, QueueLedger, QueueViolation } from './queue-ledger.ts'
 
@@ -37,23 +39,35 @@ export class QueueSimulation {
   readonly #run: WorkloadRun
   readonly #ledger: QueueLedger
   readonly #clients: QueueClients
+  readonly #operator: Operator | undefined
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, recording = false, plan }: { readonly seed: number; readonly recording?: boolean; readonly plan?: OperationPlan }) {
     const world = new World({ seed, recording })
     this.world = world
     this.log = new LogCollector(world)
-    this.configuration = drawQueueConfiguration(world.random.stream('queue configuration'))
+    const drawn = drawQueueConfiguration(world.random.stream('queue configuration'))
+    this.configuration = { ...drawn, cluster: withPlan(drawn.cluster, plan) }
     const { cluster, deliveryLimit } = this.configuration
     const network = new SimNetwork(world, world.random.stream('network'), cluster.network)
     this.#random = world.random.stream('queue faults')
     this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     this.#cluster = new BrokerCluster(world, cluster, network, this.log, this.#probe)
     this.#run = new WorkloadRun(this.#cluster, this.#random, () => this.#describe())
-    this.#ledger = new QueueLedger(deliveryLimit)
+    this.#ledger = new QueueLedger(deliveryLimit, () => world.nowMs)
     this.#probe.watch((name) => {
       if (name === 'engine.queue.grant-revoked' && !this.configuration.hasSingleActiveConsumer) this.#ledger.onGrantRevoked()
     })
     this.#clients = new QueueClients(this.#cluster, network, this.configuration, this.#ledger)
+    this.#operator =
+      plan &&
+      new Operator(this.#cluster, plan, {
+        topics: [DEVICE_TOPIC],
+        onDeletion: (deletion) => this.#ledger.onDeletion(deletion),
+        onRestore: (point) => {
+          this.#clients.onRestore()
+          this.#ledger.onRestore(point)
+        },
+      })
   }
 
   get cluster(): BrokerCluster {
@@ -63,8 +77,9 @@ export class QueueSimulation {
   /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     await this.#run.start()
+    if (this.#operator !== undefined) await this.#operator.prepare()
     await this.#run.finish('the queues are declared', this.#clients.declareAll())
-    await this.#run.underFaults(this.#clients, this.configuration.durationMs, () => this.#disturbQueueLog())
+    await this.#run.underFaults(this.#clients, this.configuration.durationMs, () => this.#disturbQueueLog(), this.#operator)
     this.#ledger.verify()
     // Afterwards nothing comes from memory.
     if (this.#random.chance(0.3)) for (const node of this.#cluster.withRole('engine')) node.crash()
@@ -153,7 +168,7 @@ export class QueueSimulation {
   }
 
   #stats(): readonly QueueStats[] {
-    return this.#cluster.withRole('engine').flatMap(({ program }) => [...(program?.engine.defaultTenant.queues.led('amqp') ?? [])])
+    return this.#cluster.withRole('engine').flatMap(({ program }) => [...(this.#cluster.viewOf(program)?.queues.led('amqp') ?? [])])
   }
 
   #total(field: keyof QueueStats): number {
@@ -164,7 +179,7 @@ export class QueueSimulation {
     return this.#cluster
       .withRole('engine')
       .flatMap(({ program }) =>
-        program === undefined ? [] : machinesOf(program).filter(({ log }) => program.engine.defaultTenant.describe(log)?.holdsQueues),
+        program === undefined ? [] : machinesOf(program).filter(({ log }) => this.#cluster.viewOf(program)?.describe(log)?.holdsQueues),
       )
   }
 
@@ -172,9 +187,12 @@ export class QueueSimulation {
     const replicas = this.#replicas().map(
       ({ log, start, end, stored }) => `log ${log} [${start}, ${end}): ${stored?.writer.storedBytes} bytes`,
     )
-    return [...this.#clients.connected, ...this.#stats().map((one) => JSON.stringify(one)), ...replicas, this.#cluster.describe()].join(
-      '\n  ',
-    )
+    return [
+      ...this.#clients.connected.keys(),
+      ...this.#stats().map((one) => JSON.stringify(one)),
+      ...replicas,
+      this.#cluster.describe(),
+    ].join('\n  ')
   }
 }
 

@@ -6,12 +6,12 @@ import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Archive } from '#contract/client/pack-store'
 import type { TopicTable } from '#contract/client/topic-settings-client'
-import { type Caller, routeName } from '#contract/http/route'
 import type { NodeArchives } from '../../../roles/compose/archives.ts'
 import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
 import { SimBackend } from '../archive/backend.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { withSettings } from '../cluster/broker/broker-configuration.ts'
+import { type AdminRequest, callRoute } from '../operation/admin-client.ts'
 import { drawReplicaCluster, ReplicaCluster } from '../replica/replica-cluster.ts'
 import type { Incarnation } from '../world/incarnation.ts'
 import type { World } from '../world/world.ts'
@@ -19,7 +19,6 @@ import type { World } from '../world/world.ts'
 export const ARCHIVES = ['cold', 'deep'] as const
 export const HOLD_MS = 25_000
 
-const CALLER: Caller = { name: 'operator', role: 'admin', address: '', login: 'local' }
 const NEVER = Number.POSITIVE_INFINITY
 const PACKING = {
   packBytes: 1 << 20,
@@ -106,14 +105,9 @@ export class Installation {
   }
 
   /** Calls an admin route in the layout's tenant, on the broker-only node if there is one. */
-  request<Reply>(name: string, { params = {}, query = {}, body }: { params?: object; query?: object; body?: object } = {}): Promise<Reply> {
+  request<Reply>(name: string, request: AdminRequest = {}): Promise<Reply> {
     const node = must(this.cluster.serving().at(-1), 'a node serves')
-    const route = must(
-      node.program?.routes.find((known) => routeName(known) === name),
-      `there is a route ${name}`,
-    )
-    const selector = route.tenancy === 'per-tenant' && { tenant: this.layout.tenant }
-    return this.#on(node, () => route.handle({ params, query: { ...query, ...selector }, body, caller: CALLER }) as Promise<Reply>)
+    return this.#on(node, () => callRoute<Reply>(node, name, request, this.layout.tenant))
   }
 
   publish(topic: string, payload: string): Promise<void> {

@@ -2,7 +2,7 @@
 // Another simulation's run, with its faults and checkers, during which the stripes are split. The seed chooses the simulation.
 import { must } from '#base/assert'
 import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
-import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
+import { asStandalone, type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { BrokerSimulation } from '../cluster/broker/broker-simulation.ts'
 import { ScenarioSimulation } from '../cluster/broker/scenario/scenario-simulation.ts'
 import { STRIPE_SCENARIOS } from '../cluster/broker/scenario/stripe-scenarios.ts'
@@ -34,7 +34,7 @@ function onStripes(drawn: BrokerConfiguration): BrokerConfiguration {
 
 function standalone(drawn: BrokerConfiguration): BrokerConfiguration {
   const { frozen: _, ...faults } = drawn.faults
-  return { ...onStripes(drawn), voters: 1, brokers: 0, moves: false, votersServe: true, faults }
+  return { ...asStandalone(onStripes(drawn)), faults }
 }
 
 /** A scenario requests its own splits. */

@@ -86,7 +86,7 @@ export class ClientPool {
    */
   createWorkers(random: SimRandom, isCalm: boolean): void {
     const { world, network, workload, oracle, server } = this.#dependencies
-    const checker = new ShareChecker('workers', drawFilter(random, workload), 'worker-1', isCalm, server)
+    const checker = new ShareChecker('workers', drawFilter(random, workload), 'worker-1', isCalm, server, oracle.fates)
     oracle.shares.push(checker)
     for (let at = 1; at <= workload.workers; at++) {
       const own = random.stream(`worker ${at}`)

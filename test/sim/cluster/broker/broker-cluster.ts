@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // A simulated MQTT cluster: its running nodes, its leaders, client routing, and the time of the last fault.
+
 import { isBrokerNode } from '#base/node-kind'
 import type { NodeId, PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { runCtl } from '#cli'
+import type { MessagingEngine } from '#engine'
 import { RpcAdminClient } from '#meta'
 import type { ServerHistory } from '../../client/client-observer.ts'
 import type { LogCollector } from '../../port/logger.ts'
@@ -13,7 +15,7 @@ import { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { FaultTarget } from '../cluster-faults.ts'
-import { type ClusterDependencies, ClusterNode, type WriteObserver } from '../cluster-node.ts'
+import { type ClusterDependencies, ClusterNode, type DataCopy, type WriteObserver } from '../cluster-node.ts'
 import { GroupStatuses } from '../meta/group-statuses.ts'
 import { calmRpc } from '../meta/meta-configuration.ts'
 import { addressOf, SimAddressBook } from '../meta/meta-program.ts'
@@ -23,7 +25,7 @@ import { IdentifiedTransport } from '../network/identified-transport.ts'
 import { PeerNetwork } from '../network/peer-network.ts'
 import { NodeTime } from '../node-time.ts'
 import { Supervisor } from '../supervisor.ts'
-import type { BrokerConfiguration } from './broker-configuration.ts'
+import { asStandalone, type BrokerConfiguration } from './broker-configuration.ts'
 import { BrokerOnlyNodes } from './broker-only-nodes.ts'
 import { type BrokerProgram, composeBrokerNode, portOf } from './broker-program.ts'
 import { FullReplicaChecker } from './full-replica-checker.ts'
@@ -49,7 +51,9 @@ const SAME_NODE_RATIO = 0.5
 export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly mayLag = true
   readonly world: World
-  readonly configuration: BrokerConfiguration
+  /** A restore changes the layout. */
+  configuration: BrokerConfiguration
+  readonly network: SimNetwork
   readonly probe: SimProbe
   readonly peers: PeerNetwork
   readonly rpc: RpcNetwork
@@ -74,6 +78,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     this.world = world
     this.configuration = configuration
     this.probe = probe
+    this.network = network
     this.#random = world.random.stream('cluster')
     this.peers = new PeerNetwork(world, world.random.stream('peers'), calm(configuration.peers))
     this.rpc = new RpcNetwork(world, world.random.stream('rpc'), calmRpc(configuration.rpc), this.peers)
@@ -123,6 +128,16 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return node
   }
 
+  /** Destroys every node, and puts a standalone node with this data in their place. */
+  restoreTo(data: DataCopy): BrokerNode {
+    for (const node of this.#nodes.splice(0)) node.loseData()
+    this.#brokers.crashAll()
+    this.configuration = asStandalone(this.configuration)
+    const node = this.add()
+    node.replaceData(data)
+    return node
+  }
+
   get isInFaultPhase(): boolean {
     return this.#isInFaultPhase
   }
@@ -135,6 +150,11 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   /** The running nodes that accept clients. */
   servers(): readonly BrokerNode[] {
     return [...this.withRole('broker').filter(({ alive }) => alive), ...this.#brokers.running]
+  }
+
+  /** A process's engine as the tenant of the clients sees it. Undefined until that tenant has started there. */
+  viewOf(program: BrokerProgram | undefined): MessagingEngine | undefined {
+    return this.network.login === undefined ? program?.engine.defaultTenant : program?.tenantViews.at(-1)
   }
 
   /** The machine that a live process runs on. */
@@ -198,6 +218,11 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   /** Makes clients tolerate the effects of faults at all times, until the cluster is healed. */
   beginFaultPhase(): void {
     this.#isInFaultPhase = true
+  }
+
+  /** Makes clients tolerate what they would after a fault at this moment. */
+  noteDisturbance(): void {
+    this.#disturbedAtUs = this.world.nowUs
   }
 
   /** Whether the node may have a stale view: it is paused, one of its links is cut or slow, or there is no quorum. */

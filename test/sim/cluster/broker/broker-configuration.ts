@@ -159,6 +159,14 @@ export const withQuorumPolicy = (drawn: BrokerConfiguration, random: SimRandom):
   settings: withSettings(drawn.settings, [`cluster.disconnect_without_quorum=${random.chance(DISCONNECTS_RATIO)}`]),
 })
 
+export const asStandalone = ({ layout: _, ...drawn }: BrokerConfiguration): BrokerConfiguration => ({
+  ...drawn,
+  voters: 1,
+  brokers: 0,
+  moves: false,
+  votersServe: true,
+})
+
 /** Overrides the generated settings with `own`. */
 export const withSettings = (drawn: readonly string[], own: readonly string[]): readonly string[] => [
   ...drawn.filter((setting) => !own.some((other) => keyOf(other) === keyOf(setting))),

@@ -15,16 +15,12 @@ const SCENARIO_SHARE = 3
 export interface BrokerArguments extends ClusterArguments {
   /** Runs only the scenarios whose names contain this string, each with every seed. */
   readonly scenario: string | undefined
-  /** Runs only scaling simulations, without scenarios. */
-  readonly scales: boolean
-  /** Runs only simulations with splits, without scenarios. */
-  readonly splits: boolean
   readonly drawsRoles: boolean
 }
 
-/** Resolves with the exit code. */
-export async function runBrokerClusters(given: BrokerArguments): Promise<number> {
-  const { from, count, hash, minimize, brief, tailLines, scenario: named, scales, splits, drawsRoles } = given
+/** Resolves with the exit code. Runs that scale or split have no scenarios. */
+export async function runBrokerClusters(given: BrokerArguments, { scales = false, splits = false } = {}): Promise<number> {
+  const { from, count, hash, minimize, brief, tailLines, scenario: named, drawsRoles } = given
   if (named !== undefined) return runScenarios(named, given)
   const totals = { events: 0, published: 0, deliveries: 0, stored: 0, virtualMs: 0 }
   const reached: Reached = new Map()

@@ -27,11 +27,13 @@ export class BrokerOnlyNodes {
   readonly #options: BrokerOnlyOptions
   #nodes: readonly BrokerNode[] = []
   #entering = 0
+  #count: number
 
   constructor(world: World, random: SimRandom, options: BrokerOnlyOptions) {
     this.#world = world
     this.#random = random
     this.#options = options
+    this.#count = options.count
     if (options.count === 0) return
     this.#watch()
     this.#injectFault()
@@ -43,12 +45,18 @@ export class BrokerOnlyNodes {
   }
 
   get isServing(): boolean {
-    return this.running.filter(({ serving }) => serving).length === this.#options.count
+    return this.running.filter(({ serving }) => serving).length === this.#count
+  }
+
+  /** Ends all brokers for good. */
+  crashAll(): void {
+    this.#count = 0
+    for (const node of this.#nodes) node.crash()
   }
 
   #watch(): void {
     this.#nodes = this.running
-    while (this.#nodes.length + this.#entering < this.#options.count) void this.#enter()
+    while (this.#nodes.length + this.#entering < this.#count) void this.#enter()
     this.#world.schedule('fault', undefined, WATCH_MS, () => this.#watch())
   }
 
@@ -57,7 +65,7 @@ export class BrokerOnlyNodes {
     this.#entering++
     const id = await admit().catch(() => undefined)
     this.#entering--
-    if (id === undefined) return
+    if (id === undefined || this.#count === 0) return
     const node = create(id)
     this.#nodes = [...this.#nodes, node]
     this.#world.schedule('fault', undefined, 0, () => node.start())

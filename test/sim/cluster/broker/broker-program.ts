@@ -8,7 +8,7 @@ import { BROKER_NODES_FROM, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ApiRoute } from '#contract/http/route'
-import { EngineService } from '#engine'
+import { EngineService, type TenantEngine } from '#engine'
 import { type GroupStatus, RaftHost } from '#raft'
 import { composeNode } from '../../../../roles/compose/node.ts'
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
@@ -24,6 +24,8 @@ export interface BrokerProgram extends Program {
   readonly hasLogs: boolean
   readonly engine: EngineService
   readonly host: RaftHost
+  /** The views that the process has opened for tenants other than `default`, oldest first. */
+  readonly tenantViews: readonly TenantEngine[]
   readonly routes: readonly ApiRoute[]
   /** The configuration before `adjust`. */
   readonly config: Config
@@ -66,6 +68,7 @@ export function composeBrokerNode(
   return {
     components,
     routes,
+    tenantViews: engine === undefined ? [] : recordViews(engine),
     config,
     host: must(host, 'every node runs Raft'),
     hasLogs: engine !== undefined,
@@ -75,7 +78,19 @@ export function composeBrokerNode(
   }
 }
 
-function configOf(node: NodeId, configuration: BrokerConfiguration): Config {
+/** A tenant has one view at a time, so a checker cannot open its own. */
+function recordViews(engine: EngineService): readonly TenantEngine[] {
+  const views: TenantEngine[] = []
+  const open = engine.openTenant.bind(engine)
+  engine.openTenant = (tenant) => {
+    const view = open(tenant)
+    views.push(view)
+    return view
+  }
+  return views
+}
+
+export function configOf(node: NodeId, configuration: BrokerConfiguration): Config {
   const { voters, host, settings } = configuration
   const isBroker = isBrokerNode(node)
   const joins = !isBroker && node > voters

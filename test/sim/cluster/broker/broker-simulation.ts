@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // One run of an MQTT cluster: under faults, then with a minority down, then healed until every delivery guarantee is met (T9).
+
 import { DeliveryOracle } from '../../checker/delivery-oracle.ts'
 import { FinalChecks } from '../../final-checks.ts'
+import { type OperationPlan, Operator, withPlan } from '../../operation/operator.ts'
 import { LogCollector } from '../../port/logger.ts'
 import { SimNetwork } from '../../port/network.ts'
 import { SimProbe } from '../../port/probe.ts'
 import { ClientPool } from '../../workload/client-pool.ts'
+import { topicOf } from '../../workload/message-source.ts'
 import type { SimRandom } from '../../world/random.ts'
 import { World } from '../../world/world.ts'
 import type { FaultKind } from '../cluster-configuration.ts'
@@ -35,6 +38,7 @@ export interface BrokerOptions extends Partial<Reduction> {
   readonly splits?: boolean
   /** The seed also draws a role layout and what a loss of quorum does to clients. Without it every founder is a meta node and an engine. */
   readonly drawsRoles?: boolean
+  readonly plan?: OperationPlan
   /** Changes the drawn configuration. */
   readonly adapt?: (drawn: BrokerConfiguration) => BrokerConfiguration
 }
@@ -61,6 +65,7 @@ export class BrokerSimulation {
   readonly #cluster: BrokerCluster
   readonly #oracle: DeliveryOracle
   readonly #clientPool: ClientPool
+  readonly #operator: Operator | undefined
 
   constructor({
     seed,
@@ -69,6 +74,7 @@ export class BrokerSimulation {
     splits = false,
     drawsRoles = false,
     adapt = (drawn) => drawn,
+    plan: operations,
     without = new Set(),
     faultsForMs = Number.POSITIVE_INFINITY,
   }: BrokerOptions) {
@@ -82,7 +88,7 @@ export class BrokerSimulation {
     const varied = hasLayout
       ? withQuorumPolicy(withRoleLayout(drawn, world.random.stream('role layout')), world.random.stream('quorum loss'))
       : drawn
-    this.configuration = reduced(adapt(varied), without)
+    this.configuration = reduced(withPlan(adapt(varied), operations), without)
     const { network, workload } = this.configuration
     this.#faultsForMs = Math.min(faultsForMs, workload.durationMs)
     this.log = new LogCollector(world)
@@ -98,6 +104,16 @@ export class BrokerSimulation {
       server: this.#cluster,
       portOf: (client) => this.#cluster.portFor(client),
     })
+    this.#operator =
+      operations &&
+      new Operator(this.#cluster, operations, {
+        topics: Array.from({ length: workload.topics }, (_, at) => topicOf(at)),
+        onDeletion: (deletion) => this.#oracle.onDeletion(deletion),
+        onRestore: (point) => {
+          for (const client of this.#clientPool.clients) client.onRestore(point)
+          this.#oracle.onRestore(point)
+        },
+      })
     new OwnerChecker(
       world,
       () => this.#clientPool.clients,
@@ -114,12 +130,15 @@ export class BrokerSimulation {
     const { world, configuration } = this
     if (configuration.layout !== undefined) await assembleLayout(this.#cluster)
     await this.#allServe()
+    if (this.#operator !== undefined) await this.#operator.prepare()
     this.#clientPool.createClients(world.random.stream('clients'))
     const { scaling, faults, workload } = configuration
     const plan = this.#splitPlan
     const isCalm = scaling === undefined && plan === undefined && Object.keys(faults).length === 0 && workload.workerLeavesMs === undefined
     this.#clientPool.createWorkers(world.random.stream('workers'), isCalm)
     this.#cluster.disturb()
+    if (this.#operator !== undefined) this.#cluster.beginFaultPhase()
+    this.#operator?.start()
     const injected = new ClusterFaults(this.#cluster, world.random.stream('faults'), faults)
     const operator = scaling
       ? new ScalingOperator(this.#cluster, world.random.stream('operator'), scaling)
@@ -127,6 +146,7 @@ export class BrokerSimulation {
     await world.runFor(this.#faultsForMs)
     injected.stop()
     this.#cluster.heal()
+    if (this.#operator !== undefined) await this.#operator.finish()
     if (operator !== undefined)
       await this.#until(
         'the operator is done',

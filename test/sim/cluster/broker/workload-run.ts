@@ -1,13 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the runs with AMQP and Kafka clients share: a small cluster in any role layout, its fault phase, and bounded waits.
+
 import { isPlatformError } from '#base/error'
+import type { Operator } from '../../operation/operator.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import { ClusterFaults } from '../cluster-faults.ts'
 import { LivenessBroken } from '../liveness.ts'
 import { assembleLayout } from './assemble-layout.ts'
 import type { BrokerCluster } from './broker-cluster.ts'
-import { type BrokerConfiguration, DISK_FREE_MIN_BYTES, drawBrokerConfiguration, withQuorumPolicy } from './broker-configuration.ts'
+import {
+  asStandalone,
+  type BrokerConfiguration,
+  DISK_FREE_MIN_BYTES,
+  drawBrokerConfiguration,
+  withQuorumPolicy,
+} from './broker-configuration.ts'
 import { withRoleLayout } from './role-layout.ts'
 
 /** Fewer heartbeats per election timeout than an operator may set, because they are most of the cost of a run. */
@@ -41,7 +49,7 @@ export function drawWorkloadCluster(random: SimRandom): BrokerConfiguration {
 }
 
 function drawNodes(drawn: BrokerConfiguration, random: SimRandom): BrokerConfiguration {
-  if (random.chance(0.2)) return { ...drawn, voters: 1, brokers: 0, moves: false, votersServe: true }
+  if (random.chance(0.2)) return asStandalone(drawn)
   const uniform = { ...drawn, voters: drawn.moves ? 4 : 3 }
   return random.chance(0.5) ? withRoleLayout(uniform, random) : uniform
 }
@@ -68,7 +76,7 @@ export class WorkloadRun {
   }
 
   /** Runs the clients under the drawn faults, calling `disturb` every few seconds. Then heals the cluster and lets the clients finish. */
-  async underFaults(clients: Workload, durationMs: number, disturb: () => void): Promise<void> {
+  async underFaults(clients: Workload, durationMs: number, disturb: () => void, operator?: Operator): Promise<void> {
     const world = this.#world
     const cluster = this.#cluster
     const finished = clients.run().catch((error: unknown) => world.fail(error))
@@ -76,16 +84,18 @@ export class WorkloadRun {
     cluster.beginFaultPhase()
     const faults = new ClusterFaults(cluster, world.random.stream('faults'), cluster.configuration.faults)
     this.#extraFaults?.start()
+    operator?.start()
     for (const endMs = world.nowMs + durationMs; world.nowMs < endMs; ) {
       await world.runFor(2 * FAULT_MS * this.#random.fraction())
       cluster.thaw()
-      disturb()
+      if (operator?.wantsFaults !== false) disturb()
     }
     faults.stop()
     cluster.thaw()
-    if (this.#random.chance(0.2)) await this.#isolateBroker()
+    if (operator?.wantsFaults !== false && this.#random.chance(0.2)) await this.#isolateBroker()
     this.#extraFaults?.stop()
     cluster.heal()
+    if (operator !== undefined) await operator.finish()
     clients.stop()
     if (this.#extraFaults !== undefined) await this.until('all faults are over', () => this.#extraFaults?.isOver === true)
     await this.finish('all clients are answered', finished)

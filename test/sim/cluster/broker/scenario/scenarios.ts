@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // All scenarios of clusters that serve MQTT clients.
+
 import { CLOCK_SCENARIOS } from './clock-scenarios.ts'
 import { DISK_SCENARIOS } from './disk-scenarios.ts'
 import { FEED_SCENARIOS } from './feed-scenarios.ts'
@@ -12,6 +13,7 @@ import type { BrokerScenario } from './scenario.ts'
 import { SESSION_SCENARIOS } from './session-scenarios.ts'
 import { SHARE_SCENARIOS } from './share-scenarios.ts'
 import { STRIPE_SCENARIOS } from './stripe-scenarios.ts'
+import { TENANT_SCENARIOS } from './tenant-scenarios.ts'
 import { WILL_SCENARIOS } from './will-scenarios.ts'
 
 export const BROKER_SCENARIOS: readonly BrokerScenario[] = [
@@ -27,4 +29,5 @@ export const BROKER_SCENARIOS: readonly BrokerScenario[] = [
   ...FEED_SCENARIOS,
   ...CLOCK_SCENARIOS,
   ...STRIPE_SCENARIOS,
+  ...TENANT_SCENARIOS,
 ]

@@ -78,7 +78,7 @@ export class Stage implements CheckedClients {
 
   /** Creates a shared subscription. `permanentMember` is the id of a member that never leaves it. */
   group(filter: string, permanentMember: string): ShareChecker {
-    const group = new ShareChecker('workers', filter, permanentMember, false, this.cluster)
+    const group = new ShareChecker('workers', filter, permanentMember, false, this.cluster, this.oracle.fates)
     this.oracle.shares.push(group)
     return group
   }

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// Bugs that show only after a restore, an edit of a connector, or in a tenant.
+import type { Mutant, Replacement } from './mutant.ts'
+
+const COMMON = { hunt: 'restores', rule: 'O1', seedsMax: 200 } as const
+const LOST_MESSAGE = ['without progress', 'not in the history']
+
+const withoutRepair = (repair: string): Replacement => ({
+  file: 'roles/restore/repairs.js',
+  from: `const ${repair} = {`,
+  to: `const ${repair} = { isNeeded: () => false }, removed = {`,
+})
+
+const REPAIRS: readonly (readonly [repair: string, expected: readonly string[], seedFirst: number])[] = [
+  ['SKIP_PRODUCER_IDS', ['producer id'], 10],
+  ['SKIP_SESSION_EPOCHS', [' got client-n', 'copy n of'], 45],
+  ['RETIRE_PACKET_IDS', LOST_MESSAGE, 576],
+  ['CLAMP_CURSORS', ['cursor'], 6],
+  ['DISTRUST_LINK_CHECKPOINTS', ['exact', 'complete'], 17],
+  ['REPLAY_RETAINED_MESSAGES', ['retained value'], 3],
+  ['COUNT_REBUILD', ['lost'], 97],
+  ['KEEP_RECORD_IDS', ['exact', 'duplicate'], 2],
+  ['BEGIN_LEADER_EPOCH', ['leader epoch'], 2],
+]
+
+export const OPERATION_MUTANTS: readonly Mutant[] = [
+  ...REPAIRS.map(([repair, expected, seedFirst]) => ({
+    ...COMMON,
+    ...withoutRepair(repair),
+    name: `restore-does-not-${repair.toLowerCase().replaceAll('_', '-')}`,
+    expected,
+    seedFirst,
+  })),
+  {
+    ...COMMON,
+    name: 'restore-leaves-packet-ids-to-the-first-connection',
+    file: 'roles/restore/repair/packet-ids.js',
+    from: 'await retireInLogs(target, logs);',
+    to: ';',
+    also: {
+      file: 'src/protocol/mqtt/connect/resume-session.js',
+      from: 'if (sequence <= PACKET_ID_MAX)',
+      to: `if (sequence <= PACKET_ID_MAX && isFirstAfterRestore) {
+        if (position >= 0) await restoreRetired(session, sequence, { log, position });
+        await releaseInLog(session, sequence, log);
+      } else if (sequence <= PACKET_ID_MAX)`,
+    },
+    expected: LOST_MESSAGE,
+    seedFirst: 576,
+  },
+  {
+    ...COMMON,
+    name: 'edited-filter-starts-new-logs-at-their-end',
+    rule: 'C1',
+    hunt: 'operations',
+    file: 'src/connector/run/hold/edited-progress.js',
+    from: 'withNewLogs(deps.store, before.filters, before.places)',
+    to: 'before.places',
+    expected: ['exact', 'complete'],
+    seedFirst: 143,
+  },
+  {
+    name: 'failover-keeps-the-appends-of-tenants',
+    rule: 'Q18',
+    file: 'src/broker/node-resources.js',
+    from: 'this.#deps.engine.abandonAppends();',
+    to: 'this.#deps.engine.defaultTenant.abandonAppends();',
+    hunt: 'brokers',
+    scenario: "a tenant's client fails over",
+    expected: ['story'],
+    seedFirst: 1,
+    seedsMax: 20,
+  },
+]

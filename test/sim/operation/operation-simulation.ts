@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// Another simulation's run, with its faults and checkers, under operations. The seed chooses the workload.
+import { must } from '#base/assert'
+import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
+import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
+import { BrokerSimulation } from '../cluster/broker/broker-simulation.ts'
+import { drawWorkloadCluster, HEARTBEAT_MS } from '../cluster/broker/workload-run.ts'
+import type { InspectableRun } from '../failure.ts'
+import { LinkSimulation } from '../link/link-simulation.ts'
+import { QueueSimulation } from '../queue/queue-simulation.ts'
+import { SimRandom } from '../world/random.ts'
+import { SPREAD_MS } from './operation.ts'
+import { drawPlan, type OperationPlan } from './operator.ts'
+
+interface Options {
+  readonly seed: number
+  readonly recording?: boolean
+  readonly plan?: OperationPlan
+}
+
+interface HostRun extends InspectableRun {
+  readonly cluster: BrokerCluster
+}
+
+/** Each client publishes about every 200 ms, for as long as the operations may take. Among many topics, a retained message lasts. */
+function drawMqttCluster({ seed, plan }: Options): BrokerConfiguration {
+  const random = new SimRandom(seed, 'mqtt')
+  const drawn = plan?.backup === undefined ? drawWorkloadCluster(random) : withBusyWindows(drawWorkloadCluster(random))
+  const hasManyTopics = random.chance(0.3)
+  const traffic = { durationMs: 2 * SPREAD_MS, messagesPerClient: 200, actionMs: 100 * (drawn.workload.burstMax + 1) }
+  return {
+    ...drawn,
+    workload: { ...drawn.workload, ...traffic, ...(hasManyTopics && { topics: 100, retainRatio: 0.5 }) },
+    settings: withSettings(drawn.settings, hasManyTopics ? ['engine.default_model=shared'] : []),
+    adjust: (config) => ({ ...config, meta: { ...config.meta, heartbeatInterval: HEARTBEAT_MS } }),
+  }
+}
+
+/** Distant clients that stay connected have QoS 2 exchanges in flight during any backup. */
+function withBusyWindows(drawn: BrokerConfiguration): BrokerConfiguration {
+  const weights = { ...drawn.workload.weights, disconnect: 0, reset: 0, vanish: 0, takeover: 0, stall: 0 }
+  const workload = { ...drawn.workload, weights, clients: 6, burstMax: 1, cleanStartRatio: 0, expiryRatio: 0 }
+  const settings = withSettings(drawn.settings, ['mqtt.inflight_max=1024', 'mqtt.receive_maximum=1024'])
+  return { ...drawn, workload, settings, network: { ...drawn.network, delayMs: 200 } }
+}
+
+const WORKLOADS: readonly (readonly [name: string, create: (options: Options) => HostRun])[] = [
+  ['mqtt', (options) => new BrokerSimulation({ ...options, adapt: () => drawMqttCluster(options) })],
+  ['queues', (options) => new QueueSimulation(options)],
+  ['links', (options) => new LinkSimulation(options)],
+]
+
+export class OperationSimulation implements InspectableRun {
+  readonly world: InspectableRun['world']
+  readonly log: InspectableRun['log']
+  readonly configuration: OperationPlan & { readonly workload: string; readonly host: unknown }
+  readonly #run: HostRun
+
+  constructor(options: Options) {
+    const [workload, create] = must(WORKLOADS[options.seed % WORKLOADS.length], 'the index is in range')
+    const plan = options.plan ?? drawPlan(options.seed)
+    this.#run = create({ ...options, plan })
+    this.world = this.#run.world
+    this.log = this.#run.log
+    this.configuration = { host: this.#run.configuration, workload, ...plan }
+  }
+
+  /** Resolves with the probes reached, and throws on a violation. */
+  async run(): Promise<ReadonlyMap<string, number>> {
+    const { workload, tenant = 'default' } = this.configuration
+    await this.#run.run()
+    const probes = [...this.#run.cluster.probe.counts()].filter(([name]) => name.startsWith('operation.'))
+    return new Map([...probes, [`run.${workload}.${tenant}`, 1]])
+  }
+}
+
+const BACKUPS = ['image', 'collected', 'survivor'] as const
+
+/** Only a restore, without random faults. Nine consecutive seeds give each workload each kind of backup. */
+export class RestoreSimulation extends OperationSimulation {
+  constructor(options: Options) {
+    const backup = must(BACKUPS[Math.floor(options.seed / WORKLOADS.length) % BACKUPS.length], 'the index is in range')
+    super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['restore'], backup } })
+  }
+}
