@@ -2,9 +2,9 @@ name: Full tier
 
 on:
   push:
-    tags: ['v*']
+    tags: ["v*"]
   schedule:
-    - cron: '17 2 * * 0'
+    - cron: "17 2 * * 0"
   workflow_dispatch:
 
 permissions:
