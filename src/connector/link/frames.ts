@@ -54,6 +54,8 @@ const CONTROL_FRAME = z.discriminatedUnion('type', [
   z.object({
     type: z.literal('state'),
     ...IDENTITY,
+    /** The generation in which this side began without any state, unless it was restored since. */
+    firstGeneration: COUNT.optional(),
     /** What this side has saved about the other. */
     peer: z.object({ ...IDENTITY, checkpoint: CHECKPOINT }).optional(),
   }),

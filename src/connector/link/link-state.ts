@@ -33,6 +33,8 @@ export interface LinkState {
   readonly generation: number
   readonly routes: readonly RouteState[]
   readonly peer?: PeerState | undefined
+  /** This side's identity after its first handshake. A peer that missed that handshake must still take it for new, not for restored. */
+  readonly first?: Pick<PeerState, 'cluster' | 'generation'> | undefined
   /** Messages received, including repeats. */
   readonly received: number
   /** In ms since 1970; 0 for never. */
@@ -77,9 +79,10 @@ export function withRoutes(
 }
 
 /** The frame with which a side introduces its saved state. */
-export function greetingOf(cluster: string, { generation, sequence, peer }: LinkState): Greeting {
+export function greetingOf(cluster: string, { generation, sequence, peer, first }: LinkState): Greeting {
   const known = peer && { cluster: peer.cluster, generation: peer.generation, sequence: peer.sequence, checkpoint: peer.checkpoint }
-  return { type: 'state', cluster, generation, sequence, peer: known }
+  const firstGeneration = first?.cluster === cluster ? first.generation : undefined
+  return { type: 'state', cluster, generation, sequence, firstGeneration, peer: known }
 }
 
 /** The state after both sides have exchanged greetings. Unchanged routes keep their identity. */
@@ -89,11 +92,13 @@ export function resumed(state: LinkState, own: Greeting, other: Greeting): LinkS
   const peerGeneration = generationOf(other, own)
   const hasPeerLostData =
     peer !== undefined && (peer.cluster !== other.cluster || peer.generation !== peerGeneration || isRolledBack(other, own))
+  const isPeerNew = other.peer === undefined || other.firstGeneration === peerGeneration
   return {
     ...state,
     generation,
+    first: peer === undefined ? { cluster: own.cluster, generation } : state.first,
     sequence: Math.max(state.sequence, generation) + 1,
-    routes: hasPeerLostData ? state.routes.map((route) => rewound(route, other.peer?.checkpoint)) : state.routes,
+    routes: hasPeerLostData ? state.routes.map((route) => rewound(route, other.peer?.checkpoint, isPeerNew)) : state.routes,
     peer: {
       cluster: other.cluster,
       generation: peerGeneration,
@@ -107,7 +112,7 @@ export function resumed(state: LinkState, own: Greeting, other: Greeting): LinkS
 /** For a cluster whose logs may be behind its metadata. Unless they had just caught up, the peer must send all that it still has. */
 export function afterRecovery(state: LinkState, clamp: (offsets: Offsets) => Offsets, isCaughtUp = false): LinkState {
   const routes = state.routes.map((route) => ({ ...route, start: clamp(route.start), places: clamp(route.places), passed: undefined }))
-  return { ...state, routes, peer: isCaughtUp ? state.peer : state.peer && { ...state.peer, checkpoint: [] } }
+  return { ...state, routes, first: undefined, peer: isCaughtUp ? state.peer : state.peer && { ...state.peer, checkpoint: [] } }
 }
 
 const isRolledBack = (side: Greeting, { peer }: Greeting): boolean => peer?.cluster === side.cluster && peer.sequence > side.sequence
@@ -116,9 +121,9 @@ const isRolledBack = (side: Greeting, { peer }: Greeting): boolean => peer?.clus
 const generationOf = (side: Greeting, other: Greeting): number =>
   isRolledBack(side, other) ? (other.peer?.sequence ?? 0) : side.generation
 
-/** A peer without any state is new, and gets only the retained messages. Its marks drop whatever a restored peer still has. */
-function rewound(route: RouteState, checkpoint: Checkpoint | undefined): RouteState {
+/** A new peer gets only the retained messages. Its marks drop whatever a restored peer still has. */
+function rewound(route: RouteState, checkpoint: Checkpoint | undefined, isPeerNew: boolean): RouteState {
   const reached = checkpoint?.find(([id]) => id === route.id)?.[1]
   if (reached !== undefined) return { ...route, passed: undefined, places: earliest(route.places, reached) }
-  return { ...route, passed: undefined, places: checkpoint === undefined ? route.places : route.start, needsRetained: true }
+  return { ...route, passed: undefined, places: isPeerNew ? route.places : route.start, needsRetained: true }
 }

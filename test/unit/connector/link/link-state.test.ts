@@ -50,6 +50,17 @@ test('a restored peer gets all since its checkpoint, and a new one only the reta
   )
 })
 
+test('a wiped side is still new to a peer that missed its first handshake, but not after a rollback or a restore', () => {
+  const wiped = withRoutes(undefined, [], [], () => [])
+  for (const id of ['new', 'hub']) {
+    const { hub } = meet(sideOf('hub'), wiped, id)
+    const second = meet(sideOf('hub'), hub, id)
+    assert.deepEqual(resumeOf(second.edge), [90, true])
+    const { edge } = meet(second.edge, second.hub, id)
+    for (const laterId of [id, 'restored']) assert.deepEqual(resumeOf(meet(edge, hub, laterId).edge), [5, true])
+  }
+})
+
 test('both sides agree on the generation of a rolled-back one, also if it never saved the handshake', () => {
   const old = { ...sideOf('hub'), sequence: 7 }
   const first = meet(old, sideOf('edge'))
