@@ -230,6 +230,8 @@ function filterDefects(filters: readonly string[]): readonly string[] {
   return filters.flatMap((filter) => {
     if (filter === AUDIT_FILTER && filters.length > 1)
       return `filter: ${AUDIT_FILTER} cannot be combined with topics: use a connector of its own`
+    if (filter.startsWith(`${AUDIT_FILTER}/`))
+      return `filter: ${filter} matches no audit entry: use the filter ${AUDIT_FILTER} to export the audit log`
     if (/^\$SYS(?:$|\/(?!broker\/connection\/))/.test(filter))
       return `filter: ${filter} is not stored, so a connector cannot read it: subscribe to events and statistics with an MQTT client`
     if (/^\$(?:share|exclusive|delayed)\//.test(filter))

@@ -36,3 +36,9 @@ it('the sink examples are valid, and show how a message is transformed', async (
   assert.deepEqual([...types].sort(), listed.sort())
   assert.ok(listed.every((type) => SINK_TYPES.some((known) => known.type === type)))
 })
+
+it('a filter below $audit names the filter that exports the audit log', async () => {
+  const defectsOf = async (filter: string) => (await readDefinition('siem', { type: 'file', file: 'a', filter }, places)).defects.join()
+  for (const filter of ['$audit/#', '$audit/+', '$audit/login']) assert.match(await defectsOf(filter), /use the filter \$audit /)
+  for (const filter of ['$audit', '$auditors/#', 'audit/#']) assert.equal(await defectsOf(filter), '')
+})
