@@ -68,6 +68,7 @@ export class OrderedWriter {
   #unconfirmed: readonly Sequenced[] = []
   /** Nothing more is sent while answers are overdue, so that retries do not pile up in memory. */
   #unanswered = 0
+  #answered = Promise.resolve()
 
   constructor(deps: WriterDeps, scope: ClientScope) {
     this.#deps = deps
@@ -124,12 +125,28 @@ export class OrderedWriter {
     return first < 0 ? fitting : { count, stop: stopAt(sent[first]?.targets ?? [], outcomes[first]) }
   }
 
+  /** Whether a target may still store messages of the last write. */
+  get isInDoubt(): boolean {
+    return this.#unanswered > 0
+  }
+
+  /** The keys of the messages that were sent, and that no write has reported as stored. */
+  unconfirmedKeys(): ReadonlySet<unknown> {
+    return new Set(this.#unconfirmed.map(({ key }) => key))
+  }
+
+  /** Waits for all answers, without a deadline. Resolves with the unconfirmed keys whose messages were stored after all. */
+  async lateKeys(): Promise<ReadonlySet<unknown>> {
+    await this.#answered
+    return new Set(this.#unconfirmed.filter(({ isStored }) => isStored === true).map(({ key }) => key))
+  }
+
   /** Sends the whole batch in one tick, which makes each message depend on the one before. */
   async #send(batch: readonly Routed[]): Promise<readonly (EnqueueOutcome | undefined)[]> {
     const { router, ports } = this.#deps
     const outcomes = new Array<EnqueueOutcome | undefined>(batch.length)
     const sequenced = this.#sequence(batch)
-    const answered = new Promise<void>((resolve) => {
+    this.#answered = new Promise<void>((resolve) => {
       const onEnqueued = (at: number, outcome: EnqueueOutcome): void => {
         outcomes[at] = outcome
         const sent = sequenced[at] as Sequenced
@@ -141,7 +158,7 @@ export class OrderedWriter {
       for (const [at, { message, targets }] of batch.entries())
         router.deliver(targets, message, listener, at, { id: this.#origin, sequence: (sequenced[at] as Sequenced).sequence })
     })
-    await waitAtMost(ports.clock, ANSWER_MS_MAX, answered)
+    await waitAtMost(ports.clock, ANSWER_MS_MAX, this.#answered)
     return outcomes
   }
 

@@ -61,9 +61,25 @@ export class QueueMover {
     try {
       await this.#moveAll()
     } finally {
-      for (const receipt of this.#leases.values()) this.#holder.settle(this.#backlog.queue.id, receipt, 'release')
-      await this.#holder.close().catch(ignoreFailure)
+      const closed = this.#close()
+      if (!this.#writer.isInDoubt) await closed
     }
+  }
+
+  /** A silent target stores what it was sent once it returns, so those leases outlast the move until it answers (D-2781). */
+  async #close(): Promise<void> {
+    const sent = this.#writer.unconfirmedKeys()
+    if (this.#writer.isInDoubt)
+      for (const receipt of this.#leases.values()) if (!sent.has(receipt.position)) this.#settle(receipt, 'release')
+    const stored = await this.#writer.lateKeys()
+    for (const receipt of this.#leases.values()) this.#settle(receipt, stored.has(receipt.position) ? 'accept' : 'release')
+    this.#move.onMoved(stored.size)
+    await this.#holder.close().catch(ignoreFailure)
+  }
+
+  #settle(receipt: Receipt, settlement: 'accept' | 'release'): void {
+    this.#leases.delete(receipt.position)
+    this.#holder.settle(this.#backlog.queue.id, receipt, settlement)
   }
 
   async #moveAll(): Promise<void> {
@@ -111,10 +127,7 @@ export class QueueMover {
     const move = this.#move
     for (let rest = batch; move.remaining > 0; ) {
       const { count, stop } = await this.#writer.write(rest)
-      for (const { receipt } of rest.slice(0, count)) {
-        this.#leases.delete(receipt.position)
-        this.#holder.settle(this.#backlog.queue.id, receipt, 'accept')
-      }
+      for (const { receipt } of rest.slice(0, count)) this.#settle(receipt, 'accept')
       move.onMoved(count)
       rest = rest.slice(count)
       if (stop === undefined) return
