@@ -49,6 +49,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
     storeWhole: (owner, filters) => router.forceDurable(owner, filters),
     storeAuthors: (filters) => router.storeAuthors(filters),
+    connectionsOf: (protocol, clientId) => broker.directory.idsOf(protocol, clientId),
     scopes: broker.shared.scopes,
     schemas: broker.catalog,
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,

@@ -17,6 +17,7 @@ import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
+import { ConnectionDirectory } from './connection/connection-directory.ts'
 import { type Destination, HandOvers } from './connection/hand-over.ts'
 import { LINK_PROTOCOL, type LinkServer } from './link/link-client.ts'
 import { NodeResources } from './node-resources.ts'
@@ -41,6 +42,7 @@ export class Broker implements Component {
   readonly guards: SchemaServices['guards']
   readonly catalog: SchemaCatalog
   readonly protocols: readonly Protocol[]
+  readonly directory: ConnectionDirectory
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
   /** The admin routes of the broker and of all protocols. */
@@ -115,7 +117,13 @@ export class Broker implements Component {
       return [...components, tenancy.kind === 'default' ? new ProtocolListeners(services, connections, frontend) : connections]
     }
     this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
-    this.routes = [...brokerRoutes(services, this, this.protocols, this.otherReaders), ...this.protocols.flatMap(({ routes }) => routes)]
+    const names = this.protocols.map(({ name }) => name)
+    const inspectors = new Map(this.protocols.flatMap(({ name, inspector }) => (inspector ? [[name, inspector] as const] : [])))
+    this.directory = new ConnectionDirectory(deps.nodes, 'connections', shared.network.connections, names, inspectors)
+    this.routes = [
+      ...brokerRoutes(services, this, this.protocols, this.otherReaders, this.directory),
+      ...this.protocols.flatMap(({ routes }) => routes),
+    ]
   }
 
   async start(): Promise<void> {

@@ -60,7 +60,7 @@ export class ConnectionDirectory {
   readonly #nodes: ClusterQueryClient<Requests>
   readonly #registry: ConnectionRegistry
   readonly #protocols: readonly string[]
-  readonly #inspectors: ReadonlyMap<string, ClientInspector>
+  readonly inspectors: ReadonlyMap<string, ClientInspector>
 
   constructor(
     nodes: ClusterQueries,
@@ -69,7 +69,7 @@ export class ConnectionDirectory {
     protocols: readonly string[],
     inspectors: ReadonlyMap<string, ClientInspector> = new Map(),
   ) {
-    this.#inspectors = inspectors
+    this.inspectors = inspectors
     this.#node = nodes.self
     this.#registry = registry
     this.#protocols = protocols
@@ -122,6 +122,11 @@ export class ConnectionDirectory {
     return { clientId: clientId || name, rows: [row], isById: true, isMore: false, missing: [] }
   }
 
+  /** The ids of the connections with exactly this client id, on the nodes that respond. */
+  async idsOf(protocol: string, clientId: string): Promise<readonly string[]> {
+    return (await this.page({ limit: FOUND_MAX, clientId, exactId: clientId, protocol })).data.map(({ id }) => id)
+  }
+
   /** The facts of those connections that are on `node`. Rejects if the node does not respond. */
   probe(node: number, ids: readonly string[], probe: Probe): Promise<readonly unknown[] | undefined> {
     return this.#nodes.at(node, 'probe', [ids, probe], INSPECT_MS)
@@ -163,7 +168,7 @@ export class ConnectionDirectory {
     const wanted = new Set(ids.filter((id) => id === `${this.#node}-${numberOf(id)}`).map(numberOf))
     for (const [connection, { number, source }] of this.#registry.open) {
       if (wanted.size === 0) return
-      if (wanted.delete(number) && this.#protocols.includes(source.protocol)) yield [connection, this.#inspectors.get(source.protocol)]
+      if (wanted.delete(number) && this.#protocols.includes(source.protocol)) yield [connection, this.inspectors.get(source.protocol)]
     }
   }
 

@@ -24,7 +24,7 @@ import { topicTreeRoute } from '../admin/topic-tree-admin.ts'
 import { traceRoute } from '../admin/trace-admin.ts'
 import { anonymousRoutes, ruleRoutes, userRoutes } from '../admin/users-admin.ts'
 import type { SchemaServices } from '../compose.ts'
-import { ConnectionDirectory } from '../connection/connection-directory.ts'
+import type { ConnectionDirectory } from '../connection/connection-directory.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
 import { ClientDiagnosis, type ClientDiagnosisDeps } from '../diagnosis/client-diagnosis.ts'
 import { DeliveryCheck } from '../diagnosis/delivery-check.ts'
@@ -52,12 +52,12 @@ export function brokerRoutes(
   { schemas, guards }: SchemaServices,
   protocols: readonly Protocol[],
   otherReaders: readonly ReaderSource[],
+  connections: ConnectionDirectory,
 ): readonly ApiRoute[] {
   const { ports, nodes, topics, searches, meta, shared, managedSecurity: managed, config } = services
   const { clock } = ports
   const names = protocols.map(({ name }) => name)
-  const inspectors = new Map(protocols.flatMap(({ name, inspector }) => (inspector ? [[name, inspector] as const] : [])))
-  const connections = new ConnectionDirectory(nodes, 'connections', shared.network.connections, names, inspectors)
+  const { inspectors } = connections
   const { publisher, store, delayed, shares } = shared.messaging
   const { systemValues, metrics, allTraffic, events } = shared.observers
   const { allClients } = shared.network

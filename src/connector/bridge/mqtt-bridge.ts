@@ -78,7 +78,8 @@ export class MqttBridge implements Source {
   async receive(open: OpenIngress): Promise<SourceEnd> {
     this.#ownIngress ??= open({ settled: () => {} })
     this.#publishState(DOWN)
-    const options = this.#connectOptions()
+    const options = { ...this.#connectOptions(), checkServer: await this.#loopCheck() }
+    if (this.#isStopping) return { kind: 'retry', reason: 'the connector was stopped' }
     const outbox = options.isOtherServer === true ? new Outbox(this.#services.clock) : this.#outbox
     const deps = { settings: this.#settings, services: this.#services, hashing: this.#host.hashing, outbox, echoes: this.#echoes }
     const link = new BridgeLink(options, deps)
@@ -109,6 +110,19 @@ export class MqttBridge implements Source {
   close(): void {
     this.beginStop()
     this.#link?.connection.close()
+  }
+
+  /** Call before connecting. Another broker's bridge may use the same client id here, so only a new connection counts (D-2782). */
+  async #loopCheck(): Promise<() => Promise<string | undefined>> {
+    const { client_id: clientId, topics } = this.#settings
+    const find = (): Promise<readonly string[]> => this.#services.connectionsOf('mqtt', clientIdOf(clientId, this.#services))
+    const earlier = clientId === undefined ? [] : await find()
+    return async () => {
+      const isLocal = (await find()).some((id) => !earlier.includes(id))
+      return isLocal && (topics.outgoing.hasCycle() || topics.incoming.hasCycle())
+        ? 'url leads to this cluster, so messages would loop'
+        : undefined
+    }
   }
 
   #protocolOf(version: BridgeSettings['version']): Pick<ConnectOptions, 'protocolLevel' | 'hasBridgeBit'> {

@@ -38,6 +38,24 @@ class Direction {
     return route.to + (topic.startsWith(route.from) ? topic.slice(route.from.length) : topic)
   }
 
+  /** Whether a message could cross for ever if both ends were one broker. A line that shortens topics cannot do that alone. */
+  hasCycle(): boolean {
+    const routes = this.routes.map((route) => ({ ...route, levels: filterLevels(route.filter) }))
+    const states = new Map<Route, 'open' | 'done'>()
+    const reachesCycle = (route: Route): boolean => {
+      if (states.has(route)) return states.get(route) === 'open'
+      states.set(route, 'open')
+      const { filter, from, to } = route
+      const output = filterLevels(to + filter.slice(from.length))
+      const isFound = routes.some(
+        (next) => (next !== route || to.length >= from.length) && overlaps(output, next.levels) && reachesCycle(next),
+      )
+      states.set(route, 'done')
+      return isFound
+    }
+    return routes.some(reachesCycle)
+  }
+
   /** Caps a message's QoS at the highest of the matching lines, if any matches. */
   qosOf(topic: string, published: number): Qos {
     let highest = -1

@@ -80,6 +80,7 @@ export interface ConnectorHost {
   readonly scopes: RunServices['scopes']
   readonly schemas: RunServices['schemas']
   readonly decompress: SourceServices['decompress']
+  readonly connectionsOf: SourceServices['connectionsOf']
   /** Undefined on a node that runs without AMQP. */
   readonly amqp: AmqpGateway | undefined
 }
@@ -408,6 +409,7 @@ export class Connectors implements Component {
         scopes,
         schemas: this.#host.schemas,
         decompress: this.#host.decompress,
+        connectionsOf: this.#host.connectionsOf,
         amqp: this.#host.amqp,
         messageBytesMax: this.#messageBytesMax,
         bufferBytes: () => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / Math.max(1, this.#runningCount)),

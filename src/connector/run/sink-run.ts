@@ -98,6 +98,7 @@ export interface RunServices {
   readonly fileAppends: Semaphore
   readonly scopes: Readonly<Record<'http' | 'connector', SourceScope>>
   readonly decompress: SourceServices['decompress']
+  readonly connectionsOf: SourceServices['connectionsOf']
   readonly amqp?: AmqpGateway | undefined
   /** A larger message can't be stored. */
   readonly messageBytesMax: number

@@ -62,6 +62,7 @@ export class SourceRun implements Run {
       socket: (address, handler) => sources.socket(address, handler),
       dialer: sources.dialer,
       decompress: services.decompress,
+      connectionsOf: services.connectionsOf,
       drain: services.amqp && this.#drainServicesOf(services.amqp),
       messageBytesMax,
     })

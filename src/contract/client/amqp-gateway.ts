@@ -69,8 +69,8 @@ export interface StoreResult {
 export interface LocalTarget {
   /** What would now keep out `message`, or without it every message. */
   check(message: RemoteMessage | undefined): Promise<Obstacle | undefined>
-  /** Stores the messages in order, without making a queue drop any. */
-  store(messages: readonly RemoteMessage[]): Promise<StoreResult>
+  /** Stores the messages in order, without making a queue drop any. `source` is their queue, if that is a local one. */
+  store(messages: readonly RemoteMessage[], source?: RemoteQueue): Promise<StoreResult>
 }
 
 export interface TopicForm {

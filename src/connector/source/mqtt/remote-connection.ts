@@ -39,6 +39,8 @@ export interface ConnectOptions
   readonly will?: IConnectPacket['will']
   /** The recorded packet ids belong to a session at another server. */
   readonly isOtherServer?: boolean
+  /** Asked after CONNACK, before any message. Resolves with why this server must not be used. */
+  readonly checkServer?: () => Promise<string | undefined>
 }
 
 export interface ConnectionOwner {
@@ -260,8 +262,8 @@ export class RemoteConnection implements SocketHandler, Receiver {
   }
 
   #connected(connack: IConnackPacket): void {
-    const { reasonCode, returnCode, sessionPresent, properties } = connack
-    const { keepAliveSeconds, isOtherServer } = this.#options
+    const { reasonCode, returnCode, properties } = connack
+    const { keepAliveSeconds, checkServer } = this.#options
     const code = reasonCode ?? returnCode ?? 0
     // A Server Keep Alive replaces the client's own [MQTT-3.2.2-21]. Pinging more often is allowed.
     this.#keepAliveSeconds = Math.min(properties?.serverKeepAlive || keepAliveSeconds, keepAliveSeconds)
@@ -271,7 +273,17 @@ export class RemoteConnection implements SocketHandler, Receiver {
     } else if (code !== 0) {
       const reason = properties?.reasonString ?? 'the remote broker refuses the connection'
       this.finish(CONFIG_ERRORS.includes(code) ? 'blocked' : 'retry', `${reason} (code ${code})`)
-    } else if (sessionPresent && isOtherServer !== true) this.#owner.connected(connack)
+    } else if (checkServer === undefined) this.#beginSession(connack)
+    else {
+      const checked = checkServer().then((problem) => {
+        if (problem !== undefined) this.finish('blocked', problem)
+      })
+      this.#holdFor(checked, () => this.#beginSession(connack))
+    }
+  }
+
+  #beginSession(connack: IConnackPacket): void {
+    if (connack.sessionPresent && this.#options.isOtherServer !== true) this.#owner.connected(connack)
     else {
       // A new session reuses packet ids.
       const isKnown = this.#stored.size > 0

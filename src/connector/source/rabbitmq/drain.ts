@@ -19,7 +19,7 @@ const NOTHING_REFUSED: ReadonlyMap<RemoteMessage, string> = new Map()
 
 export class Drain implements RemoteListener {
   readonly #clock: Clock
-  readonly #target: LocalTarget
+  readonly #target: Pick<LocalTarget, 'store'>
   readonly #services: DrainServices
   readonly #sleeper: Sleeper
   /** In delivery order. */
@@ -34,7 +34,7 @@ export class Drain implements RemoteListener {
   #isStopping = false
   #end: Obstacle | undefined
 
-  constructor(clock: Clock, target: LocalTarget, services: DrainServices) {
+  constructor(clock: Clock, target: Pick<LocalTarget, 'store'>, services: DrainServices) {
     this.#clock = clock
     this.#target = target
     this.#services = services

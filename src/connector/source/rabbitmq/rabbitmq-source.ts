@@ -27,7 +27,7 @@ class RabbitmqSource implements Source {
   constructor(settings: Settings, services: SourceServices) {
     this.#settings = settings
     this.#services = services
-    this.#remotes = remoteQueuesOf(settings, `robustmq connector ${services.name}`)
+    this.#remotes = remoteQueuesOf(settings, `robustmq connector ${services.name} of ${services.cluster}`)
     this.#sleeper = new Sleeper(services.clock)
   }
 
@@ -48,8 +48,13 @@ class RabbitmqSource implements Source {
       services.reportTrouble(isRefused ? { ...obstacle, reason: `${obstacle.reason}; ${STUCK_ADVICE}` } : obstacle)
       await this.#sleeper.sleep(RETRY_MS)
     }
+    let isLocal: boolean | undefined
+    const store: LocalTarget['store'] = async (messages) => {
+      isLocal ??= (await this.#services.connectionsOf('amqp', remote.connectionName)).length > 0
+      return await target.store(messages, isLocal ? remote : undefined)
+    }
     // An ingress counts what it publishes.
-    const drain = new Drain(clock, target, isTopic ? { ...services, reportStored: () => {} } : services)
+    const drain = isTopic ? new Drain(clock, target, { ...services, reportStored: () => {} }) : new Drain(clock, { store }, services)
     this.#drain = drain
     const end = await drain.run(services.amqp.consume(remote, drain))
     this.#stuck = drain.stuck

@@ -1,6 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements `AmqpGateway` for source connectors. Messages are routed like an operator's, and enter through the connectors' scope.
-import type { AmqpGateway, LocalAddress, LocalTarget, Obstacle, RemoteMessage, StoreResult } from '#contract/client/amqp-gateway'
+import type {
+  AmqpGateway,
+  LocalAddress,
+  LocalTarget,
+  Obstacle,
+  RemoteMessage,
+  RemoteQueue,
+  StoreResult,
+} from '#contract/client/amqp-gateway'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import { peekHeader } from '../codec/properties.ts'
@@ -46,14 +54,17 @@ class RoutingTarget implements LocalTarget {
     return obstacleOf((await this.#writer.fit(routed === undefined ? [] : [routed])).stop)
   }
 
-  async store(messages: readonly RemoteMessage[]): Promise<StoreResult> {
+  async store(messages: readonly RemoteMessage[], source?: RemoteQueue): Promise<StoreResult> {
     const refused = new Map<RemoteMessage, string>()
     const target = this.#find()
     if (target === undefined) return { stored: [], refused, obstacle: this.#missing() }
+    const origin = source && this.#deps.topology.catalog.queue(source.vhost, source.queue)
     const batch: Routed[] = []
     for (const message of messages) {
       const routed = this.#route(target, message)
       if (typeof routed === 'string') refused.set(message, routed)
+      else if (origin !== undefined && routed.targets.includes(origin))
+        refused.set(message, `url leads to this cluster, so messages would loop through the queue '${origin.name}'`)
       else batch.push(routed)
     }
     const { count, stop } = await this.#writer.write(batch)

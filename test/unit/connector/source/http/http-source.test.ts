@@ -33,6 +33,7 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
     clock,
     hashing,
     socket,
+    connectionsOf: async () => [],
     decompress: () => assert.fail('nothing is compressed'),
     messageBytesMax: 1 << 20,
   }

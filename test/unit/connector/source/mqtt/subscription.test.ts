@@ -36,6 +36,7 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     filtersBefore,
     clock,
     hashing: { hmac: () => Buffer.alloc(0), isEqual: () => false },
+    connectionsOf: async () => [],
     decompress: () => assert.fail('nothing is compressed'),
     messageBytesMax: 1000,
     socket: (to: SocketAddress, given: SocketHandler) => {
