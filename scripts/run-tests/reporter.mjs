@@ -4,6 +4,9 @@
 //   line := {outcome: passed | failed | skipped, name, endedMs, reason?, error?} | {outcome: warning, error} | {outcome: end}
 import { inspect } from 'node:util'
 
+// Bound at load: the next test may already run a simulation, which forbids the real clock.
+const now = performance.now.bind(performance)
+
 // The reporter interface of node:test asks for a default export.
 // biome-ignore lint/style/noDefaultExport: see above
 export default async function* report(events) {
@@ -37,7 +40,7 @@ function describe(type, data, names) {
   return {
     outcome: isSkipped ? 'skipped' : type === 'test:pass' ? 'passed' : 'failed',
     name: names.join(' > '),
-    endedMs: performance.now(),
+    endedMs: now(),
     reason: skip === true ? 'no reason was given' : skip,
     error: error === undefined ? undefined : inspect(error.cause ?? error, { colors: false, depth: 8 }),
   }
