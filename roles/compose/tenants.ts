@@ -27,7 +27,7 @@ import { composeQuotas } from './quotas.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
 
 export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers'> {
-  /** Those of `default`. */
+  /** The broker of `default`. */
   readonly broker: Broker
   readonly topics: TopicSettings
   readonly tenants: TenantTable

@@ -18,7 +18,7 @@ export interface RestorePorts extends Pick<Ports, 'disk' | 'clock' | 'random' | 
 export type RestoredPart = 'all' | 'metadata' | 'logs'
 
 export interface RestoreTarget extends DataPorts {
-  /** Of the only member of all groups. */
+  /** The configuration of the only member of all groups. */
   readonly config: Config
   /** For 'metadata', a loader may leave out the message logs. */
   readonly part: RestoredPart

@@ -4,9 +4,9 @@
 export interface MemberVersions {
   /** The members whose programs limit the cluster version: all but a minority of founders that have never started. */
   readonly members: readonly number[]
-  /** Those that last started on an older program. */
+  /** Members that last started on an older program. */
   readonly older: readonly number[]
-  /** Those that are still joining. */
+  /** Members that are still joining. */
   readonly unregistered: readonly number[]
 }
 

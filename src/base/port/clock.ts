@@ -33,7 +33,7 @@ export interface ExpiryClock {
   expiryTime(): number
   /** Undefined while `expiryTime` equals `realtime`. */
   hold(): Hold | undefined
-  /** Those that `expiryTime` has followed, oldest first. */
+  /** The corrections that `expiryTime` has followed, oldest first. */
   readonly corrections?: readonly Correction[]
 }
 

@@ -267,6 +267,6 @@ export interface EngineClient {
 export interface UnreleasedSequence {
   readonly sequence: number
   readonly log: LogId
-  /** Of its record; negative if an ancestor has it. May be absent, and usually is unless a restore has retired the sequence. */
+  /** The record's position, negative if an ancestor has it. Usually absent unless a restore has retired the sequence. */
   readonly position?: Position | undefined
 }

@@ -30,7 +30,7 @@ export interface Limit {
 
 export const NO_LIMIT: Limit = Object.freeze({ value: Number.POSITIVE_INFINITY, source: { kind: 'none' } as const })
 
-/** Of equal limits, both return the first. */
+/** `lower` and `higher` return the first of two equal limits. */
 export const lower = (a: Limit, b: Limit): Limit => (b.value < a.value ? b : a)
 export const higher = (a: Limit, b: Limit): Limit => (b.value > a.value ? b : a)
 
