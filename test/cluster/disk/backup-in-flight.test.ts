@@ -78,32 +78,6 @@ test('a resent QoS 2 message is dropped only if the backup has the same one unde
   await assertBacklog(node, ['load/a other', 'load/a payload', 'load/a same', 'load/a topic', 'load/b topic'])
 })
 
-test('a subscriber that awaits PUBREL from the lost node is released before its packet id is reused', async (context) => {
-  const directory = temporaryDirectory(context)
-  const old = await ServerProcess.start({ directory, context })
-  await subscribeAndLeave(old.port, 'reader', 2)
-  const node = await ServerProcess.start({ directory: await restore(context, await backUp(context, old, directory)), context })
-  await publish(node, 'sensor', ['load/a'], 'new')
-
-  const held = new Set([1, 40_000, 65_535])
-  const received: string[] = []
-  const { client } = await RawClient.connectPatiently(node.port, 'reader', { clean: false })
-  while (held.size > 0 || received.length === 0)
-    for (const packet of await client.drain()) {
-      const { messageId = 0 } = packet
-      if (packet.cmd === 'publish') {
-        assert.ok(!held.has(messageId), 'the client would discard the message')
-        held.add(messageId)
-        received.push(String(packet.payload))
-      } else held.delete(messageId)
-      client.send({ cmd: packet.cmd === 'publish' ? 'pubrec' : 'pubcomp', messageId })
-    }
-  await client.drain()
-  await client.disconnect()
-  assert.deepEqual(received, ['new'])
-  assert.deepEqual(await (await RawClient.connectPatiently(node.port, 'reader', { clean: false })).client.drain(), [])
-})
-
 test('a Kafka producer id that was issued after the backup is not issued again', async (context) => {
   const idFrom = async ({ kafkaPort }: { readonly kafkaPort: number }): Promise<number> => {
     const producer = new WireProducer(await WireClient.connect(context, kafkaPort), 'orders')

@@ -98,7 +98,6 @@ export class MqttClient {
   #sessionRequestedMs = 0
   #sessionBeganMs = Number.POSITIVE_INFINITY
   #acknowledging = false
-  #isServerRestored = false
 
   constructor(
     world: World,
@@ -191,7 +190,6 @@ export class MqttClient {
    */
   onRestore({ fromMs }: RestorePoint): void {
     this.drop('reset')
-    this.#isServerRestored = true
     this.#inbound.discard()
     this.#subscribed.clear()
     this.#confirmedMs = Math.min(this.#confirmedMs, this.#sessionRequestedMs)
@@ -387,11 +385,6 @@ export class MqttClient {
   }
 
   #released(id: number): void {
-    // A restored server releases every packet id. No application is involved in those, so they have no delay.
-    if (this.#isServerRestored && !this.#inbound.has(id)) {
-      this.#send({ cmd: 'pubcomp', messageId: id })
-      return
-    }
     const payload = this.#inbound.release(id)
     if (payload !== undefined) this.#observer.released?.(this.options.id, payload)
     this.#acknowledgeLater()

@@ -39,11 +39,10 @@ export async function resumeSession(
   const own = allowed.filter(({ filter }) => !isShared(filter))
   const session = new SessionCore(context, link, opened.session, scope, windowLimit)
   const concerned = new MatchingLogs(context.store)
-  const isFirstAfterRestore = previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED
   try {
     if (present) {
       await restoreSubscriptions(session, own, cursors, concerned, state?.isPortable === true)
-      await restoreReleases(session, isFirstAfterRestore)
+      await restoreReleases(session, previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED)
       for (const { packetId, log } of state?.unreleased ?? []) session.releases.restore(packetId, log)
     } else if (previous !== undefined) {
       context.shares.ended([previous.uid])
@@ -54,7 +53,7 @@ export async function resumeSession(
     // No await from here to CONNACK, so live delivery starts exactly where the cursors are restored.
     session.goLive()
     if (present) {
-      session.restore(cursors, concerned, isFirstAfterRestore && subscriptions.some(({ qos }) => qos === 2))
+      session.restore(cursors, concerned)
       session.shared.rejoin(memberships)
       const unfinished = own.filter(({ retainedAfter }) => retainedAfter !== undefined)
       const feeds = unfinished.map((subscription) => feedFor(session, subscription, concerned))

@@ -38,7 +38,6 @@ import { HeldPackets } from '../window/held-packets.ts'
 import { InboundReleases } from '../window/inbound-releases.ts'
 import { InboundWindow } from '../window/inbound-window.ts'
 import { OutboundWindow } from '../window/outbound-window.ts'
-import type { PacketIdSweep } from '../window/packet-id-sweep.ts'
 import { ChangeQueue } from './change-queue.ts'
 import type { DestinationCache } from './destination.ts'
 import { reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
@@ -330,7 +329,6 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       void this.#resends.run()
       return
     }
-    this.sweep?.start()
     if (this.outbound.counted > this.outbound.limit >> 1) return
     this.feeds.resume()
     this.consumer.resume()
@@ -442,16 +440,11 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   }
 
   /** Restores the stored cursors. `resume` resends in-flight messages before any others. */
-  restore(cursors: readonly Cursor[], concerned: MatchingLogs, needsSweep: boolean): void {
+  restore(cursors: readonly Cursor[], concerned: MatchingLogs): void {
     this.#resends = new SessionResends(this)
-    this.#resends.restore(cursors, needsSweep)
+    this.#resends.restore(cursors)
     this.cursors.restore(cursors, this.subscriptions.values(), concerned)
     this.memory?.restore(cursors, this.consumer.behind())
-  }
-
-  /** Set on a QoS 2 subscriber's first connection after a restore. */
-  get sweep(): PacketIdSweep | undefined {
-    return this.#resends?.sweep
   }
 
   // ---- messages from the client

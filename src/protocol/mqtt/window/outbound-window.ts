@@ -55,18 +55,12 @@ export class OutboundWindow {
     return this.#size - this.#exempt
   }
 
-  /** The id that `push` assigns next. One must be free. */
-  get unusedPacketId(): number {
-    let packetId = this.#lastPacketId
-    do packetId = nextPacketId(packetId)
-    while (this.#find(packetId) !== -1)
-    return packetId
-  }
-
   /** Adds a message and returns an unused packet id for it. `group` is its shared subscription's number, or 0. */
   push(log: LogId, position: Position, qos: 1 | 2, group = 0, retained = false): number {
     assert(!this.full, 'a message is sent only when the window has capacity')
-    const packetId = this.unusedPacketId
+    let packetId = this.#lastPacketId
+    do packetId = nextPacketId(packetId)
+    while (this.#find(packetId) !== -1)
     this.#put(packetId, qos | (retained ? RETAINED : 0), log, position, group)
     return packetId
   }
