@@ -37,7 +37,7 @@ export function explanationText({ settings, limits }: ExplanationReply): string 
 
 export function changeText({ id, summary, heldUntil, effects }: ChangeReply): string {
   const lines = effects.map(({ heldUntil: _, ...effect }) => `  then: ${effectText(effect)}\n`)
-  return `${printable(id)}  ${printable(summary)}\n  held until ${cellText(heldUntil, 'time', 0)} UTC\n${lines.join('')}`
+  return `${printable(id)}  ${printable(summary)}\n  held until ${cellText(heldUntil, 'time', 0)}\n${lines.join('')}`
 }
 
 function tableText(titles: readonly string[], rows: readonly (readonly string[])[]): string {

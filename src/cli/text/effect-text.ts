@@ -15,7 +15,7 @@ export function effectText({ message, estimate: { topics, messages, bytes } = {}
     bytes === undefined ? [] : cellText(bytes, 'bytes', 0),
   ].flat()
   const about = amounts.length === 0 ? '' : ` (about ${amounts.join(', ')})`
-  const hold = heldUntil === undefined ? '' : `; held until ${cellText(heldUntil, 'time', 0)} UTC, see robustmq ctl changes`
+  const hold = heldUntil === undefined ? '' : `; held until ${cellText(heldUntil, 'time', 0)}, see robustmq ctl changes`
   return printable(message) + about + hold
 }
 
