@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Estimates how many stored messages a shorter retention deletes. It reads a fixed number of small pages, spread evenly over the old
+// Estimates how many stored messages a shorter retention deletes. It reads a bounded number of small pages, spread evenly over the old
 // records of all logs, so its cost does not depend on the number of topics or messages (D-2720).
 
 import { LoopShare } from '#base/async/loop-share'
@@ -14,6 +14,8 @@ import { type AgeLoss, type TopicEffect, toEffect } from '#contract/topic/topic-
 
 const LOGS_MAX = 32
 const PAGES = 32
+/** A stride that is coprime to PAGES, so that sampling is spread out even if time ends it early. */
+const PAGE_ORDER = Array.from({ length: PAGES }, (_, at) => (at * 13) % PAGES)
 const PAGE = { bytesMax: 64 * 1024, recordsMax: 256, asStored: true }
 
 type Logs = Pick<EngineClient, 'logs' | 'extent' | 'positionAt' | 'read' | 'confirm'>
@@ -61,21 +63,29 @@ export class LossEstimator {
     if (spans === undefined) return undefined
     const positions = spans.reduce((sum, { from, to }) => sum + to - from, 0)
     const total = { messages: 0, bytes: 0, isComplete: true }
+    const step = Math.ceil(positions / PAGES)
+    // Leaves time for the pages in flight.
+    const stopMs = (this.#clock.monotonic() + deadlineMs) / 2
     const sampling = spans.map(async (span) => {
-      const step = Math.ceil(positions / PAGES)
-      for (let from = span.from; from < span.to && this.#clock.monotonic() < deadlineMs; from += step) {
-        const { messages, bytes, scale } = await this.#sample({ ...span, from, to: Math.min(from + step, span.to) }, filters, loss)
-        total.messages += messages * scale
-        total.bytes += bytes * scale
+      const sampled = { positions: 0, messages: 0, bytes: 0 }
+      for (const from of PAGE_ORDER.map((page) => span.from + page * step).filter((start) => start < span.to)) {
+        const to = Math.min(from + step, span.to)
+        const { messages, bytes, scale } = await this.#sample({ ...span, from, to }, filters, loss)
+        sampled.positions += to - from
+        sampled.messages += messages * scale
+        sampled.bytes += bytes * scale
         total.isComplete &&= scale === 1
+        if (this.#clock.monotonic() >= stopMs) break
       }
+      const scale = (span.to - span.from) / Math.max(1, sampled.positions)
+      total.messages += sampled.messages * scale
+      total.bytes += sampled.bytes * scale
+      total.isComplete &&= scale <= 1
     })
     await Promise.all(sampling)
     // A sample without a match does not show that there is none.
     const isUnknown = total.messages === 0 && !(total.isComplete && spans.every(({ weight }) => weight === 1))
-    return isUnknown || this.#clock.monotonic() >= deadlineMs
-      ? undefined
-      : { messages: Math.round(total.messages), bytes: Math.round(total.bytes) }
+    return isUnknown ? undefined : { messages: Math.round(total.messages), bytes: Math.round(total.bytes) }
   }
 
   /** Undefined if a log does not answer. */
