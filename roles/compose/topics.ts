@@ -6,6 +6,7 @@ import type { Ports } from '#base/port/ports'
 import type { Broker, BrokerDeps } from '#broker'
 import type { ChangeHolder } from '#contract/change/held-change'
 import type { TopicFacts } from '#contract/topic/explanation'
+import { Placements, planOf } from '#contract/topic/placement'
 import { storageQuotaOf } from '#contract/topic/storage-quota'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { MessagingEngine } from '#engine'
@@ -43,6 +44,7 @@ export function composeTopics(
   const apply = (resolver: TopicResolver): void => {
     // The engine comes first, because the broker then places its topics again.
     engine.setTopics(resolver)
+    engine.setPlacements(new Placements(planOf(resolver.policy, { isCluster: config.metaAddrs.length > 0 })))
     broker.setTopics(resolver)
   }
   const quota = () => (tenancy.kind === 'tenant' ? storageQuotaOf(tenancy.tenant()) : undefined)

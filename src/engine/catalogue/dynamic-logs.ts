@@ -21,10 +21,8 @@ export interface DynamicLogs {
   stop(): Promise<void>
   /** Returns or creates a dedicated log by its topic's qualified name. Undefined if the topic must use a stripe. */
   obtain(storage: StorageType, name: string): LogId | undefined
-  /** Returns or creates a topic's stripe. `archive` is set for an external topic. */
-  share(tenant: TenantId, storage: StorageType, topic: string, archive?: string): LogId
   /** Returns or creates a stripe by catalogue name, like `obtain`. */
-  obtainStripe(storage: StorageType, name: string): LogId
+  readonly obtainStripe: (storage: StorageType, name: string) => LogId
   /** Like `obtainStripe`, but resolves with the final id once the log is open. Errors are retriable. */
   createStripe(storage: StorageType, name: string): Promise<LogId>
   /** Returns or creates a partition's log, regardless of the log limit. Calls for one partition must not overlap. Errors are retriable. */

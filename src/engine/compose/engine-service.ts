@@ -15,6 +15,7 @@ import type { EngineClient, LogId, Position, StorageType } from '#contract/clien
 import type { PackedFormat } from '#contract/client/partition-client'
 import { STAMP_BYTES } from '#contract/record/external-record'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import { Placements, planOf } from '#contract/topic/placement'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { ReplicaMode } from '#raft'
 import { ArchiveOwner } from '../archive/archive-owner.ts'
@@ -487,6 +488,10 @@ export class EngineService implements Component {
         removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
         forgetOrigins: defineForgetOrigins(queries),
         abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
+        initialPlacements: (tenant) => {
+          const plan = planOf(this.#options.topics.policy, { isCluster: this.#cluster !== undefined })
+          return new Placements(tenant === DEFAULT_TENANT ? plan : { ...plan, rows: [] })
+        },
         setTopics: (tenant, topics) => this.#setTopics(tenant, topics),
         // Nothing is purged before the default tenant's holds are known.
         onHoldSource: (tenant) => tenant === DEFAULT_TENANT && this.#diskSpace?.start(),

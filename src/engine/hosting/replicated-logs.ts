@@ -14,11 +14,10 @@ import {
   PROVISIONAL_LOGS,
   type StorageType,
 } from '#contract/client/engine-client'
-import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
 import type { DynamicLogs } from '../catalogue/dynamic-logs.ts'
-import { qualifiedSet, stripeNamed } from '../catalogue/dynamic-stripe.ts'
+import { stripeNamed } from '../catalogue/dynamic-stripe.ts'
 import { describeNamed, type LogTable } from '../catalogue/log-table.ts'
 import { nameOfPartition, sharedLogNamed } from '../catalogue/partition-name.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
@@ -102,11 +101,6 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     let wanted = 0
     for (const pending of this.#pending.values()) if (pending.tenant === tenant) wanted++
     return this.#limit.admits({ existing: this.#table.limitedCountOf(tenant), wanted }) ? this.#request(storage, name) : undefined
-  }
-
-  share(tenant: TenantId, storage: StorageType, topic: string, archive?: string): LogId {
-    const set = stripeSetKeyOf({ ...this.#options.cluster.redundancyOf(tenant, topic), archive })
-    return this.#table.routes.logOf(storage, storage === 'memory' ? undefined : qualifiedSet(tenant, set), topic, this.obtainStripe)
   }
 
   readonly obtainStripe = (storage: StorageType, name: string): LogId => this.#knownAs(storage, name) ?? this.#request(storage, name)

@@ -11,10 +11,8 @@ import type { Probe } from '#base/port/probe'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { LogCatalogueClient } from '#contract/client/meta-client'
-import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { TenantId } from '#contract/record/tenant'
 import { type DynamicLogs, type LogGroups, type LogLifecycle, layoutOf } from '../catalogue/dynamic-logs.ts'
-import { qualifiedSet } from '../catalogue/dynamic-stripe.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import { nameOfPartition } from '../catalogue/partition-name.ts'
 import type { Stripe } from '../log/stripe.ts'
@@ -96,11 +94,6 @@ export class StandaloneLogs implements DynamicLogs {
     if (existing !== undefined || this.#stopping) return existing
     if (!this.#limit.admits({ existing: this.#table.limitedCountOf(unqualified(name).tenant) })) return undefined
     return this.#addNew(storage, name)
-  }
-
-  share(tenant: TenantId, storage: StorageType, topic: string, archive?: string): LogId {
-    const set = stripeSetKeyOf({ replicas: STRIPE_REPLICAS, archive })
-    return this.#table.routes.logOf(storage, qualifiedSet(tenant, set), topic, this.obtainStripe)
   }
 
   readonly obtainStripe = (storage: StorageType, name: string): LogId => this.#table.idOf(storage, name) ?? this.#addNew(storage, name)

@@ -10,6 +10,7 @@ import type { QueueClient } from '#contract/client/queue-client'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareClient } from '#contract/client/share-client'
+import type { Placements } from '#contract/topic/placement'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { TopicPlace } from '../topic/topic-locator.ts'
 
@@ -31,6 +32,7 @@ export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   setHoldSource(source: RetentionHoldSource): void
   /** Sets the topic settings, which outlast a view. Call it before the broker places its topics. */
   setTopics(topics: TopicResolver): void
+  setPlacements(placements: Placements): void
 }
 
 export interface TenantEngine extends MessagingEngine {

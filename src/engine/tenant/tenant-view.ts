@@ -31,10 +31,13 @@ import type { LogIntake } from '#contract/client/log-intake'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
+import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import type { Placements } from '#contract/topic/placement'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { DynamicLogs } from '../catalogue/dynamic-logs.ts'
+import { qualifiedSet } from '../catalogue/dynamic-stripe.ts'
 import type { LogQuery } from '../catalogue/log-queries.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import type { TenantScope } from '../catalogue/tenant-scope.ts'
@@ -87,6 +90,8 @@ export interface NodeLogs extends NodePartitions {
   readonly openRangeQueues: (tenant: TenantId) => RangeQueueService
   /** Drops the appends that wait for these logs. */
   readonly abandonAppends: (isAffected: (log: LogId) => boolean) => void
+  /** For the time until a tenant's settings are loaded. */
+  readonly initialPlacements: (tenant: TenantId) => Placements
   readonly setTopics: (tenant: TenantId, topics: TopicResolver) => void
   /** Called when a tenant's retention holds have become known. */
   readonly onHoldSource: (tenant: TenantId) => void
@@ -115,6 +120,7 @@ export class TenantView implements TenantEngine, TenantScope {
   /** The result of `logs`, and the table's list from which it was made. */
   #listed: { readonly source: readonly LogDescription[]; readonly logs: readonly LogDescription[] } | undefined
   #holdSource: RetentionHoldSource | undefined
+  #placements: Placements
   #isClosed = false
 
   constructor(tenant: TenantId, node: NodeLogs) {
@@ -122,6 +128,7 @@ export class TenantView implements TenantEngine, TenantScope {
     this.tenant = tenant
     this.#node = node
     this.#table = table
+    this.#placements = node.initialPlacements(tenant)
     this.#memoryLog = tenant === DEFAULT_TENANT ? undefined : { id: table.firstMemoryId, storage: 'memory', model: 'shared', tenant }
     this.feed = new TailFeed(ports, node.payloads, node.unpacker)
     this.feed.keepOrder(node.splits.lineage)
@@ -188,6 +195,10 @@ export class TenantView implements TenantEngine, TenantScope {
     if (!this.#isClosed) this.#node.setTopics(this.tenant, topics)
   }
 
+  setPlacements(placements: Placements): void {
+    this.#placements = placements
+  }
+
   setHoldSource(source: RetentionHoldSource): void {
     if (this.#isClosed) return
     this.#holdSource = (sink) => {
@@ -206,14 +217,13 @@ export class TenantView implements TenantEngine, TenantScope {
   }
 
   locate(filter: string, place: TopicPlace): Promise<readonly LogLocation[]> {
-    const { ports, table, cluster } = this.#node
+    const { ports, table } = this.#node
     const deps: TopicLocatorDeps = {
       tenant: this.tenant,
       clock: ports.clock,
       table,
       stores: (log, topic) => this.topics.stores(log, topic),
-      archiveOf: (topic) => this.#archiveOf(topic),
-      redundancyOf: (topic) => cluster?.redundancyOf(this.tenant, topic),
+      setOf: (topic) => this.#placements.of(topic).set,
     }
     return locateTopic(deps, filter, place)
   }
@@ -243,11 +253,13 @@ export class TenantView implements TenantEngine, TenantScope {
   logOf(storage: StorageType, topic: string, model: StorageModel = 'shared'): LogId {
     if (this.#isClosed) return this.#memoryLog?.id ?? NO_LOG
     const { logs } = this.#node
-    const archive = storage === 'memory' ? undefined : this.#archiveOf(topic)
-    const type = archive === undefined ? storage : 'segment'
+    const { set } = this.#placements.of(topic)
+    const type = storage === 'memory' || set.archive === undefined ? storage : 'segment'
     const name = model === 'shared' ? undefined : this.#dedicatedNameOf(topic)
     const dedicated = name === undefined ? undefined : logs.obtain(type, name)
-    return dedicated ?? (type === 'memory' ? this.#memoryLog?.id : undefined) ?? logs.share(this.tenant, type, topic, archive)
+    if (dedicated !== undefined) return dedicated
+    if (type === 'memory') return this.#memoryLog?.id ?? this.#table.routes.logOf(type, undefined, topic, logs.obtainStripe)
+    return this.#table.routes.logOf(type, qualifiedSet(this.tenant, stripeSetKeyOf(set)), topic, logs.obtainStripe)
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
@@ -413,10 +425,6 @@ export class TenantView implements TenantEngine, TenantScope {
   #dedicatedNameOf(topic: string): string | undefined {
     const name = qualified(this.tenant, topic)
     return topic.startsWith('#') || Buffer.byteLength(name) > TOPIC_BYTES_MAX ? undefined : name
-  }
-
-  #archiveOf(topic: string): string | undefined {
-    return this.tenant === DEFAULT_TENANT ? this.#node.externalTopics.archiveOfTopic(topic) : undefined
   }
 
   #afterUploads<Result>(publishers: readonly number[], sequence: number | undefined, work: () => Promise<Result>): Promise<Result> {

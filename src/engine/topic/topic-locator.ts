@@ -6,10 +6,9 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { hasWildcard } from '#base/topic-filter'
-import type { Redundancy } from '#contract/client/cluster/log-catalogue'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import { type LogId, PROVISIONAL_LOGS, type StorageModel, type StorageType } from '#contract/client/engine-client'
-import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
+import { type StripeSet, stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { TenantId } from '#contract/record/tenant'
 import { qualifiedSet } from '../catalogue/dynamic-stripe.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
@@ -22,9 +21,7 @@ export interface TopicLocatorDeps {
   readonly clock: Clock
   readonly table: LogTable
   readonly stores: (log: LogId, topic: string) => Promise<boolean>
-  readonly archiveOf: (topic: string) => string | undefined
-  /** Undefined on a standalone node. */
-  readonly redundancyOf: (topic: string) => Redundancy | undefined
+  readonly setOf: (topic: string) => StripeSet
 }
 
 /** Where the topic's settings send its messages. */
@@ -49,12 +46,11 @@ export async function locateTopic(deps: TopicLocatorDeps, filter: string, place:
   return [{ log: current, isCurrent: true, isInMemory }, ...(await Promise.all(others)).flat()]
 }
 
-function currentLogOf({ tenant, table, archiveOf, redundancyOf }: TopicLocatorDeps, topic: string, place: TopicPlace): LogId | undefined {
-  const archive = archiveOf(topic)
-  const storage = archive === undefined ? place.storage : 'segment'
+function currentLogOf({ tenant, table, setOf }: TopicLocatorDeps, topic: string, place: TopicPlace): LogId | undefined {
+  const set = setOf(topic)
+  const storage = set.archive === undefined ? place.storage : 'segment'
   if (place.model === 'independent') return table.idOf(storage, qualified(tenant, topic))
-  const set = stripeSetKeyOf({ replicas: STRIPE_REPLICAS, ...redundancyOf(topic), archive })
-  const log = table.routes.logOf(storage, qualifiedSet(tenant, set), topic, () => PROVISIONAL_LOGS)
+  const log = table.routes.logOf(storage, qualifiedSet(tenant, stripeSetKeyOf(set)), topic, () => PROVISIONAL_LOGS)
   return log === PROVISIONAL_LOGS ? undefined : log
 }
 

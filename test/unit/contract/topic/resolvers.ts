@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds resolvers for tests. Unless given, the defaults have no limits.
+import { Placements, planOf } from '#contract/topic/placement'
 import type { PolicyInputs, PolicyRow, TopicDefaults } from '#contract/topic/policy-inputs'
 import { TopicPolicy } from '#contract/topic/topic-policy'
 import { TopicResolver } from '#contract/topic/topic-resolver'
@@ -22,3 +23,6 @@ export const resolverOf = (
   defaults: Partial<TopicDefaults> = {},
   archives: PolicyInputs['archives'] = [],
 ): TopicResolver => new TopicResolver(new TopicPolicy({ rows, defaults: { ...DEFAULTS, ...defaults }, unset: [], archives }, false))
+
+export const placementsOf = (rows: readonly PolicyRow[] = [], defaults: Partial<TopicDefaults> = {}): Placements =>
+  new Placements(planOf(resolverOf(rows, defaults).policy, { isCluster: true }))

@@ -7,7 +7,7 @@ import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { ArchiveOptions } from '#engine'
 import { SimRandom } from '../../../sim/world/random.ts'
-import { resolverOf } from '../../contract/topic/resolvers.ts'
+import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
 import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
 import { MemoryStore } from './memory-store.ts'
 import { RootKv } from './root-kv.ts'
@@ -51,6 +51,7 @@ export class ArchivingNode {
     this.#tables = tables
     this.archives.setTopics(resolverOf(tables))
     this.engine.externalTopics.setTopics(resolverOf(tables))
+    this.engine.defaultTenant.setPlacements(placementsOf(tables))
   }
 
   /** Like a reload that gives the archive 'cold' another location. */

@@ -11,7 +11,7 @@ import type { RpcClient } from '#contract/client/cluster/rpc'
 import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ReplicaCounts } from '#engine'
 import { StripeMachine } from '../../../../src/engine/log/stripe-machine.ts'
-import { resolverOf } from '../../contract/topic/resolvers.ts'
+import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
 import { survivorsOf } from '../../garbage.ts'
 import { batchOf, EngineNode, RecordingSink, type SampleRecord, settled } from '../engine-node.ts'
 import { partitionOf } from '../partition/partition-node.ts'
@@ -193,8 +193,8 @@ test('topics with a different replica count share separate stripes that all subs
   const old = node.append(usual, batchOf([sample('1')]))
   await completeCreation(node)
   await node.group(usual).commit()
-  replicas.setTopics(
-    resolverOf([
+  node.engine.defaultTenant.setPlacements(
+    placementsOf([
       { filter: 'a', replicas: 1 },
       { filter: 'c', replicas: 1 },
     ]),
@@ -238,7 +238,8 @@ test('topics with a different replica count share separate stripes that all subs
 })
 
 test('messages in memory belong to their node, whatever the number of replicas', async () => {
-  const node = await startNode(new FakeDirectory(), {}, new ReplicaCounts(resolverOf([], { replicas: 5 })))
+  const node = await startNode(new FakeDirectory())
+  node.engine.defaultTenant.setPlacements(placementsOf([], { replicas: 5 }))
   assert.equal(node.engine.defaultTenant.logOf('memory', 'a'), 1)
 })
 
@@ -312,6 +313,7 @@ test('a removed log that this node led leaves neither its state nor its tail in 
 test('one copy applies to stripes, dedicated logs and partitions with one replica, but never to queues or streams', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory, {}, new ReplicaCounts(resolverOf([{ filter: 'kept', copies: 3 }], { replicas: 1, copies: 1 })))
+  node.engine.defaultTenant.setPlacements(placementsOf([{ filter: 'kept', copies: 3 }], { replicas: 1, copies: 1 }))
   node.engine.defaultTenant.logOf('segment', 'a')
   node.engine.defaultTenant.logOf('segment', 'kept')
   node.engine.defaultTenant.logOf('segment', 'own', 'independent')
