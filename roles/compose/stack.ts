@@ -62,7 +62,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
   return {
     broker,
     topics: topics.settings,
-    settings: [topics.settings, connectors.definitions, sites.definitions],
+    settings: [broker.shared.messaging.views, topics.settings, connectors.definitions, sites.definitions],
     components: [...broker.components, holds, connectors, sites, searches, topics.changes],
     routes: [...broker.routes, ...topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,

@@ -238,6 +238,7 @@ export class Broker implements Component {
     const reload = (config: Config): void => {
       this.#config = this.#ownPartOf(config)
       this.shared.scopes.reload(config)
+      this.shared.messaging.views.setConfig(this.#config)
     }
     return { name: 'broker configuration', start: async () => {}, stop: async () => {}, reload }
   }

@@ -5,13 +5,15 @@ import { type Effects, sentence } from '../api/admin-api.ts'
 import type { Effect } from '../api/types.ts'
 import { formatBytes, formatCount, formatTime } from './format.ts'
 
+const MILD_KINDS: readonly Effect['kind'][] = ['no-effect', 'order-changes', 'notice']
+
 export function EffectList({ effects }: { readonly effects: Effects }) {
   if (effects === 'unknown') return <p class="notice warn effects">The node could not say what this change would delete or open.</p>
   if (effects.length === 0) return null
   return (
     <ul class="concerns effects" aria-label="Effects">
       {effects.map(({ kind, message, estimate, heldUntil }) => (
-        <li key={message} class={kind === 'no-effect' || heldUntil !== undefined ? 'warn' : 'bad'}>
+        <li key={message} class={MILD_KINDS.includes(kind) || heldUntil !== undefined ? 'warn' : 'bad'}>
           {sentence(message + estimateText(estimate))}
           {heldUntil !== undefined && ` This waits until ${formatTime(heldUntil)}, and can be undone under Held changes.`}
         </li>

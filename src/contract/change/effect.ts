@@ -12,6 +12,10 @@ export const EFFECT_KINDS = [
   'access-widens',
   /** A setting is accepted, but another one decides. */
   'no-effect',
+  /** Messages that arrived in order may overtake each other. */
+  'order-changes',
+  /** Nothing is lost or opened, but the result may be unexpected. */
+  'notice',
 ] as const
 
 export type EffectKind = (typeof EFFECT_KINDS)[number]
