@@ -5,9 +5,9 @@ import type { Config } from '#base/config/schema'
 import { expiryTime } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
+import type { MetaClient } from '#contract/client/meta-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ShareClient } from '#contract/client/share-client'
-import type { TenantMeta } from '#contract/client/tenant-meta'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { CursorSaver } from './consumer/cursor-saver.ts'
 import { RetryingReads } from './consumer/retrying-reads.ts'
@@ -26,7 +26,7 @@ import { type ClusterShareDeps, ClusterShares } from './share/cluster/cluster-sh
 import type { ShareEvents } from './share/share-group.ts'
 import { ShareGroups, type ShareMetrics, type ShareSettings } from './share/share-groups.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
-import { ViewRegistry } from './view/view-registry.ts'
+import { type ViewMeta, ViewRegistry } from './view/view-registry.ts'
 
 /** The messaging services of one node, shared by all protocols. */
 export interface Messaging {
@@ -76,7 +76,7 @@ export interface MessagingHost {
 export function composeMessaging(
   ports: Ports,
   config: Config,
-  meta: TenantMeta,
+  meta: MetaClient & ViewMeta,
   store: ShardStore & ShareClient,
   host: MessagingHost,
 ): Messaging {

@@ -44,11 +44,11 @@ const keyOf = ({ protocol, name }: ViewName): string => `${protocol}/${name}`
 
 export const describeView = ({ protocol, name }: ViewName): string => `the ${VIEW_NOUNS[protocol]} '${name}'`
 
-type Meta = Pick<TenantMeta, 'tables' | 'supportsFormat10'>
+export type ViewMeta = Pick<TenantMeta, 'tables' | 'supportsFormat10'>
 
 export class ViewRegistry implements Component {
   readonly name = 'views'
-  readonly #meta: Meta
+  readonly #meta: ViewMeta
   readonly #router: Pick<ShardRouter, 'forceDurable'>
   readonly #random: Random
   readonly #table: SerialTable<View>
@@ -58,7 +58,7 @@ export class ViewRegistry implements Component {
   #all: readonly View[] = []
   readonly #byName: Partial<Record<ViewProtocol, ReadonlyMap<string, View>>> = {}
 
-  constructor(config: Config, meta: Meta, router: Pick<ShardRouter, 'forceDurable'>, random: Random) {
+  constructor(config: Config, meta: ViewMeta, router: Pick<ShardRouter, 'forceDurable'>, random: Random) {
     this.#meta = meta
     this.#router = router
     this.#random = random
