@@ -2,7 +2,7 @@
 // Resolves the group and stripe counts, which must match on all nodes. Counts that are not configured come from the node's data or
 // from the cluster it joins: data created with other counts could never join.
 
-import { type ClusterGroupCounts, findCountMismatch, groupCountsOf, withGroupCounts } from '#base/config/group-counts'
+import { type ClusterGroupCounts, findCountMismatch, groupCountsOf, initialGroupCounts, withGroupCounts } from '#base/config/group-counts'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -17,10 +17,10 @@ import { queryMembers, type StartupPorts } from './member-query.ts'
 const QUERY_TIMEOUT_MS = 5_000
 const WAITING = { status: 'waiting to join the cluster', logged: 'waiting to join the cluster' }
 
-/** Applies the counts recorded in the node's data, if there is any. */
+/** Applies the counts recorded in the node's data, or else those of a new installation. */
 export async function withStoredCounts(files: FileReader, loaded: LoadedConfig): Promise<LoadedConfig> {
   const identity = await identityOf(files, loaded.config.dataPath)
-  return identity === undefined ? loaded : withGroupCounts(loaded, identity.settings, 'the data')
+  return withGroupCounts(loaded, identity?.settings ?? initialGroupCounts(loaded.config), 'the data')
 }
 
 /**

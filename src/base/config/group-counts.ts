@@ -27,6 +27,13 @@ export function groupCountsOf({ roles, meta, engine }: Config): ClusterGroupCoun
   return hasLogs(roles) ? numbers.set(GROUP_COUNT_KEYS.stripes, engine.stripes) : numbers
 }
 
+/**
+ * The counts of a new data directory that differ from the defaults. One stripe keeps the order across topics, and a standalone node has
+ * no other node to spread stripes over. A file with a Kafka view keeps the default, which is the view's partition count (D-2830).
+ */
+export const initialGroupCounts = ({ metaAddrs, kafka }: Config): ClusterGroupCounts =>
+  new Map(metaAddrs.length === 0 && kafka.topic.length === 0 ? [[GROUP_COUNT_KEYS.stripes, 1]] : [])
+
 /** The first key whose values differ. */
 export function findCountMismatch(
   own: ClusterGroupCounts,

@@ -146,7 +146,7 @@ export const SCHEMA = section('', {
       min: 1,
       max: 64,
       fixed: true,
-      text: 'Initial number of shared logs per storage type.',
+      text: 'Initial number of shared logs per storage type. If omitted, existing data keeps its number, and a new standalone node without a [[kafka.topic]] view has 1.',
     }),
     memoryBytes: size({
       default: '64MiB',

@@ -24,7 +24,7 @@ interface Layout {
 const LAYOUTS: Readonly<Record<string, (context: TestContext) => Promise<Layout>>> = {
   'a standalone node': async (context) => {
     const listeners = await chooseListeners()
-    const settings = [...SETTINGS, ...listenerSettings(listeners)]
+    const settings = [...SETTINGS, `engine.stripes=${INITIAL.stripes}`, ...listenerSettings(listeners)]
     const process = await ServerProcess.start({ directory: temporaryDirectory(context), settings, context })
     return { brokers: [{ ...listeners, process }], admin: process }
   },
