@@ -91,7 +91,9 @@ export class KvLedger {
   }
 }
 
+const INTERNAL_KEYS = ['created-at-version', 'upgrade-elapsed-ms']
+
 /** Whether a key is internal, such as the list of dead brokers. Only internal keys have a path prefix. */
-const isInternalKey = ({ item }: KvEvent): boolean => item.key.includes('/')
+const isInternalKey = ({ item }: KvEvent): boolean => item.key.includes('/') || INTERNAL_KEYS.includes(item.key.toString())
 
 const writtenValue = ({ item }: KvEvent): number => Number(item.value.toString())
