@@ -16,6 +16,7 @@ import {
   explainRoute,
   HeldChanges,
   LossEstimator,
+  OrderRollout,
   TopicEditor,
   TopicHolds,
   TopicSettings,
@@ -29,6 +30,7 @@ interface TopicsDeps {
   readonly meta: TenantMeta
   readonly engine: MessagingEngine
   readonly broker: Broker
+  readonly nodes: BrokerDeps['nodes']
   readonly archives: NodeArchives | undefined
   readonly facts: ConfigFacts
   readonly tenancy: BrokerDeps['tenancy']
@@ -37,7 +39,7 @@ interface TopicsDeps {
 /** `holders` are the other components that hold changes. */
 export function composeTopics(
   config: Config,
-  { ports, meta, engine, broker, archives, facts, tenancy }: TopicsDeps,
+  { ports, meta, engine, broker, nodes, archives, facts, tenancy }: TopicsDeps,
   holders: readonly ChangeHolder[],
 ) {
   const partitionedTopics = () => broker.protocols.flatMap((protocol) => protocol.partitionedTopics?.() ?? [])
@@ -48,7 +50,16 @@ export function composeTopics(
     broker.setTopics(resolver)
   }
   const quota = () => (tenancy.kind === 'tenant' ? storageQuotaOf(tenancy.tenant()) : undefined)
-  const settings = new TopicSettings(config, { ...facts, ports, meta, archives, partitionedTopics, quota, apply })
+  const rollout: OrderRollout = new OrderRollout({
+    ports,
+    meta,
+    nodes,
+    views: broker.shared.messaging.views,
+    isEngine: config.roles.includes('engine'),
+    onChange: () => settings.onOrderKeysChanged(),
+  })
+  const order = { orderKeys: () => rollout.keys, stripes: () => engine.lineage.count }
+  const settings = new TopicSettings(config, { ...facts, ...order, ports, meta, archives, partitionedTopics, quota, apply })
   const editor = new TopicEditor(meta, settings, (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row))
   const changes = new HeldChanges([
     new TopicHolds(settings, editor),
@@ -58,10 +69,12 @@ export function composeTopics(
   const factsOf = (topic: string): TopicFacts => ({
     partitions: partitionedTopics().find(({ name }) => name === topic),
     isCluster: config.metaAddrs.length > 0,
+    hasOneStripe: order.stripes() === 1,
     isForcedDurable: broker.shared.messaging.router.isForcedDurable(topic),
   })
   const estimator = new LossEstimator(ports.clock, engine)
   return {
+    rollout,
     settings,
     changes,
     routes: [...topicSettingsRoutes(editor, estimator), explainRoute(settings, changes, factsOf), ...changeRoutes(changes, estimator)],

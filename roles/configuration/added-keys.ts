@@ -15,6 +15,7 @@ export const ADDED_KEYS: readonly string[] = [
   'security.protect_kafka_topics',
   'tenant[].keepUnread',
   'topic[].inherit',
+  'topic[].orderBy',
 ]
 
 /** The added keys that the operator has set. */

@@ -64,4 +64,5 @@ export interface EngineMachine extends LogDescription {
 }
 
 /** Without `tables`, the stripes cannot be split. */
-export type EngineMeta = Pick<MetaClient, 'retain'> & LogCatalogueClient & { readonly tables?: SplitOptions['tables'] }
+export type EngineMeta = Pick<MetaClient, 'retain'> &
+  LogCatalogueClient & { readonly isUpgraded?: boolean; readonly tables?: SplitOptions['tables'] }

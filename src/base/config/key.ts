@@ -223,22 +223,25 @@ function numberOf(value: unknown): number | undefined {
   return typeof number === 'number' && Number.isSafeInteger(number) ? number : undefined
 }
 
-/** A non-empty list of distinct integers. */
-export function integers(options: KeyOptions<readonly number[]> & IntegerRange): Key<readonly number[]>
-export function integers(options: ColumnOptions<readonly number[]> & IntegerRange): Column<readonly number[]>
+type IntegerList = IntegerRange & { readonly mayBeEmpty?: boolean }
+
+/** A list of distinct integers, also as a string: "2,4" or "[2, 4]". */
+export function integers(options: KeyOptions<readonly number[]> & IntegerList): Key<readonly number[]>
+export function integers(options: ColumnOptions<readonly number[]> & IntegerList): Column<readonly number[]>
 export function integers(
-  options: (KeyOptions<readonly number[]> | ColumnOptions<readonly number[]>) & IntegerRange,
+  options: (KeyOptions<readonly number[]> | ColumnOptions<readonly number[]>) & IntegerList,
 ): Key<readonly number[]> | Column<readonly number[]> {
-  const { min, max } = options
+  const { min, max, mayBeEmpty = false } = options
   const isMember = (value: number | undefined): value is number => value !== undefined && value >= min && value <= max
   const parse = (value: unknown): readonly number[] | undefined => {
+    if (typeof value === 'string') return parse(/^\s*\[\s*\]\s*$/.test(value) ? [] : splitList(value))
     const members = (Array.isArray(value) ? value : [value]).map(numberOf)
-    return members.length > 0 && members.every(isMember) && new Set(members).size === members.length ? members : undefined
+    return (mayBeEmpty || members.length > 0) && members.every(isMember) && new Set(members).size === members.length ? members : undefined
   }
   return entry(options, {
     expected: `a list of distinct integers from ${min} to ${max}`,
     parse,
-    parseText: (value) => parse(splitList(value)),
+    parseText: parse,
     format: (value) => `[${value.join(', ')}]`,
   })
 }

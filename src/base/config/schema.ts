@@ -8,6 +8,7 @@ import {
   choice,
   duration,
   integer,
+  integers,
   type Key,
   list,
   optional,
@@ -447,6 +448,15 @@ export const SCHEMA = section('', {
           max: 3,
           isOdd: true,
           text: 'Overrides engine.default_copies. 1 needs replicas = 1.',
+        }),
+      ),
+      orderBy: optional(
+        integers({
+          example: [2, 4],
+          min: 1,
+          max: 32,
+          mayBeEmpty: true,
+          text: 'Topics that agree in these levels, counted from 1, share a log and keep the order of each publisher; [] joins all matching topics. The default for spBv1.0/# is [2, 4].',
         }),
       ),
       offline: optional(

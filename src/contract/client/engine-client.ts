@@ -45,6 +45,8 @@ export interface LogDescription {
   readonly archive?: string | undefined
   /** Zero-based index within the set. */
   readonly index?: number
+  /** See `StripeSet`. */
+  readonly orderBy?: readonly number[] | undefined
   /** Set for a queue log, which only `QueueClient` uses. `logs` omits it, and no filter matches its records. */
   readonly holdsQueues?: true
   /** Set for a log that partitions share. Readers treat it as a stripe, but no topic is routed to it. It has `replicas` and `copies`. */

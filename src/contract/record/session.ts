@@ -53,7 +53,7 @@ export const EPOCHS_SKIPPED = 2 ** 32
 
 export const PACKET_ID_MAX = 0xffff
 /** Above all packet ids, so that a will message never collides with a publish of its session. */
-const WILL_SEQUENCE = 0x10000
+export const WILL_SEQUENCE = 0x10000
 /** Keeps will sequences below 2^31, where delayed messages start. Epochs this far apart never have pending wills at once. */
 const WILL_EPOCHS = 0x7fff0000
 /** A restore retires an unreleased packet id by adding this, so that the id deduplicates no new message (D-2505). */

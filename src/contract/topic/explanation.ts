@@ -3,7 +3,8 @@
 import { snakeCase } from '#base/config/schema'
 import { STRIPE_REPLICAS } from '../client/stripe-set.ts'
 import { describeSource, formatLimit, type Limit, type SettingKey, type Unit } from './limit.ts'
-import { canArchive, type LogKind, type PartitionedTopic, retentionLimitOf } from './topic-policy.ts'
+import { formatOrderBy, orderKeyOf } from './order-key.ts'
+import { canArchive, type LogKind, type PartitionedTopic, type ResolvedTopic, retentionLimitOf } from './topic-policy.ts'
 import type { TopicResolver } from './topic-resolver.ts'
 
 /**
@@ -35,6 +36,7 @@ export interface TopicFacts {
   /** Set for a Kafka topic. */
   readonly partitions: PartitionedTopic | undefined
   readonly isCluster: boolean
+  readonly hasOneStripe?: boolean
   /** A connector, a view or a binding reads the topic from its log, so every message is stored on disk. */
   readonly isForcedDurable: boolean
 }
@@ -49,7 +51,7 @@ export function explainTopic(resolver: TopicResolver, topic: string, facts: Topi
 function settingsOf(
   resolver: TopicResolver,
   topic: string,
-  { partitions, isCluster, isForcedDurable }: TopicFacts,
+  { partitions, isCluster, hasOneStripe = false, isForcedDurable }: TopicFacts,
 ): readonly ExplainedSetting[] {
   const settings = resolver.resolve(topic)
   const line = (key: SettingKey, value: unknown, source?: string | false): ExplainedSetting => ({
@@ -82,8 +84,20 @@ function settingsOf(
     line('schema', schema, schema !== settings.own('schema') && 'system topics are not validated'),
     ...(schema === undefined ? [] : [line('onInvalid', settings.own('onInvalid') ?? 'reject')]),
     ...(partitions ? [] : [stored('offline', false, true), stored('storeQos0', false, true), line('maxQos', settings.own('maxQos') ?? 2)]),
-    { name: 'order', value: partitions ? 'per partition' : 'per topic', source: partitions ? kafka : 'always' },
+    { name: 'order', ...(partitions ? { value: 'per partition', source: kafka } : orderOf(settings, topic, hasOneStripe)) },
   ]
+}
+
+function orderOf(settings: ResolvedTopic, topic: string, hasOneStripe: boolean): Omit<ExplainedSetting, 'name'> {
+  const orderBy = settings.policy.orderOf(topic, settings)
+  const isSet = settings.own('orderBy') !== undefined
+  if (orderBy !== undefined) {
+    const value = `across topics with ${formatOrderBy(orderBy)}${orderBy.length === 0 ? '' : ` and the key '${orderKeyOf(topic, orderBy)}'`}`
+    return { value, source: isSet ? describeSource(settings.sourceOf('orderBy')) : 'the default for Sparkplug' }
+  }
+  if (settings.value('model') === 'independent') return { value: 'per topic', source: describeSource(settings.sourceOf('model')) }
+  if (hasOneStripe) return { value: 'across topics with the same storage settings', source: 'one stripe' }
+  return { value: 'per topic', source: isSet ? 'order_by waits until the upgrade is finalized' : 'several stripes, and no order_by' }
 }
 
 const explained = (name: string, removes: ExplainedLimit['removes'], unit: Unit, { value, source, heldBy }: Limit): ExplainedLimit => ({

@@ -4,6 +4,7 @@
 import { isInternalTopic } from '#base/topic-filter'
 import type { StorageModel, StorageType } from '../client/engine-client.ts'
 import { STRIPE_REPLICAS, type StripeSet } from '../client/stripe-set.ts'
+import { SPARKPLUG } from './order-key.ts'
 import type { PolicyRow, TopicDefaults } from './policy-inputs.ts'
 import { TopicPolicy } from './topic-policy.ts'
 
@@ -26,19 +27,22 @@ export interface PlacementPlan {
   /** In match order. */
   readonly rows: readonly PolicyRow[]
   readonly defaults: Pick<TopicDefaults, 'storage' | 'model' | 'replicas' | 'copies'>
+  /** Sparkplug topics without `order_by` have stripes of their own, because the others of an upgraded installation hash whole topics. */
+  readonly movesSparkplug?: true
 }
 
-const STANDALONE_KEYS = ['storage', 'archive', 'model'] as const
+const STANDALONE_KEYS = ['storage', 'archive', 'model', 'orderBy'] as const
 const CLUSTER_KEYS = [...STANDALONE_KEYS, 'replicas', 'copies'] as const
 const STANDALONE_REDUNDANCY = { replicas: STRIPE_REPLICAS, copies: STRIPE_REPLICAS }
 const OTHER_DEFAULTS = { offline: true, storeQos0: false, maxAge: 0, maxBytes: 0, offlineAge: 0, offlineMessages: 0 }
 
 /** A row without placement keys is kept only if it can hide a later one that has some. */
-export function planOf({ inputs: { rows, defaults } }: TopicPolicy, { isCluster }: PlacementFacts): PlacementPlan {
-  const keysOf = (row: PolicyRow) => (isCluster ? CLUSTER_KEYS : STANDALONE_KEYS).filter((key) => row[key] !== undefined)
+export function planOf({ inputs: { rows, defaults }, isUpgraded, orderKeys }: TopicPolicy, { isCluster }: PlacementFacts): PlacementPlan {
+  const keys = (isCluster ? CLUSTER_KEYS : STANDALONE_KEYS).filter((key) => key !== 'orderBy' || orderKeys !== 'none')
+  const keysOf = (row: PolicyRow) => keys.filter((key) => row[key] !== undefined)
   const places = (row: PolicyRow): boolean => keysOf(row).length > 0
   const { replicas, copies } = isCluster ? defaults : STANDALONE_REDUNDANCY
-  return {
+  const plan = {
     rows: rows
       .slice(0, rows.findLastIndex(places) + 1)
       .filter((row) => row.inherit !== true || places(row))
@@ -49,6 +53,9 @@ export function planOf({ inputs: { rows, defaults } }: TopicPolicy, { isCluster 
       })),
     defaults: { storage: defaults.storage, model: defaults.model, replicas, copies },
   }
+  if (!isUpgraded || orderKeys !== 'all') return plan
+  // The row only marks the region. It cannot carry the default, which an earlier row would hide.
+  return { ...plan, rows: [...plan.rows, { filter: SPARKPLUG.filter, inherit: true }], movesSparkplug: true }
 }
 
 export class Placements {
@@ -57,7 +64,11 @@ export class Placements {
 
   constructor(plan: PlacementPlan) {
     this.plan = plan
-    this.#policy = new TopicPolicy({ rows: plan.rows, defaults: { ...OTHER_DEFAULTS, ...plan.defaults }, unset: [], archives: [] }, false)
+    this.#policy = new TopicPolicy(
+      { rows: plan.rows, defaults: { ...OTHER_DEFAULTS, ...plan.defaults }, unset: [], archives: [] },
+      false,
+      plan.movesSparkplug ? 'all' : 'explicit',
+    )
   }
 
   /** The placement of a topic, or of a region (see `regionsOf`). Internal topics, such as AMQP streams, never have one copy. */
@@ -67,7 +78,12 @@ export class Placements {
     return {
       storage: settings.logStorage(false),
       model: settings.value('model'),
-      set: { replicas, copies: isInternalTopic(topic) ? undefined : copies, archive: settings.externalArchive },
+      set: {
+        replicas,
+        copies: isInternalTopic(topic) ? undefined : copies,
+        orderBy: this.#policy.orderOf(topic, settings),
+        archive: settings.externalArchive,
+      },
     }
   }
 }

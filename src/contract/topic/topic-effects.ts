@@ -37,7 +37,7 @@ export interface TopicEffect extends Effect {
 export const toEffect = ({ filters: _filters, loss: _loss, ...effect }: TopicEffect): Effect => effect
 
 /** An effect on one region. Its message is `subject 'filter': text`. */
-interface Finding extends Pick<TopicEffect, 'kind' | 'loss'> {
+export interface Finding extends Pick<TopicEffect, 'kind' | 'loss'> {
   readonly filter: string
   readonly subject: string
   readonly text: string
@@ -143,7 +143,7 @@ function lossesElsewhere(filter: string, a: TopicResolver, b: TopicResolver): re
   ]
 }
 
-const about = (filter: string, kind: EffectKind, text: string): Finding => ({ kind, filter, subject: 'topics', text })
+export const about = (filter: string, kind: EffectKind, text: string): Finding => ({ kind, filter, subject: 'topics', text })
 
 /** The effects of settings that are never held. */
 function weakenings(filter: string, was: ResolvedTopic, is: ResolvedTopic, isCluster: boolean): readonly Finding[] {
@@ -221,7 +221,7 @@ function overruledInPartitions(topic: PartitionedTopic, settings: ResolvedTopic,
 }
 
 /** One effect for all regions with the same finding. */
-function merge(findings: readonly Finding[]): readonly TopicEffect[] {
+export function merge(findings: readonly Finding[]): readonly TopicEffect[] {
   const groups = new Map<string, Finding & { readonly filters: string[] }>()
   for (const finding of findings) {
     const key = `${finding.subject}\0${finding.text}`

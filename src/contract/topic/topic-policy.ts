@@ -8,6 +8,7 @@ import type { Redundancy } from '../client/cluster/log-catalogue.ts'
 import type { StorageModel, StorageType } from '../client/engine-client.ts'
 import { copiesFor } from '../client/stripe-set.ts'
 import { higher, type Limit, lower, NO_LIMIT, SETTING_KEYS, type SettingKey, type Source } from './limit.ts'
+import { isSparkplug, type OrderBy, SPARKPLUG } from './order-key.ts'
 import type { PolicyInputs, PolicyRow, RetentionKey, TopicDefaults } from './policy-inputs.ts'
 
 /** Keys that are valid only in certain combinations. A row that sets one of a group inherits none of it. */
@@ -49,18 +50,23 @@ const decides = (row: PolicyRow, key: SettingKey): boolean =>
 /** Identifies a row across versions. A name has no space. */
 export const rowId = ({ name, filter }: PolicyRow): string => name ?? ` ${filter}`
 
+/** The ordering keys that apply: 'none' until an upgrade is finalized, and 'explicit' without the default for Sparkplug. */
+export type OrderKeys = 'none' | 'explicit' | 'all'
+
 export class TopicPolicy {
   readonly inputs: PolicyInputs
   /** The installation was created by a release in which `max_age` did not apply to the local records of Kafka topics. */
   readonly isUpgraded: boolean
+  readonly orderKeys: OrderKeys
   /** The settings of every topic that matches no row. */
   readonly unmatched: ResolvedTopic
   readonly #rows: FilterList<PolicyRow>
   #byId: ReadonlyMap<string, PolicyRow> | undefined
 
-  constructor(inputs: PolicyInputs, isUpgraded: boolean) {
+  constructor(inputs: PolicyInputs, isUpgraded: boolean, orderKeys: OrderKeys = isUpgraded ? 'none' : 'all') {
     this.inputs = inputs
     this.isUpgraded = isUpgraded
+    this.orderKeys = orderKeys
     this.unmatched = new ResolvedTopic(this, [])
     this.#rows = new FilterList(inputs.rows)
   }
@@ -73,6 +79,13 @@ export class TopicPolicy {
     if (rows.length === 0) return this.unmatched
     const last = rows.findIndex(({ inherit }) => inherit !== true)
     return new ResolvedTopic(this, last < 0 ? rows : rows.slice(0, last + 1))
+  }
+
+  /** The levels of the ordering key of a topic or region, ascending. Undefined if each topic is ordered only in itself. */
+  orderOf(topic: string, settings = this.resolve(topic)): OrderBy | undefined {
+    if (this.orderKeys === 'none' || settings.value('model') === 'independent') return undefined
+    const byDefault = this.orderKeys === 'all' && isSparkplug(topic) ? SPARKPLUG.orderBy : undefined
+    return settings.own('orderBy')?.toSorted((a, b) => a - b) ?? byDefault
   }
 
   /** The rows in which the first match gives a topic's value of `key`. */

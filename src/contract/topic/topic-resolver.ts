@@ -177,7 +177,7 @@ export class TopicResolver {
   /** For a tenant that is stopped, and so cannot record the change. Its side effects wait until the tenant runs again. */
   withDefaultsOf(config: Config): TopicResolver {
     const { defaults, unset } = inputsOf(config)
-    const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset }, this.policy.isUpgraded)
+    const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset }, this.policy.isUpgraded, this.policy.orderKeys)
     if (changedFilters(this.policy, policy).length === 0) return this
     return new TopicResolver(policy, [...this.holds, { id: PENDING, policy: this.policy }], this.formerOneCopy)
   }

@@ -13,7 +13,7 @@ const QUEUE_LOG_PREFIX = '#queues/'
 export interface DynamicStripe extends StripeSet {
   /** See `stripeSetKeyOf`. */
   readonly set?: string
-  /** The stripe's index in its set. A topic hashes to one index in all sets. */
+  /** The stripe's index in its set. */
   readonly index: number
 }
 
@@ -26,6 +26,10 @@ export function nameOfStripe(set: string | undefined, index: number): string {
   const { tenant, name: key } = unqualified(set ?? String(STRIPE_REPLICAS))
   return qualified(tenant, `#${key}/${index}`)
 }
+
+/** `set` is a result of `qualifiedSet`. */
+export const orderByOf = (set: string | undefined): StripeSet['orderBy'] =>
+  set === undefined ? undefined : parseStripeSetKey(unqualified(set).name)?.orderBy
 
 /** Undefined for the name of a topic. */
 export function stripeNamed(name: string): DynamicStripe | undefined {

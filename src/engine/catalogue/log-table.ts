@@ -79,11 +79,12 @@ export class LogTable {
   #switches = 0
 
   /** `create` is called for each initial stripe, by id. It returns nothing for a stripe that is opened later. */
-  constructor(stripeCount: number, create: (id: LogId, storage: StorageType) => Stripe | undefined) {
+  constructor(stripeCount: number, create: (id: LogId, storage: StorageType) => Stripe | undefined, isUpgraded = () => false) {
     assert(Number.isInteger(stripeCount) && stripeCount > 0, 'an engine has at least one stripe')
     this.routes = new StripeRoutes(stripeCount, {
       initialIdOf: (storage, index) => STORAGE_TYPES.indexOf(storage) * stripeCount + index,
       idOf: (storage, name) => this.idOf(storage, name),
+      isUpgraded,
     })
     for (const [kind, storage] of STORAGE_TYPES.entries())
       for (let index = 0; index < stripeCount; index++) {

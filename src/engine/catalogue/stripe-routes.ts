@@ -9,9 +9,10 @@ import type { StripeOrigin } from '#contract/client/engine-client'
 import { type LogDescription, type LogId, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
 import { firstModulusOf, parentIndexOf } from '#contract/client/stripe-lineage'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { isSparkplug } from '#contract/topic/order-key'
 import type { ChildRoute } from '../log/state/split-table.ts'
-import { topicHash } from '../log/topic/topic-hash.ts'
-import { nameOfStripe, qualifiedSet } from './dynamic-stripe.ts'
+import { stripeHash, topicHash } from '../log/topic/topic-hash.ts'
+import { nameOfStripe, orderByOf, qualifiedSet } from './dynamic-stripe.ts'
 import type { SplitRows } from './split-rows.ts'
 
 /** Identifies a stripe whether or not its log exists. */
@@ -40,6 +41,8 @@ export interface RouteListener {
 interface KnownLogs {
   initialIdOf(storage: StorageType, index: number): LogId
   idOf(storage: StorageType, name: string): LogId | undefined
+  /** See `TenantMeta`. */
+  isUpgraded(): boolean
 }
 
 const UNKNOWN_HANDOVER = { position: Number.POSITIVE_INFINITY, offsetBase: 0 }
@@ -114,9 +117,14 @@ export class StripeRoutes {
     return this.#rows?.markerOf(index) ?? this.idOf(this.markerAddressOf(index))
   }
 
+  /** Several memory logs add no throughput. Only an upgraded installation spreads topics over them, as its 0.2.0 nodes expect (D-2833). */
+  memoryLogOf(topic: string, isOrdered: boolean): LogId {
+    return this.#logs.initialIdOf('memory', this.#logs.isUpgraded() && !isOrdered ? topicHash(topic) % this.initialCount : 0)
+  }
+
   /** The log for a topic's next message. A stripe is created before its children, because its id decides whether it is split already. */
   logOf(storage: StorageType, set: string | undefined, topic: string, obtain: ObtainStripe): LogId {
-    const hash = topicHash(topic)
+    const hash = stripeHash(topic, orderByOf(set), this.#logs.isUpgraded())
     for (let index = hash % this.initialCount, modulus = this.initialCount; ; index = hash % modulus) {
       const log = this.idOf({ storage, set, index }) ?? obtain(storage, nameOfStripe(set, index))
       const lastChild = log < PROVISIONAL_LOGS ? this.#lastChildren.get(log) : undefined
@@ -129,14 +137,17 @@ export class StripeRoutes {
 
   /** The existing logs of a set that hold, or are about to hold, a topic's messages. */
   logsOf(storage: StorageType, set: string | undefined, topic: string): readonly LogId[] {
-    return this.#indexesOf(topic, storage === 'memory' ? this.initialCount : this.#begunCount).flatMap(
-      (index) => this.idOf({ storage, set, index }) ?? [],
-    )
+    if (storage === 'memory')
+      return set === undefined ? [...new Set([true, false].map((isOrdered) => this.memoryLogOf(topic, isOrdered)))] : []
+    // A restore without metadata cannot tell whether its messages come from an upgraded installation.
+    const hashes = (isSparkplug(topic) ? [true, false] : [true]).map((isUpgraded) => stripeHash(topic, orderByOf(set), isUpgraded))
+    const indexes = new Set(hashes.flatMap((hash) => this.#indexesOf(hash, this.#begunCount)))
+    return [...indexes].sort((a, b) => a - b).flatMap((index) => this.idOf({ storage, set, index }) ?? [])
   }
 
   /** The index that a name hashes to among the current count. */
   indexOf(name: string): number {
-    return this.#indexesOf(name, this.#count).at(-1) ?? 0
+    return this.#indexesOf(topicHash(name), this.#count).at(-1) ?? 0
   }
 
   /** The logs that must hand topics over to stripe `index`, or have done so. */
@@ -213,9 +224,8 @@ export class StripeRoutes {
     return routes
   }
 
-  /** The indexes that a name has hashed to while the count grew to `count`. */
-  #indexesOf(name: string, count: number): readonly number[] {
-    const hash = topicHash(name)
+  /** The indexes that a hash has led to while the count grew to `count`. */
+  #indexesOf(hash: number, count: number): readonly number[] {
     const indexes = [hash % this.initialCount]
     for (let modulus = 2 * this.initialCount; modulus / 2 < count && hash % modulus < count; modulus *= 2)
       if (hash % modulus !== indexes.at(-1)) indexes.push(hash % modulus)

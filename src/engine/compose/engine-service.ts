@@ -43,6 +43,7 @@ import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { tenantOf } from '../log/tenant-name.ts'
+import { stripeHash } from '../log/topic/topic-hash.ts'
 import { AppendGate } from '../maintenance/append-gate.ts'
 import { createSpaceReclaimer } from '../maintenance/create-space-reclaimer.ts'
 import { Maintenance } from '../maintenance/maintenance.ts'
@@ -149,10 +150,16 @@ export class EngineService implements Component {
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
-    const create: LogLifecycle['create'] = (log) =>
-      new Stripe(log.id, log.storage, stripeDepsOf(shares, log, listeners.inMemory), this.intakeEpochs)
-    this.#table = new LogTable(options.stripes, (id, storage) =>
-      cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' }),
+    const isUpgraded = (): boolean => meta.isUpgraded === true
+    const create: LogLifecycle['create'] = (log) => {
+      const stripe = new Stripe(log.id, log.storage, stripeDepsOf(shares, log, listeners.inMemory), this.intakeEpochs)
+      stripe.moved.hashOf = (topic) => stripeHash(topic, log.orderBy, isUpgraded())
+      return stripe
+    }
+    this.#table = new LogTable(
+      options.stripes,
+      (id, storage) => (cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' })),
+      isUpgraded,
     )
     this.#retentionIntervalMs = options.retentionIntervalMs
     const holds = holdSourcesOf(this.#table, () => this.#views)

@@ -258,7 +258,7 @@ export class TenantView implements TenantEngine, TenantScope {
     const name = model === 'shared' ? undefined : this.#dedicatedNameOf(topic)
     const dedicated = name === undefined ? undefined : logs.obtain(type, name)
     if (dedicated !== undefined) return dedicated
-    if (type === 'memory') return this.#memoryLog?.id ?? this.#table.routes.logOf(type, undefined, topic, logs.obtainStripe)
+    if (type === 'memory') return this.#memoryLog?.id ?? this.#table.routes.memoryLogOf(topic, set.orderBy !== undefined)
     return this.#table.routes.logOf(type, qualifiedSet(this.tenant, stripeSetKeyOf(set)), topic, logs.obtainStripe)
   }
 

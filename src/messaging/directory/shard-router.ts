@@ -24,6 +24,7 @@ export interface TopicRules {
   readonly maxQos: number
   readonly guard: PayloadGuard | undefined
   readonly storesAuthor: boolean
+  readonly isOrdered: boolean
 }
 
 /** Limits on the backlog of an offline session. */
@@ -189,7 +190,9 @@ export class ShardRouter {
     const settings = this.#topics.resolve(topic)
     const isForced = this.isForcedDurable(topic)
     const rules = settings.rows.length === 0 && !isForced ? this.#defaultRules : this.#ownRules(topic, settings, isForced)
-    return this.#authorFilters.first(topic) === undefined ? rules : { ...rules, storesAuthor: true }
+    const storesAuthor = this.#authorFilters.first(topic) !== undefined
+    const isOrdered = this.#topics.policy.orderOf(topic, settings) !== undefined
+    return storesAuthor || isOrdered ? { ...rules, storesAuthor, isOrdered } : rules
   }
 
   #ownRules(topic: string, settings: ResolvedTopic, isForced: boolean): TopicRules {
@@ -210,6 +213,7 @@ const rulesOf = (settings: ResolvedTopic, isForced: boolean, guard?: PayloadGuar
   maxQos: settings.own('maxQos') ?? QOS_MAX,
   guard,
   storesAuthor: false,
+  isOrdered: false,
 })
 
 /** Publishers cache their shard, so the shard itself checks the router's version and refreshes its placement on use. */
@@ -268,6 +272,10 @@ class PlacedShard implements Shard {
     return this.#policy.storesAuthor
   }
 
+  get isOrdered(): boolean {
+    return this.#policy.isOrdered
+  }
+
   #refresh(): void {
     if (this.#router.version !== this.#version) this.#reload()
   }
@@ -277,5 +285,9 @@ class PlacedShard implements Shard {
     this.#policy = this.#router.policyOf(this.topic)
     this.#durable = NO_LOG
     this.storedLog = NO_LOG
+    // An ordering key can change the memory log, and the former one must not pass for a stored log.
+    const wasUnstored = this.lastLog !== NO_LOG && this.lastLog === this.#transient
+    this.#transient = NO_LOG
+    if (wasUnstored) this.lastLog = this.transient
   }
 }

@@ -13,6 +13,8 @@ export interface Shard {
   readonly guard: PayloadGuard | undefined
   /** Whether records carry their publisher's client id and user name, as of the last `logFor` or `retained`. */
   readonly storesAuthor?: boolean
+  /** Whether the topic has an ordering key, as of the last `logFor` or `retained`. */
+  readonly isOrdered?: boolean
   /** The log for a non-retained message. May create a dedicated log, so call it only for a message that will be appended. */
   logFor(qos: number): LogId
   /** The log for retained messages, which is the durable one at any QoS. May also create the log. */

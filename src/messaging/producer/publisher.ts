@@ -9,10 +9,12 @@ import type { LogIntake } from '#contract/client/log-intake'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
 import { ATTRIBUTE, type RecordBatch } from '#contract/record/record-batch'
+import { WILL_SEQUENCE } from '#contract/record/session'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { BatchOwners, type PublishOwner } from './batch-owners.ts'
 import type { Draft } from './draft.ts'
+import { KeyOrder } from './key-order.ts'
 import { LagTracker } from './lag-tracker.ts'
 import type { RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
@@ -88,6 +90,9 @@ export class Publisher {
   #scheduled = false
   #pendingBytes = 0
   readonly #lagTracker: LagTracker
+  readonly #keyOrder: KeyOrder
+  /** The lane of the unstored messages with an ordering key, once there was one. */
+  #orderedInMemory: Lane | undefined
   readonly #ackLatency: AckLatencyMeter | undefined
   readonly #memory: Pick<Memory, 'noteBulk'> | undefined
 
@@ -106,6 +111,7 @@ export class Publisher {
     this.#invalidate = invalidate
     this.#quota = quota
     this.#lagTracker = lagTracker
+    this.#keyOrder = new KeyOrder(lagTracker)
     this.#ackLatency = ackLatency
     this.#memory = memory
     store.lineage.beforeRouteChange(() => this.#beforeSplit())
@@ -140,13 +146,17 @@ export class Publisher {
    */
   append(shard: Shard, draft: Draft, owner: PublishOwner | undefined, tag: number): LogId {
     let log = draft.logIn(shard)
+    const { isOrdered, lastLog } = shard
+    if ((isOrdered || draft.sequence >= WILL_SEQUENCE) && log === shard.transient && this.#mayOvertake(shard, draft)) log = shard.logFor(1)
     if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
     const lane = this.#laneOf(log) ?? this.#newLane(log)
+    if (isOrdered) this.#flushUnstored(lane)
     let topic = lane.builder.topic(shard.topic)
     if (topic < 0) {
       this.#submit(lane)
       topic = lane.builder.topic(shard.topic)
     }
+    if (isOrdered && !lane.isInMemory) this.#noteStored(shard, draft.publisher, lane, log !== lastLog)
     if (!lane.isInMemory && lane.builder.recordCount === 0) lane.intake = this.#store.intakeOf?.(log)
     if (draft.isPlain && shard.messageExpiryMs === undefined && shard.storesAuthor !== true)
       lane.builder.append(topic, draft.qos, draft.publisher, 0, -1, draft.headers, draft.bytes, draft.start, draft.end)
@@ -170,6 +180,28 @@ export class Publisher {
       this.#fullLanes = undefined
       for (const lane of full) if (lane.builder.recordCount > 0) this.#submit(lane)
     }
+  }
+
+  /** For an unstored message with an ordering key, or a will message, which with one stripe follows all of its client's messages. */
+  #mayOvertake({ isOrdered }: Shard, { publisher }: Draft): boolean {
+    if (isOrdered) return this.#keyOrder.mayOvertake(publisher)
+    const isBusy = (lane: Lane | undefined): boolean => lane?.isInMemory === false && lane.appends + lane.builder.recordCount > 0
+    return this.#store.lineage.count === 1 && (this.#lagTracker.any || this.#lanes.some(isBusy))
+  }
+
+  /** Keeps a stored message behind the unstored ones of other topics, as `#logInOrder` does within a topic. */
+  #flushUnstored(next: Lane): void {
+    const unstored = this.#orderedInMemory
+    if (next.isInMemory) this.#orderedInMemory = next
+    else if (unstored !== undefined && unstored.builder.recordCount > 0) this.#submit(unstored)
+  }
+
+  /** In a cluster, the first stored message of a publisher or topic also waits until other nodes have the unstored ones (D-467). */
+  #noteStored(shard: Shard, publisher: number, lane: Lane, isNewTopic: boolean): void {
+    const isFirst = this.#keyOrder.noteStored(publisher, lane) || isNewTopic
+    if (!isFirst || !this.#lagTracker.isClustered || this.#orderedInMemory === undefined) return
+    lane.switched ??= []
+    lane.switched.push(shard)
   }
 
   #appendWithFields(lane: Lane, topic: number, shard: Shard, draft: Draft, owner: PublishOwner | undefined): void {

@@ -92,8 +92,8 @@ export class TopicEditor {
     const entry = edit(entries)
     if (entry !== undefined) this.#meta.topicSettings.check(entry, entries)
     // Release 0.2.0 would ignore the whole entry.
-    if (entry !== undefined && valueIn(entry.table, 'inherit') !== undefined && !this.#meta.supportsFormat10)
-      throw refused(name, needsFinalizing('inherit'))
+    const added = entry && ['inherit', 'order_by'].find((key) => valueIn(entry.table, key) !== undefined)
+    if (added !== undefined && !this.#meta.supportsFormat10) throw refused(name, needsFinalizing(added))
     const settings = this.#settings
     if (settings === undefined) return { entry, effects: [] }
     const before = { ...settings.version, entries }

@@ -16,14 +16,17 @@ import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { Archives } from '#contract/client/pack-store'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
 import { withFormerOneCopy } from '#contract/topic/one-copy'
+import { orderEffects } from '#contract/topic/order-effects'
+import { Placements, planOf } from '#contract/topic/placement'
 import { inputsOf, type PolicyInputs, type PolicyRow } from '#contract/topic/policy-inputs'
 import type { StorageQuota } from '#contract/topic/storage-quota'
 import { immediateEffects, sideEffects, type TopicEffect } from '#contract/topic/topic-effects'
-import { type PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
+import { type OrderKeys, type PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import { type HeldPolicy, PENDING, TopicResolver } from '#contract/topic/topic-resolver'
 import { type HistoryState, type Hold, PolicyHistory, type SettingsVersion } from './policy-history.ts'
 
@@ -46,6 +49,9 @@ export interface TopicSettingsDeps extends ConfigFacts {
   readonly archives: Pick<Archives, 'all'> | undefined
   readonly partitionedTopics: () => readonly PartitionedTopic[]
   readonly quota?: () => StorageQuota | undefined
+  readonly orderKeys?: () => OrderKeys
+  /** The number of stripes in each set. */
+  readonly stripes?: () => number
   readonly apply: (resolver: TopicResolver) => void
 }
 
@@ -113,9 +119,15 @@ export class TopicSettings implements Component {
     if (!isSame(this.#deps.quota?.(), this.#file.quota)) this.reload(this.#config)
   }
 
-  /** Errors in settings stored by a version with different keys. */
+  onOrderKeysChanged(): void {
+    this.#resolverId = ''
+    this.#update()
+  }
+
+  /** Errors in settings stored by a version with different keys, and settings that wait for the upgrade. */
   warnings(): readonly string[] {
-    return this.#read(this.#entries).problems
+    const isWaiting = this.#deps.orderKeys?.() === 'none' && this.#file.rows.some(({ orderBy }) => orderBy !== undefined)
+    return [...this.#read(this.#entries).problems, ...(isWaiting ? [needsFinalizing('order_by of [[topic]]')] : [])]
   }
 
   /** Held changes are reported by HeldChanges. */
@@ -136,7 +148,11 @@ export class TopicSettings implements Component {
   }
 
   policyOf({ file, entries }: SettingsVersion): TopicPolicy {
-    return new TopicPolicy({ ...file, rows: [...this.#read(entries).rows, ...file.rows] }, this.#deps.meta.isUpgraded)
+    return new TopicPolicy(
+      { ...file, rows: [...this.#read(entries).rows, ...file.rows] },
+      this.#deps.meta.isUpgraded,
+      this.#deps.orderKeys?.(),
+    )
   }
 
   /** What the step from one version to another would do now. */
@@ -150,6 +166,7 @@ export class TopicSettings implements Component {
     return [
       ...held.map((effect) => ({ ...effect, heldUntil })),
       ...immediateEffects(new TopicResolver(previous, holds), policy, options, this.#deps.partitionedTopics()),
+      ...orderEffects(previous, policy, (one) => new Placements(planOf(one, options)), this.#deps.stripes?.() === 1),
     ]
   }
 

@@ -64,9 +64,11 @@ export function checkArchives(config: Config): readonly Conflict[] {
 }
 
 /** Conflicts within one [[topic]] table. Paths are relative to the table. */
-export function conflictsInTopic({ archive, keepLocal, storage, maxBytes, offline }: TopicRow): readonly Conflict[] {
+export function conflictsInTopic({ archive, keepLocal, storage, maxBytes, offline, model, orderBy }: TopicRow): readonly Conflict[] {
   const conflicts: Conflict[] = []
   const refuse = (path: string, expected: string): void => void conflicts.push({ path, expected })
+  if (orderBy !== undefined && model === 'independent')
+    refuse('order_by', 'no value with model = "independent": each topic has its own log')
   if (archive === undefined) {
     if (storage === 'external') refuse('storage', 'archive = "NAME" together with "external": it names the store of the payloads')
     if (keepLocal !== undefined) refuse('keep_local', 'archive = "NAME" as well; without an archive, max_age says how long messages stay')

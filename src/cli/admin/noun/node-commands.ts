@@ -66,7 +66,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       operand(
         'KEY=VALUE...',
         'body.settings',
-        'Keys of a [[topic]] table, such as archive, copies or max_qos; filter selects the topics',
+        'Keys of a [[topic]] table, such as archive, copies or order_by; filter selects the topics',
         'table',
       ),
     ],

@@ -52,6 +52,8 @@ export function importMosquitto(source: SourceFiles): Translation | undefined {
         allow_anonymous: allowsAnonymous === isAnonymous ? undefined : allowsAnonymous,
       })),
     ),
+    // Mosquitto keeps a client's order across all topics and QoS levels. With `inherit`, tables that are added later still apply.
+    formatTables('topic', [{ filter: '#', inherit: true, order_by: [] }]),
     formatTables('connector', connectors),
     // Mosquitto's subscribers cannot read history, and its sessions belong to no user.
     formatTable('[security]', {

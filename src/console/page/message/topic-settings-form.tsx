@@ -5,7 +5,7 @@ import type { TopicSettings } from '../../api/types.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
 
-const TEXT_KEYS = ['filter', 'max_age', 'max_bytes', 'storage', 'archive', 'keep_local']
+const TEXT_KEYS = ['filter', 'max_age', 'max_bytes', 'storage', 'archive', 'keep_local', 'order_by']
 
 /** The values are JSON. */
 const CHOICES = {
@@ -54,6 +54,12 @@ export function TopicSettingsForm({ api, actions, entry }: TopicSettingsFormProp
       <Field {...field('max_age')} label="Retention time" placeholder="1h" />
       <Field {...field('max_bytes')} label="Retention size" placeholder="16MiB" />
       <Field {...field('storage')} label="Storage" placeholder="segment, rocksdb, memory or external" />
+      <Field
+        {...field('order_by')}
+        label="Ordering key"
+        placeholder="[2, 4]"
+        note="Topics that agree in these levels keep their order; [] for all"
+      />
       <SelectField {...choice('max_qos')} label="Maximum QoS" />
       <SelectField {...choice('copies')} label="Copies in a cluster" />
       <Field
@@ -68,8 +74,10 @@ export function TopicSettingsForm({ api, actions, entry }: TopicSettingsFormProp
 }
 
 /** A new entry inherits unless it says otherwise, and a stored one only if it says so. */
-const shownValue = (entry: TopicSettings | undefined, key: string): string =>
-  String(entry?.settings[key] ?? (key === 'inherit' ? entry === undefined : ''))
+function shownValue(entry: TopicSettings | undefined, key: string): string {
+  const value = entry?.settings[key] ?? (key === 'inherit' ? entry === undefined : '')
+  return Array.isArray(value) ? `[${value.join(', ')}]` : String(value)
+}
 
 /** A cleared field becomes null, which removes its key. */
 function changesIn(fields: FormData, entry: TopicSettings | undefined): object {

@@ -61,6 +61,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaTransactions',
   'kafkaTransactionBarrier',
   'kafkaViews',
+  'viewFilters',
   'rocketmqConsumers',
   'tenants',
   'tenantQuotas',

@@ -12,6 +12,8 @@ export const MOVED: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'b
 export class MovedTopics {
   /** The routes that were split off before this log was created. */
   splitEarlier: readonly ChildRoute[] = []
+  /** The hash of this log's stripe set. */
+  hashOf = topicHash
   readonly #table: Pick<SplitTable, 'seals'>
   /** The seals proposed in this term. */
   #proposed: readonly ChildRoute[] = []
@@ -33,12 +35,12 @@ export class MovedTopics {
 
   /** Whether no leader can store the batch any more. */
   hasMoved(batch: RecordBatch): boolean {
-    return concerns(batch, this.#table.seals) || concerns(batch, this.splitEarlier)
+    return this.#concerns(batch, this.#table.seals) || this.#concerns(batch, this.splitEarlier)
   }
 
   /** Whether the batch would follow a proposed seal of one of its topics. */
   isMoving(batch: RecordBatch): boolean {
-    return concerns(batch, this.#proposed)
+    return this.#concerns(batch, this.#proposed)
   }
 
   /** For batches without numbers. A rejection includes the batches that follow before the writer learns of it, or they would overtake. */
@@ -51,13 +53,13 @@ export class MovedTopics {
     })
     return true
   }
-}
 
-function concerns({ topics }: RecordBatch, routes: readonly ChildRoute[]): boolean {
-  if (routes.length === 0) return false
-  for (const topic of topics) {
-    const hash = topicHash(topic)
-    for (const { child, modulus } of routes) if (hash % modulus === child) return true
+  #concerns({ topics }: RecordBatch, routes: readonly ChildRoute[]): boolean {
+    if (routes.length === 0) return false
+    for (const topic of topics) {
+      const hash = this.hashOf(topic)
+      for (const { child, modulus } of routes) if (hash % modulus === child) return true
+    }
+    return false
   }
-  return false
 }

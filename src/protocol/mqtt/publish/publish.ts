@@ -159,8 +159,8 @@ function repeatsRetired({ releases }: SessionCore, publish: PublishView, { shard
 }
 
 /**
- * In a cluster, another node may publish the will message while this one is still in flight. Order is guaranteed per topic, so only
- * the will topic needs the guard.
+ * In a cluster, another node may publish the will message while this one is still in flight. The guard is needed on the will
+ * topic, and on those that may share its ordering key.
  */
 const willEpochOf = ({ context, record }: SessionCore, { shard }: Destination): number =>
-  context.membership !== undefined && record.will?.topic === shard.topic ? record.epoch : 0
+  context.membership !== undefined && record.will !== undefined && (shard.isOrdered || record.will.topic === shard.topic) ? record.epoch : 0

@@ -126,3 +126,37 @@ test('routes survive the loss of a parent or a child', () => {
   }
   assert.equal(cluster.table.routes.origins.has(cluster.obtain('rocksdb', '#1x1/1')), false)
 })
+
+test('the topics of an ordering key share one stripe through splits, where an exact filter finds them', () => {
+  for (const [root, set] of [
+    ['line', '3o2.4'],
+    ['spBv1.0', undefined],
+  ]) {
+    const cluster = new Cluster(1)
+    const keys = Array.from({ length: 100 }, (_, at) => [`${root}/g/NDATA/n${at}`, `${root}/g/DDATA/n${at}/pump`] as const)
+    for (let count = 1; count < 8; count++, cluster.split()) {
+      assert.equal(new Set(keys.map(([topic]) => cluster.logOf(topic, set))).size, count)
+      for (const [node, device] of keys) {
+        assert.equal(cluster.logOf(device, set), cluster.logOf(node, set))
+        assert.ok(cluster.table.matchingIds(DEFAULT_TENANT, device).includes(cluster.logOf(node, set)))
+      }
+    }
+  }
+})
+
+test('an upgraded installation keeps the stripes and memory logs of its topics', () => {
+  const { routes } = new LogTable(
+    4,
+    () => undefined,
+    () => true,
+  )
+  for (const topic of TOPICS.map((name) => `spBv1.0/${name}`)) {
+    const index = topicHash(topic) % 4
+    assert.equal(
+      routes.logOf('rocksdb', undefined, topic, () => assert.fail()),
+      index,
+    )
+    assert.deepEqual([routes.memoryLogOf(topic, false), routes.memoryLogOf(topic, true)], [4 + index, 4])
+    assert.deepEqual(new Set(routes.logsOf('memory', undefined, topic)), new Set([4, 4 + index]))
+  }
+})

@@ -267,7 +267,7 @@ test('an exact filter selects the logs that own the topic, one of each storage t
     node.engine.defaultTenant.logOf('memory', 'some/topic'),
     node.engine.defaultTenant.logOf('segment', 'some/topic'),
   ])
-  assert.equal((logs[1] as number) - (logs[0] as number), 4)
+  assert.deepEqual(logs.slice(1), [4, (logs[0] as number) + 8])
   assert.equal((await node.engine.defaultTenant.register('some/#')).length, 12)
   const used = new Set(Array.from({ length: 200 }, (_, at) => node.engine.defaultTenant.logOf('rocksdb', `topic/${at}`)))
   assert.equal(used.size, 4)

@@ -218,6 +218,43 @@ test("in a cluster a topic's batches are marked as following unstored messages u
   assert.deepEqual(send('later', {}), [DURABLE, false])
 })
 
+const edge = (type: string, qos: number, publisher = 1) => ({ topic: `spBv1.0/plant/${type}/n${publisher}`, qos, publisher })
+
+test("topics with an ordering key keep a publisher's order across QoS levels, and leave other publishers in memory", () => {
+  const { store, publish, endTurn } = setUp()
+  const commit = () => {
+    endTurn()
+    const appends = store.appends.splice(0)
+    for (const { done } of appends) done({ kind: 'appended', basePosition: 0 })
+    return appends.map(({ log, batch }) => `${log === DURABLE ? 'stored' : 'memory'} ${payloads(batch)}`)
+  }
+  publish('other')
+  publish('a', edge('NBIRTH', 0))
+  publish('b', edge('DBIRTH', 1))
+  publish('c', edge('DDATA', 0))
+  publish('neighbour', edge('DDATA', 0, 2))
+  assert.deepEqual(commit(), ['memory a', 'stored other,b,c', 'memory neighbour'])
+  publish('d', edge('NDATA', 0))
+  assert.deepEqual(commit(), ['memory d'])
+})
+
+test('in a cluster a stored will message waits for the unstored messages of its ordering key, and the next session stays in memory', () => {
+  const { store, publish, endTurn } = setUp(new LagTracker(true))
+  publish('data', edge('NDATA', 0))
+  publish('will', edge('NDEATH', 1))
+  endTurn()
+  publish('birth', { ...edge('NBIRTH', 0), publisher: 2 })
+  endTurn()
+  assert.deepEqual(
+    store.appends.map(({ log, batch }) => [log, batch.followsForwarded]),
+    [
+      [IN_MEMORY, false],
+      [DURABLE, true],
+      [IN_MEMORY, false],
+    ],
+  )
+})
+
 test('Q18 messages after a retained message use the same log until it is stored, so none overtakes it', () => {
   const { store, publish, endTurn } = setUp()
   publish('retained', { qos: 0, retain: true })
