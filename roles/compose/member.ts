@@ -41,7 +41,7 @@ import {
   upgradeRoutes,
 } from '#meta'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
-import { AllNodes, type ClusterSettings, type JoinService } from '#server'
+import { AllNodes, type ClusterSettings, type JoinService, withoutLimits } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { composeAdmin, type NodeView, type PlacementView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
@@ -225,7 +225,11 @@ function composeReplicatedEngine(
   }
   const options = { ...own, incarnations: incarnationsOf(controller), others, members, placeLog, replicas, ...disks }
   const shared = { routes, options, copies: stores.copies, reserve: stores.reserve }
-  return composeEngine(ports, config, host, service, stores.segments, shared, { ...archiveOptions(stores, config, service), fullNodes })
+  // Stored topic settings may keep more than the file, so nothing expires until they are loaded.
+  return composeEngine(ports, withoutLimits(config), host, service, stores.segments, shared, {
+    ...archiveOptions(stores, config, service),
+    fullNodes,
+  })
 }
 
 const timeViewOf = (

@@ -11,7 +11,7 @@ import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
 import { ClockCheckpoints, ClusterClock, splitRoutes, upgradeRoutes } from '#meta'
 import { DiskReserve, FileLogStore, type LogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
-import { AllNodes } from '#server'
+import { AllNodes, withoutLimits } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
@@ -101,7 +101,8 @@ function composeStandalone(
   const ports = { ...basePorts, clock }
   const meta = composeMeta(ports, config, host)
   const time = new ClockCheckpoints(clock, meta.tables, () => true)
-  const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
+  // Stored topic settings may keep more than the file, so nothing expires until they are loaded.
+  const engine = composeEngine(ports, withoutLimits(config), host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const tenants = new TenantTable(clock, meta.tables)
   const audit = composeAudit(ports, config, view, meta, tenants)

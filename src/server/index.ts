@@ -52,3 +52,4 @@ export { TenantRpc } from './nodes/tenant-rpc.ts'
 
 /** Loads the gRPC library on first use. It costs several megabytes, and a standalone node never needs it. */
 export const loadGrpc = (): Promise<typeof import('./grpc/index.ts')> => import('./grpc/index.ts')
+export { withoutLimits } from './config/effective-settings.ts'

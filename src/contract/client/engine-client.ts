@@ -128,6 +128,8 @@ export interface ReadResult {
   readonly lost?: Loss
   /** Known matching records in [from, next) that per-topic retention deleted. Absent for none. */
   readonly removed?: number
+  /** Set if `removed` is an upper bound, which includes records of unknown topics. */
+  readonly isRemovedAtMost?: boolean
   /** The aborted transactions that overlap a 'stable' read. Absent for none. */
   readonly aborted?: readonly AbortedTransaction[]
 }

@@ -152,10 +152,9 @@ function sizeLimits(resolver: TopicResolver, topic: string, removes: ExplainedLi
     heldBy: limit.heldBy ?? quota?.heldBy,
   })
   if (model === 'independent') return [ofLog('size', size, resolver.unreadQuota(topic))]
-  return [
-    ...ifLimited('size', removes, 'bytes', size),
-    ofLog('size of the shared logs', resolver.sharedLimit('maxBytes'), resolver.unreadQuota()),
-  ]
+  const [own, joint, quota] = [ifLimited('size', removes, 'bytes', size), resolver.sharedLimit('maxBytes'), resolver.unreadQuota()]
+  if (removes !== 'messages' || !resolver.isLongLived(topic)) return [...own, ofLog('size of the shared logs', joint, quota)]
+  return quota === undefined ? [...own, ofLog('size of all messages kept beyond the default limits', joint, quota)] : own
 }
 
 function quotaLimits({ policy }: TopicResolver): readonly ExplainedLimit[] {
@@ -164,14 +163,12 @@ function quotaLimits({ policy }: TopicResolver): readonly ExplainedLimit[] {
   return ifLimited('size of the tenant', removes, 'bytes', quota && { value: quota.bytes, source: { kind: 'quota' } })
 }
 
-/** Messages stay where they were stored, so those from before a change of model or archive can have another age. */
+/** Messages stay where they were stored, so those from before a change of archive can have another age. */
 function earlierLimits(resolver: TopicResolver, topic: string, log: LogKind, age: Limit): readonly ExplainedLimit[] {
-  const models = (['shared', 'independent'] as const).filter((model) => typeof log !== 'object' && model !== log)
   const archives = resolver.resolve(topic).own('archive') === undefined && canArchive(log) ? resolver.policy.inputs.archives : []
-  return [
-    ...models.map((model) => explained(`age, if stored earlier with model "${model}"`, 'messages', 'ms', resolver.age(topic, model))),
-    ...archives.map(({ name }) => explained(`age, if archived earlier in '${name}'`, 'messages', 'ms', resolver.archivedAge(topic, name))),
-  ].filter(({ amount = Number.POSITIVE_INFINITY }) => amount !== age.value)
+  return archives
+    .map(({ name }) => explained(`age, if archived earlier in '${name}'`, 'messages', 'ms', resolver.archivedAge(topic, name)))
+    .filter(({ amount = Number.POSITIVE_INFINITY }) => amount !== age.value)
 }
 
 const deliveryLimits = (resolver: TopicResolver, topic: string): readonly ExplainedLimit[] => [

@@ -6,7 +6,7 @@ import { isSame } from '#base/config/reload'
 import { snakeCase } from '#base/config/schema'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect, EffectKind } from '../change/effect.ts'
-import { describeRow, describeSource, formatLimit, type Limit, lower, SETTING_KEYS, type Unit } from './limit.ts'
+import { describeRow, describeSource, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
 import { changedFilters } from './policy-difference.ts'
 import type { PolicyRow } from './policy-inputs.ts'
 import { isUndercut } from './storage-quota.ts'
@@ -110,7 +110,7 @@ function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
 }
 
 function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeLoss['logs']): readonly Finding[] {
-  const [modelA, modelB] = [a.resolve(filter).value('model'), b.resolve(filter).value('model')]
+  const modelA = a.resolve(filter).value('model')
   // Stored messages stay in the log that they are in.
   const [was, is] = [a.age(filter, modelA), b.age(filter, modelA)]
   const ageOf = (resolver: TopicResolver, topic: string): number => resolver.age(topic, a.resolve(topic).value('model')).value
@@ -122,7 +122,6 @@ function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeL
     ...(archive === undefined ? [] : [about(filter, 'archiving-ends', `messages no longer go to the archive '${archive}'`)]),
     ...shorterAge(filter, 'topics', was, is, { logs, includes }),
     ...lowered('data-loss', filter, 'topics', 'the size of each topic', 'bytes', a.size(filter, modelA), b.size(filter, modelA)),
-    ...lowered('data-loss', filter, 'topics', 'the retention of new messages', 'ms', lower(was, is), b.age(filter, modelB)),
     ...delivery("the length of an offline session's backlog", 'messages', 'maxMessages'),
     ...delivery('the expiry of new messages', 'ms', 'messageExpiry'),
   ]
@@ -132,10 +131,9 @@ function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeL
 function lossesElsewhere(filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] {
   const kafkaTopics = overlaps(filterLevels(filter), ['+']) ? PARTITION_KINDS : []
   return [
-    ...(['shared', 'independent'] as const).flatMap((log) => [
-      ...shorterAge(filter, `any messages in ${log} logs of`, a.age(filter, log), b.age(filter, log)),
-      ...lowered('data-loss', filter, `any ${log} logs of`, 'the size of each topic', 'bytes', a.size(filter, log), b.size(filter, log)),
-    ]),
+    ...(['shared', 'independent'] as const).flatMap((log) =>
+      lowered('data-loss', filter, `any ${log} logs of`, 'the size of each topic', 'bytes', a.size(filter, log), b.size(filter, log)),
+    ),
     ...kafkaTopics.flatMap((log) => shorterAge(filter, 'any Kafka topics matching', a.age(filter, log), b.age(filter, log))),
     ...b.policy.inputs.archives.flatMap(({ name }) =>
       shorterAge(filter, `any messages in the archive '${name}' of`, a.archivedAge(filter, name), b.archivedAge(filter, name)),
@@ -198,15 +196,14 @@ function overruledQuota(before: TopicPolicy, { inputs: { quota, defaults }, unma
 }
 
 function overruledIn(filter: string, settings: ResolvedTopic, edited: ReadonlySet<PolicyRow>): readonly Finding[] {
-  const overruled = (key: 'maxAge' | 'maxBytes', unit: Unit): readonly string[] => {
-    const [own, ofLog] = [editedLimit(settings, key, edited), settings.defaultLimit(key)]
-    if (own === undefined) return []
-    if (settings.own('archive') !== undefined)
-      return key === 'maxBytes' ? [`${describeSource(own.source)} does not apply to archived topics`] : []
-    if (settings.value('model') !== 'shared' || own.value <= ofLog.value) return []
-    return [`in shared logs, ${actsFirst(ofLog, own, unit)}; set model = "independent" or an archive to keep more`]
-  }
-  return [...overruled('maxAge', 'ms'), ...overruled('maxBytes', 'bytes')].map((text) => about(filter, 'no-effect', text))
+  const [own, ofLog] = [editedLimit(settings, 'maxBytes', edited), settings.defaultLimit('maxBytes')]
+  if (own === undefined) return []
+  if (settings.own('archive') !== undefined)
+    return [about(filter, 'no-effect', `${describeSource(own.source)} does not apply to archived topics`)]
+  if (settings.value('model') !== 'shared' || own.value <= ofLog.value) return []
+  return [
+    about(filter, 'no-effect', `in shared logs, ${actsFirst(ofLog, own, 'bytes')}; set model = "independent" or an archive to keep more`),
+  ]
 }
 
 function overruledInPartitions(topic: PartitionedTopic, settings: ResolvedTopic, edited: ReadonlySet<PolicyRow>): readonly Finding[] {

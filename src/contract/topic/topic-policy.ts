@@ -186,8 +186,7 @@ export class ResolvedTopic {
         : higher(age, { ...this.#partitionAge({ ...log, retentionMs }), heldBy })
     }
     if (this.isArchivedIn(log)) return this.archivedAge()
-    const own = this.ownLimit('maxAge') ?? this.defaultLimit('maxAge')
-    return log === 'shared' ? lower(own, this.defaultLimit('maxAge')) : own
+    return this.ownLimit('maxAge') ?? this.defaultLimit('maxAge')
   }
 
   /** The size of the topic beyond which its oldest messages are gone for good. Shared logs also have a joint limit. */

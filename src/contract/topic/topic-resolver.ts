@@ -64,7 +64,7 @@ export class TopicResolver {
     return regionsOf(filters, filtersOf(this.#policies))
   }
 
-  /** `engine.retention`, which applies to a shared log as a whole. */
+  /** `engine.retention`, which applies to a shared log as a whole, except for its long-lived topics. */
   sharedLimit(key: RetentionKey): Limit {
     // Topics that a hold should keep archiving cannot be selected, so their messages stay where they are.
     if (this.#heldArchiveRules() === 'unknown') return NO_LIMIT
@@ -74,8 +74,12 @@ export class TopicResolver {
   /** The age at which a message is gone for good. */
   age(topic: string, log: LogKind): Limit {
     const age = this.#limit(topic, (settings) => settings.age(log))
-    if (canArchive(log) && this.archiveOf(topic) !== undefined) return lower(age, this.archivedAge(topic))
-    return log === 'shared' ? lower(age, this.sharedLimit('maxAge')) : age
+    return canArchive(log) && this.archiveOf(topic) !== undefined ? lower(age, this.archivedAge(topic)) : age
+  }
+
+  /** Whether a topic's messages outlive the default limits of shared logs. */
+  isLongLived(topic: string): boolean {
+    return this.age(topic, 'shared').value > this.sharedLimit('maxAge').value
   }
 
   /** The size of a topic beyond which its oldest messages are gone for good. */
@@ -116,6 +120,11 @@ export class TopicResolver {
   archivedAge(topic: string, formerArchive?: string): Limit {
     const fallback = formerArchive !== undefined && this.resolve(topic).own('archive') === undefined ? formerArchive : undefined
     return this.#limit(topic, (settings) => settings.archivedAge(fallback))
+  }
+
+  /** The age at which single records in the packs of `archive` expire. In 0.2.0, those of a topic that had left it stayed with their pack. */
+  packedRecordAge(topic: string, archive?: string): Limit {
+    return this.archivedAge(topic, this.policy.isUpgraded ? undefined : archive)
   }
 
   /** No lower than `archivedAge` of any topic under the filters. For when they have too many regions to ask about each. */

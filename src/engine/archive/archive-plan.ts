@@ -69,9 +69,9 @@ export class ArchivePlan {
     return this.#shortestLocalAgesMs.get(archive) ?? NEVER
   }
 
-  /** With `archive`, that archive's limit applies to a topic that has left it, except where 0.2.0 kept the records with their pack. */
+  /** With `archive`, that archive's limit may apply to a topic that has left it. */
   maxAgeMs(topic: string, archive?: string): number {
-    return this.topics.archivedAge(topic, this.topics.policy.isUpgraded ? undefined : archive).value
+    return this.topics.packedRecordAge(topic, archive).value
   }
 
   /** The age at which every topic of a selection has expired. Topics without settings use the archive's limit. */

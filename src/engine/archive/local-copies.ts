@@ -87,10 +87,10 @@ export class LocalCopies {
     ageMs: number,
     nowMs: number,
   ): Promise<boolean> {
-    const { log, dictionary } = must(machine.stored, 'a log with archives is stored')
+    const { log, dictionary, prefix } = must(machine.stored, 'a log with archives is stored')
     const { archive } = machine
     const bound = Math.min(removal.bound, machine.unarchivedFrom)
-    const chunks = await log.chunks(doneTo.get(ageMs) ?? machine.start, bound, CHUNKS_STEP)
+    const chunks = await log.chunks(doneTo.get(ageMs) ?? prefix.end, bound, CHUNKS_STEP)
     const isDue = ({ base, appendTimeMs }: Chunk): boolean =>
       ageMs === RELEASED ? base < machine.tables.intake.releasedTo : appendTimeMs < ageCutoff(machine.clock, nowMs, ageMs)
     const old = chunks.filter((chunk) => isDue(chunk) && chunk.end <= bound)

@@ -13,12 +13,11 @@ import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { EnginePorts } from '../engine-options.ts'
 import type { AppendReserve } from '../log/append/append.ts'
 import { type DiskState, QueueLogCleaner } from '../log/maintenance/queue-log-cleaner.ts'
-import { Retention } from '../log/maintenance/retention.ts'
+import { Retention, UNLIMITED } from '../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../log/maintenance/segment-retention.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { RetentionRound } from '../maintenance/maintenance.ts'
-import { UNLIMITED } from '../maintenance/retention-plan.ts'
 import type { SpaceReclaimer } from '../maintenance/space-reclaimer.ts'
 
 const ROUND_MS = 1_000

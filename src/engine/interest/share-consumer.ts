@@ -284,6 +284,9 @@ export class SharedConsumer implements ShareConsumer {
       if (page.record.qos > 0 && !this.#dispatch(log, cursor, page.batch, page.record)) return false
     }
     if (cursor.hasRequeued) return true
+    // Reported only for a fully consumed page, because rereading would count the records twice.
+    if (result.removed !== undefined)
+      this.#sink.missed(log, result.from, result.next, { records: result.removed, isExact: !result.isRemovedAtMost })
     cursor.next = Math.max(cursor.next, result.next)
     // Everything committed up to here was offered, and what comes next will be.
     if (cursor.next >= source.end) cursor.goLive(source.end)

@@ -33,6 +33,7 @@ import { TableSet, type Tables, type TableTypes } from './state/table-set.ts'
 import { EntryBatches } from './store/entry-batches.ts'
 import type { EntryCache } from './store/entry-cache.ts'
 import { EntryRecords } from './store/entry-records.ts'
+import { KeptPrefix } from './store/kept-prefix.ts'
 import { type BacklogBounds, type ChunkBuilders, StateWriter, staggered, type WriterSource } from './store/state-writer.ts'
 import { StoredLog } from './store/stored-log.ts'
 import { RunRecords, type StoredRecords } from './store/stored-records.ts'
@@ -99,6 +100,7 @@ export interface StripeStore {
   readonly dictionary: TopicDictionary
   readonly writer: StateWriter
   readonly removed: RemovedRecords
+  readonly prefix: KeptPrefix
 }
 
 export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
@@ -164,7 +166,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
           ? new RunRecords(stored, start)
           : new EntryRecords(stored, dictionary, this.entries, () => this.#neededFrom)
       const writer = new StateWriter(kv, clock, crash, stored.keys, deps, dictionary, this, staggered(deps.backlog, log))
-      this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords() }
+      this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords(), prefix: new KeptPrefix(stored, start) }
     }
     this.aborted = new AbortedIndex(kv, this.tables.transactions, this.tail, this.stored?.writer)
     this.catchUp = new CatchUpReader(this, deps.metrics.plans, deps.unpacker)
@@ -268,6 +270,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const loaded = await this.#storedLog.load()
     if (loaded === undefined) return 0
     const { state, lastAppendTimeMs } = loaded
+    await this.stored?.prefix.load(state)
     const topics = await this.stored?.dictionary.load(state)
     this.#tableSet.load(await this.#tableSet.read(this.#storedLog))
     if (topics !== undefined) this.stored?.dictionary.restore(state, topics)
@@ -282,7 +285,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#end = state.end
     this.#start = state.start
     this.#missedBefore = state.missedBefore
-    this.stored?.removed.startAt(state.start)
+    this.stored?.removed.startAt(this.stored.prefix.end)
     return state.appliedIndex
   }
 

@@ -26,7 +26,8 @@ export interface LimitedLogs {
 }
 
 const excessOf = ({ machines, maxBytes }: LimitedLogs): number =>
-  machines.reduce((sum, { isPartial, stored }) => sum + (isPartial ? 0 : (stored?.writer.storedBytes ?? 0)), 0) - maxBytes
+  machines.reduce((sum, { isPartial, stored }) => sum + (isPartial || !stored ? 0 : stored.writer.storedBytes - stored.prefix.bytes), 0) -
+  maxBytes
 
 export class ConsumedTrimming {
   readonly #tenant: TenantId
@@ -47,8 +48,11 @@ export class ConsumedTrimming {
     const holds = await collectHolds({ ...this.#deps, holdSources })
     const droppableOf = (machine: StripeMachine): DroppableLog => {
       const metrics = metricsOf(machine.storage)
-      const records = new OldestRecords(machine, metrics)
-      return { chunks: (from) => records.chunks(from), dropThrough: ({ end }) => new LogPurger(machine, metrics).trim(holds, end, stopped) }
+      const records = new OldestRecords(machine, metrics, 'rest')
+      return {
+        chunks: (from) => records.chunks(from),
+        dropThrough: ({ end }) => new LogPurger(machine, metrics, true).trim(holds, end, stopped),
+      }
     }
     for (const group of oversized) await dropOldest(group.machines.map(droppableOf), excessOf(group), stopped)
     const endedMs = clock.monotonic()

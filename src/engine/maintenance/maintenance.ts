@@ -15,6 +15,7 @@ import { NO_LIMITS, type TopicLimits, TopicRetention } from '../log/maintenance/
 import { type BlockedReader, BlockedReaders } from '../log/read/blocked-readers.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { PrefixProblems } from './prefix-problems.ts'
 
 /** Blocked readers listed in a warning. */
 const READERS_SHOWN = 10
@@ -49,6 +50,7 @@ export class Maintenance {
   readonly #logs = new Map<LogId, MaintainedLog>()
   readonly #blocked: BlockedReaders
   readonly #ledgers: LedgerCache
+  readonly #prefixProblems: PrefixProblems
   #last: Promise<unknown> = Promise.resolve()
   #stopping = false
 
@@ -65,6 +67,7 @@ export class Maintenance {
     this.#metricsOf = metricsOf
     this.scrubber = new Scrubber(targets, ports, createScrubberMetrics(ports.metrics))
     this.#blocked = new BlockedReaders(ports.clock)
+    this.#prefixProblems = new PrefixProblems(ports.clock, ports.logger)
     registerCorruptionGauges(ports.metrics, {
       blocked: () => this.blocked().length,
       ranges: () => this.scrubber.damaged.length,
@@ -84,6 +87,7 @@ export class Maintenance {
     const removal = new RunRemoval(machine, metrics)
     const topics = new TopicRetention(machine, removal, this.#ledgers)
     this.#logs.set(machine.log, { machine, topics, corruption: new CorruptionRemoval(machine, removal, metrics), round, limits })
+    machine.stored.prefix.onProblem = (problem, topic) => this.#prefixProblems.report(problem, machine.log, topic)
     this.scrubber.add(machine)
   }
 
@@ -181,7 +185,7 @@ export class Maintenance {
     return this.#blocked.blockedBy(log === undefined ? this.scrubber.damaged : this.scrubber.corruptRangesOf(log))
   }
 
-  /** Describes each corrupt range and the blocked readers. */
+  /** Describes each corrupt range, the blocked readers, and the problems of long-lived topics. */
   warnings(): readonly string[] {
     const { damaged: corrupt, otherFindings } = this.scrubber
     const records = corrupt.map(
@@ -192,7 +196,7 @@ export class Maintenance {
     const names = blocked.slice(0, READERS_SHOWN).map(({ reader, log, position }) => `${reader} (log ${log} from ${position})`)
     const more = blocked.length > names.length ? ` and ${blocked.length - names.length} more` : ''
     const held = names.length === 0 ? [] : [`readers wait for corrupt records to be restored or removed: ${names.join(', ')}${more}`]
-    return [...records, ...otherFindings, ...held]
+    return [...records, ...otherFindings, ...held, ...this.#prefixProblems.warnings()]
   }
 
   #sum(count: (machine: StripeMachine) => number): number {

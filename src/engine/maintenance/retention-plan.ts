@@ -7,16 +7,17 @@ import type { TenantId } from '#contract/record/tenant'
 import { type Limit, NO_LIMIT, zeroIfNone } from '#contract/topic/limit'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
-import { Retention, type RetentionLimits } from '../log/maintenance/retention.ts'
+import { Retention, type RetentionLimits, UNLIMITED } from '../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { NO_LIMITS, type TopicLimits } from '../log/maintenance/topic-retention.ts'
+import type { KeptPrefix, TopicAges } from '../log/store/kept-prefix.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { ConsumedTrimming, type LimitedLogs, type TrimmingDeps } from './consumed-trimming.ts'
 import type { RetentionRound } from './maintenance.ts'
 
-/** For in-memory logs, which share a memory budget, and for queue logs. */
-export const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
+/** Relocating long-lived records may be slower than publishers are, and must not keep low-disk purging waiting for ever. */
+const RELOCATION_MS_MAX = 30_000
 
 /** Updated in place; each retention round reads the current values. */
 interface DedicatedLimits extends Mutable<RetentionLimits> {
@@ -28,6 +29,7 @@ interface DedicatedLimits extends Mutable<RetentionLimits> {
 
 export class RetentionPlan implements RetentionRound {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  readonly #clock: TrimmingDeps['clock']
   readonly #trimming: ConsumedTrimming
   #resolver: TopicResolver | undefined
   /** The byte limit covers all stripes of a storage type together. */
@@ -35,6 +37,8 @@ export class RetentionPlan implements RetentionRound {
   /** The byte limit of the stripes removes only consumed records. */
   #keepsUnread = false
   #topics = NO_LIMITS
+  #ages: TopicAges | undefined
+  readonly #prefixes = new Map<LogId, { readonly storage: StorageType; readonly prefix: KeptPrefix; readonly records: OldestRecords }>()
   /** Limits per rocksdb stripe. */
   readonly #rocksdb: Mutable<RetentionLimits> = { ...UNLIMITED }
   /** Limits per segment stripe. Their size is limited jointly instead. */
@@ -53,6 +57,7 @@ export class RetentionPlan implements RetentionRound {
   /** Nothing is removed before `setTopics`. */
   constructor(tenant: TenantId, deps: TrimmingDeps, segments?: SegmentStore) {
     this.#metricsOf = deps.metricsOf
+    this.#clock = deps.clock
     this.#trimming = new ConsumedTrimming(tenant, deps)
     this.#sharedFiles = segments && new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)
   }
@@ -71,6 +76,8 @@ export class RetentionPlan implements RetentionRound {
     this.#cluster = limitsOf(resolver.sharedLimit('maxAge'), resolver.sharedLimit('maxBytes'))
     this.#keepsUnread = resolver.unreadQuota() !== undefined
     this.#topics = topicLimitsOf(resolver)
+    this.#ages = topicAgesOf(resolver)
+    for (const { prefix } of this.#prefixes.values()) prefix.ages = this.#ages
     this.#apply()
     for (const limits of this.#dedicated.values()) this.#resolve(limits)
   }
@@ -81,12 +88,22 @@ export class RetentionPlan implements RetentionRound {
     this.#apply()
     if (this.#keepsUnread) await this.#trimming.run(this.#trimmedLogs(), stopped)
     for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
-    await this.#sharedFiles?.run(nowMs, stopped)
+    const untilMs = this.#ages?.hasLongLived ? this.#clock.monotonic() + RELOCATION_MS_MAX : Number.POSITIVE_INFINITY
+    await this.#sharedFiles?.run(nowMs, () => stopped() || this.#clock.monotonic() > untilMs)
     const stripes = [...this.#ownFiles.values()]
-    const logs = stripes.map(({ records }) => records)
+    await this.#limitSize(stripes, stopped)
+    for (const { round } of stripes) await round.run(nowMs, stopped)
+    // The kept prefixes have the size limit to themselves, so that neither kind of topic displaces the other (D-2841).
+    for (const type of ['rocksdb', 'segment']) {
+      const prefixes = [...this.#prefixes.values()].filter(({ storage }) => storage === type)
+      await this.#limitSize(prefixes, stopped)
+    }
+  }
+
+  async #limitSize(parts: readonly { readonly records: OldestRecords }[], stopped: () => boolean): Promise<void> {
+    const logs = parts.map(({ records }) => records)
     const { maxBytes } = this.#cluster
     if (maxBytes > 0 && !this.#keepsUnread) await dropOldest(logs, logs.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes, stopped)
-    for (const { round } of stripes) await round.run(nowMs, stopped)
   }
 
   /** Adds a stripe, which shares the limits of its storage type. `files` are its own, if it has any. */
@@ -95,10 +112,13 @@ export class RetentionPlan implements RetentionRound {
     if (storage === 'memory' || machine.stored === undefined) return
     const metrics = this.#metricsOf(storage)
     const retention = new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, metrics)
+    const { prefix } = machine.stored
+    prefix.ages = this.#ages
+    this.#prefixes.set(log, { storage, prefix, records: new OldestRecords(machine, metrics, 'prefix') })
     if (files === undefined) this.#stripes[storage].set(log, retention)
     else {
       const round = new SegmentRetention(files, new Map([[log, retention]]), () => 0)
-      this.#ownFiles.set(log, { machine, records: new OldestRecords(machine, metrics), round })
+      this.#ownFiles.set(log, { machine, records: new OldestRecords(machine, metrics, 'rest'), round })
     }
     if (storage === 'rocksdb') this.#rocksdbStripes.set(log, machine)
     this.#apply()
@@ -125,6 +145,7 @@ export class RetentionPlan implements RetentionRound {
     this.#dedicated.delete(log)
     this.#stripes.segment.delete(log)
     this.#ownFiles.delete(log)
+    this.#prefixes.delete(log)
     this.#rocksdbStripes.delete(log)
     if (this.#stripes.rocksdb.delete(log)) this.#apply()
   }
@@ -167,7 +188,21 @@ export class RetentionPlan implements RetentionRound {
 
 const limitsOf = (age: Limit, size: Limit): RetentionLimits => ({ maxAgeMs: zeroIfNone(age.value), maxBytes: zeroIfNone(size.value) })
 
-/** Leaves out the ages that the stripe's own limit reaches first, and so every archived topic, whose copies archiving evicts. */
+function topicAgesOf(resolver: TopicResolver): TopicAges {
+  const defaultMs = resolver.sharedLimit('maxAge').value
+  const defaults = [resolver, ...resolver.holds].map(({ policy }) => policy.inputs.defaults.maxAge)
+  return {
+    defaultMs,
+    hasLongLived: [...resolver.valuesOf('maxAge'), ...defaults].some((ageMs) => ageMs > defaultMs),
+    allMs: [...new Set([...resolver.archivedAges(), ...resolver.valuesOf('keepLocal'), ...defaults])].sort((a, b) => b - a),
+    basis: JSON.stringify([resolver.archivedAgeInputs(), defaults, defaultMs]),
+    ageMs: (topic) => resolver.age(topic, 'shared').value,
+    areLongLived: ({ all, exact, wildcards }) =>
+      !all && resolver.regionsWithin([...exact, ...wildcards])?.every((region) => resolver.isLongLived(region)) === true,
+  }
+}
+
+/** Leaves out the ages from the stripe's own limit on, and so every archived topic, whose copies archiving evicts. */
 function topicLimitsOf(resolver: TopicResolver): TopicLimits {
   const stripeAgeMs = resolver.sharedLimit('maxAge').value
   return {

@@ -34,10 +34,10 @@ const HEADROOM_FACTOR = 1.2
 const COMPACTED_FRACTION = 1 / 8
 /**
  * Escalating purge levels. Unread records are relocated out of a file if they make up at most `movedFraction`; the last level drops
- * the rest.
+ * the rest. The first level treats long-lived topics as unread.
  */
 const EFFORT = Object.freeze({
-  light: { movedFraction: 1 / 4, dropsHeld: false },
+  light: { movedFraction: 1 / 4, dropsHeld: false, sparesLongLived: true },
   hard: { movedFraction: 3 / 4, dropsHeld: false },
   last: { movedFraction: 3 / 4, dropsHeld: true },
 })

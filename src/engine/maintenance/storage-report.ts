@@ -3,12 +3,12 @@
 
 import type { LogDescription, LogId, Position, StorageModel, StorageType } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
+import { UNLIMITED } from '../log/maintenance/retention.ts'
 import type { CorruptRange } from '../log/maintenance/scrubber.ts'
 import type { BlockedReader } from '../log/read/blocked-readers.ts'
 import type { ReadPlan } from '../log/read/catch-up-reader.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { Maintenance } from './maintenance.ts'
-import { UNLIMITED } from './retention-plan.ts'
 
 export interface LogReport {
   readonly log: LogId

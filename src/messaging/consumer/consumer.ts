@@ -44,7 +44,7 @@ export interface ConsumerSink {
   /** Reports records dropped by the offline limits. */
   dropped?(reason: OfflineReason, count: number): void
   /** Reports undelivered records known to have been removed by topic retention. */
-  removed?(count: number): void
+  removed?(count: number, isExact: boolean): void
   /** Where to register that a connected client is lagging. */
   readonly lagTracker?: LagTracker
   /** More of a log has been read and offered. */
@@ -323,7 +323,7 @@ export class Consumer {
           return
         }
         // Reported only for a fully consumed page, because rereading would count the records twice.
-        if (result.removed !== undefined) this.#sink.removed?.(result.removed)
+        if (result.removed !== undefined) this.#sink.removed?.(result.removed, !result.isRemovedAtMost)
         progress.next = Math.min(result.next, until)
         if (this.#isAtEnd(progress)) this.#goLive(progress)
         this.#sink.advanced?.(log)

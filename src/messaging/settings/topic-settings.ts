@@ -138,9 +138,15 @@ export class TopicSettings implements Component {
       const hasCopies = settings.isArchivedIn(topic) && settings.externalArchive === undefined
       return topic.expires && !hasCopies && settings.age(topic).value > policy.unmatched.age(topic).value
     })
+    const defaultMs = policy.unmatched.defaultLimit('maxAge').value
+    // A topic of any model may have earlier messages in shared logs.
+    const longLived = policy.inputs.rows.filter(({ maxAge = 0, archive }) => maxAge > defaultMs && archive === undefined)
     const keepsMore = (this.#resolver.unreadQuota()?.value ?? 0) > this.#resolver.sharedLimit('maxBytes').value
     return [
       ...(keepsMore ? ['unread messages beyond engine.retention.max_bytes would be deleted, although stored_bytes allows more'] : []),
+      ...longLived.map(
+        ({ filter }) => `any messages of '${filter}' in shared logs would be deleted by engine.retention, despite their max_age`,
+      ),
       ...keptLonger.map(
         ({ name }) => `the Kafka topic '${name}' would lose its messages older than engine.retention.max_age; set retention.ms`,
       ),

@@ -149,7 +149,7 @@ function describeDifference(state: KeyState): string {
  * Lifts the limits that remove stored records. Those that only affect delivery are lifted if `isDisputed`, but not while the first
  * agreement is pending: an upgrade must not change what clients see.
  */
-function withoutLimits(config: Config, isDisputed: boolean): Config {
+export function withoutLimits(config: Config, isDisputed = false): Config {
   const lift = ({ keepLocal, messageExpiry, maxMessages, maxQos, ...row }: TopicRow): TopicRow => ({
     ...row,
     ...(row.maxAge !== undefined && { maxAge: AGE_MAX_MS }),

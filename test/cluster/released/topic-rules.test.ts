@@ -68,7 +68,7 @@ it('Kafka views keep their ids and stripes', async () => {
       )
 })
 
-it('shared and independent logs have the released limits', async () => {
+it('shared and independent logs have the released limits, except that a max_age above the default is honoured', async () => {
   const old = {
     ...(await released('engine/service/maintenance/retention-plan')),
     ...(await released('engine/service/maintenance/maintenance')),
@@ -85,8 +85,9 @@ it('shared and independent logs have the released limits', async () => {
       for (const plan of [was, is]) plan.add(machineOf(1), topic, undefined)
       assert.deepEqual(is.limitsOf(machineOf(1)), was.limitsOf(machineOf(1)), what)
       const own = was.topics.first(topic)
-      const ageMs = is.topics.agesMs.find((passMs) => passMs === is.topics.maxAgeMs(topic)) ?? maxAge
-      assert.deepEqual([ageMs, is.topics.maxBytes(topic)], [Math.min(own?.maxAgeMs || NEVER, maxAge), own?.maxBytes ?? 0], what)
+      const ageMs = is.topics.maxAgeMs(topic)
+      assert.equal(is.topics.agesMs.includes(ageMs), ageMs < maxAge, what)
+      assert.deepEqual([ageMs, is.topics.maxBytes(topic)], [own?.maxAgeMs || maxAge, own?.maxBytes ?? 0], what)
     }
   }
 })

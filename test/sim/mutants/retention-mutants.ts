@@ -20,6 +20,14 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     seedFirst: 13,
   },
   {
+    name: 'topic-rules-default-beats-max-age-in-shared-logs',
+    file: 'src/engine/log/maintenance/prefix-thinning.js',
+    from: 'ages.ageMs(topic) <= ageMs',
+    to: 'Math.min(ages.ageMs(topic), ages.defaultMs) <= ageMs',
+    expected: ['lost'],
+    seedFirst: 1,
+  },
+  {
     name: 'topic-rules-one-key-drops-the-others',
     file: 'src/messaging/settings/entry-update.js',
     from: 'merged(base, settings)',

@@ -59,15 +59,14 @@ export class MessageModel {
       'the age is always explained',
     )
     const lineOf = (name: string): ExplainedLimit => explanation.limits.find((limit) => limit.name === `age, if ${name}`) ?? age
-    const local = lineOf(`stored earlier with model "${this.model}"`)
     const archived = [...this.archives].map((name) => lineOf(`archived earlier in '${name}'`))
     const isPartition = KAFKA_TOPICS.includes(this.topic)
-    const lines = archived.length === 0 || isPartition ? [local, ...archived] : archived
+    const lines = archived.length === 0 || isPartition ? [age, ...archived] : archived
     const saidMs = Math.min(...lines.map(amountOf))
     // Messages in memory have no age limit.
-    if (this.storage !== 'memory') this.longestMs = Math.max(...[local, ...archived].map(amountOf))
+    if (this.storage !== 'memory') this.longestMs = Math.max(...[age, ...archived].map(amountOf))
     // An earlier place with the same age has no line that could show its hold.
-    const hasMoved = this.model !== settingIn(explanation, 'model') || (archived.length > 0 && !hasOwnArchive(explanation))
+    const hasMoved = archived.length > 0 && !hasOwnArchive(explanation)
     const isUnclear = hasMoved && lines.includes(age) && step.heldIds.length > 0
     const isLasting = !isUnclear && lines.every(({ heldBy }) => heldBy === undefined)
     this.#advance(saidMs, isLasting, isUnclear ? { ...step, newId: undefined } : step, nowMs)

@@ -6,6 +6,8 @@ import { it } from 'node:test'
 import type { Config } from '#base/config/schema'
 import type { StorageType } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import { TopicPolicy } from '#contract/topic/topic-policy'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import type { EngineService, TenantStorage } from '#engine'
 import { resolverOf } from '../../unit/contract/topic/resolvers.ts'
 import {
@@ -138,6 +140,19 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
     await cluster.world.runFor(65_000)
     assert.deepEqual([await numbersIn(cluster, NEIGHBOUR), await numbersIn(cluster, HOG)], [range(0, 8), range(21, 30)])
   })
+
+  for (const mode of ['reject', 'keep-unread'] as const)
+    it(`${layout}: the size limit of a tenant in mode '${mode}' spares a consumed topic with a longer max_age`, async () => {
+      const cluster = await TenantCluster.start(layout, ['engine.stripes=1', 'engine.retention.check_interval=1s'])
+      const { inputs } = resolverOf([{ filter: 't/0', maxAge: 2e6 }], { maxAge: 1e6, maxBytes: 10 * KIB }).policy
+      await cluster.as(HOG, cluster.host, (view) => {
+        view.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota: { bytes: KIB * KIB, mode } }, false)))
+        view.setHoldSource(async () => {})
+      })
+      await publish(cluster, HOG, 'segment', range(0, 30))
+      await cluster.world.runFor(65_000)
+      assert.deepEqual(await numbersIn(cluster, HOG), [0, 4, 8, 12, 16, ...range(20, 30)])
+    })
 
   for (const [name, quotas] of [
     ['within its quota', { [NEIGHBOUR]: { bytesMax: 512 * KIB, dropsOldest: false } }],

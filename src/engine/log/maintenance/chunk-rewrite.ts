@@ -9,12 +9,17 @@ import { encodeInline } from '../store/reference.ts'
 import type { StripeStore } from '../stripe-machine.ts'
 import { sharesOf } from '../topic/topic-share.ts'
 
+/** The initial capacity for a relocated run. A chunk may have thousands. */
+const RUN_BYTES = 512
+
 /** Adds the operations that keep only the topics in `left`, and resolves with the chunk's new size. */
 export async function rewriteChunk(store: StripeStore, chunk: Chunk, left: readonly number[], operations: KvOperation[]): Promise<number> {
   const { keys } = store.log
-  for (const id of chunk.topicIds) if (!left.includes(id)) operations.push({ key: keys.run(id, chunk.base), value: undefined })
+  const staying = new Set(left)
+  for (const id of chunk.topicIds) if (!staying.has(id)) operations.push({ key: keys.run(id, chunk.base), value: undefined })
   if (left.length === 0) {
     operations.push({ key: keys.chunk(chunk.base), value: undefined })
+    store.prefix.shrink(chunk, chunk.bytes, operations)
     return 0
   }
   const { extent } = chunk
@@ -22,6 +27,7 @@ export async function rewriteChunk(store: StripeStore, chunk: Chunk, left: reado
   const bytes = isMoving ? await relocate(store, chunk, left, operations) : await bytesOfTopics(store, chunk, left)
   const moved = extent && { ...extent, count: 0, isTrimmed: true }
   operations.push({ key: keys.chunk(chunk.base), value: encodeChunk(chunk.end, chunk.appendTimeMs, bytes, left, moved) })
+  store.prefix.shrink(chunk, chunk.bytes - bytes, operations)
   return bytes
 }
 
@@ -43,18 +49,18 @@ async function relocate(
 ): Promise<number> {
   const sets = await records.ofChunks([chunk], new Set(topicIds))
   const names = await dictionary.namesOf(topicIds)
+  const builders = new Map<string | undefined, RecordBatchBuilder>()
+  for (const name of names.values()) {
+    const builder = new RecordBatchBuilder(RUN_BYTES)
+    builder.topic(name)
+    builders.set(name, builder)
+  }
   const cursor = new RecordCursor()
+  for (const batch of sets.flat())
+    for (cursor.reset(batch); cursor.next(); ) builders.get(batch.topics[cursor.topic])?.copy(batch, cursor, 0, chunk.base)
   let bytes = 0
   for (const id of topicIds) {
-    const name = must(names.get(id), 'a held topic is in the dictionary')
-    const builder = new RecordBatchBuilder()
-    const topic = builder.topic(name)
-    for (const batch of sets.flat()) {
-      const topicIndex = batch.topics.indexOf(name)
-      if (topicIndex < 0) continue
-      cursor.reset(batch)
-      while (cursor.next()) if (cursor.topic === topicIndex) builder.copy(batch, cursor, topic, chunk.base)
-    }
+    const builder = must(builders.get(names.get(id)), 'a held topic is in the dictionary')
     const count = builder.recordCount
     const run = builder.build()
     run.stamp(chunk.base, chunk.appendTimeMs, sets[0]?.[0]?.term ?? 0)

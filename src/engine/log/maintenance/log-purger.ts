@@ -9,6 +9,7 @@ import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import { sharesOf } from '../topic/topic-share.ts'
 import { rewriteChunk } from './chunk-rewrite.ts'
+import { isLongLivedIn } from './prefix-thinning.ts'
 
 /** Chunks changed in one write. */
 const CHUNKS_STEP = 64
@@ -37,12 +38,17 @@ export interface PurgeGoal {
   readonly movedBytesMax: number
   /** Drops the oldest records even if they are held. Relocated records are dropped only beyond `movedBytesMax`. */
   readonly dropsHeld: boolean
+  /** Treats the records of long-lived topics as held, and relocates them beyond `movedBytesMax`. */
+  readonly sparesLongLived?: boolean
 }
 
 export class LogPurger {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #metrics: StripeMetrics
+  readonly #sparesLongLived: boolean
+  /** Serves the goals that spare long-lived topics, whose scans make progress of their own. */
+  #sparing: LogPurger | undefined
   #movedBytes = 0
   /** Relocated bytes still to drop in this run, oldest first. */
   #excessBytes = 0
@@ -55,7 +61,8 @@ export class LogPurger {
   /** The log's replacement count at the last scan; a change forces a rescan. */
   #replacements = 0
 
-  constructor(machine: StripeMachine, metrics: StripeMetrics) {
+  constructor(machine: StripeMachine, metrics: StripeMetrics, sparesLongLived = false) {
+    this.#sparesLongLived = sparesLongLived
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log uses disk space')
     this.#metrics = metrics
@@ -70,7 +77,11 @@ export class LogPurger {
 
   /** Resolves with the bytes removed and the number of held records among them. */
   run(holds: RetentionHolds, goal: PurgeGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
-    return this.#machine.replacement.runExclusive(() => this.#run(holds, goal))
+    return this.#machine.replacement.runExclusive(() => {
+      if (!goal.sparesLongLived || this.#store.prefix.activeAges === undefined) return this.#run(holds, goal)
+      this.#sparing ??= new LogPurger(this.#machine, this.#metrics, true)
+      return this.#sparing.#run(holds, goal)
+    })
   }
 
   /**
@@ -83,7 +94,7 @@ export class LogPurger {
       if (mustStop()) return
       const bound = Math.min(before, this.#bound, holds.knownTo(this.#machine.log))
       await this.#store.writer.persist()
-      for (let from = this.#machine.start; from < bound && !mustStop(); ) {
+      for (let from = this.#start; from < bound && !mustStop(); ) {
         const chunks = (await this.#store.log.chunks(from, bound, CHUNKS_STEP)).filter(({ end }) => end <= bound)
         await this.#trim(chunks, holds)
         from = chunks.at(-1)?.end ?? bound
@@ -147,7 +158,8 @@ export class LogPurger {
    * significant, and once per view of the holds.
    */
   #scanStart(holds: RetentionHolds, { movedBytesMax, dropsHeld }: PurgeGoal): Position {
-    const { start, entries, replacement } = this.#machine
+    const { entries, replacement } = this.#machine
+    const start = this.#start
     if (replacement.count !== this.#replacements) this.#scannedWith = undefined
     this.#replacements = replacement.count
     const isScanned =
@@ -157,6 +169,10 @@ export class LogPurger {
     this.#scannedWith = holds
     this.#movedBytes = 0
     return start
+  }
+
+  get #start(): Position {
+    return this.#sparesLongLived ? this.#store.prefix.end : this.#machine.start
   }
 
   /** Only records that have reached the store, the retained view and their archives may be removed. */
@@ -177,7 +193,7 @@ export class LogPurger {
     const held: (readonly number[])[] = []
     for (const chunk of chunks) held.push(await this.#heldTopicsOf(chunk, holds))
     const { dropsHeld, movedBytesMax } = goal
-    const isFull = this.#movedBytes > movedBytesMax
+    const isFull = this.#movedBytes > movedBytesMax && !this.#sparesLongLived
     const isWorthMoving = !isFull && (await this.#isWorthMoving(chunks, held, goal))
     const operations: KvOperation[] = []
     let bytes = 0
@@ -208,7 +224,8 @@ export class LogPurger {
     const names = await this.#store.dictionary.namesOf(topicIds)
     return topicIds.filter((id) => {
       const topic = names.get(id)
-      return topic !== undefined && (isInFlight || holds.heldFrom(log, topic) < end) && !archive.has(topic, base, end)
+      if (topic === undefined || archive.has(topic, base, end)) return false
+      return isInFlight || holds.heldFrom(log, topic) < end || (this.#sparesLongLived && this.#store.prefix.isLongLived(topic))
     })
   }
 
@@ -230,9 +247,16 @@ export class LogPurger {
 
   /** Keeps only the topics in `left`. Returns the bytes freed. */
   async #rewrite(chunk: Chunk, left: readonly number[], operations: KvOperation[]): Promise<number> {
+    if (!this.#sparesLongLived && this.#store.prefix.activeAges !== undefined) await this.#reportLongLived(chunk, new Set(left))
     const bytes = await rewriteChunk(this.#store, chunk, left, operations)
     if (chunk.extent !== undefined) this.#movedBytes += bytes
     return Math.max(0, chunk.bytes - bytes)
+  }
+
+  async #reportLongLived(chunk: Chunk, left: ReadonlySet<number>): Promise<void> {
+    const names = await this.#store.dictionary.namesOf(chunk.topicIds.filter((id) => !left.has(id)))
+    const topic = [...names.values()].find((name) => isLongLivedIn(this.#machine, chunk, name))
+    if (topic !== undefined) this.#store.prefix.onProblem('disk', topic)
   }
 
   /** Records the loss so that readers are notified. Returns the number of records lost. */
@@ -265,6 +289,6 @@ export class LogPurger {
     if (this.#machine.entries === undefined) return
     const { writer, log } = this.#store
     const written = writer.writtenIndex
-    this.#machine.releaseBefore((await log.firstEntryFrom(this.#machine.start)) ?? Math.min(written, await writer.persist()) + 1)
+    this.#machine.releaseBefore((await log.firstEntryFrom(this.#store.prefix.end)) ?? Math.min(written, await writer.persist()) + 1)
   }
 }

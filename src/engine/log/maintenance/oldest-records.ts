@@ -17,13 +17,19 @@ export interface DroppableLog {
   dropThrough(chunk: Chunk, stopped: () => boolean): Promise<void>
 }
 
+/** The whole log, its kept prefix, or the records after that. Dropping from the 'rest' spares long-lived topics. */
+export type LogPart = 'all' | 'prefix' | 'rest'
+
 export class OldestRecords implements DroppableLog {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
-  readonly #limits = { maxAgeMs: 0, maxBytes: 0, before: 0 }
+  readonly #limits = { maxAgeMs: 0, maxBytes: 0, before: 0, dropsLongLived: true }
+  readonly #part: LogPart
   readonly #retention: Retention
 
-  constructor(machine: StripeMachine, metrics: StripeMetrics) {
+  constructor(machine: StripeMachine, metrics: StripeMetrics, part: LogPart = 'all') {
+    this.#part = part
+    this.#limits.dropsLongLived = part !== 'rest'
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log has retention')
     this.#retention = new Retention(machine, this.#limits, metrics)
@@ -31,12 +37,18 @@ export class OldestRecords implements DroppableLog {
 
   /** 0 for a partial replica. */
   get bytes(): number {
-    return this.#machine.isPartial ? 0 : this.#store.writer.storedBytes
+    const { writer, prefix } = this.#store
+    return this.#machine.isPartial
+      ? 0
+      : { all: writer.storedBytes, prefix: prefix.bytes, rest: writer.storedBytes - prefix.bytes }[this.#part]
   }
 
   async chunks(from = this.#machine.first): Promise<readonly Chunk[]> {
     const { isPartial, isAbandoned, tail } = this.#machine
-    return isPartial || isAbandoned ? [] : await this.#store.log.chunks(from, tail.storedEnd, CHUNKS_STEP)
+    if (isPartial || isAbandoned) return []
+    const { log, prefix } = this.#store
+    const to = this.#part === 'prefix' ? prefix.end : tail.storedEnd
+    return await log.chunks(this.#part === 'rest' ? Math.max(from, prefix.end) : from, to, CHUNKS_STEP)
   }
 
   async dropThrough({ end }: Chunk, stopped: () => boolean): Promise<void> {

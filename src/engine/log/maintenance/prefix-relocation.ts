@@ -26,11 +26,11 @@ export class PrefixRelocation {
   }
 
   async #step(): Promise<boolean> {
-    const { stored, entries, isPartial, replacement, start, tail } = this.#machine
+    const { stored, entries, isPartial, replacement, tail } = this.#machine
     if (stored === undefined || entries === undefined || isPartial) return false
     if (replacement.count !== this.#replacements) this.#next = 0
     this.#replacements = replacement.count
-    const chunks = await stored.log.chunks(Math.max(start, this.#next), Math.min(this.#to, tail.storedEnd), CHUNKS_STEP)
+    const chunks = await stored.log.chunks(Math.max(stored.prefix.end, this.#next), Math.min(this.#to, tail.storedEnd), CHUNKS_STEP)
     const operations: KvOperation[] = []
     let freedBytes = 0
     for (const chunk of chunks) {

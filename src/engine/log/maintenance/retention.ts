@@ -2,15 +2,19 @@
 // Removes the oldest records of one log, by age and size. The new start is made durable before the keys below it are deleted; after a
 // crash in between, the next round finds the leftovers because it scans from the first key.
 //
+// In a stripe with long-lived topics, the limits apply to the records after the kept prefix, and extend that instead (prefix-thinning.ts).
+//
 // A partial replica deletes all its stored records without moving the start, because the full replicas still have them.
 
 import { must } from '#base/assert'
 import { ageOf } from '#base/clock-correction'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import { type Chunk, removalOf } from '../store/key-layout.ts'
+import type { TopicAges } from '../store/kept-prefix.ts'
+import { type Chunk, recordKeyPositionOf, recordKeyTopicOf, removalOf } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
+import { hasLeftPrefix, isLongLivedIn, PrefixThinning } from './prefix-thinning.ts'
 import { TopicExpiry } from './topic-expiry.ts'
 
 /** Chunks scanned in one step. */
@@ -19,6 +23,8 @@ const CHUNKS_STEP = 256
 const KEYS_STEP = 2048
 /** Maximum steps per round for sweeping the record key index. */
 const SWEEP_STEPS = 64
+/** A round by age yields after relocating this much, so that the old files are deleted before more is copied. */
+const RELOCATED_BYTES_MAX = 64 * 1024 * 1024
 
 export interface RetentionLimits {
   /** Records older than this are removed; 0 for no limit. */
@@ -31,19 +37,26 @@ export interface RetentionLimits {
   readonly before?: Position
   /** Chunks that end after this position are exempt from the age and size limits. */
   readonly keptFrom?: Position
+  /** The limits apply to long-lived topics too. */
+  readonly dropsLongLived?: boolean
 }
 
+export const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
+
 export class Retention {
+  /** The last round has left records to relocate. */
+  hasYielded = false
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #limits: RetentionLimits
   readonly #metrics: StripeMetrics
+  readonly #thinning: PrefixThinning
   /** Chunks before this position are deleted. Scans start here to skip their tombstones. */
   #cleared: Position = 0
   /** The state is durable up to this entry. */
   #persisted = 0
-  /** The record key index is swept up to this position. `#sweptThrough` is the cursor of the sweep in progress. */
-  #swept: Position = 0
+  /** The record key index is swept for this start of the log and end of the kept prefix. `#sweptThrough` is the cursor of the sweep in progress. */
+  #swept = { start: 0, before: 0 }
   #sweptThrough: Buffer | undefined
   /** No chunk before this position has records in the Raft log. Avoids rescanning the many such chunks of a compacted log. */
   #movedTo: Position = 0
@@ -55,6 +68,7 @@ export class Retention {
     this.#store = must(machine.stored, 'only a stored log has retention')
     this.#limits = limits
     this.#metrics = metrics
+    this.#thinning = new PrefixThinning(machine, metrics)
     this.#topicExpiry = new TopicExpiry(this.#store)
   }
 
@@ -68,15 +82,18 @@ export class Retention {
 
   async #run(nowMs: number, stopped: () => boolean, through: number): Promise<boolean> {
     this.#resetIfReplaced()
-    const { start, neededFrom } = this.#machine
+    this.hasYielded = false
+    const { neededFrom } = this.#machine
+    const { end } = this.#store.prefix
     // A backfilling replica has gaps between its records.
     if (this.#machine.tables.replicaModes.own?.mode !== 'backfilling') {
       await this.#removeAll(nowMs, stopped, through)
+      await this.#thinAll(nowMs, () => stopped() || this.#machine.replacement.count !== this.#replacements, through)
       await this.#topicExpiry.run(this.#machine.start, this.#machine.tail.storedEnd, stopped)
       await this.#sweepKeys(stopped)
     }
     await this.#release()
-    return this.#machine.start > start || this.#machine.neededFrom > neededFrom
+    return this.#store.prefix.end > end || this.#machine.neededFrom > neededFrom
   }
 
   /** Discards the scan progress when the log's state has been replaced. */
@@ -84,7 +101,8 @@ export class Retention {
     const { count } = this.#machine.replacement
     if (count === this.#replacements) return
     this.#replacements = count
-    this.#cleared = this.#persisted = this.#swept = this.#movedTo = 0
+    this.#cleared = this.#persisted = this.#movedTo = 0
+    this.#swept = { start: 0, before: 0 }
     this.#sweptThrough = undefined
     this.#topicExpiry = new TopicExpiry(this.#store)
   }
@@ -93,19 +111,50 @@ export class Retention {
     // The replica can become partial at any time; the next round handles that.
     while (!stopped() && this.#machine.replacement.count === this.#replacements) {
       const dropsAll = this.#dropsAll
-      const expired = await this.#expired(nowMs, through, dropsAll)
+      // Thinning leaves tombstones before the start too.
+      const scannedTo = this.#sparedAges !== undefined && this.#machine.start <= this.#bound(false) ? this.#machine.start : 0
+      const expired = await (this.#sparedAges === undefined
+        ? this.#expired(this.#limits, this.#cleared, nowMs, through)
+        : this.#expired(UNLIMITED, this.#cleared, nowMs, 0))
       const last = expired.at(-1)
       if (last !== undefined) await this.#remove(expired, last.end, dropsAll)
+      else this.#cleared = Math.max(this.#cleared, scannedTo)
       if (expired.length < CHUNKS_STEP) return
+    }
+  }
+
+  /** Undefined unless the limits must spare long-lived topics. */
+  get #sparedAges(): TopicAges | undefined {
+    return this.#dropsAll || this.#limits.dropsLongLived ? undefined : this.#store.prefix.activeAges
+  }
+
+  async #thinAll(nowMs: number, stopped: () => boolean, through: number): Promise<void> {
+    const { prefix } = this.#store
+    if (this.#sparedAges === undefined || stopped()) return
+    await this.#thinning.expire(this.#sparedAges, nowMs, this.#bound(false), stopped)
+    const mayYield = this.#machine.entries !== undefined && this.#limits.before === undefined
+    const bytesBefore = prefix.bytes
+    // The ages and the limits are read together, because the settings can change between steps.
+    for (
+      let ages: TopicAges | undefined = this.#sparedAges;
+      ages !== undefined && !stopped() && !this.hasYielded;
+      ages = this.#sparedAges
+    ) {
+      const { maxBytes } = this.#limits
+      const due = await this.#expired({ ...this.#limits, maxBytes: maxBytes && maxBytes + prefix.bytes }, prefix.end, nowMs, through)
+      if (due.length === 0 || !(await this.#thinning.extend(due, ages, nowMs)) || due.length < CHUNKS_STEP) break
+      this.hasYielded = mayYield && prefix.bytes - bytesBefore > RELOCATED_BYTES_MAX
     }
   }
 
   /** Deletes the key index entries of removed records. Readers skip stale entries, so the sweep may span several rounds. */
   async #sweepKeys(stopped: () => boolean): Promise<void> {
     const start = this.#dropsAll ? this.#machine.tail.storedEnd : this.#machine.start
-    if (start === this.#swept) return
+    const before = Math.max(start, this.#store.prefix.end)
+    if (start === this.#swept.start && before === this.#swept.before) return
     for (let step = 0; step < SWEEP_STEPS && !stopped(); step++) {
-      const { old, last } = await this.#store.log.recordKeysBefore(start, this.#sweptThrough, KEYS_STEP)
+      const { old: candidates, last } = await this.#store.log.recordKeysBefore(before, this.#sweptThrough, KEYS_STEP)
+      const old = before === start ? candidates : await this.#withoutKept(candidates, start)
       if (old.length > 0)
         await this.#write(
           old.map((key) => ({ key, value: undefined })),
@@ -113,16 +162,25 @@ export class Retention {
         )
       this.#sweptThrough = last
       if (last !== undefined) continue
-      this.#swept = start
+      this.#swept = { start, before }
       return
     }
   }
 
+  /** Leaves out the key index entries whose records may be in the kept prefix. */
+  async #withoutKept(keys: readonly Buffer[], start: Position): Promise<readonly Buffer[]> {
+    const ids = new Set(keys.map(recordKeyTopicOf))
+    const names = await this.#store.dictionary.namesOf(ids)
+    for (const id of ids) if (await hasLeftPrefix(this.#store, id, names.get(id))) ids.delete(id)
+    return keys.filter((key) => recordKeyPositionOf(key) < start || !ids.has(recordKeyTopicOf(key)))
+  }
+
   /** The oldest chunks that exceed a limit or are already before the log's first position. */
-  async #expired(nowMs: number, through: number, dropsAll: boolean): Promise<Chunk[]> {
-    const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0, keptFrom = Number.POSITIVE_INFINITY } = this.#limits
+  async #expired(limits: RetentionLimits, from: Position, nowMs: number, through: number): Promise<Chunk[]> {
+    const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0, keptFrom = Number.POSITIVE_INFINITY } = limits
+    const dropsAll = this.#dropsAll
     const bound = this.#bound(dropsAll)
-    const chunks = await this.#store.log.chunks(this.#cleared, bound, CHUNKS_STEP)
+    const chunks = await this.#store.log.chunks(from, bound, CHUNKS_STEP)
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
     let count = 0
     for (const chunk of chunks) {
@@ -155,7 +213,7 @@ export class Retention {
     // Limits the replay after a power loss to one round's worth of entries.
     if (written > this.#persisted) this.#persisted = await writer.persist()
     const { storedEnd } = this.#machine.tail
-    const firstInRaftLog = await log.firstChunkInRaftLog(Math.max(this.#machine.start, this.#movedTo))
+    const firstInRaftLog = await log.firstChunkInRaftLog(Math.max(this.#store.prefix.end, this.#movedTo))
     this.#movedTo = firstInRaftLog?.base ?? storedEnd
     this.#machine.releaseBefore(firstInRaftLog?.extent?.first ?? written + 1)
   }
@@ -173,6 +231,7 @@ export class Retention {
     let freed = 0
     for (const chunk of chunks) {
       operations.push(...removalOf(chunk, keys))
+      this.#store.prefix.shrink(chunk, chunk.bytes, operations)
       freed += chunk.bytes
       if (operations.length < KEYS_STEP) continue
       await this.#write(operations, freed)
@@ -184,10 +243,13 @@ export class Retention {
   }
 
   /** Moves the start past a chunk, and in the same step records the loss for lagging readers. */
-  async #startAfter({ base, end, topicIds }: Chunk): Promise<void> {
-    const { dictionary, removed } = this.#store
-    const names = await dictionary.namesOf(topicIds)
-    removed.recordRange(Math.max(base, this.#machine.start), end, [...names.values()])
+  async #startAfter(chunk: Chunk): Promise<void> {
+    const { base, end, topicIds } = chunk
+    const { dictionary, removed, prefix } = this.#store
+    const topics = [...(await dictionary.namesOf(topicIds)).values()]
+    const early = this.#limits.dropsLongLived ? topics.find((topic) => isLongLivedIn(this.#machine, chunk, topic)) : undefined
+    if (early !== undefined) prefix.onProblem('size', early)
+    removed.recordRange(Math.max(base, this.#machine.start), end, topics)
     this.#machine.raiseStart(end)
   }
 

@@ -78,6 +78,7 @@ export class RunRemoval {
       const chunkBytes = left.length === 0 ? chunk.bytes : Math.min(topicBytes, chunk.bytes)
       for (const id of removedIds) operations.push({ key: log.keys.run(id, chunk.base), value: undefined })
       operations.push({ key: log.keys.chunk(chunk.base), value: rewritten(chunk, left, chunkBytes) })
+      this.#store.prefix.shrink(chunk, chunkBytes, operations)
       freedBytes += chunkBytes
       end = chunk.end
     }

@@ -50,8 +50,12 @@ export class SegmentRetention {
 
   /** Runs one round. Ends early when nothing can be released, for example while retained messages have not reached the metadata. */
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
-    for (const retention of this.#retentions.values()) await retention.run(nowMs, stopped)
-    await this.#store.reclaim()
+    for (let due = [...this.#retentions.values()]; ; ) {
+      for (const retention of due) await retention.run(nowMs, stopped)
+      await this.#store.reclaim()
+      due = due.filter(({ hasYielded }) => hasYielded)
+      if (due.length === 0) break
+    }
     while (!stopped()) {
       const { bytes, holders } = this.#store.pressure()
       if (this.#bytesMax() === 0 || bytes <= this.#bytesMax()) return

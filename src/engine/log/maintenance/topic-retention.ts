@@ -120,7 +120,9 @@ export class TopicRetention {
   async #removeOld(maxAgeMs: number, olderThanMs: number, stopped: () => boolean): Promise<void> {
     while (!stopped()) {
       const { bound } = this.#removal
-      const chunks = await this.#store.log.chunks(this.#agedTo.get(maxAgeMs) ?? this.#machine.start, bound, CHUNKS_STEP)
+      // The kept prefix has cursors of its own.
+      const from = Math.max(this.#agedTo.get(maxAgeMs) ?? 0, this.#store.prefix.end)
+      const chunks = await this.#store.log.chunks(from, bound, CHUNKS_STEP)
       const old = chunks.filter(({ appendTimeMs, end }) => appendTimeMs < olderThanMs && end <= bound)
       const last = old.at(-1)
       if (last === undefined) return

@@ -8,7 +8,6 @@ import { partitionPoint } from '#base/collection/binary-search'
 import type { Counter } from '#base/port/metrics'
 import type { AbortedTransaction, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { RemovedRecords } from '../maintenance/removed-records.ts'
 import type { Replacement } from '../replica/replacement.ts'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
@@ -20,6 +19,7 @@ import { type AbortedIndex, filterBatch, withoutAborted } from '../transaction/a
 import { FilterSet } from './filter-set.ts'
 import { hasPointers, payloadBytesOf, positionAfter } from './payloads.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
+import { type RemovalHistory, withRemovals } from './removal-report.ts'
 import type { Unpacker } from './unpacker.ts'
 
 /** With more matching topics, the read scans chunks instead of merging the topics' runs. */
@@ -62,12 +62,11 @@ export interface ReadableLog {
   readonly tail: Tail
   /** Undefined for a log that is only in memory. */
   readonly stored:
-    | {
+    | ({
         readonly log: StoredLog
         readonly records: StoredRecords
         readonly dictionary: TopicDictionary
-        readonly removed: RemovedRecords
-      }
+      } & RemovalHistory)
     | undefined
 }
 
@@ -173,8 +172,7 @@ export class CatchUpReader {
         ...(asStored === 'stable' && aborted.length > 0 && { aborted }),
         ...this.lossBefore(filters, from, first),
       }
-      const removed = this.#log.stored?.removed.count(filters, first, progress.at) ?? 0
-      return removed === 0 ? result : { ...result, removed }
+      return this.#log.stored === undefined ? result : withRemovals(this.#log.stored, filters, first, result)
     }
   }
 

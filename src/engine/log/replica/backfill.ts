@@ -95,9 +95,9 @@ export class Backfill {
   /** Deletes leftover records first, because they may have gaps. */
   async #start(own: PartialReplica, start: Position): Promise<void> {
     if (this.#assignment !== own) return
-    const { log, writer, removed } = this.#store
+    const { log, writer, removed, prefix } = this.#store
     // The other replica may have compacted less.
-    writer.add([{ key: log.keys.compaction, value: undefined }], 0)
+    writer.add([{ key: log.keys.compaction, value: undefined }, ...prefix.clear()], 0)
     await writer.persist()
     for (;;) {
       const chunks = await log.chunks(0, own.from, CHUNKS_STEP)
@@ -116,6 +116,8 @@ export class Backfill {
       this.#machine.raiseStart(first)
       removed.startAt(first)
     }
+    // The source does not say what thinning has removed.
+    if (prefix.activeAges !== undefined) removed.startAt(own.from)
     this.#at = this.#machine.start
     this.#since = own.since
     this.#replacements = this.#machine.replacement.count

@@ -14,6 +14,7 @@ import type { Position } from '#contract/client/engine-client'
 import { encodePairs, type InstalledSnapshot, installPairs, type StateSnapshot, type StoredPairs, validatePairs } from '#raft'
 import type { SnapshotContent } from '../state/replicated-table.ts'
 import type { TableSet } from '../state/table-set.ts'
+import { prefixEndOf } from '../store/kept-prefix.ts'
 import {
   decodeState,
   decodeTopic,
@@ -64,8 +65,10 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, tables: TableSet, 
     }
     const tablesIndex = Math.max(found.appliedIndex, found.tablesIndex ?? 0)
     const state = { ...(base === undefined ? found : asOf(found, base)), ...(!hasRecords && { storedBytes: 0 }), tablesIndex }
-    const isSent = ({ key }: KvPair): boolean => {
-      if (key.equals(keys.compaction)) return false
+    const isSent = ({ key, value }: KvPair): boolean => {
+      if (key.equals(keys.compaction) || key.equals(keys.prefixProgress)) return false
+      // The prefix may have grown since the base was chosen, into entries that the receiver indexes anew.
+      if (key.equals(keys.keptPrefix)) return prefixEndOf(value) <= state.end
       if (isTopicNameKey(key)) return false
       const position = positionOfKey(key)
       return base === undefined || position === undefined || (position >= state.start && position < base.end)

@@ -75,7 +75,8 @@ export class EntryRecords implements StoredRecords {
         const reference = references[at]
         return reference?.pieces === undefined ? [] : { topic, reference }
       })
-      if (found.length === wanted.length) parts.set(base, found)
+      // The chunk may have lost topics since it was read.
+      if (found.length === wanted.length || extent?.count === 0) parts.set(base, found)
     }
     return parts
   }
@@ -174,9 +175,10 @@ class TopicEntries implements TopicReader {
   async #planRead(bytesLeft: number): Promise<void> {
     this.#lanes ??= await this.#open()
     let bytes = 0
-    for (let chunks = 0; chunks < this.#chunksMax && (chunks === 0 || bytes < bytesLeft); chunks++) {
-      const parts = await this.#nextParts(this.#lanes)
-      if (parts.length === 0) break
+    for (let chunks = 0; this.#isUnplanned || (chunks < this.#chunksMax && bytes < bytesLeft); chunks++) {
+      const listed = await this.#nextParts(this.#lanes)
+      if (listed.length === 0) break
+      const parts = listed.some(isInline) && !listed.every(isInline) ? await this.#reread(listed) : listed
       if (parts.every(({ reference }) => reference.pieces !== undefined)) {
         if (this.#wholes.length > 0) break
         this.#parts.push(...parts)
@@ -185,9 +187,19 @@ class TopicEntries implements TopicReader {
         this.#wholes.push(...wholeEntriesOf(parts))
       }
       for (const { reference } of parts) bytes += reference.recordBytes
-      for (const lane of this.#lanes) if (baseOf(lane) === parts[0]?.reference.base) lane.at++
+      for (const lane of this.#lanes) if (baseOf(lane) === listed[0]?.reference.base) lane.at++
     }
     this.#chunksMax = Math.min(CHUNKS_MAX, this.#chunksMax * 4)
+  }
+
+  get #isUnplanned(): boolean {
+    return this.#parts.length === 0 && this.#wholes.length === 0
+  }
+
+  /** For a chunk that was relocated after some of its references were read ahead. */
+  async #reread(parts: readonly TopicPart[]): Promise<readonly TopicPart[]> {
+    const references = await this.#log.referencesAt(parts.map(({ topic, reference: { base } }) => ({ topicId: topic.id, base })))
+    return references.flatMap((reference, at) => (reference === undefined ? [] : { topic: (parts[at] as TopicPart).topic, reference }))
   }
 
   /** The wanted parts of the next chunk. */
@@ -220,6 +232,8 @@ class TopicEntries implements TopicReader {
     lane.last = lane.references.length < count
   }
 }
+
+const isInline = ({ reference }: TopicPart): boolean => reference.inline !== undefined
 
 const baseOf = (lane: Lane): Position => lane.references[lane.at]?.base ?? Number.POSITIVE_INFINITY
 

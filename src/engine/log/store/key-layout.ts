@@ -11,6 +11,7 @@
 //             | 'r' topic id u32 base position u64      a run: the records of one topic in the chunk with that base
 //             | 't' name                                a topic
 //             | 'x' topic id u32                        the id index; the value is the topic's name
+//             | '|' row u8                              this replica's kept prefix, and its expiry progress (kept-prefix.ts)
 //   state    := version u8 | applied index u64 | end u64 | start u64 | next topic id u32 | stored bytes u64
 //               | topics saved up to u64 | retained up to u64 | missed before u64 | tables index u64 (versions 4 and 6)
 //               | topic count u32 (versions 5 and 6)
@@ -61,6 +62,7 @@ const KIND = {
   run: 0x72,
   topic: 0x74,
   topicName: 0x78,
+  keptPrefix: 0x7c,
 } as const
 
 /** The key kinds that no table may use. */
@@ -161,6 +163,8 @@ export function nodeOfKey(key: Buffer): number {
 export class LogKeys {
   readonly state: Buffer
   readonly compaction: Buffer
+  readonly keptPrefix: Buffer
+  readonly prefixProgress: Buffer
   readonly #span: Buffer
   readonly #recordKey: Buffer
   readonly #chunk: Buffer
@@ -170,6 +174,8 @@ export class LogKeys {
   constructor(log: LogId) {
     this.state = kindPrefix(log, KIND.state)
     this.compaction = kindPrefix(log, KIND.compaction)
+    this.keptPrefix = Buffer.from([...kindPrefix(log, KIND.keptPrefix), 0])
+    this.prefixProgress = Buffer.from([...kindPrefix(log, KIND.keptPrefix), 1])
     this.#span = kindPrefix(log, KIND.span)
     this.#recordKey = kindPrefix(log, KIND.recordKey)
     this.#chunk = kindPrefix(log, KIND.chunk)
@@ -267,6 +273,7 @@ export const storedEndOf = ({ key, value }: KvPair): { readonly log: LogId; read
 
 /** The position in a key of the record key index. */
 export const recordKeyPositionOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES + 8)
+export const recordKeyTopicOf = (key: Buffer): number => key.readUInt32BE(PREFIX_BYTES)
 /** The position of the record, run or chunk that a key belongs to; undefined for other keys. */
 export function positionOfKey(key: Buffer): Position | undefined {
   const kind = key[LOG_PREFIX_BYTES]

@@ -3,6 +3,8 @@
 
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
@@ -150,6 +152,16 @@ export class StoredLog {
     if (from >= to) return []
     const pairs = await this.#kv.scan({ ...this.keys.runs(topicId, from, to), limit })
     return pairs.map((pair) => RecordBatch.parse(pair.value))
+  }
+
+  /** Whether a topic has a run whose base is before `to`. An unreadable one counts. */
+  async hasRuns(topicId: number, to: Position): Promise<boolean> {
+    try {
+      return (await this.#kv.scan({ ...this.keys.runs(topicId, 0, to), limit: 1 })).length > 0
+    } catch (error) {
+      if (isPlatformError(error, ERROR_CODES.dataDamaged)) return true
+      throw error
+    }
   }
 
   /** The topic's last run that begins at or before `position`. */

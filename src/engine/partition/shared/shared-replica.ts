@@ -6,7 +6,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import type { Ports } from '#base/port/ports'
 import type { Position } from '#contract/client/engine-client'
 import type { RetentionLookup } from '#contract/client/partition-client'
-import { Retention } from '../../log/maintenance/retention.ts'
+import { Retention, UNLIMITED } from '../../log/maintenance/retention.ts'
 import { SharedAppends } from '../../log/shared/shared-appends.ts'
 import { SharedCleaner } from '../../log/shared/shared-cleaner.ts'
 import { SharedReads } from '../../log/shared/shared-reads.ts'
@@ -15,7 +15,6 @@ import { type Chunk, keysOfLog } from '../../log/store/key-layout.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { RetentionRound } from '../../maintenance/maintenance.ts'
-import { UNLIMITED } from '../../maintenance/retention-plan.ts'
 
 /** The store is compacted once deleted topics have left this many bytes, and at least this fraction of what remains. */
 const COMPACTION = { bytesMin: 4 * 1024 * 1024, fractionMin: 0.5 } as const

@@ -4,9 +4,11 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { SurvivingLog } from '#engine'
 import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
+import { RetentionPlan } from '../../../../src/engine/maintenance/retention-plan.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { batchOf } from '../engine-node.ts'
 import { ModelKv } from '../model-kv.ts'
-import { standaloneStripe } from './standalone-stripe.ts'
+import { METRICS, standaloneStripe } from './standalone-stripe.ts'
 import { type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
 
 async function threeNodes(storage: StoredType, seed = 1): Promise<StripeCluster> {
@@ -207,6 +209,27 @@ describe('a segment replica that has installed a snapshot, but not replayed the 
       assert.deepEqual([machine.end, machine.tables.trim.position, machine.tables.sequences.size], [trimTo, trimTo, 0])
     })
 })
+
+for (const storage of ['segment', 'rocksdb'] as const)
+  test(`a snapshot of a ${storage} log brings the records that outlive the default age`, async () => {
+    const cluster = await threeNodes(storage)
+    const stopped = cluster.stop(((await cluster.led()).id % 3) + 1)
+    await write(cluster, 1, 12, 1000)
+    await cluster.pass(3_000)
+    for (const replica of cluster.replicas.values()) {
+      const files = { pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }), reclaim: async () => {} }
+      const plan = new RetentionPlan(0, { clock: replica.clock, metricsOf: () => METRICS } as never, files)
+      plan.addStripe(replica.stripe.machine)
+      plan.setTopics(resolverOf([{ filter: 't/1', maxAge: 1_000_000 }], { maxAge: 1_000 }))
+      await plan.run(replica.clock.nowMs, () => false)
+      await replica.reclaim()
+    }
+    const follower = cluster.restart(stopped, true)
+    await cluster.agreed()
+    const positions = (await follower.records()).map((line) => Number.parseInt(line, 10))
+    assert.deepEqual(positions, [0, 3, 6, 9])
+    assert.equal(follower.stripe.machine.stored?.prefix.end, 12)
+  })
 
 test('a follower needs a snapshot only if it lags by the whole write-ahead log, which stays within its limit', async () => {
   const walBytesMax = 200_000

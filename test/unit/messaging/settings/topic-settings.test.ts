@@ -85,11 +85,17 @@ describe('stored topic settings', () => {
     assert.deepEqual(settings.warnings(), [])
   })
 
-  it('name the limit that acts before a longer max_age, and the entry that hides them', async (context) => {
+  it('may lengthen retention without a warning, which a rollback would undo', async (context) => {
+    const { set, settings } = await setUp(context, configOf([]))
+    assert.deepEqual((await set('a', { filter: 'a/#', max_age: '365d' })).effects, [])
+    assert.match(settings.rollbackRisks().join(), /'a\/#' in shared logs would be deleted/)
+  })
+
+  it('name the limit that acts before a larger max_bytes, and the entry that hides them', async (context) => {
     const { set } = await setUp(context, configOf([]))
     assert.match(
-      (await set('a', { filter: 'a/#', max_age: '365d' })).effects[0]?.message ?? '',
-      /engine.retention.max_age \(7d\) acts before/,
+      (await set('a', { filter: 'a/#', max_bytes: '20GiB' })).effects[1]?.message ?? '',
+      /engine.retention.max_bytes \(10GiB\) acts before/,
     )
     assert.match(
       (await set('b', { filter: 'a/b', max_qos: 1 })).effects[0]?.message ?? '',
