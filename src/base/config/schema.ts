@@ -222,7 +222,7 @@ export const SCHEMA = section('', {
           min: '1MiB',
           max: '1024TiB',
           reload: true,
-          text: 'Maximum size per on-disk storage type and per independent log; the oldest messages are deleted. "segment" counts whole files and may keep one extra.',
+          text: 'Maximum size per on-disk storage type and per independent log; the oldest messages are deleted. "segment" counts whole files and may keep one extra. Messages kept for a longer max_age may take as much again.',
         }),
         checkInterval: duration({
           default: '1m',
@@ -493,7 +493,7 @@ export const SCHEMA = section('', {
           example: '1h',
           min: '1s',
           max: '36500d',
-          text: 'Maximum message age, in addition to mqtt_offline_message.max_age. Older messages are deleted and not delivered on reconnect. "segment" frees the space when the whole file is deleted.',
+          text: 'Maximum message age, instead of engine.retention.max_age and in addition to mqtt_offline_message.max_age. Older messages are deleted and not delivered on reconnect. "segment" frees the space when the whole file is deleted.',
         }),
       ),
       maxBytes: optional(

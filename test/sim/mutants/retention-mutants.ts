@@ -25,7 +25,7 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: 'ages.ageMs(topic) <= ageMs',
     to: 'Math.min(ages.ageMs(topic), ages.defaultMs) <= ageMs',
     expected: ['lost'],
-    seedFirst: 1,
+    seedFirst: 5,
   },
   {
     name: 'topic-rules-one-key-drops-the-others',

@@ -26,8 +26,17 @@ export function reportTooLarge({ context, clientId }: AffectedSession): void {
   context.events.emit('messageDropped', clientId, { reason: 'too_large', count: 1 })
 }
 
-/** Messages were removed from a log before the session read them. */
-export function reportRemoved({ context, clientId }: AffectedSession, { records, isExact }: Loss): void {
+const REMOVED = 'records were removed by retention before the session read them'
+const warnedSessions = new WeakSet<AffectedSession>()
+
+/** Messages were removed from between those that the session reads. Every page may report some, so only the first is logged. */
+export function reportRemoved(session: AffectedSession, lost: Loss): void {
+  countRemoved(session, lost)
+  if (!warnedSessions.has(session)) session.context.logger.log('warn', REMOVED, { client: session.clientId })
+  warnedSessions.add(session)
+}
+
+function countRemoved({ context, clientId }: AffectedSession, { records, isExact }: Loss): void {
   context.metrics.droppedRetention.add(records)
   context.events.emit('messageDropped', clientId, { reason: 'retention', count: records, at_most: !isExact || undefined })
 }
@@ -38,14 +47,14 @@ export function reportLeftBehind({ context, clientId }: AffectedSession, count: 
   context.events.emit('messageDropped', clientId, { reason: 'session_moved', count, at_most: true })
 }
 
-/** Like `reportRemoved`, with a warning: the session was offline beyond the retention period. */
+/** The session was offline beyond the retention period. */
 export function reportMissed(
   session: AffectedSession,
   range: { readonly log: LogId; readonly from: Position; readonly to: Position },
   lost: Loss,
 ): void {
-  reportRemoved(session, lost)
-  session.context.logger.log('warn', 'records were removed by retention before the session read them', {
+  countRemoved(session, lost)
+  session.context.logger.log('warn', REMOVED, {
     client: session.clientId,
     records: lost.records,
     ...(!lost.isExact && { atMost: true }),

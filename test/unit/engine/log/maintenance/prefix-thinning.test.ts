@@ -5,8 +5,9 @@ import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
+import type { StripeMachine } from '../../../../../src/engine/log/stripe-machine.ts'
 import { resolverOf } from '../../../contract/topic/resolvers.ts'
-import { EngineNode, type NodeOptions, settled } from '../../engine-node.ts'
+import { EngineNode, type NodeOptions, recordsOf, settled } from '../../engine-node.ts'
 
 const LOGS = { rocksdb: 0, segment: 2 }
 const HOUR_MS = 3_600_000
@@ -112,6 +113,23 @@ for (const [storage, log] of Object.entries(LOGS))
       assert.equal(await readsWith(900), await readsWith(300))
     })
   })
+
+it('a read that has listed a chunk still gets the topics that thinning leaves in it', async (context) => {
+  const node = await start()
+  await fill(node, LOGS.segment, 3)
+  await passHours(node, 3)
+  const stored = (node.engine.machines().find(({ id }) => id === LOGS.segment)?.machine as StripeMachine | undefined)?.stored
+  assert.ok(stored)
+  const chunks = await stored.log.chunks(0, 9, 3)
+  // The expired topic still has a name, as it would with newer records.
+  context.mock.method(stored.writer, 'removeTopics', async () => 0)
+  await passHours(node, 8)
+  const sets = await stored.records.ofChunks(chunks, new Set(chunks[0]?.topicIds))
+  assert.deepEqual(
+    recordsOf(sets.flat()).map(({ position }) => position),
+    [1, 4, 7],
+  )
+})
 
 it('an unreadable entry stops thinning with a warning, until it is repaired', async (context) => {
   const node = await start()
