@@ -57,13 +57,13 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
   const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
-  const topics = composeTopics(config, { ports, meta, engine, broker, nodes, archives, facts, tenancy: deps.tenancy }, [changes])
+  const topics = composeTopics(config, { ports, meta, engine, broker, nodes, archives, cluster, facts, tenancy: deps.tenancy }, [changes])
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
     broker,
     topics: topics.settings,
     settings: [broker.shared.messaging.views, topics.rollout, topics.settings, connectors.definitions, sites.definitions],
-    components: [...broker.components, holds, connectors, sites, searches, topics.changes],
+    components: [topics.handovers, ...broker.components, holds, connectors, sites, searches, topics.changes],
     routes: [...broker.routes, ...topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,

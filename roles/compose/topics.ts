@@ -8,15 +8,19 @@ import type { ChangeHolder } from '#contract/change/held-change'
 import type { TopicFacts } from '#contract/topic/explanation'
 import { Placements, planOf } from '#contract/topic/placement'
 import { storageQuotaOf } from '#contract/topic/storage-quota'
+import type { TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { MessagingEngine } from '#engine'
 import {
   type ConfigFacts,
   changeRoutes,
   explainRoute,
+  Handovers,
   HeldChanges,
+  handoverRoutes,
   LossEstimator,
   OrderRollout,
+  storageChanges,
   TopicEditor,
   TopicHolds,
   TopicSettings,
@@ -32,6 +36,7 @@ interface TopicsDeps {
   readonly broker: Broker
   readonly nodes: BrokerDeps['nodes']
   readonly archives: NodeArchives | undefined
+  readonly cluster: BrokerDeps['cluster']
   readonly facts: ConfigFacts
   readonly tenancy: BrokerDeps['tenancy']
 }
@@ -39,15 +44,16 @@ interface TopicsDeps {
 /** `holders` are the other components that hold changes. */
 export function composeTopics(
   config: Config,
-  { ports, meta, engine, broker, nodes, archives, facts, tenancy }: TopicsDeps,
+  { ports, meta, engine, broker, nodes, archives, cluster, facts, tenancy }: TopicsDeps,
   holders: readonly ChangeHolder[],
 ) {
   const partitionedTopics = () => broker.protocols.flatMap((protocol) => protocol.partitionedTopics?.() ?? [])
+  const placementsOf = (policy: TopicPolicy) => new Placements(planOf(policy, { isCluster: config.metaAddrs.length > 0 }))
   const apply = (resolver: TopicResolver): void => {
     // The engine comes first, because the broker then places its topics again.
     engine.setTopics(resolver)
-    engine.setPlacements(new Placements(planOf(resolver.policy, { isCluster: config.metaAddrs.length > 0 })))
     broker.setTopics(resolver)
+    handovers.replan()
   }
   const quota = () => (tenancy.kind === 'tenant' ? storageQuotaOf(tenancy.tenant()) : undefined)
   const rollout: OrderRollout = new OrderRollout({
@@ -60,7 +66,22 @@ export function composeTopics(
   })
   const order = { orderKeys: () => rollout.keys, stripes: () => engine.lineage.count }
   const settings = new TopicSettings(config, { ...facts, ...order, ports, meta, archives, partitionedTopics, quota, apply })
-  const editor = new TopicEditor(meta, settings, (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row))
+  const handovers: Handovers = new Handovers({
+    ports: { ...ports, logger: ports.logger.scope('storage') },
+    meta,
+    engine,
+    nodes,
+    router: broker.shared.messaging.router,
+    roster: cluster?.roster,
+    isBroker: config.roles.includes('broker'),
+    plan: () => placementsOf(settings.resolver.policy).plan,
+  })
+  const editor = new TopicEditor(
+    meta,
+    settings,
+    (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row),
+    storageChanges(handovers, placementsOf),
+  )
   const changes = new HeldChanges([
     new TopicHolds(settings, editor),
     ...broker.protocols.flatMap(({ changeHolder }) => changeHolder ?? []),
@@ -76,7 +97,13 @@ export function composeTopics(
   return {
     rollout,
     settings,
+    handovers,
     changes,
-    routes: [...topicSettingsRoutes(editor, estimator), explainRoute(settings, changes, factsOf), ...changeRoutes(changes, estimator)],
+    routes: [
+      ...topicSettingsRoutes(editor, estimator),
+      ...handoverRoutes(handovers),
+      explainRoute(settings, changes, factsOf),
+      ...changeRoutes(changes, estimator),
+    ],
   }
 }

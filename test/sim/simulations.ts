@@ -10,7 +10,7 @@ import { ExternalSimulation } from './external/external-simulation.ts'
 import { GroupSimulation } from './group/group-simulation.ts'
 import { KafkaSimulation, SharedKafkaSimulation } from './kafka/kafka-simulation.ts'
 import { LinkSimulation } from './link/link-simulation.ts'
-import { OperationSimulation, RestoreSimulation } from './operation/operation-simulation.ts'
+import { HandoverSimulation, OperationSimulation, RestoreSimulation } from './operation/operation-simulation.ts'
 import { PartitionSimulation } from './partition/partition-simulation.ts'
 import { QueueSimulation } from './queue/queue-simulation.ts'
 import { ReturnSimulation } from './replica/return-simulation.ts'
@@ -55,6 +55,7 @@ export const SIMULATIONS = {
   links: { share: 12, run: seedRunner(LinkSimulation) },
   'stripe-splits': { share: 12, run: seedRunner(StripeSplitSimulation) },
   restores: { share: 5, run: seedRunner(RestoreSimulation) },
+  handovers: { share: 12, run: seedRunner(HandoverSimulation) },
   operations: { share: 3, run: seedRunner(OperationSimulation) },
 } satisfies Record<string, Entry>
 

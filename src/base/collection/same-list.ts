@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compares lists of strings in order.
+// Compares lists in order, by the identity of their items.
 
-export const isSameList = (one: readonly string[], other: readonly string[]): boolean =>
-  one === other || (one.length === other.length && one.every((name, at) => name === other[at]))
+export const isSameList = <Item>(one: readonly Item[], other: readonly Item[]): boolean =>
+  one === other || (one.length === other.length && one.every((item, at) => item === other[at]))

@@ -9,7 +9,7 @@ import { isValidTopic } from '#base/topic-filter'
 import { requireKnown } from '#contract/client/confirmation'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import type { MessageClient, MessagePage, NewMessage, ReadStart } from '#contract/client/message-client'
-import { unreadAncestor } from '#contract/client/stripe-lineage'
+import { readLimit } from '#contract/client/stripe-lineage'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type OutgoingMessage, type ShardStore, SYSTEM_UID } from '#messaging'
@@ -88,24 +88,45 @@ export class OperatorMessages implements MessageClient {
     const page = { filter, limit, payloadBytesMax }
     const logs = this.#store.logsOf(filter).map(({ id }) => id)
     await requireKnown(this.#store, logs)
-    const found: Entry[] = []
     const positions: Positions = new Map()
+    if (start.kind !== 'newest') for (const log of logs) positions.set(log, await this.#placeOf(log, filter, start))
+    const messages = start.kind === 'newest' ? await this.#readAllNewest(logs, positions, page) : await this.#readInOrder(positions, page)
+    return { messages, next: encodePositions(positions) }
+  }
+
+  async #readAllNewest(logs: readonly LogId[], positions: Positions, page: PageRequest): Promise<Entry[]> {
+    const found: Entry[] = []
     for (const log of logs) {
-      const from = start.kind === 'newest' ? undefined : await this.#placeOf(log, filter, start)
-      const isEarly = unreadAncestor(this.#store.lineage, log, { position: (read) => positions.get(read) ?? 0 }) !== undefined
-      if (from !== undefined && isEarly) {
-        positions.set(log, from)
-        continue
-      }
-      const reading = from === undefined ? await this.#readNewest(log, page) : await this.#readFrom(log, from, page)
-      found.push(...reading.messages)
-      positions.set(log, reading.next)
-      found.sort(byStoredTime)
-      if (start.kind === 'newest') keepNewest(found, limit)
-      else for (const left of found.splice(fittingCount(found, limit)).reverse()) positions.set(left.log, left.offset)
+      const { messages, next } = await this.#readNewest(log, page)
+      found.push(...messages)
+      positions.set(log, next)
+      keepNewest(found.sort(byStoredTime), page.limit)
       await this.#share.enter()
     }
-    return { messages: found, next: encodePositions(positions) }
+    return found
+  }
+
+  /** Advances `positions`. Each round reads the logs whose barriers the previous one has lifted, and its messages follow that one's. */
+  async #readInOrder(positions: Positions, page: PageRequest): Promise<Entry[]> {
+    const reader = { position: (log: LogId) => positions.get(log) ?? Number.POSITIVE_INFINITY, filters: () => [page.filter] }
+    const limits = new Map<LogId, Position>()
+    const lifted = () =>
+      [...positions]
+        .map(([log, from]) => ({ log, from, until: readLimit(this.#store.lineage, log, reader) }))
+        .filter(({ log, from, until }) => from < until && from >= (limits.get(log) ?? 0))
+    const found: Entry[] = []
+    for (let round = lifted(); round.length > 0; round = lifted()) {
+      const earlier = found.length
+      for (const { log, from, until } of round) {
+        const { messages, next } = await this.#readFrom(log, from, page)
+        limits.set(log, until)
+        positions.set(log, Math.min(next, until))
+        found.push(...[...found.splice(earlier), ...messages.filter(({ offset }) => offset < until)].sort(byStoredTime))
+        for (const left of found.splice(fittingCount(found, page.limit)).reverse()) positions.set(left.log, left.offset)
+        await this.#share.enter()
+      }
+    }
+    return found
   }
 
   async #placeOf(log: LogId, filter: string, start: Exclude<ReadStart, { readonly kind: 'newest' }>): Promise<Position> {

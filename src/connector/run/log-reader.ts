@@ -9,9 +9,9 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import { matches } from '#base/topic-filter'
-import type { LogDescription, LogId, Position, ReadResult } from '#contract/client/engine-client'
+import type { LogDescription, LogId, Position, ReaderPositions, ReadResult } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'
-import { type ReaderPositions, unreadAncestor } from '#contract/client/stripe-lineage'
+import { readLimit } from '#contract/client/stripe-lineage'
 import { authorOf } from '#contract/record/record-author'
 import { LogFollower, type ShardStore } from '#messaging'
 import { PassedRecords } from '../link/cursor.ts'
@@ -72,7 +72,10 @@ export class LogReader {
   readonly #revisitedFrame: RecordContext
   readonly #owner: ReaderOwner
   readonly #progress = new Map<LogId, LogProgress>()
-  readonly #positions: ReaderPositions = { position: (log) => this.#progress.get(log)?.next ?? 0 }
+  readonly #positions: ReaderPositions = {
+    position: (log) => this.#progress.get(log)?.next ?? (this.#isRead(this.#store.describe(log)) ? 0 : Number.POSITIVE_INFINITY),
+    filters: () => this.#filters,
+  }
   readonly #followers = new Map<LogId, LogFollower>()
   /** The logs take turns, so that the buffer overflows by at most one page. */
   readonly #reads = new Semaphore(1)
@@ -140,7 +143,7 @@ export class LogReader {
     if (this.#isStopped) return
     let isBehind = false
     for (const description of this.#store.logs()) {
-      if (!isDurable(description) || !mayHold(description, this.#filters)) continue
+      if (!this.#isRead(description)) continue
       const { id: log } = description
       const progress = this.#progress.get(log) ?? new LogProgress(log, 0)
       this.#progress.set(log, progress)
@@ -149,13 +152,21 @@ export class LogReader {
       progress.heldSinceMs = isHeld ? (progress.heldSinceMs ?? this.#clock.realtime()) : undefined
       isBehind ||= !isAtEnd
       if (isAtEnd || this.#followers.has(log) || this.#owner.freeBytes <= 0) continue
-      if (unreadAncestor(this.#store.lineage, log, this.#positions) === undefined) this.#follow(progress)
+      if (progress.next < this.#limitIn(log)) this.#follow(progress)
     }
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS.max)
     this.#nextPollMs = this.#clock.monotonic() + this.#pauseMs
     this.#pollIn(isBehind || this.#store.onceGrown === undefined ? this.#pauseMs : (this.#store.idlePollMs ?? IDLE_POLL_MS))
     if (!this.#isAwaitingGrowth) this.#store.onceGrown?.(this.#onGrown)
     this.#isAwaitingGrowth = true
+  }
+
+  #isRead(log: LogDescription | undefined): boolean {
+    return log !== undefined && isDurable(log) && mayHold(log, this.#filters)
+  }
+
+  #limitIn(log: LogId): Position {
+    return readLimit(this.#store.lineage, log, this.#positions)
   }
 
   readonly #onGrown = (): void => {
@@ -173,6 +184,7 @@ export class LogReader {
     const follower = new LogFollower({ clock: this.#clock, store: this.#store, reads: this.#reads }, log, next, {
       hasCredit: () => this.#owner.freeBytes > 0 && this.#store.describe(log) !== undefined,
       request: () => ({ filters: this.#filters, bytesMax: this.#owner.freeBytes }),
+      end: () => Math.min(this.#store.extent(log).end, this.#limitIn(log)),
       take: (page) => this.#take(progress, page).then(() => progress.next),
       lost: (count) => this.#owner.lost(count, log),
       failed: ({ message }) => this.#failures.log({ connector: this.#name, reason: message }),
@@ -182,11 +194,12 @@ export class LogReader {
     follower.wake()
   }
 
-  async #take(progress: LogProgress, { batches, next }: ReadResult): Promise<void> {
+  async #take(progress: LogProgress, { batches, from, next }: ReadResult): Promise<void> {
+    const until = Math.max(this.#limitIn(progress.log), progress.next, from)
     const page = new PageReader(batches)
     await this.#share.enter()
     if (this.#isStopped) return
-    while (page.next(progress.next)) {
+    while (page.next(progress.next) && page.record.position < until) {
       // The record is copied before the budget check, so that a large payload is not copied and parsed in the same turn.
       const record = this.#copyIfMatching(progress, page)
       const turn = this.#share.enter()
@@ -201,7 +214,7 @@ export class LogReader {
       progress.next = record.position + 1
     }
     if (this.#isStopped) return
-    progress.next = next
+    progress.next = Math.min(next, until)
     this.#owner.endPage()
   }
 

@@ -55,7 +55,7 @@ export interface LogDescription {
 
 /** 'appended' means committed: fsynced on a quorum, with retained values stored. */
 export type AppendOutcome =
-  /** `positions` has that of each record, if a split has divided the batch between logs. */
+  /** `positions` has that of each record, if a split or a handover has divided the batch between logs. */
   | { readonly kind: 'appended'; readonly basePosition: Position; readonly positions?: readonly Position[] }
   /** Definitely not stored. 'too-large' and 'limit' are not retriable. */
   | { readonly kind: 'rejected'; readonly reason: 'busy' | 'stopping' | 'too-large' | 'limit' | 'removed' }
@@ -180,18 +180,41 @@ export interface StripeOrigin {
   readonly offsetBase: number
 }
 
+export interface ReaderPositions {
+  /** The reader has consumed every earlier record. Infinity for a log that it does not read. */
+  position(log: LogId): Position
+  filters(): readonly string[]
+  /** A handover can shift the replay offsets of a whole log, so such a reader also waits while other topics are paused. */
+  readonly showsOffsets?: boolean | undefined
+}
+
+/** A reader may take no record from position `from` on until it has read more of `ancestor`. */
+export interface Barrier {
+  readonly ancestor: LogId
+  readonly from: Position
+}
+
+export interface HandoverBoundaries {
+  /** A reader without a barrier in a log has none there until this changes. */
+  readonly version: number
+  barrierIn(log: LogId, reader: ReaderPositions): Barrier | undefined
+  /** A record's replay offset. Offsets rise within a log, and within a topic across its splits and handovers. */
+  offsetOf(log: LogId, position: Position): number
+  /** The first position of a log with at least this offset. It can be negative. */
+  positionOf(log: LogId, offset: number): Position
+}
+
 export interface StripeLineage {
+  readonly boundaries: HandoverBoundaries
   /** The number of stripes per set with which the cluster began. */
   readonly initialCount: number
   /** The current number of stripes per set. */
   readonly count: number
   /** Defined for a stripe that took its topics over from another log. */
   originOf(log: LogId): StripeOrigin | undefined
-  /** The log that now stores a topic which was routed to `log`. */
-  successorOf(log: LogId, topic: string): LogId
   /** A short, shared pause, after which a reader that waits for this node to learn more of a parent tries again. */
   pause(): Promise<void>
-  /** Calls `listener` just before `successorOf` changes, while batches under the old routes can still be appended. */
+  /** Calls `listener` just before a split or a handover changes the routes, while batches under the old routes can still be appended. */
   beforeRouteChange(listener: () => void): void
   afterCountChange(listener: () => void): void
   /** `list` names the consumers that cannot follow the read-order rule. While there are any, a split must be forced. */
@@ -207,7 +230,7 @@ export interface EngineClient {
   /** Undefined for a removed or unknown log. Such a log reads as empty and rejects appends as 'removed'. */
   describe(log: LogId): LogDescription | undefined
   /**
-   * Routes a topic to its log. For 'shared', the default, only a split changes the mapping. For 'independent', a missing log is created: its id is
+   * Routes a topic to its log. For 'shared', the default, only a split or a handover changes the mapping. For 'independent', a missing log is created: its id is
    * usable immediately, it starts at position 0, and appends wait for the creation. At the limit of independent logs, the shared one
    * is returned.
    */

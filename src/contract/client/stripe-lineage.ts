@@ -1,27 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// A split moves half of a stripe's topics to a new log, and no records. A moved topic then has its earlier messages in the parent and its
-// later ones in the child, so readers must take the two logs in that order (D-2120).
-import type { LogId, Position, StripeLineage } from './engine-client.ts'
+// A split or a handover moves topics to another log, and no records. A moved topic then has its earlier messages in one log, the ancestor,
+// and its later ones in another, so readers must take the two in that order (D-2120, D-2852).
+import type { Barrier, HandoverBoundaries, LogId, Position, ReaderPositions, StripeLineage } from './engine-client.ts'
 
-/** A reader's progress: it has consumed every record before `position(log)`. */
-export interface ReaderPositions {
-  position(log: LogId): Position
-}
+/** The ancestor while a handover is in progress. Reading does not lift that barrier, so the reader polls. */
+export const UNKNOWN_ANCESTOR: LogId = -1
 
-/** The read-order rule: returns an ancestor that the reader must read further before it may take any record of `log`. */
-export function unreadAncestor(
-  lineage: Pick<StripeLineage, 'originOf'> | undefined,
-  log: LogId,
-  reader: ReaderPositions,
-): LogId | undefined {
+export type ReadOrder = Pick<StripeLineage, 'originOf'> & { readonly boundaries?: Pick<HandoverBoundaries, 'barrierIn'> }
+
+/** The read-order rule: the reader's first barrier in a log. A handover can begin at any time, so ask again after each read. */
+export function unreadAncestor(lineage: ReadOrder | undefined, log: LogId, reader: ReaderPositions): Barrier | undefined {
   for (let origin = lineage?.originOf(log); origin !== undefined; origin = lineage?.originOf(origin.parent))
-    if (reader.position(origin.parent) < origin.position) return origin.parent
-  return undefined
+    if (reader.position(origin.parent) < origin.position) return { ancestor: origin.parent, from: 0 }
+  return lineage?.boundaries?.barrierIn(log, reader)
 }
 
-/** What replay offsets add to the positions of a log. */
-export const offsetBaseOf = (lineage: Pick<StripeLineage, 'originOf'> | undefined, log: LogId): number =>
-  lineage?.originOf(log)?.offsetBase ?? 0
+/** The position before which a reader may take the records of a log. */
+export const readLimit = (lineage: ReadOrder | undefined, log: LogId, reader: ReaderPositions): Position =>
+  unreadAncestor(lineage, log, reader)?.from ?? Number.POSITIVE_INFINITY
 
 /** The modulus of the route (modulus, index) with which stripe `index` begins, in a cluster that began with `initial` stripes. */
 export function firstModulusOf(index: number, initial: number): number {

@@ -60,11 +60,11 @@ export function planOf({ inputs: { rows, defaults }, isUpgraded, orderKeys }: To
 
 export class Placements {
   readonly plan: PlacementPlan
-  readonly #policy: TopicPolicy
+  readonly policy: TopicPolicy
 
   constructor(plan: PlacementPlan) {
     this.plan = plan
-    this.#policy = new TopicPolicy(
+    this.policy = new TopicPolicy(
       { rows: plan.rows, defaults: { ...OTHER_DEFAULTS, ...plan.defaults }, unset: [], archives: [] },
       false,
       plan.movesSparkplug ? 'all' : 'explicit',
@@ -73,7 +73,7 @@ export class Placements {
 
   /** The placement of a topic, or of a region (see `regionsOf`). Internal topics, such as AMQP streams, never have one copy. */
   of(topic: string): Placement {
-    const settings = this.#policy.resolve(topic)
+    const settings = this.policy.resolve(topic)
     const { replicas, copies } = settings.redundancy()
     return {
       storage: settings.logStorage(false),
@@ -81,7 +81,7 @@ export class Placements {
       set: {
         replicas,
         copies: isInternalTopic(topic) ? undefined : copies,
-        orderBy: this.#policy.orderOf(topic, settings),
+        orderBy: this.policy.orderOf(topic, settings),
         archive: settings.externalArchive,
       },
     }

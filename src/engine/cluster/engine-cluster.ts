@@ -19,6 +19,7 @@ import type { LogReplicaSet } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
+import type { Fence } from '../log/append/append-number.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import { tenantOf } from '../log/tenant-name.ts'
@@ -190,6 +191,11 @@ export class EngineCluster {
 
   get node(): NodeId {
     return this.#options.node
+  }
+
+  /** Against the fenced brokers, and this node's earlier incarnations. */
+  get fences(): readonly Fence[] {
+    return [...this.#fences.all, { node: this.node, boot: this.#fences.boot }]
   }
 
   get routes(): Pick<GroupRoutes, 'isPlaced' | 'watch'> {

@@ -56,6 +56,10 @@ export class Fences {
     return INCARNATION_BOOTS_FROM + this.#options.incarnations.own()
   }
 
+  get all(): readonly Fence[] {
+    return this.#fences
+  }
+
   /** Whether the log has accepted every fence known to this node. */
   areAcceptedBy(log: LogId): boolean {
     return this.#fences.length === 0 || this.#accepted.has(log)

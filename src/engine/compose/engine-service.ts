@@ -33,6 +33,7 @@ import { ExternalTopics } from '../external/external-topics.ts'
 import { Intake } from '../external/intake.ts'
 import { IntakeEpochs } from '../external/intake-epochs.ts'
 import { PayloadResolver } from '../external/payload-resolver.ts'
+import { defineHandoverQueries } from '../handover/handover-queries.ts'
 import { LogPlacement } from '../hosting/log-placement.ts'
 import { QueueLogs } from '../hosting/queue-logs.ts'
 import type { Proposer } from '../log/append/append.ts'
@@ -410,6 +411,7 @@ export class EngineService implements Component {
   /** Covers all tenants, because a failover disconnects the clients of all. */
   abandonAppends(): void {
     this.#intake.abandon()
+    for (const { handover } of this.#views.all()) handover.appends.abandon()
     this.#abandonAppends(() => true)
   }
 
@@ -491,6 +493,7 @@ export class EngineService implements Component {
         payloads: this.payloads,
         intake: this.#intake,
         externalTopics: this.externalTopics,
+        handoverQueries: defineHandoverQueries(queries, async (log) => await this.#cluster?.requireCaughtUp([log])),
         topicQueries: defineTopicQueries(queries, this.#reader),
         removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
         forgetOrigins: defineForgetOrigins(queries),

@@ -89,6 +89,11 @@ export class Intake {
     for (const key of [...this.#queues.keys()]) this.#reject(key, 0, outcome)
   }
 
+  /** Rejects the batches of these logs that have not been passed on. */
+  abandonIn(logs: readonly LogDescription[]): void {
+    for (const log of logs) this.#reject(keyOf(log.id, log), 0, BUSY)
+  }
+
   /** Uploads what has accumulated, and waits briefly for the outcomes. Undefined if there is nothing to wait for. */
   drain(): Promise<void> | undefined {
     for (const writer of this.#writers.values()) writer.flush()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The publisher sequences in batches that wait for an upload. A release must not overtake such a batch: it may be a retransmission,
+// The publisher sequences in batches that wait for an upload or a handover. A release must not overtake such a batch: it may be a retransmission,
 // which the log would store again once it has forgotten the sequence.
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The single consumer of a shared subscription. It dispatches each matching record once, tracks unacknowledged records and redelivers
 // requeued ones. At the tail it is fed from memory; under backpressure it keeps a position and later catches up from the log.
-import type { LogId, LogPosition, Position, ReadRequest, ReadResult, StripeLineage } from '#contract/client/engine-client'
+import type { LogId, LogPosition, Position, ReaderPositions, ReadRequest, ReadResult, StripeLineage } from '#contract/client/engine-client'
 import { atMost, exactly } from '#contract/client/loss'
 import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
-import { type ReaderPositions, unreadAncestor } from '#contract/client/stripe-lineage'
+import { type ReadOrder, readLimit, unreadAncestor } from '#contract/client/stripe-lineage'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { ShareCursor } from './share-cursor.ts'
 
@@ -28,7 +28,7 @@ export interface ShareLog {
 
 /** The dispatcher of committed batches. */
 export interface ShareFeed {
-  readonly lineage?: Pick<StripeLineage, 'originOf' | 'pause'> | undefined
+  readonly lineage?: (ReadOrder & Pick<StripeLineage, 'pause'>) | undefined
   /** Position of the record being offered to live consumers. Undefined between batches. */
   offeredUpTo(log: LogId): Position | undefined
   remove(consumer: SharedConsumer): void
@@ -56,13 +56,14 @@ export class SharedConsumer implements ShareConsumer {
   readonly #logs = new Map<LogId, LogState>()
   /** Requeued records count as unread, because they precede later ones. */
   readonly #positions: ReaderPositions = {
+    filters: () => this.#filters,
     position: (log) => {
       const state = this.#logs.get(log)
       if (state === undefined) return Number.POSITIVE_INFINITY
       return (state.cursor.hasRequeued ? state.cursor.requeued(1)[0] : undefined) ?? this.#nextOf(state)
     },
   }
-  /** The children of splits that wait for an ancestor to be read. */
+  /** The logs that wait for an ancestor to be read. */
   readonly #blocked = new Set<LogState>()
   #isPausing = false
   /** At least one log may need catching up. */
@@ -98,6 +99,7 @@ export class SharedConsumer implements ShareConsumer {
     this.#logs.delete(log)
     for (const position of cursor.requeued(Number.POSITIVE_INFINITY)) this.#sink.missed(log, position, position + 1, exactly(1))
     if (next < source.end) this.#sink.missed(log, next, source.end, atMost(source.end - next))
+    this.#wakeUnblocked()
   }
 
   #addLog(source: ShareLog, cursor: ShareCursor): void {
@@ -110,7 +112,7 @@ export class SharedConsumer implements ShareConsumer {
     // A previous owner with a more current replica may already have dispatched the record.
     if (cursor === undefined || record.position < cursor.next || this.#closed) return
     if (record.qos === 0) this.#sink.offer(log, batch, record)
-    else if (cursor.live && unreadAncestor(this.#feed.lineage, log, this.#positions) !== undefined) this.skipped(log, record.position)
+    else if (cursor.live && record.position >= this.#limitIn(log)) this.skipped(log, record.position)
     else if (cursor.live) this.#dispatch(log, cursor, batch, record)
   }
 
@@ -183,10 +185,13 @@ export class SharedConsumer implements ShareConsumer {
     return false
   }
 
+  #limitIn(log: LogId): Position {
+    return readLimit(this.#feed.lineage, log, this.#positions)
+  }
+
   /** Whether the log must wait for an ancestor. Reading that ancestor wakes it, or else a timer, because live progress is not reported. */
   #block(state: LogState): boolean {
-    const { lineage } = this.#feed
-    if (unreadAncestor(lineage, state.source.log, this.#positions) === undefined) return false
+    if (state.cursor.next < this.#limitIn(state.source.log)) return false
     this.#blocked.add(state)
     this.#wakeUnblocked()
     return true
@@ -195,11 +200,14 @@ export class SharedConsumer implements ShareConsumer {
   #wakeUnblocked(): void {
     const { lineage } = this.#feed
     for (const state of this.#blocked) {
-      const ancestor = this.#isEnded(state) ? undefined : unreadAncestor(lineage, state.source.log, this.#positions)
-      if (ancestor === undefined) {
+      const barrier = this.#isEnded(state) ? undefined : unreadAncestor(lineage, state.source.log, this.#positions)
+      if (barrier === undefined || state.cursor.next < barrier.from) {
         this.#blocked.delete(state)
         this.#wake(state)
-      } else if (this.#logs.get(ancestor)?.cursor.live === true && !this.#isPausing) {
+      } else if (
+        (this.#logs.get(barrier.ancestor)?.cursor.live !== false || this.#logs.get(barrier.ancestor)?.reading) &&
+        !this.#isPausing
+      ) {
         this.#isPausing = true
         void lineage?.pause().then(() => {
           this.#isPausing = false
@@ -279,15 +287,16 @@ export class SharedConsumer implements ShareConsumer {
     const loss = lossBefore(result, from)
     if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
     const page = new PageReader(result.batches)
+    const until = Math.max(this.#limitIn(log), result.from)
     // Records that were requeued in the meantime go first.
-    while (!cursor.hasRequeued && page.next(cursor.next)) {
+    while (!cursor.hasRequeued && page.next(cursor.next) && page.record.position < until) {
       if (page.record.qos > 0 && !this.#dispatch(log, cursor, page.batch, page.record)) return false
     }
     if (cursor.hasRequeued) return true
     // Reported only for a fully consumed page, because rereading would count the records twice.
     if (result.removed !== undefined)
       this.#sink.missed(log, result.from, result.next, { records: result.removed, isExact: !result.isRemovedAtMost })
-    cursor.next = Math.max(cursor.next, result.next)
+    cursor.next = Math.max(cursor.next, Math.min(result.next, until))
     // Everything committed up to here was offered, and what comes next will be.
     if (cursor.next >= source.end) cursor.goLive(source.end)
     return true

@@ -50,15 +50,15 @@ export class TailFeed implements CommitListener {
     this.shares.closeAll()
   }
 
-  /** Makes live delivery and shared subscriptions follow the read-order rule of splits. */
-  keepOrder(order: LiveOrder): void {
-    this.#waiting.order = order
-    this.shares.lineage = order
+  /** Makes live delivery and shared subscriptions follow the read-order rule. */
+  keepOrder(lineage: NonNullable<ShareTable['lineage']>, holds: LiveOrder['holds']): void {
+    this.#waiting.order = { holds, pause: () => lineage.pause() }
+    this.shares.lineage = lineage
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {
     if (this.#unsettled.size > 0 && this.#isUnsettled(log)) this.onStable(log, batch.basePosition, batch.topics)
-    else if (batch.hasPointers || this.#mustWait(log)) this.#resolveInOrder(log, batch)
+    else if (batch.hasPointers || this.#mustWait(log, batch)) this.#resolveInOrder(log, batch)
     else this.#deliverResolved(log, batch, false)
   }
 
@@ -83,8 +83,8 @@ export class TailFeed implements CommitListener {
     if (this.#isWanted(topics)) this.#defer(log, from, topics)
   }
 
-  #mustWait(log: LogId): boolean {
-    return this.#waiting.has(log) || this.#waiting.order?.holdsLive(log) === true
+  #mustWait(log: LogId, batch: RecordBatch): boolean {
+    return this.#waiting.has(log) || this.#waiting.order?.holds(log, batch) === true
   }
 
   #isWanted(topics: readonly string[]): boolean {
@@ -93,7 +93,7 @@ export class TailFeed implements CommitListener {
 
   #resolveInOrder(log: LogId, batch: RecordBatch): void {
     if (!this.#isWanted(batch.topics)) return
-    const resolved = this.#mustWait(log) ? undefined : this.#payloads.cached(batch)
+    const resolved = this.#mustWait(log, batch) ? undefined : this.#payloads.cached(batch)
     if (resolved !== undefined) this.#deliverResolved(log, resolved, false)
     // The reader of the deferred records continues to the end of the log, and may get there before a batch that waits.
     else if (this.#sink?.hasDeferred?.(log)) this.#defer(log, batch.basePosition, batch.topics)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps live delivery in order while payloads come from an archive. A log's batches wait from its first unresolved one on, as pointers.
-// Other logs are not affected (D-2012). The batches of a split's child wait here too, until the parent's earlier ones are delivered.
+// Other logs are not affected (D-2012). The batches of a moved topic wait here too, until those in its former log are delivered.
 import { must } from '#base/assert'
 import { Backoff } from '#base/async/backoff'
 import { sleep } from '#base/async/sleep'
@@ -30,9 +30,9 @@ export interface WaitingSink {
   skip(log: LogId, from: Position): void
 }
 
-/** The order of live delivery across splits. */
-export interface LiveOrder extends Pick<StripeLineage, 'originOf' | 'pause'> {
-  holdsLive(log: LogId): boolean
+/** The order of live delivery across splits and handovers. */
+export interface LiveOrder extends Pick<StripeLineage, 'pause'> {
+  holds(log: LogId, batch: RecordBatch): boolean
 }
 
 export class WaitingBatches {
@@ -93,10 +93,14 @@ export class WaitingBatches {
     const backoff = new Backoff(RETRY)
     // The batches that are committed in one turn form one window.
     await undefined
-    while (queue.size > 0 && this.order?.holdsLive(log) === true) await this.order.pause()
     while (queue.size > 0) {
+      const window = windowOf(queue, (batch) => this.order?.holds(log, batch) === true)
+      if (window.length === 0) {
+        await this.order?.pause()
+        continue
+      }
       try {
-        for (const batch of await this.#payloads.resolve(windowOf(queue))) {
+        for (const batch of await this.#payloads.resolve(window)) {
           if (queue.size === 0) return
           this.#shift(log, queue)
           this.#sink.deliver(log, batch)
@@ -125,10 +129,11 @@ export class WaitingBatches {
 
 const sizeOf = ({ bytes }: RecordBatch): number => bytes.length + BATCH_OVERHEAD_BYTES
 
-function windowOf(queue: Ring<RecordBatch>): readonly RecordBatch[] {
+function windowOf(queue: Ring<RecordBatch>, isHeld: (batch: RecordBatch) => boolean): readonly RecordBatch[] {
   const window: RecordBatch[] = []
   for (let bytes = 0; bytes < WINDOW_BYTES && window.length < queue.size; ) {
     const batch = queue.at(window.length) as RecordBatch
+    if (isHeld(batch)) break
     window.push(batch)
     bytes += payloadBytesOf(batch)
   }

@@ -86,7 +86,7 @@ function answered<Result>(log: LogId, result: Result | undefined): Result {
   return result
 }
 
-function requireLeading({ leading, isHeld, machine }: Stripe): true {
+export function requireLeading({ leading, isHeld, machine }: Stripe): true {
   if (!leading || isHeld) throw new PlatformError(ERROR_CODES.notLeader, `log ${machine.log} is not led by this node`)
   return true
 }
@@ -96,11 +96,15 @@ async function seal(stripe: Stripe, child: number, modulus: number): Promise<Sea
   const { splits, writers, sequences } = stripe.machine.tables
   await stripe.seal({ child, modulus })
   const { position, timeMs } = must(splits.sealOf(child), 'the seal was applied')
-  await awaitRetained(stripe, position)
-  // No later leader replays the earlier retained messages over the child's. A standalone log stores its own mark.
-  if (!writers.isEmpty) await stripe.executeAsLeader(encodePositionCommand(RETAINED_MARK, position))
+  await settleRetained(stripe, position)
   const fences = writers.all().map(({ node, boot }) => ({ node, boot }))
   return { position, timeMs, fences, pages: Math.ceil(sequences.publisherCount / PAGE_PUBLISHERS) }
+}
+
+/** No later leader replays the retained messages before `position` over those of another log. A standalone log stores its own mark. */
+export async function settleRetained(stripe: Stripe, position: Position): Promise<void> {
+  await awaitRetained(stripe, position)
+  if (!stripe.machine.tables.writers.isEmpty) await stripe.executeAsLeader(encodePositionCommand(RETAINED_MARK, position))
 }
 
 function requireSealed(stripe: Stripe, position: Position): void {

@@ -3,8 +3,16 @@
 // wait until the node has delivered the parent up to the split.
 
 import type { Clock } from '#base/port/clock'
-import type { LogDescription, LogId, Position, StripeLineage, StripeOrigin } from '#contract/client/engine-client'
-import { type ReaderPositions, unreadAncestor } from '#contract/client/stripe-lineage'
+import type {
+  HandoverBoundaries,
+  LogDescription,
+  LogId,
+  Position,
+  ReaderPositions,
+  StripeLineage,
+  StripeOrigin,
+} from '#contract/client/engine-client'
+import { unreadAncestor } from '#contract/client/stripe-lineage'
 import { qualifiedSet } from '../catalogue/dynamic-stripe.ts'
 import type { ObtainStripe, StripeRoutes } from '../catalogue/stripe-routes.ts'
 import type { TenantScope } from '../catalogue/tenant-scope.ts'
@@ -25,7 +33,7 @@ export class NodeLineage {
   readonly #clock: Pick<Clock, 'after'>
   readonly #deps: LineageDeps
   readonly #live: ReaderPositions
-  readonly #routeListeners = new Set<() => void>()
+  readonly #routeListeners = new Set<{ readonly scope: TenantScope; readonly listener: () => void }>()
   readonly #countListeners = new Set<() => void>()
   readonly #readerLists = new Set<() => Promise<readonly string[]>>()
   #reportedCount: number
@@ -35,7 +43,7 @@ export class NodeLineage {
   constructor(clock: Pick<Clock, 'after'>, deps: LineageDeps) {
     this.#clock = clock
     this.#deps = deps
-    this.#live = { position: deps.liveEnd }
+    this.#live = { position: deps.liveEnd, filters: () => [] }
     this.#reportedCount = deps.routes.count
   }
 
@@ -48,6 +56,7 @@ export class NodeLineage {
     return origins.size === 0 ? undefined : origins.get(log)
   }
 
+  /** The log that now stores a topic which was routed to `log`. */
   successorOf(log: LogId, topic: string): LogId {
     const { routes, describe, obtain } = this.#deps
     const description = routes.isSplit ? describe(log) : undefined
@@ -74,7 +83,7 @@ export class NodeLineage {
   }
 
   /** The lineage of one tenant's logs, whose listeners end with the tenant's view. */
-  scoped(scope: TenantScope): StripeLineage {
+  scoped(scope: TenantScope, boundaries: HandoverBoundaries): StripeLineage {
     const { routes } = this.#deps
     const addTo =
       <Listener>(listeners: Set<Listener>) =>
@@ -84,14 +93,14 @@ export class NodeLineage {
           return () => listeners.delete(listener)
         })
     return {
+      boundaries,
       initialCount: routes.initialCount,
       get count() {
         return routes.count
       },
       originOf: (log) => (routes.isSplit ? this.originOf(scope.own(log)) : undefined),
-      successorOf: (log, topic) => (routes.isSplit && !scope.isClosed && scope.own(log) === log ? this.successorOf(log, topic) : log),
       pause: () => this.pause(),
-      beforeRouteChange: addTo(this.#routeListeners),
+      beforeRouteChange: (listener) => addTo(this.#routeListeners)({ scope, listener }),
       afterCountChange: addTo(this.#countListeners),
       addUnorderedReaders: addTo(this.#readerLists),
     }
@@ -101,8 +110,9 @@ export class NodeLineage {
     return (await Promise.all(Array.from(this.#readerLists, (list) => list()))).flat()
   }
 
-  announceRouteChange(): void {
-    for (const listener of this.#routeListeners) listener()
+  /** To one tenant, or to all. */
+  announceRouteChange(only?: TenantScope): void {
+    for (const { scope, listener } of this.#routeListeners) if (scope === (only ?? scope)) listener()
   }
 
   announceCount(): void {

@@ -15,7 +15,7 @@ import { MOVED } from '../log/append/moved-topics.ts'
 import { appendDivided } from './divided-batch.ts'
 
 /** Matches the time for which an append waits for a leader. */
-const HOLD_MS_MAX = 10_000
+export const HOLD_MS_MAX = 10_000
 const BUSY: AppendOutcome = { kind: 'rejected', reason: 'busy' }
 const STOPPING: AppendOutcome = { kind: 'rejected', reason: 'stopping' }
 
@@ -193,5 +193,6 @@ function takeEntries(hold: Hold): readonly Entry[] {
   return hold.entries.splice(0).sort((a, b) => a.order - b.order)
 }
 
-const isRetried = (outcome: AppendOutcome): boolean =>
+/** Whether the publisher will send the batch again. */
+export const isRetried = (outcome: AppendOutcome): boolean =>
   outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')

@@ -4,19 +4,20 @@
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { EngineClient, LogId, StorageType } from '#contract/client/engine-client'
+import type { HandoverClient } from '#contract/client/handover-client'
 import type { LogIntakes } from '#contract/client/log-intake'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { QueueClient } from '#contract/client/queue-client'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareClient } from '#contract/client/share-client'
-import type { Placements } from '#contract/topic/placement'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { TopicPlace } from '../topic/topic-locator.ts'
 
 /** The logs of one tenant. Every method treats another tenant's log like one that does not exist. */
 export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   readonly topics: TopicDirectory
+  readonly handover: HandoverClient
   readonly partitions: PartitionClient
   readonly queues: QueueClient
   readonly rangeQueues: RangeQueueClient
@@ -32,7 +33,6 @@ export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   setHoldSource(source: RetentionHoldSource): void
   /** Sets the topic settings, which outlast a view. Call it before the broker places its topics. */
   setTopics(topics: TopicResolver): void
-  setPlacements(placements: Placements): void
 }
 
 export interface TenantEngine extends MessagingEngine {

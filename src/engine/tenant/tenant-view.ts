@@ -47,6 +47,8 @@ import type { EnginePorts } from '../engine-options.ts'
 import type { ExternalTopics } from '../external/external-topics.ts'
 import type { Intake } from '../external/intake.ts'
 import type { PayloadResolver } from '../external/payload-resolver.ts'
+import type { HandoverQueries } from '../handover/handover-queries.ts'
+import { TenantHandover } from '../handover/tenant-handover.ts'
 import { PendingStarts } from '../interest/pending-starts.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
@@ -83,6 +85,7 @@ export interface NodeLogs extends NodePartitions {
   readonly unpacker: Unpacker
   readonly intake: Intake
   readonly externalTopics: ExternalTopics
+  readonly handoverQueries: HandoverQueries
   readonly topicQueries: TopicQueries
   readonly removeTopic: LogQuery<[topic: string], boolean>
   readonly forgetOrigins: LogQuery<[publisher: number], boolean>
@@ -105,6 +108,7 @@ export class TenantView implements TenantEngine, TenantScope {
   readonly feed: TailFeed
   readonly growth = new LogGrowth()
   readonly lineage: StripeLineage
+  readonly handover: TenantHandover
   readonly topics: TopicList
   readonly partitions: PartitionClient
   readonly queues: QueueService
@@ -120,7 +124,6 @@ export class TenantView implements TenantEngine, TenantScope {
   /** The result of `logs`, and the table's list from which it was made. */
   #listed: { readonly source: readonly LogDescription[]; readonly logs: readonly LogDescription[] } | undefined
   #holdSource: RetentionHoldSource | undefined
-  #placements: Placements
   #isClosed = false
 
   constructor(tenant: TenantId, node: NodeLogs) {
@@ -128,11 +131,11 @@ export class TenantView implements TenantEngine, TenantScope {
     this.tenant = tenant
     this.#node = node
     this.#table = table
-    this.#placements = node.initialPlacements(tenant)
     this.#memoryLog = tenant === DEFAULT_TENANT ? undefined : { id: table.firstMemoryId, storage: 'memory', model: 'shared', tenant }
     this.feed = new TailFeed(ports, node.payloads, node.unpacker)
-    this.feed.keepOrder(node.splits.lineage)
-    this.lineage = node.splits.lineage.scoped(this)
+    this.handover = new TenantHandover(this, node, node.initialPlacements(tenant))
+    this.lineage = node.splits.lineage.scoped(this, this.handover.boundaries)
+    this.feed.keepOrder(this.lineage, (log, batch) => node.splits.lineage.holdsLive(log) || this.handover.holdsLive(log, batch))
     this.topics = new TopicList(tenant, table, node.topicQueries, {
       logsOf: (filter) => queriedLogs(node, tenant, filter),
       removeTopic: (storage, topic) => this.removeTopic(storage, topic),
@@ -195,10 +198,6 @@ export class TenantView implements TenantEngine, TenantScope {
     if (!this.#isClosed) this.#node.setTopics(this.tenant, topics)
   }
 
-  setPlacements(placements: Placements): void {
-    this.#placements = placements
-  }
-
   setHoldSource(source: RetentionHoldSource): void {
     if (this.#isClosed) return
     this.#holdSource = (sink) => {
@@ -223,7 +222,7 @@ export class TenantView implements TenantEngine, TenantScope {
       clock: ports.clock,
       table,
       stores: (log, topic) => this.topics.stores(log, topic),
-      setOf: (topic) => this.#placements.of(topic).set,
+      setOf: (topic) => this.handover.placements.of(topic).set,
     }
     return locateTopic(deps, filter, place)
   }
@@ -253,7 +252,7 @@ export class TenantView implements TenantEngine, TenantScope {
   logOf(storage: StorageType, topic: string, model: StorageModel = 'shared'): LogId {
     if (this.#isClosed) return this.#memoryLog?.id ?? NO_LOG
     const { logs } = this.#node
-    const { set } = this.#placements.of(topic)
+    const { set } = this.handover.placements.of(topic)
     const type = storage === 'memory' || set.archive === undefined ? storage : 'segment'
     const name = model === 'shared' ? undefined : this.#dedicatedNameOf(topic)
     const dedicated = name === undefined ? undefined : logs.obtain(type, name)
@@ -264,12 +263,13 @@ export class TenantView implements TenantEngine, TenantScope {
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
     if (this.#isClosed) deferCallback(done, { kind: 'rejected', reason: 'stopping' })
-    else this.#node.splits.appends.append(this.own(log), batch, done)
+    else this.handover.appends.append(log, batch, done)
   }
 
   abandonAppends(): void {
     if (this.#isClosed) return
     if (this.tenant === DEFAULT_TENANT) this.#node.intake.abandon()
+    this.handover.appends.abandon()
     this.#node.abandonAppends((log) => this.own(log) !== NO_LOG)
   }
 
@@ -278,12 +278,13 @@ export class TenantView implements TenantEngine, TenantScope {
   }
 
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean> {
-    const release = (): Promise<boolean> => this.#sequences.release(publisher, sequence, log === undefined ? log : this.own(log), epoch)
-    return this.#afterUploads([publisher], sequence, release)
+    const releaseIn = (id?: LogId): Promise<boolean> =>
+      this.#sequences.release(publisher, sequence, id === undefined ? id : this.own(id), epoch)
+    return this.#afterWaitingAppends([publisher], sequence, () => this.handover.release(publisher, sequence, log, releaseIn))
   }
 
   forget(publishers: readonly number[]): Promise<void> {
-    return this.#afterUploads(publishers, undefined, () => this.#sequences.forget(publishers))
+    return this.#afterWaitingAppends(publishers, undefined, () => this.#sequences.forget(publishers))
   }
 
   unreleased(publisher: number): ReturnType<EngineClient['unreleased']> {
@@ -427,8 +428,10 @@ export class TenantView implements TenantEngine, TenantScope {
     return topic.startsWith('#') || Buffer.byteLength(name) > TOPIC_BYTES_MAX ? undefined : name
   }
 
-  #afterUploads<Result>(publishers: readonly number[], sequence: number | undefined, work: () => Promise<Result>): Promise<Result> {
-    return this.tenant === DEFAULT_TENANT ? this.#node.intake.afterSequences(publishers, sequence, work) : work()
+  #afterWaitingAppends<Result>(publishers: readonly number[], sequence: number | undefined, work: () => Promise<Result>): Promise<Result> {
+    const afterUploads = () => (this.tenant === DEFAULT_TENANT ? this.#node.intake.afterSequences(publishers, sequence, work) : work())
+    const waits = publishers.flatMap((publisher) => this.handover.appends.sequences.settled(publisher, sequence) ?? [])
+    return waits.length === 0 ? afterUploads() : Promise.all(waits).then(afterUploads)
   }
 
   /** The serving replicas that can hold publisher sequences. Throws notReady or stopping. */

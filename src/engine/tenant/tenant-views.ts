@@ -55,7 +55,8 @@ export class TenantViews {
   }
 
   stop(): void {
-    for (const { pendingStarts, rangeQueues, queues } of this.#views.values()) {
+    for (const { handover, pendingStarts, rangeQueues, queues } of this.#views.values()) {
+      handover.appends.abandon()
       pendingStarts.stop()
       rangeQueues.stop()
       queues.stop()

@@ -27,6 +27,8 @@ export interface ConsumerSink {
   readonly storesQos0: boolean
   /** Deliver every stored record, including QoS 0, whether or not the session was offline. */
   readonly deliversAllStored?: boolean
+  /** As in ReaderPositions. */
+  readonly showsOffsets?: boolean
   /** Merges the matching subscriptions that had started at this position; undefined if there are none. */
   targetFor(topic: string, log: LogId, position: Position): Target | undefined
   /** The earliest start of the subscriptions in a log. */
@@ -55,7 +57,7 @@ export interface ConsumerSink {
 }
 
 /** The part of the store that a consumer reads. */
-export type ConsumedStore = Pick<ShardStore, 'read' | 'extent' | 'describe' | 'lineage'>
+export type ConsumedStore = Pick<ShardStore, 'read' | 'extent' | 'describe' | 'lineage' | 'isUnavailable'>
 
 interface LogProgress {
   readonly log: LogId
@@ -68,8 +70,8 @@ interface LogProgress {
   /** End of the offline backlog. */
   offlineUntil: Position
   reading: boolean
-  /** Live records need no check of the read order, because the log has no ancestor left to read. */
-  isInOrder: boolean
+  /** The version of the boundaries under which the log had no barrier. While that lasts, live records need no check of the read order. */
+  orderedAt: number
 }
 
 /** Maximum concurrent reads per consumer; each holds one page in memory. */
@@ -95,7 +97,7 @@ export class Consumer {
   readonly #drops = new LazyMap<OfflineReason, number>()
   /** Live delivery was waiting when a cursor was restored, so it may bring records from before that. */
   #expectsLateRecords = false
-  /** A split's child was last found waiting for an ancestor to be read. */
+  /** A log was last found waiting for an ancestor to be read. */
   #hasBlocked = false
   #isPausing = false
   #closed = false
@@ -117,7 +119,7 @@ export class Consumer {
     const progress = this.#recent
     // The fan-out scheduler may deliver a record that was already read from the log.
     if (!progress.live || cursor.position < progress.next || this.#closed) return
-    if (!progress.isInOrder && !this.#admitLive(progress, cursor.position)) return
+    if (progress.orderedAt !== this.#store.lineage.boundaries.version && !this.#admitLive(progress, cursor.position)) return
     if (!this.#sink.offer(target, log, batch, cursor)) this.#fallBehindAt(progress, cursor.position)
   }
 
@@ -142,10 +144,14 @@ export class Consumer {
   liveQos0(grantedQos: number, log: LogId, batch: RecordBatch, position: Position): boolean {
     if (grantedQos === 0 && !this.#sink.storesQos0)
       return !this.#expectsLateRecords || position >= (this.#progress.get(log)?.offlineUntil ?? 0)
-    const progress = this.#progress.get(log) ?? (this.#store.lineage.originOf(log) && this.#track(log))
-    if (progress === undefined) return true
-    if (progress.live && position >= progress.next) return progress.isInOrder || this.#admitLive(progress, position)
-    return batch.qosMax === 0 && this.#store.describe(log)?.storage === 'memory'
+    const { lineage } = this.#store
+    const { version } = lineage.boundaries
+    const tracked = this.#progress.get(log)
+    if (tracked === undefined && version === 0 && lineage.originOf(log) === undefined) return true
+    if (tracked?.live && position >= tracked.next && tracked.orderedAt === version) return true
+    if (batch.qosMax === 0 && this.#store.describe(log)?.storage === 'memory') return true
+    const progress = tracked ?? this.#track(log)
+    return progress.live && position >= progress.next && this.#admitLive(progress, position)
   }
 
   /** Restores a saved cursor. The previous connection saw all live records before `seen`. Reading starts with `resume`. */
@@ -218,7 +224,7 @@ export class Consumer {
   }
 
   #track(log: LogId): LogProgress {
-    const progress: LogProgress = { log, live: true, next: 0, qos0From: 0, offlineUntil: 0, reading: false, isInOrder: false }
+    const progress: LogProgress = { log, live: true, next: 0, qos0From: 0, offlineUntil: 0, reading: false, orderedAt: -1 }
     const before = this.#progress.get(log)
     if (before !== undefined && !before.live) this.#goLive(before)
     this.#progress.set(log, progress)
@@ -228,25 +234,38 @@ export class Consumer {
 
   /** Leaves a live record in the backlog if an ancestor of its log has unread records. */
   #admitLive(progress: LogProgress, position: Position): boolean {
-    progress.isInOrder = !this.#isBlocked(progress.log)
-    if (!progress.isInOrder) this.#fallBehindAt(progress, position)
-    return progress.isInOrder
+    const limit = this.#limitAt(progress.log, position)
+    if (limit === Number.POSITIVE_INFINITY) progress.orderedAt = this.#store.lineage.boundaries.version
+    if (limit <= position) this.#fallBehindAt(progress, position)
+    return position < limit
   }
 
-  /** Reading the ancestor ends the wait. Progress in a live ancestor is not reported, so that is polled. */
-  #isBlocked(log: LogId): boolean {
+  /**
+   * Where the consumer must stop in a log. If `position` is there, reading the ancestor ends the wait. Progress in a live ancestor is not
+   * reported, so that is polled.
+   */
+  #limitAt(log: LogId, position: Position): Position {
     const { lineage } = this.#store
-    const ancestor = unreadAncestor(lineage, log, this)
-    if (ancestor === undefined) return false
+    const barrier = unreadAncestor(lineage, log, {
+      position: (other) => this.#orderedPosition(other),
+      filters: () => this.#sink.filters(),
+      showsOffsets: this.#sink.showsOffsets,
+    })
+    if (barrier === undefined || position < barrier.from) return barrier?.from ?? Number.POSITIVE_INFINITY
     this.#hasBlocked = true
-    if (this.#progress.get(ancestor)?.live !== false && !this.#isPausing) {
+    if (this.#progress.get(barrier.ancestor)?.live !== false && !this.#isPausing) {
       this.#isPausing = true
       void lineage.pause().then(() => {
         this.#isPausing = false
         this.resume()
       })
     }
-    return true
+    return barrier.from
+  }
+
+  /** A subscriber without a cursor in an unavailable log has nothing to wait for there. */
+  #orderedPosition(log: LogId): Position {
+    return !this.#progress.has(log) && this.#store.isUnavailable(log) ? Number.POSITIVE_INFINITY : this.position(log)
   }
 
   #fallBehindAt(progress: LogProgress, position: Position): void {
@@ -269,7 +288,7 @@ export class Consumer {
     for (const progress of this.#behind) {
       if (progress.reading) continue
       if (!hasFilters || this.#isAtEnd(progress)) this.#goLive(progress)
-      else if (this.#isBlocked(progress.log)) continue
+      else if (this.#limitAt(progress.log, progress.next) <= progress.next) continue
       else if (this.#readsInFlight < READS_MAX) void this.#catchUp(progress)
       else return
     }
@@ -307,13 +326,14 @@ export class Consumer {
         const { end } = this.#store.extent(log)
         const result = await readAhead.read({ log, from, filters, bytesMax: this.#sink.creditBytes(), recordsMax, reader })
         if (this.#closed) return
-        if (this.#isBlocked(log)) break
+        const limit = this.#limitAt(log, from)
+        if (limit <= from) break
         if (from === 0 && this.#skipHistory(progress)) continue
         const loss = lossBefore(result, from)
         if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
         const page = new PageReader(result.batches)
         // The page lacks the records of a subscription that began during the read.
-        const until = isSameList(filters, this.#sink.filters()) ? Number.POSITIVE_INFINITY : Math.max(end, result.from)
+        const until = Math.max(isSameList(filters, this.#sink.filters()) ? limit : Math.min(limit, end), result.from)
         const isAccepted = this.#offerAll(progress, page, until)
         this.#reportDrops()
         if (!isAccepted) {

@@ -3,12 +3,11 @@
 // shares only the in-flight window with the rest of the session.
 //
 // An offset is the position of a message in the log of its topic: it rises within the topic, is never used twice, and has gaps, because a log is shared by
-// many topics. In a split's child, offsets continue from the parent's end.
+// many topics. After a split or a handover, offsets continue from the former log's end.
 
 import { matches } from '#base/topic-filter'
 import type { LogId, LogPosition, Position } from '#contract/client/engine-client'
 import type { Loss } from '#contract/client/loss'
-import { offsetBaseOf } from '#contract/client/stripe-lineage'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
 import { mergeSubscriptions, type Subscriber, type Target } from '../delivery/subscription-table.ts'
@@ -63,7 +62,7 @@ async function wantedPosition(
     case 'latest':
       return Number.POSITIVE_INFINITY
     case 'offset':
-      return start.offset - offsetBaseOf(store.lineage, log)
+      return store.lineage.boundaries.positionOf(log, start.offset)
     case 'time':
       return await store.positionAt(log, start.timeMs, filter)
   }
@@ -87,6 +86,7 @@ export interface ReplaySession {
 export class Replay implements Subscriber, ConsumerSink {
   readonly storesQos0 = true
   readonly deliversAllStored = true
+  readonly showsOffsets = true
   readonly #session: ReplaySession
   readonly #durableLogs: LogSet
   readonly #consumer: Consumer

@@ -5,6 +5,9 @@ import { FilterList } from '#base/collection/filter-list'
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { isInternalTopic } from '#base/topic-filter'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
+import { PAUSED_LOG } from '#contract/client/handover-client'
+import type { Placements } from '#contract/topic/placement'
+import type { TopicMove } from '#contract/topic/topic-move'
 import type { ResolvedTopic } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type GuardOf, NO_LOG, type PayloadGuard, type Shard } from './shard.ts'
@@ -55,6 +58,9 @@ export class ShardRouter {
   #shards = new Map<string, Shard>()
   #olderShards = new Map<string, Shard>()
   #topics: TopicResolver
+  /** Undefined until the plan is loaded. */
+  #placements: Placements | undefined
+  #paused: readonly TopicMove[] = []
   #limitsOffline = false
   /** Filters of the rows that limit the backlog count. */
   #countedFilters: readonly FilterLevels[] = []
@@ -82,7 +88,7 @@ export class ShardRouter {
     return this.#version
   }
 
-  /** Takes effect immediately, also for shards in use. If a topic moves to another log, order holds only within each log. */
+  /** Takes effect immediately, also for shards in use. Topics change their logs only with `setPlacements`. */
   setTopics(topics: TopicResolver): void {
     const { rows, policy } = topics
     this.#topics = topics
@@ -94,6 +100,20 @@ export class ShardRouter {
       .slice(0, capping.findLastIndex(({ maxQos }) => maxQos !== undefined) + 1)
       .map(({ filter, maxQos = QOS_MAX }) => ({ levels: filterLevels(filter), maxQos }))
     this.#version++
+  }
+
+  /** The topics of `paused` are appended to PAUSED_LOG. */
+  setPlacements(placements: Placements, paused: readonly TopicMove[] = []): void {
+    this.#placements = placements
+    this.#paused = paused
+    this.#version++
+  }
+
+  /** The log for a topic's stored messages. */
+  logOf(topic: string, rules: TopicRules): LogId {
+    if (this.#paused.some((move) => move.concerns(topic))) return PAUSED_LOG
+    const { storage, model } = this.#placements?.of(topic) ?? rules
+    return this.#store.logOf(storage === 'memory' && this.isForcedDurable(topic) ? 'segment' : storage, topic, model)
   }
 
   /**
@@ -250,7 +270,7 @@ class PlacedShard implements Shard {
 
   get retained(): LogId {
     this.#refresh()
-    if (this.#durable === NO_LOG) this.#durable = this.#store.logOf(this.#policy.storage, this.topic, this.#policy.model)
+    if (this.#durable === NO_LOG) this.#durable = this.#router.logOf(this.topic, this.#policy)
     return this.#durable
   }
 

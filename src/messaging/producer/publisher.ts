@@ -8,7 +8,7 @@ import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/clie
 import type { LogIntake } from '#contract/client/log-intake'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
-import { ATTRIBUTE, type RecordBatch } from '#contract/record/record-batch'
+import { ATTRIBUTE } from '#contract/record/record-batch'
 import { WILL_SEQUENCE } from '#contract/record/session'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
@@ -18,7 +18,6 @@ import { KeyOrder } from './key-order.ts'
 import { LagTracker } from './lag-tracker.ts'
 import type { RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
-import { TopicMoves } from './topic-moves.ts'
 import { TopicTraffic } from './topic-traffic.ts'
 
 /** Records the time from arrival to commit: `count` messages took `delayMs` each. */
@@ -58,9 +57,9 @@ class Lane {
   batch = 1
   /** Batches up to this number were delivered or have failed. */
   settled = 0
-  /** The batches up to this number were built before the last split, and `unsplit` of them have no outcome yet. */
-  splitAt = 0
-  unsplit = 0
+  /** The batches up to this number were built before the last split or handover, and `outdated` of them have no outcome yet. */
+  reroutedAt = 0
+  outdated = 0
   /** The lanes that have taken topics over from those batches. */
   successors: Set<Lane> | undefined
 
@@ -76,14 +75,13 @@ export class Publisher {
   readonly #store: PublisherStore
   readonly #clock: Clock
   readonly #quota: RetainedQuota | undefined
-  /** Invalidates shard placements when a log turns out to be removed, or splits. */
+  /** Invalidates shard placements when a log turns out to be removed, or the routes change. */
   readonly #invalidate: () => void
   /** Indexed by log id; created on first publish. */
   readonly #lanes: (Lane | undefined)[] = []
   /** Lanes of provisional ids, which would make the array sparse. */
   readonly #provisional = new Map<LogId, Lane>()
   readonly #encodedAuthors = new WeakMap<MessageAuthor, Buffer<ArrayBuffer>>()
-  readonly #moves = new TopicMoves<Lane>((lane) => this.#refuseOpenBatch(lane))
   #open: Lane[] = []
   /** Set during `together`: the lanes to submit afterwards. */
   #fullLanes: Set<Lane> | undefined
@@ -114,7 +112,7 @@ export class Publisher {
     this.#keyOrder = new KeyOrder(lagTracker)
     this.#ackLatency = ackLatency
     this.#memory = memory
-    store.lineage.beforeRouteChange(() => this.#beforeSplit())
+    store.lineage.beforeRouteChange(() => this.#beforeRouteChange())
   }
 
   /** Bytes of in-flight appends, used for backpressure on all publishers. External logs are left out: they have their own budget. */
@@ -135,8 +133,8 @@ export class Publisher {
   /** The distance of a shard's next message from its batch's base position. Like `append`, it follows an uncommitted predecessor. */
   nextIndexOf(shard: Shard, qos: number): number {
     const last = shard.lastLog === shard.transient ? undefined : this.#laneOf(shard.lastLog)
-    const follows = last !== undefined && shard.lastBatch > last.settled && !this.#hasLeftArchive(shard, last)
-    const log = follows ? (this.#moveTarget(shard, last)?.log ?? this.#successorOf(last.log, shard)) : shard.logFor(qos)
+    const follows = last !== undefined && shard.lastBatch > last.settled
+    const log = follows ? (shard.lastBatch > last.reroutedAt ? last.log : shard.retained) : shard.logFor(qos)
     return this.#laneOf(log)?.builder.recordCount ?? 0
   }
 
@@ -301,10 +299,10 @@ export class Publisher {
       this.#pendingBytes -= pendingBytes
       const isRemoved = outcome.kind === 'rejected' && outcome.reason === 'removed'
       if (isRemoved) this.#invalidate()
-      if (number <= lane.splitAt) lane.unsplit--
-      // A log delivers in order, so a committed batch settles all earlier ones, unless a split has sent those elsewhere.
+      if (number <= lane.reroutedAt) lane.outdated--
+      // A log delivers in order, so a committed batch settles all earlier ones, unless a route change has sent those elsewhere.
       if (lane.appends === 0) lane.settled = lane.batch - 1
-      else if (outcome.kind === 'appended' && lane.unsplit === 0) lane.settled = Math.max(lane.settled, number)
+      else if (outcome.kind === 'appended' && lane.outdated === 0) lane.settled = Math.max(lane.settled, number)
       if (switched !== undefined && outcome.kind !== 'appended' && !isRemoved) for (const shard of switched) switchAgain(shard, lane.log)
       if (retained > 0) this.#quota?.settled(retained, retainedBytes)
       if (retainedWrite !== 0) this.retainedWrites.settle(retainedWrite)
@@ -313,19 +311,12 @@ export class Publisher {
       // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the
       // publishers resend both, and the second must not overtake the first.
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
-      this.#moves.settled(lane, number, isOvertaking)
       if (lane.successors !== undefined) this.#settleSuccessors(lane, isOvertaking)
       if (isOvertaking && lane.builder.recordCount > 0) this.#submit(lane, BUSY)
       else if (!lane.queued && lane.builder.recordCount > 0) this.#submit(lane)
       else if (isRemoved && lane.appends === 0 && !lane.queued) this.#forget(lane.log)
     }
-    const held = refusal === undefined ? this.#moves.heldFor(lane) : undefined
-    if (held === undefined) this.#send(lane.log, batch, settle, refusal)
-    else held.push((isOvertaking) => this.#send(lane.log, batch, settle, isOvertaking ? BUSY : undefined))
-  }
-
-  #send(log: LogId, batch: RecordBatch, settle: (outcome: AppendOutcome) => void, refusal: AppendOutcome | undefined): void {
-    if (refusal === undefined) this.#store.append(log, batch, settle)
+    if (refusal === undefined) this.#store.append(lane.log, batch, settle)
     else queueMicrotask(() => settle(refusal))
   }
 
@@ -333,56 +324,31 @@ export class Publisher {
     if (lane.builder.recordCount > 0) this.#submit(lane, BUSY)
   }
 
-  /** The store keeps a topic's appends in call order across a split, so every batch that was built for the old routes is appended now. */
-  #beforeSplit(): void {
-    this.#moves.releaseAll()
+  /** The store keeps a topic's appends in call order across a route change, so every batch that was built for the old routes is appended now. */
+  #beforeRouteChange(): void {
     for (const lane of [...this.#lanes, ...this.#provisional.values()]) {
-      if (lane === undefined || lane.isInMemory) continue
+      if (lane === undefined) continue
       if (lane.builder.recordCount > 0) this.#submit(lane)
-      lane.splitAt = lane.batch - 1
-      lane.unsplit = lane.appends
+      lane.reroutedAt = lane.batch - 1
+      lane.outdated = lane.appends
     }
     this.#invalidate()
   }
 
   #settleSuccessors(lane: Lane, isOvertaking: boolean): void {
     if (isOvertaking) for (const successor of lane.successors ?? []) this.#refuseOpenBatch(successor)
-    if (lane.unsplit === 0) lane.successors = undefined
+    if (lane.outdated === 0) lane.successors = undefined
   }
 
-  #successorOf(log: LogId, { topic }: Shard): LogId {
-    return this.#store.lineage.successorOf(log, topic)
-  }
-
-  /** The log in which a message follows its topic's earlier ones in `log`. */
+  /** The log in which a message follows its topic's earlier ones in `log`, which were routed before the last change. */
   #follow(shard: Shard, log: LogId): LogId {
-    const successor = this.#successorOf(log, shard)
+    const successor = shard.retained
     const lane = this.#laneOf(log)
-    if (successor !== log && lane !== undefined && lane.unsplit > 0) {
+    if (successor !== log && lane !== undefined && lane.outdated > 0) {
       lane.successors ??= new Set()
       lane.successors.add(this.#laneOf(successor) ?? this.#newLane(successor))
     }
     return successor
-  }
-
-  /** A busy external topic always has an uncommitted message, so following that would keep it in its old archive for good. */
-  #hasLeftArchive(shard: Shard, { log, intake }: Lane): boolean {
-    return intake !== undefined && shard.retained !== log && this.#store.intakeOf?.(shard.retained) !== this.#store.intakeOf?.(log)
-  }
-
-  /** The stored log that a shard with an uncommitted message is to move to now, if any. `together` must not be cut in two. */
-  #moveTarget(shard: Shard, last: Lane): Lane | undefined {
-    const log = shard.retained
-    if (log === last.log || log === shard.transient || log === this.#successorOf(last.log, shard)) return undefined
-    if (this.#fullLanes !== undefined && last.builder.recordCount > 0) return undefined
-    const target = this.#laneOf(log) ?? this.#newLane(log)
-    return this.#moves.isDue(shard, last, target) ? target : undefined
-  }
-
-  #move(shard: Shard, last: Lane, target: Lane): LogId {
-    if (shard.lastBatch === last.batch) this.#submit(last)
-    this.#moves.begin(shard, last, target)
-    return target.log
   }
 
   #forget(log: LogId): void {
@@ -397,13 +363,11 @@ export class Publisher {
   #logInOrder(shard: Shard, log: LogId): LogId {
     const { lastLog, lastBatch, transient } = shard
     const last = this.#laneOf(lastLog)
-    const isStored = lastLog !== transient && last !== undefined && !this.#hasLeftArchive(shard, last)
+    const isStored = lastLog !== transient && last !== undefined
     if (isStored) shard.storedLog = lastLog
-    const isRouteCurrent = isStored && lastBatch > last.splitAt
+    const isRouteCurrent = isStored && lastBatch > last.reroutedAt
     if (isStored && lastBatch > last.settled) {
-      const target = this.#moveTarget(shard, last)
-      if (target !== undefined) shard.lastLog = this.#move(shard, last, target)
-      else if (!isRouteCurrent) shard.lastLog = this.#follow(shard, lastLog)
+      if (!isRouteCurrent) shard.lastLog = this.#follow(shard, lastLog)
       return shard.lastLog
     }
     const isOvertaking = log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog)

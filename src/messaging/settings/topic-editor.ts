@@ -31,13 +31,31 @@ export interface EditOutcome {
 /** Says why a row cannot be part of `policy`. */
 export type RowValidator = (row: PolicyRow, policy: TopicPolicy) => string | undefined
 
+/** The part of a change that moves topics to other logs. */
+export interface StorageChanges {
+  preview(before: TopicPolicy, after: TopicPolicy, isForced: boolean): readonly Effect[]
+  /** Waits for the handover, and resolves with further effects. `forced` is the entry's filter if the operator gives up order. */
+  complete(before: TopicPolicy, after: TopicPolicy, forced: string | undefined): Promise<readonly Effect[]>
+}
+
+interface Review extends EditOutcome {
+  readonly complete?: () => Promise<readonly Effect[]> | undefined
+}
+
 export class TopicEditor {
+  readonly #storage: StorageChanges | undefined
   readonly #meta: Pick<TenantMeta, 'topicSettings' | 'supportsFormat10'>
   readonly #settings: TopicSettings | undefined
   readonly #validate: RowValidator | undefined
 
   /** A meta-only node has no `settings`. It stores a change as it is, and the engines hold its side effects when they see it. */
-  constructor(meta: Pick<TenantMeta, 'topicSettings' | 'supportsFormat10'>, settings?: TopicSettings, validate?: RowValidator) {
+  constructor(
+    meta: Pick<TenantMeta, 'topicSettings' | 'supportsFormat10'>,
+    settings?: TopicSettings,
+    validate?: RowValidator,
+    storage?: StorageChanges,
+  ) {
+    this.#storage = storage
     this.#meta = meta
     this.#settings = settings
     this.#validate = validate
@@ -67,28 +85,29 @@ export class TopicEditor {
     }
   }
 
-  async preview(name: string, edit: Edit): Promise<EditOutcome> {
+  async preview(name: string, edit: Edit, isForced = false): Promise<EditOutcome> {
     this.#requireSettings()
-    return this.#review(name, edit, await this.list())
+    return this.#review(name, edit, await this.list(), isForced)
   }
 
   /** `describe` completes the effects while their messages still exist. Rejects with configInvalid, with quotaExceeded, or like MetaClient. */
-  async apply(name: string, edit: Edit, describe = async (effects: readonly Effect[]) => effects): Promise<EditOutcome> {
+  async apply(name: string, edit: Edit, describe = async (effects: readonly Effect[]) => effects, isForced = false): Promise<EditOutcome> {
+    if (isForced) this.#requireSettings()
     // An earlier change must not be taken for part of this one.
     await this.#settings?.record()
     for (;;) {
       const entries = await this.list()
-      const outcome = this.#review(name, edit, entries)
+      const outcome = this.#review(name, edit, entries, isForced)
       const effects = await describe(outcome.effects)
       const previous = entries.find((entry) => entry.name === name)
       if (!(await this.#meta.topicSettings.replace(name, previous, outcome.entry))) continue
       // The change is made. If its record fails, the engines write it.
       await this.#settings?.record().catch(ignoreFailure)
-      return { ...outcome, effects }
+      return { entry: outcome.entry, effects: [...effects, ...((await outcome.complete?.()) ?? [])] }
     }
   }
 
-  #review(name: string, edit: Edit, entries: readonly TopicEntry[]): EditOutcome {
+  #review(name: string, edit: Edit, entries: readonly TopicEntry[], isForced: boolean): Review {
     const entry = edit(entries)
     if (entry !== undefined) this.#meta.topicSettings.check(entry, entries)
     // Release 0.2.0 would ignore the whole entry.
@@ -105,7 +124,13 @@ export class TopicEditor {
     const effects = settings.effectsOf(before, after)
     if (settings.holds.length >= HOLDS_MAX && effects.some(({ heldUntil }) => heldUntil !== undefined))
       throw new PlatformError(ERROR_CODES.quotaExceeded, `${HOLDS_MAX} changes are held already; confirm some with robustmq ctl changes`)
-    return { entry, effects }
+    const previous = settings.policyOf(before)
+    const forced = isForced ? (row ?? previous.inputs.rows.find((one) => one.name === name))?.filter : undefined
+    return {
+      entry,
+      effects: [...effects, ...(this.#storage?.preview(previous, policy, isForced) ?? [])],
+      complete: () => this.#storage?.complete(previous, policy, forced),
+    }
   }
 
   #requireSettings(): TopicSettings {

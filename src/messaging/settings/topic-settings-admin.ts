@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
 import { EFFECTS } from '#contract/http/preview'
-import { type ApiRoute, JSON_VALUE, tenantRoute, withField } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, JSON_VALUE, tenantRoute, withField } from '#contract/http/route'
 import type { LossEstimator } from './loss-estimator.ts'
 import type { Edit, TopicEditor } from './topic-editor.ts'
 
@@ -38,18 +38,29 @@ const UPDATE = z.strictObject({
 
 const CHANGED = ENTRY.extend({ effects: EFFECTS })
 
+const QUERY = z.object({
+  force: FLAG_PARAM.optional().describe(
+    'Gives up the order of topics that change their storage, so that nothing waits for the previous one.',
+  ),
+})
+
 const TAG = 'Topic settings'
-const CHANGE = { tag: TAG, path: '/topic-settings/{name}', params: z.object({ name: NAME }), role: 'operator' } as const
+const CHANGE = { tag: TAG, path: '/topic-settings/{name}', params: z.object({ name: NAME }), query: QUERY, role: 'operator' } as const
+
+interface Change {
+  readonly params: { readonly name: string }
+  readonly query: z.output<typeof QUERY>
+}
 
 /** A meta-only node has neither effects nor an estimator. */
 export function topicSettingsRoutes(editor: TopicEditor, estimator?: LossEstimator): readonly ApiRoute[] {
-  const preview = async (name: string, edit: Edit) => {
-    const { effects } = await withField('body.settings', () => editor.preview(name, edit))
+  const preview = async ({ params: { name }, query: { force } }: Change, edit: (name: string) => Edit) => {
+    const { effects } = await withField('body.settings', () => editor.preview(name, edit(name), force))
     return (await estimator?.describe(effects, true)) ?? []
   }
-  const store = async (name: string, edit: Edit): Promise<z.input<typeof CHANGED>> => {
+  const store = async ({ params: { name }, query: { force } }: Change, edit: (name: string) => Edit): Promise<z.input<typeof CHANGED>> => {
     const describe = async (found: readonly Effect[]) => (await estimator?.describe(found, false)) ?? []
-    const { entry, effects } = await withField('body.settings', () => editor.apply(name, edit, describe))
+    const { entry, effects } = await withField('body.settings', () => editor.apply(name, edit(name), describe, force))
     return { ...toResponse(must(entry, 'only a deletion leaves no entry')), effects }
   }
   return [
@@ -72,9 +83,9 @@ export function topicSettingsRoutes(editor: TopicEditor, estimator?: LossEstimat
         body: BODY,
         reply: CHANGED,
         risk: 'data-loss',
-        preview: ({ params: { name }, body }) => preview(name, replacing(name, body)),
+        preview: (request) => preview(request, (name) => replacing(name, request.body)),
       },
-      ({ params: { name }, body }) => store(name, replacing(name, body)),
+      (request) => store(request, (name) => replacing(name, request.body)),
     ),
     tenantRoute(
       {
@@ -84,9 +95,9 @@ export function topicSettingsRoutes(editor: TopicEditor, estimator?: LossEstimat
         body: UPDATE,
         reply: CHANGED,
         risk: 'data-loss',
-        preview: async ({ params: { name }, body }) => await preview(name, editor.merging({ name, ...body })),
+        preview: async (request) => await preview(request, (name) => editor.merging({ name, ...request.body })),
       },
-      async ({ params: { name }, body }) => await store(name, editor.merging({ name, ...body })),
+      async (request) => await store(request, (name) => editor.merging({ name, ...request.body })),
     ),
     tenantRoute(
       {
@@ -95,9 +106,9 @@ export function topicSettingsRoutes(editor: TopicEditor, estimator?: LossEstimat
         summary: 'Delete topic settings',
         failures: [ERROR_CODES.notFound],
         risk: 'data-loss',
-        preview: ({ params: { name } }) => preview(name, deleting(name)),
+        preview: (request) => preview(request, deleting),
       },
-      async ({ params: { name } }) => void (await editor.apply(name, deleting(name))),
+      async ({ params: { name }, query: { force } }) => void (await editor.apply(name, deleting(name), undefined, force)),
     ),
   ]
 }

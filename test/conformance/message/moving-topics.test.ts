@@ -54,21 +54,14 @@ async function receiveAll(client: Client): Promise<readonly Publish[]> {
   return messages
 }
 
-/** Asserts that each message arrived once, in order within each storage setting. */
-function assertComplete(messages: readonly Publish[]): void {
-  const payloads = messages.map(({ payload }) => payload)
-  assert.deepEqual([...payloads].sort(), [...ALL].sort())
-  for (const place of STORAGE_VARIANTS.keys()) {
-    const ofPlace = payloads.filter((payload) => payload.startsWith(`${place}:`)).map((payload) => Number(payload.split(':')[1]))
-    assert.deepEqual(
-      ofPlace,
-      Array.from({ length: EACH }, (_, at) => at),
-    )
-  }
-}
+const assertComplete = (messages: readonly Publish[]): void =>
+  assert.deepEqual(
+    messages.map(({ payload }) => payload),
+    ALL,
+  )
 
 for (const qos of [1, 2] as const) {
-  test(`D2 a topic that moves from log to log loses nothing at QoS ${qos}: live, for an offline session, and for a replay`, async () => {
+  test(`D2 a topic that moves from log to log loses and reorders nothing at QoS ${qos}: live, for an offline session, and for a replay`, async () => {
     const topic = `moving/${broker.name()}`
     const live = await broker.client()
     await live.subscribe('moving/+', qos)

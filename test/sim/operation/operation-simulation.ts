@@ -69,7 +69,7 @@ export class OperationSimulation implements InspectableRun {
   async run(): Promise<ReadonlyMap<string, number>> {
     const { workload, tenant = 'default' } = this.configuration
     await this.#run.run()
-    const probes = [...this.#run.cluster.probe.counts()].filter(([name]) => name.startsWith('operation.'))
+    const probes = [...this.#run.cluster.probe.counts()].filter(([name]) => /^operation\.|handover\./.test(name))
     return new Map([...probes, [`run.${workload}.${tenant}`, 1]])
   }
 }
@@ -81,5 +81,13 @@ export class RestoreSimulation extends OperationSimulation {
   constructor(options: Options) {
     const backup = must(BACKUPS[Math.floor(options.seed / WORKLOADS.length) % BACKUPS.length], 'the index is in range')
     super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['restore'], backup } })
+  }
+}
+
+/** Only storage changes. The seeds take turns between one calm node, a calm cluster, and a cluster under faults. */
+export class HandoverSimulation extends OperationSimulation {
+  constructor(options: Options) {
+    const backup = (['image', 'survivor', undefined] as const)[Math.floor(options.seed / WORKLOADS.length) % 3]
+    super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['changeStorage'], ...(backup && { backup }) } })
   }
 }

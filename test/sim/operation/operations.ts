@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The operations that a seed can lay over a workload.
+
 import { must } from '#base/assert'
 import { ERROR_CODES } from '#base/error-code'
 import { withSettings } from '../cluster/broker/broker-configuration.ts'
 import { SplitOperator } from '../stripe-split/split-operator.ts'
+import { changeStorage } from './change-storage.ts'
 import { type Operation, SPREAD_MS, type TopicDeletion } from './operation.ts'
 import { restore } from './restore.ts'
 
@@ -84,6 +86,6 @@ const suspendTenant: Operation = {
   },
 }
 
-export const OPERATIONS = { split, drain, deleteTopic, suspendTenant, restore } as const
+export const OPERATIONS = { split, drain, deleteTopic, suspendTenant, restore, changeStorage } as const
 
 export type OperationName = keyof typeof OPERATIONS

@@ -25,15 +25,15 @@ export interface OperationPlan {
   readonly backup?: RestorePoint['kind']
 }
 
-/** A restore has the most variants, so it is in every second run. */
+/** A restore has the most variants, so it is in every second run. Storage changes join the other operations in two runs of three. */
 export function drawPlan(seed: number): OperationPlan {
   const random = new SimRandom(seed).stream('operation plan')
-  const names = Object.keys(OPERATIONS) as OperationName[]
+  const names = (Object.keys(OPERATIONS) as OperationName[]).filter((name) => name !== 'changeStorage')
   const operations = [
     ...new Set([random.chance(0.3) ? 'restore' : random.pick(names), ...(random.chance(0.6) ? [random.pick(names)] : [])]),
   ]
   const hasTenant = random.chance(0.3) || operations.some((name) => OPERATIONS[name].needsTenant)
-  return { tenant: hasTenant ? 'acme' : undefined, operations }
+  return { tenant: hasTenant ? 'acme' : undefined, operations: random.chance(2 / 3) ? [...operations, 'changeStorage'] : operations }
 }
 
 /** Replicas move only when an operation says so. Every log has three, so five nodes do not outlast every minority. */

@@ -7,7 +7,7 @@ export const NO_SPLITS: StripeLineage = {
   initialCount: 1,
   count: 1,
   originOf: () => undefined,
-  successorOf: (log) => log,
+  boundaries: { version: 0, barrierIn: () => undefined, offsetOf: (_log, position) => position, positionOf: (_log, offset) => offset },
   pause: async () => {},
   beforeRouteChange: () => {},
   afterCountChange: () => {},

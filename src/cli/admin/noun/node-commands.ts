@@ -8,6 +8,7 @@ const OTHER_NODE = option('node NODE', 'query.node', 'Target node (default: the 
 const TOPIC = operand('TOPIC', 'path.topic', 'Topic')
 const TOPIC_COLUMNS = columns('TOPIC topic', 'STORAGE storage', 'MODEL model', 'LOG log number', 'LAST_OFFSET lastOffset number')
 const SETTINGS_NAME = operand('NAME', 'path.name', 'Name of the settings: letters, digits, ".", "_" and "-"')
+const FORCE = option('force', 'query.force', 'Give up the order of topics whose previous storage is down', 'flag')
 
 export const STORAGE_COMMANDS: readonly Command[] = [
   command('topics list', 'GET /topics', 'List the topics of stored messages', {
@@ -41,6 +42,13 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     operands: [TOPIC],
     done: 'the messages of {topic} are deleted',
   }),
+  command('topics handovers', 'GET /handovers', 'List storage changes that wait, or whose earlier messages are still stored', {
+    columns: columns('FILTERS filters', 'STATE state', 'COMPLETED completedAt ago', 'FORMER_LOGS logs', 'REASON reason'),
+  }),
+  riskyCommand('topics force-handover', 'POST /handovers/force', 'Give up the order of topics whose previous storage is down', {
+    operands: [operand('FILTER', 'body.filter', 'Topic filter')],
+    preview: 'asks',
+  }),
   command('topic-settings list', 'GET /topic-settings', 'List topic settings created at runtime', {
     columns: columns('NAME name', 'ORDER order number', 'SETTINGS settings'),
   }),
@@ -56,6 +64,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       options: [
         option('unset KEY', 'body.settings', 'Remove a key', 'absent'),
         option('order NUMBER', 'body.order', 'Settings with a lower order are matched first', 'number'),
+        FORCE,
       ],
       preview: 'asks',
     },
@@ -70,10 +79,14 @@ export const STORAGE_COMMANDS: readonly Command[] = [
         'table',
       ),
     ],
-    options: [option('order NUMBER', 'body.order', 'If several settings match a topic, the lowest order wins (default 0)', 'number')],
+    options: [
+      option('order NUMBER', 'body.order', 'If several settings match a topic, the lowest order wins (default 0)', 'number'),
+      FORCE,
+    ],
   }),
   riskyCommand('topic-settings delete', 'DELETE /topic-settings/{name}', 'Remove settings of topics', {
     operands: [SETTINGS_NAME],
+    options: [FORCE],
     done: 'the settings {name} are removed',
   }),
   command('logs list', 'GET /logs', 'List the logs of all nodes and any corrupt ranges', {

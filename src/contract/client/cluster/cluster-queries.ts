@@ -34,6 +34,7 @@ export const QUERY_SERVICES = Object.freeze([
   'upgrade',
   'splits',
   'stripeSplits',
+  'handovers',
   'latency',
   'deliveryClues',
   'deferredPermissions',

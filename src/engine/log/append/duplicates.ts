@@ -81,7 +81,7 @@ function marksOf(append: Append): MarkSets {
 }
 
 /** Copies a batch without its duplicates; undefined if nothing remains. */
-export function withoutDuplicates(batch: RecordBatch, { offsets }: Duplicates): RecordBatch | undefined {
+export function withoutDuplicates(batch: RecordBatch, { offsets }: Pick<Duplicates, 'offsets'>): RecordBatch | undefined {
   const builder = new RecordBatchBuilder()
   builder.followsForwarded = batch.followsForwarded
   let skipped = 0

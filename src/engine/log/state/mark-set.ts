@@ -22,7 +22,12 @@ export class MarkSet {
     return set
   }
 
-  has({ position, index }: OriginMark): boolean {
+  /** The set has no mark from this position on. */
+  get end(): number {
+    return Math.max(this.#floor, (this.#items.at(-2) ?? -1) + 1)
+  }
+
+  has({ position, index }: Pick<OriginMark, 'position' | 'index'>): boolean {
     return position < this.#floor || this.#isAt(this.#lowerBound(position, index), position, index)
   }
 

@@ -56,6 +56,10 @@ export class Forwarders implements Component {
       clock,
       store: context.engine,
       lineage: context.engine.lineage,
+      isForwarded: (log) => {
+        const description = context.engine.describe(log)
+        return description !== undefined && topics.all.concerns(description)
+      },
       topology,
       router,
       topics,

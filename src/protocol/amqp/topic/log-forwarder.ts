@@ -6,13 +6,13 @@ import { waitAtMost } from '#base/async/deadline'
 import type { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import { type Clock, lifetimeBase } from '#base/port/clock'
-import type { LogId, Position, ReadResult, StripeLineage } from '#contract/client/engine-client'
+import type { LogId, Position, ReadResult } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'
 import { type FollowerDeps, type FollowerSink, LogFollower } from '#messaging'
 import { AmqpError } from '../codec/amqp-error.ts'
 import type { Router } from '../routing/router.ts'
 import type { Topology } from '../topology/topology.ts'
-import { AncestorCursors } from './ancestor-cursors.ts'
+import { AncestorCursors, type AncestorDeps } from './ancestor-cursors.ts'
 import type { Cursor, CursorStore } from './cursor-store.ts'
 import type { ForwardedTopics } from './forwarded-topics.ts'
 import { uidOf, Window } from './window.ts'
@@ -23,9 +23,8 @@ const READER = 'amq.topic'
 /** How long the shared cursor waits for a queue. */
 const ANSWER_MS_MAX = 500
 
-export interface LogForwarderDeps extends FollowerDeps {
+export interface LogForwarderDeps extends FollowerDeps, AncestorDeps {
   readonly clock: Clock
-  readonly lineage?: Pick<StripeLineage, 'originOf'> | undefined
   readonly topology: Pick<Topology, 'upToDate'>
   readonly router: Pick<Router, 'deliver'>
   readonly topics: Pick<ForwardedTopics, 'all' | 'coverOf' | 'route'>
@@ -60,13 +59,19 @@ export class LogForwarder {
       request: () => ({ filters: deps.topics.all.cover, recordsMax: PAGE_RECORDS, reader: READER }),
       prepare: async (end) => {
         if (this.#saved === undefined) this.#resume(await deps.cursors.load(log))
-        if (this.#shared.next < end && !this.#ancestors.arePassed) await this.#followAncestors()
+        if (this.#shared.next < end) await this.#ancestors.untilPassed(this.#shared.next)
         // Every binding that was confirmed before a record below `end` was published must be known.
         if (this.#shared.next < end) await deps.topology.upToDate()
       },
       take: async (page, from, end) => {
-        const window = await this.#windowOf(page, from, end, PAGE_RECORDS, undefined)
-        return () => this.#send(window, from)
+        // If a handover began during the read, its targets become lagging.
+        const limit = this.#ancestors.sharedLimit
+        const window = await this.#windowOf(page, from, limit > from ? Math.min(end, limit) : end, PAGE_RECORDS, undefined)
+        return async () => {
+          this.#shared.next = await this.#send(window, from)
+          if (window.end < end) await this.#ancestors.untilPassed(window.end)
+          return window.end
+        }
       },
     })
   }
@@ -103,13 +108,6 @@ export class LogForwarder {
     })
   }
 
-  /** A queue that lags in an ancestor begins as lagging here, so that it holds back no other. */
-  async #followAncestors(): Promise<void> {
-    const lagging = await this.#ancestors.untilPassed()
-    const { next } = this.#shared
-    for (const uid of lagging) if (!this.#lagging.has(uid)) void this.#catchUp(uid, next, Promise.resolve(next))
-  }
-
   #resume(cursor: Cursor): void {
     this.#shared.next = cursor.next
     this.#saved = JSON.stringify(cursor)
@@ -121,7 +119,11 @@ export class LogForwarder {
     const { clock, router } = this.#deps
     const unfinished = new Map<number, Promise<Position>>()
     this.#sent = window.end
-    for (const uid of window.copies.keys()) if (!this.#lagging.has(uid)) unfinished.set(uid, window.send(router, uid))
+    for (const uid of window.copies.keys()) {
+      if (this.#lagging.has(uid)) continue
+      // A queue that lags in an ancestor lags here too, so that it holds back no other.
+      unfinished.set(uid, this.#ancestors.limitOf(uid) < window.end ? Promise.resolve(from) : window.send(router, uid))
+    }
     const answers = [...unfinished].map(async ([uid, sending]) => {
       if ((await sending) === window.end) unfinished.delete(uid)
     })
@@ -136,8 +138,11 @@ export class LogForwarder {
     const follower: LogFollower = this.#follower(from, {
       end: () => this.#sent,
       request: () => ({ filters: this.#deps.topics.coverOf(uid), recordsMax, reader: READER }),
+      prepare: () => this.#ancestors.untilPassedBy(uid, follower.next),
       take: async (page, start, end) => {
-        const window = await this.#windowOf(page, start, end, recordsMax, uid)
+        const limit = this.#ancestors.limitOf(uid)
+        if (limit <= start) return start
+        const window = await this.#windowOf(page, start, Math.min(end, limit), recordsMax, uid)
         return async () => {
           const next = await window.send(this.#deps.router, uid)
           recordsMax = next === window.end ? Math.min(2 * recordsMax, PAGE_RECORDS) : 1
@@ -150,7 +155,6 @@ export class LogForwarder {
     })
     this.#lagging.set(uid, follower)
     follower.next = await sending
-    await this.#ancestors.untilPassedBy(uid)
     follower.wake()
   }
 

@@ -11,7 +11,6 @@ import type { AppendOutcome, LogId, Position } from '#contract/client/engine-cli
 import { exactly, type Loss } from '#contract/client/loss'
 import type { RetainedValue } from '#contract/client/meta-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
-import { offsetBaseOf } from '#contract/client/stripe-lineage'
 import { isCopyTopic } from '#contract/record/copy-origin'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Cursor, Session, Subscription } from '#contract/record/session'
@@ -261,7 +260,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
 
   /** The offset that a replay reports for a position. */
   offsetOf(log: LogId, position: Position): number {
-    return offsetBaseOf(this.context.reads.lineage, log) + position
+    return this.context.reads.lineage.boundaries.offsetOf(log, position)
   }
 
   /** Sends a record; false when it is too large for the client, which counts as done. */

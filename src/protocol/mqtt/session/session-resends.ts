@@ -25,6 +25,7 @@ interface ResendOwner extends CursorSource {
   readonly shared: SharedSubscriptions
   readonly replays: SessionReplays
   targetFor(topic: string, log: LogId, position: Position): Target | undefined
+  filters(): readonly string[]
   offsetOf(log: LogId, position: Position): number
   finish(packetId: number): void
   resume(): void
@@ -50,6 +51,10 @@ export class SessionResends implements ResendOutlet {
 
   blocks(log: LogId): boolean {
     return this.#resender.blocks(log)
+  }
+
+  filters(): readonly string[] {
+    return this.#session.filters()
   }
 
   /** Loads the in-flight messages for `run`. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resends an earlier connection's in-flight messages, with their packet ids, in order and before any new message [MQTT-4.4.0-1]
 // [MQTT-4.6.0-1]. The messages of a log whose only host or external store is down are postponed, and hold back only that log and
-// those split from it, which keeps the order of each topic (D-2042).
+// those that have taken its topics over, which keeps the order of each topic (D-2042).
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { unreadAncestor } from '#contract/client/stripe-lineage'
@@ -14,6 +14,7 @@ export type Unsent = InFlight & { readonly log: LogId }
 
 /** What a resender needs of its session. */
 export interface ResendOutlet {
+  filters(): readonly string[]
   /** Free window slots, given that `unsent` in-flight messages are not resent yet. PUBREL needs no slot. */
   capacity(unsent: number): number
   /** False once the client has acknowledged the message. */
@@ -62,7 +63,7 @@ export class Resender {
     const awaited = this.#awaitedLogs
     if (awaited.size === 0) return false
     const position = (ancestor: LogId): Position => (awaited.has(ancestor) ? 0 : Number.POSITIVE_INFINITY)
-    return awaited.has(log) || unreadAncestor(this.#store.lineage, log, { position }) !== undefined
+    return awaited.has(log) || unreadAncestor(this.#store.lineage, log, { position, filters: () => this.#outlet.filters() }) !== undefined
   }
 
   load(entries: readonly Unsent[]): void {
@@ -116,12 +117,19 @@ export class Resender {
     this.#awaitedLogs.set(log, true)
     try {
       // A fetch that fails includes a pause.
-      while (!this.#closed && (await this.#store.fetch(log, [position])) === undefined);
+      while (!this.#closed && (await this.#store.fetch(log, [position])) === undefined) {
+        // A handover may have ended, or been forced.
+        if (this.#store.lineage.boundaries.version > 0) await this.#resumePostponed()
+      }
     } catch (error) {
       this.#outlet.failed(error)
       return
     }
     this.#awaitedLogs.delete(log)
+    await this.#resumePostponed()
+  }
+
+  async #resumePostponed(): Promise<void> {
     const resumed = this.#postponed.filter((entry) => !this.#isAwaited(entry.log)).sort((a, b) => a.order - b.order)
     for (const entry of resumed) this.#outlet.setPostponed(entry, false)
     this.#unsent = [...this.#unsent, ...resumed]

@@ -9,6 +9,7 @@ import type { ArchiveOptions } from '#engine'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
 import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
+import { place } from '../place.ts'
 import { MemoryStore } from './memory-store.ts'
 import { RootKv } from './root-kv.ts'
 
@@ -51,7 +52,7 @@ export class ArchivingNode {
     this.#tables = tables
     this.archives.setTopics(resolverOf(tables))
     this.engine.externalTopics.setTopics(resolverOf(tables))
-    this.engine.defaultTenant.setPlacements(placementsOf(tables))
+    place(this.engine, placementsOf(tables))
   }
 
   /** Like a reload that gives the archive 'cold' another location. */

@@ -104,13 +104,14 @@ test('a reader waits for every ancestor, and without limit while the position is
   const { routes } = cluster.table
   const lineage = { originOf: (log: LogId) => routes.origins.get(log) }
   const child = cluster.begin()
-  assert.equal(unreadAncestor(lineage, child, { position: () => Number.MAX_SAFE_INTEGER }), 0)
+  assert.equal(unreadAncestor(lineage, child, { filters: () => [], position: () => Number.MAX_SAFE_INTEGER })?.ancestor, 0)
   cluster.split()
   cluster.split()
   const grandchild = cluster.begin()
   cluster.split()
 
-  const unreadAt = (positions: Record<LogId, number>) => unreadAncestor(lineage, grandchild, { position: (log) => positions[log] ?? 0 })
+  const unreadAt = (positions: Record<LogId, number>) =>
+    unreadAncestor(lineage, grandchild, { filters: () => [], position: (log) => positions[log] ?? 0 })?.ancestor
   assert.deepEqual([unreadAt({}), unreadAt({ [child]: POSITION }), unreadAt({ [child]: POSITION, 0: POSITION })], [child, 0, undefined])
 })
 

@@ -15,6 +15,7 @@ import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
 import { survivorsOf } from '../../garbage.ts'
 import { batchOf, EngineNode, RecordingSink, type SampleRecord, settled } from '../engine-node.ts'
 import { partitionOf } from '../partition/partition-node.ts'
+import { place } from '../place.ts'
 
 /** The first dynamic log id on a node with one stripe of each type. */
 const FIRST = 3
@@ -193,7 +194,8 @@ test('topics with a different replica count share separate stripes that all subs
   const old = node.append(usual, batchOf([sample('1')]))
   await completeCreation(node)
   await node.group(usual).commit()
-  node.engine.defaultTenant.setPlacements(
+  place(
+    node.engine,
     placementsOf([
       { filter: 'a', replicas: 1 },
       { filter: 'c', replicas: 1 },
@@ -239,7 +241,7 @@ test('topics with a different replica count share separate stripes that all subs
 
 test('messages in memory belong to their node, whatever the number of replicas', async () => {
   const node = await startNode(new FakeDirectory())
-  node.engine.defaultTenant.setPlacements(placementsOf([], { replicas: 5 }))
+  place(node.engine, placementsOf([], { replicas: 5 }))
   assert.equal(node.engine.defaultTenant.logOf('memory', 'a'), 1)
 })
 
@@ -313,7 +315,7 @@ test('a removed log that this node led leaves neither its state nor its tail in 
 test('one copy applies to stripes, dedicated logs and partitions with one replica, but never to queues or streams', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory, {}, new ReplicaCounts(resolverOf([{ filter: 'kept', copies: 3 }], { replicas: 1, copies: 1 })))
-  node.engine.defaultTenant.setPlacements(placementsOf([{ filter: 'kept', copies: 3 }], { replicas: 1, copies: 1 }))
+  place(node.engine, placementsOf([{ filter: 'kept', copies: 3 }], { replicas: 1, copies: 1 }))
   node.engine.defaultTenant.logOf('segment', 'a')
   node.engine.defaultTenant.logOf('segment', 'kept')
   node.engine.defaultTenant.logOf('segment', 'own', 'independent')

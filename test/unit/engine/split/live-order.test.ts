@@ -20,7 +20,8 @@ test("a child's batch waits, and holds the live position back, until the parent 
   const feed = new TailFeed(ports, { cached: (batch) => batch, resolve: async (batches) => [...batches] })
   const ends = new Map<number, number>()
   const liveEnd = (log: number): number => ends.get(log) ?? 0
-  feed.keepOrder(new NodeLineage(clock, { routes, describe: (log) => table.describe(log), obtain: () => CHILD, liveEnd }))
+  const lineage = new NodeLineage(clock, { routes, describe: (log) => table.describe(log), obtain: () => CHILD, liveEnd })
+  feed.keepOrder(lineage, (log) => lineage.holdsLive(log))
   const delivered: number[] = []
   feed.attach({ onCommitted: (log) => void delivered.push(log) })
   feed.interest.add('#')

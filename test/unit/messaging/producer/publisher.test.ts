@@ -8,7 +8,6 @@ import { ShardRouter } from '#messaging'
 import { Draft, type OutgoingMessage } from '../../../../src/messaging/producer/draft.ts'
 import { LagTracker } from '../../../../src/messaging/producer/lag-tracker.ts'
 import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
-import { Seeded } from '../../../fuzz/seeded.ts'
 import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { DURABLE, FakeShardStore, IN_MEMORY, payloadOf } from '../shard-store-fake.ts'
 
@@ -307,84 +306,4 @@ test('appends in flight to a removed log are rejected, and later ones go to a ne
   assert.notEqual(store.appends[0]?.log, old)
   store.commit()
   assert.deepEqual(settled, ['lost rejected', 'next appended'])
-})
-
-test('a topic that always has an upload in flight leaves its external log when its settings change', () => {
-  const { store, router, publish, endTurn } = setUp()
-  const uploads: (() => void)[] = []
-  const intake = { isFull: false, failure: undefined, beforeUpload: (submit: () => void) => void uploads.push(submit) }
-  Object.assign(store, { intakeOf: (log: number) => (log === DURABLE ? intake : undefined) })
-  const send = (text: string): void => {
-    publish(text)
-    endTurn()
-    for (const submit of uploads.splice(0)) submit()
-  }
-  send('before')
-  router.setTopics(resolverOf([{ filter: 't', model: 'independent' }]))
-  for (const text of ['a', 'b', 'c']) {
-    send(text)
-    store.commit()
-  }
-  assert.deepEqual(
-    store.appends.map(({ log }) => log),
-    [store.logOf('rocksdb', 't', 'independent')],
-  )
-})
-
-test('topics that are written without pause change their logs in order, whichever log commits first', () => {
-  for (let seed = 1; seed <= 50; seed++) {
-    const random = new Seeded(seed)
-    const { store, router, publish, endTurn, settled } = setUp()
-    const topics = ['a', 'b', 'c']
-    const commitAny = (): void => {
-      const { log } = random.pick(store.appends)
-      store.commit(store.appends.find((append) => append.log === log))
-    }
-    let sent = 0
-    for (const dedicated of ['a', 'b', '+', 'c', 'none']) {
-      router.setTopics(resolverOf([{ filter: dedicated, model: 'independent' }]))
-      for (let step = 0; step < 150; step++, sent++) {
-        for (const topic of topics) publish(`${topic} ${sent}`, { topic })
-        endTurn()
-        commitAny()
-      }
-      for (const shard of topics.map((topic) => router.shard(topic))) assert.equal(shard.lastLog, shard.retained, `seed ${seed}`)
-    }
-    while (store.appends.length > 0) commitAny()
-    for (const topic of topics)
-      assert.deepEqual(
-        settled.filter((line) => line.startsWith(topic)),
-        Array.from({ length: sent }, (_, at) => `${topic} ${at} appended`),
-        `seed ${seed}`,
-      )
-  }
-})
-
-test('a moving topic does not overtake its failed append to the old log', async () => {
-  const { store, router, publish, endTurn, settled } = setUp()
-  publish('before')
-  endTurn()
-  router.setTopics(resolverOf([{ filter: 't', model: 'independent' }]))
-  for (let at = 0; at <= 8; at++) {
-    if (at > 0) store.commit()
-    publish(String(at))
-    endTurn()
-  }
-  publish('open')
-  store.appends.shift()?.done({ kind: 'unknown' })
-  await Promise.resolve()
-  assert.deepEqual([settled.slice(-3), store.appends], [['7 unknown', '8 rejected', 'open rejected'], []])
-})
-
-test('a topic whose old log hangs does not hold up its new log', () => {
-  const { store, router, publish, endTurn, settled } = setUp()
-  publish('hangs', { topic: 'own/a' })
-  router.setTopics(resolverOf([]))
-  for (let at = 0; at < 20; at++) {
-    publish('follows', { topic: 'own/a' })
-    publish('other')
-    endTurn()
-    store.commit(store.appends.find(({ log }) => log === DURABLE))
-  }
-  assert.deepEqual(settled, Array(20).fill('other appended'))
 })

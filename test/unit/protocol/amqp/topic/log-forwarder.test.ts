@@ -38,6 +38,7 @@ class World {
     clock: this.clock,
     share: new LoopShare(this.clock),
     reads: new Semaphore(2),
+    isForwarded: () => true,
     topology: { upToDate: async () => {} },
     store: {
       extent: () => ({ first: 0, end: this.end }),

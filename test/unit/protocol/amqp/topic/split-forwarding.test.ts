@@ -29,6 +29,7 @@ test("each queue gets the child's records only after the parent's, and a full qu
       share: new LoopShare(clock),
       reads: new Semaphore(1),
       lineage: { originOf: (log) => (log === CHILD ? { parent: PARENT, position: SPLIT_AT, offsetBase: SPLIT_AT } : undefined) },
+      isForwarded: () => true,
       topology: { upToDate: async () => {} },
       store: { extent: () => ({ first: 0, end: 1 }), read: async ({ from }) => ({ batches: [batch], from, next: 1, atEnd: true }) },
       topics: {

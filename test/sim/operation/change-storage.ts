@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// Moves busy topics to other logs and back, with faults aimed at the steps of the handovers. It loses, repeats and reorders nothing.
+import { ERROR_CODES } from '#base/error-code'
+import { StepFaults } from '../stripe-split/step-faults.ts'
+import { type Operation, type OperationContext, SPREAD_MS } from './operation.ts'
+
+const STEP = /^handover\.(begun|batch-held|drained|sealed|completed)$/
+const RETRY_MS = 500
+/** More topics would get too many logs of their own. */
+const INDEPENDENT_TOPICS_MAX = 8
+
+export const changeStorage: Operation = {
+  run: async (context) => {
+    const { cluster, admin, random } = context
+    new StepFaults(cluster, random, random.pick([0, 0.1, 0.3]), STEP)
+    const changes = random.range(2, 5)
+    for (let left = changes; left > 0; left--) {
+      await admin.sleep(((2 * SPREAD_MS) / changes) * random.fraction())
+      await change(context, left < changes && random.chance(0.2))
+    }
+  },
+  finish: async ({ cluster, admin }) => {
+    for (;;) {
+      const attempt = await admin.attempt('GET /handovers', {})
+      const handovers = attempt.kind === 'done' ? (attempt.reply as { data: { state: string; reason?: string }[] }).data : undefined
+      const waiting = handovers?.find(({ state }) => state === 'waiting')
+      if (handovers !== undefined && waiting === undefined) return cluster.probe.reached('operation.changeStorage.settled')
+      admin.lastError = waiting?.reason ?? admin.lastError
+      await admin.sleep(RETRY_MS)
+    }
+  },
+}
+
+/** Two entries overlap, so that a change can move topics in both directions. */
+async function change({ admin, random, workload }: OperationContext, isUndo: boolean): Promise<void> {
+  const isForAll = random.chance(0.6)
+  const params = { name: isForAll ? 'all' : 'one' }
+  const mayBeIndependent = !isForAll || workload.topics.length <= INDEPENDENT_TOPICS_MAX
+  const settings = {
+    filter: isForAll ? '#' : random.pick(workload.topics),
+    inherit: true,
+    storage: random.pick(['rocksdb', 'segment']),
+    model: mayBeIndependent && random.chance(0.25) ? 'independent' : 'shared',
+  }
+  const attempt = isUndo
+    ? await admin.attempt('DELETE /topic-settings/{name}', { params })
+    : await admin.attempt('PUT /topic-settings/{name}', { params, body: { order: isForAll ? 1 : 0, settings } })
+  if (attempt.kind === 'failed' && attempt.error?.code === ERROR_CODES.configInvalid) throw attempt.error
+}
