@@ -62,6 +62,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     schemas: host.schemas,
     searches,
     quota: broker.shared.quota,
+    publishAdviceOf: (topic) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
   const changes = connectorChanges(connectors, (name, table) => service.set(name, table))

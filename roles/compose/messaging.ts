@@ -23,7 +23,7 @@ import { composeStack } from './stack.ts'
 import type { RunningTenant } from './tenant.ts'
 import { barrierOfAll, composeTenants } from './tenants.ts'
 
-/** In start order. AMQP's bindings and RocketMQ's topics decide which MQTT messages are stored, so they are loaded first. */
+/** In start order. AMQP's bindings and RocketMQ's groups decide which MQTT messages are stored, so they are loaded first. */
 export const PROTOCOLS: readonly ProtocolFactory[] = [amqpProtocol, rocketmqProtocol, mqttProtocol, kafkaProtocol]
 
 export interface MessagingComponents extends OtherApis {

@@ -82,6 +82,8 @@ const BEFORE: ReadonlyMap<string, Before> = new Map([
   listed('/api-keys/{name}'),
   listed('/users/{username}', 'username'),
   listed('/rules/{name}'),
+  listed('/kafka/views/{name}'),
+  listed('/rocketmq/topics/{name}'),
   listed('/topic-settings/{name}'),
   listed('/amqp/permissions/{username}', 'contains'),
   listed('/amqp/topic-permissions/{username}/{exchange}', 'contains'),

@@ -18,6 +18,7 @@ import type { ManagementApi } from '#contract/http/management'
 import type { ApiRoute } from '#contract/http/route'
 import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
+import type { View } from '#messaging'
 import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientInspector } from './connection/client-inspector.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
@@ -90,6 +91,10 @@ export interface Protocol {
   partitionedTopics?(): readonly PartitionedTopic[]
   /** Holds the side effects of changes to those settings. */
   readonly changeHolder?: ChangeHolder
+  /** The topics that the protocol's groups read log by log, as they read a view. */
+  implicitViews?(): readonly View[]
+  /** Warns that the protocol's own topic of this name does not get what other protocols publish to it. */
+  publishAdviceOf?(topic: string): string | undefined
   /** Reports the records that consumers still need, so that retention keeps them. */
   reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
 }

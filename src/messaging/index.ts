@@ -59,4 +59,6 @@ export { isShared, parseShared, type SharedFilter } from './share/share-filter.t
 export type { DispatcherWatch, JoinedGroup, SessionMember, ShareGroup } from './share/share-group.ts'
 export { ShareGroups } from './share/share-groups.ts'
 export type { ShareRegistry } from './share/share-registry.ts'
+export { regionsUnder, type Stripes, stripesOf } from './view/view-placement.ts'
 export { describeView, type View, ViewRegistry } from './view/view-registry.ts'
+export { viewRoutes } from './view/views-admin.ts'

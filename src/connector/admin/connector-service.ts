@@ -5,6 +5,7 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import { isJsonObject } from '#base/text/json'
 import type { Effect } from '#contract/change/effect'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { QuotaGuard } from '#contract/client/quota-guard'
@@ -37,6 +38,8 @@ export interface ConnectorState extends Totals {
 
 export interface ConnectorServiceDeps extends Omit<PreviewDeps, 'share'> {
   readonly quota?: QuotaGuard | undefined
+  /** Names the consumers that one would expect to get a local topic, and that do not. */
+  readonly publishAdviceOf: (topic: string) => readonly string[]
 }
 
 /** The connector status that one node reports. */
@@ -53,6 +56,12 @@ type ConnectorRequests = {
   readonly replay: (name: string, id: string | undefined) => Promise<number | undefined>
 }
 
+interface Previewed<Result> {
+  readonly results: readonly Result[]
+  readonly hints: readonly string[]
+}
+
+const HINTS_MAX = 5
 const CONNECTORS_MAX = 1000
 /** Timeout for a node to scan a connector's dead letters. */
 const REPLAY_MS = 30_000
@@ -102,9 +111,14 @@ export class ConnectorService {
 
   /** What `set` would do. Rejects with configInvalid. */
   async effectsOfSet(name: string, given: ConnectorTable): Promise<readonly Effect[]> {
-    const { before, table } = await this.#validate(name, given)
-    if (before === undefined) return []
-    return [...(await this.#connectors.holds.effectsOfEdit(name, editOf(before, table))), ...settingEffects(name, before.table, table)]
+    const { before, table, definition } = await this.#validate(name, given)
+    const notices = this.#hintsOf(definition, table, []).map((message): Effect => ({ kind: 'notice', message }))
+    if (before === undefined) return notices
+    return [
+      ...notices,
+      ...(await this.#connectors.holds.effectsOfEdit(name, editOf(before, table))),
+      ...settingEffects(name, before.table, table),
+    ]
   }
 
   /** What `remove` would do. Undefined when the connector does not exist. */
@@ -188,21 +202,42 @@ export class ConnectorService {
   }
 
   /** What the sink would be sent for each output of a message. Secrets are left out, as they are by `previewStored`. */
-  preview(given: ConnectorTable, topic: string, payload: Buffer): Promise<readonly unknown[]> {
-    return this.#dryRun(given, (definition, deps) => previewSample(definition, { topic, payload, timeMs: this.#clock.realtime() }, deps))
+  preview(given: ConnectorTable, topic: string, payload: Buffer): Promise<Previewed<unknown>> {
+    return this.#dryRun(
+      given,
+      (definition, deps) => previewSample(definition, { topic, payload, timeMs: this.#clock.realtime() }, deps),
+      (output) => [output],
+    )
   }
 
-  previewStored(given: ConnectorTable, count: number): Promise<readonly PreviewedMessage[]> {
-    return this.#dryRun(given, (definition, deps) => previewStored(definition, count, deps))
+  previewStored(given: ConnectorTable, count: number): Promise<Previewed<PreviewedMessage>> {
+    return this.#dryRun(
+      given,
+      (definition, deps) => previewStored(definition, count, deps),
+      ({ outputs }) => outputs,
+    )
   }
 
-  async #dryRun<Result>(given: ConnectorTable, run: (definition: Definition, deps: PreviewDeps) => Promise<Result>): Promise<Result> {
+  async #dryRun<Result>(
+    given: ConnectorTable,
+    run: (definition: Definition, deps: PreviewDeps) => Promise<readonly Result[]>,
+    outputsOf: (result: Result) => readonly unknown[],
+  ): Promise<Previewed<Result>> {
     const table = nest(given)
     const { secrets } = this.#connectors
     const share = new LoopShare(this.#clock)
     const definition = await readDefinition('preview', table, secrets, share)
     this.#refuseDefects(definition)
-    return (await withReferences(await run(definition, { ...this.#cluster, share }), table, secrets)) as Result
+    const results = (await withReferences(await run(definition, { ...this.#cluster, share }), table, secrets)) as readonly Result[]
+    return { results, hints: this.#hintsOf(definition, table, results.flatMap(outputsOf)) }
+  }
+
+  /** Advice on the local topics of the outputs. A transform's constant topic counts even if there is no output. */
+  #hintsOf(definition: Definition, table: ConnectorTable, outputs: readonly unknown[]): readonly string[] {
+    if (definition.source === undefined && definition.sink?.isLocal !== true) return []
+    const published = definition.source === undefined ? [table, ...outputs] : outputs
+    const topics = new Set(published.filter(isJsonObject).flatMap(({ topic }) => (typeof topic === 'string' ? topic : [])))
+    return [...topics].flatMap(this.#cluster.publishAdviceOf).slice(0, HINTS_MAX)
   }
 
   #refuseDefects({ defects, decode }: Definition): void {

@@ -159,13 +159,22 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
         outputs: z.array(JSON_VALUE).optional().describe('With `each`: the first outputs.'),
         messages: z.array(PREVIEWED_MESSAGE).optional().describe('With `last`: the newest first.'),
         counts: z.object({ matched: z.number().int(), filtered: z.number().int(), failed: z.number().int() }).optional(),
+        hints: z.array(z.string()).readonly().optional().describe('Why the outputs may not reach the consumers that they are meant for.'),
       }),
     },
     async ({ body: { settings, topic, payload, last } }) => {
-      if (last !== undefined) return storedPreviewOf(await withField('body.settings', () => service.previewStored(settings, last)))
-      const results = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload)))
+      if (last !== undefined) {
+        const { results, hints } = await withField('body.settings', () => service.previewStored(settings, last))
+        return { ...storedPreviewOf(results), ...(hints.length > 0 && { hints }) }
+      }
+      const { results, hints } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload)))
       const outputs = results.filter((result) => result !== undefined) as z.input<typeof JSON_VALUE>[]
-      return { isCarried: results.length > 0, ...(outputs.length > 0 && { result: outputs[0] }), ...('each' in settings && { outputs }) }
+      return {
+        isCarried: results.length > 0,
+        ...(outputs.length > 0 && { result: outputs[0] }),
+        ...('each' in settings && { outputs }),
+        ...(hints.length > 0 && { hints }),
+      }
     },
   )
 

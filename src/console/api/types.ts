@@ -94,6 +94,7 @@ export type LoginResponse = AdminApiResponses['POST /login']
 export type CreatedApiKey = AdminApiResponses['POST /api-keys']
 
 // Kafka
+export type View = AdminApiSchemas['View']
 export type KafkaTopic = AdminApiSchemas['KafkaTopic']
 export type KafkaPartition = AdminApiSchemas['KafkaPartition']
 export type KafkaTopicSetting = AdminApiSchemas['KafkaTopicSetting']

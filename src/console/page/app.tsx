@@ -43,6 +43,7 @@ import { RetainedPage } from './message/retained.tsx'
 import { SearchPage } from './message/search-page.tsx'
 import { TopicPage } from './message/topic.tsx'
 import { TopicsPage } from './message/topics.tsx'
+import { KafkaViewsPage, RocketmqTopicsPage } from './message/views.tsx'
 import { AuditPage } from './operator/audit.tsx'
 import { HeldChangesPage } from './operator/held-changes.tsx'
 import { OperatorsPage } from './operator/operators-page.tsx'
@@ -72,8 +73,10 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['connectors', ['Connectors', ConnectorsPage]],
   ['sites', ['Sites', SitesPage]],
   ['kafka-topics', ['Kafka topics', KafkaTopicsPage]],
+  ['kafka-views', ['Kafka views', KafkaViewsPage]],
   ['kafka-groups', ['Consumer groups', KafkaGroupsPage]],
   ['kafka-transactions', ['Transactions', KafkaTransactionsPage]],
+  ['rocketmq-topics', ['RocketMQ topics', RocketmqTopicsPage]],
   ['rocketmq-groups', ['RocketMQ groups', RocketmqGroupsPage]],
   ['queues', ['Queues', QueuesPage]],
   ['exchanges', ['Exchanges', ExchangesPage]],

@@ -42,6 +42,7 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
     'Kafka',
     [
       ['kafka-topics', 'Kafka topics'],
+      ['kafka-views', 'Kafka views'],
       ['kafka-groups', 'Consumer groups'],
       ['kafka-transactions', 'Transactions'],
     ],
@@ -55,7 +56,13 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
       ['vhosts', 'Virtual hosts'],
     ],
   ],
-  ['RocketMQ', [['rocketmq-groups', 'RocketMQ groups']]],
+  [
+    'RocketMQ',
+    [
+      ['rocketmq-topics', 'RocketMQ topics'],
+      ['rocketmq-groups', 'RocketMQ groups'],
+    ],
+  ],
   [
     'Live',
     [

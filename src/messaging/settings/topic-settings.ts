@@ -28,6 +28,8 @@ import type { StorageQuota } from '#contract/topic/storage-quota'
 import { immediateEffects, sideEffects, type TopicEffect } from '#contract/topic/topic-effects'
 import { type OrderKeys, type PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import { type HeldPolicy, PENDING, TopicResolver } from '#contract/topic/topic-resolver'
+import { moveEffects } from '../view/view-placement.ts'
+import type { View } from '../view/view-registry.ts'
 import { type HistoryState, type Hold, PolicyHistory, type SettingsVersion } from './policy-history.ts'
 
 const CHECK_MS = 1_000
@@ -44,10 +46,11 @@ export interface ConfigFacts {
 
 export interface TopicSettingsDeps extends ConfigFacts {
   readonly ports: Pick<Ports, 'clock' | 'logger' | 'hashing'>
-  readonly meta: Pick<TenantMeta, 'topicSettings' | 'tables' | 'isUpgraded'>
+  readonly meta: Pick<TenantMeta, 'topicSettings' | 'tables' | 'isUpgraded' | 'supportsFormat10'>
   /** Undefined for a tenant, which has none. */
   readonly archives: Pick<Archives, 'all'> | undefined
   readonly partitionedTopics: () => readonly PartitionedTopic[]
+  readonly views?: () => readonly View[]
   readonly quota?: () => StorageQuota | undefined
   readonly orderKeys?: () => OrderKeys
   /** The number of stripes in each set. */
@@ -169,10 +172,13 @@ export class TopicSettings implements Component {
     const options = { isHeld: engine.retention.changeHold > 0, isCluster: metaAddrs.length > 0 }
     const heldUntil = formatRfc3339(this.#deps.ports.clock.realtime() + engine.retention.changeHold)
     const held = options.isHeld ? sideEffects({ id: PENDING, policy: previous }, policy) : []
+    const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, options))
+    const ofViews = moveEffects(this.#deps.views?.() ?? [], placementsOf(previous), placementsOf(policy), this.#deps.meta.supportsFormat10)
     return [
       ...held.map((effect) => ({ ...effect, heldUntil })),
       ...immediateEffects(new TopicResolver(previous, holds), policy, options, this.#deps.partitionedTopics()),
-      ...orderEffects(previous, policy, (one) => new Placements(planOf(one, options)), this.#deps.stripes?.() === 1),
+      ...orderEffects(previous, policy, placementsOf, this.#deps.stripes?.() === 1),
+      ...ofViews.map((effect) => ({ ...effect, filters: [] })),
     ]
   }
 

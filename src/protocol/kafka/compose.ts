@@ -12,6 +12,7 @@ import { kafkaLocator } from './admin/kafka-locator.ts'
 import { kafkaProduceRoute } from './admin/kafka-messages-admin.ts'
 import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { kafkaTransactionRoutes } from './admin/kafka-transactions-admin.ts'
+import { kafkaViewRoutes } from './admin/kafka-views-admin.ts'
 import { summarize } from './admin/request-summary.ts'
 import { LiveBrokers, servesKafka } from './cluster/live-brokers.ts'
 import { TenantBrokers } from './cluster/tenant-brokers.ts'
@@ -40,7 +41,8 @@ import { HeldConfigs } from './topic/held-configs.ts'
 import { topicServices } from './topic/request/topic-services.ts'
 import { topicDepsOf } from './topic/topic-deps.ts'
 import { Topics } from './topic/topics.ts'
-import { viewHolds } from './topic/view.ts'
+import { viewAdviceOf } from './topic/view/view-advice.ts'
+import { viewHolds } from './topic/view/view-holds.ts'
 import type { ClusterTransactions } from './transaction/cluster-transactions.ts'
 import { composeTransactions } from './transaction/compose-transactions.ts'
 
@@ -72,6 +74,7 @@ const contextOf = ({
   kv: meta.kv,
   kvShards: meta.kvShards,
   tables: meta.tables,
+  upgrade: meta,
   nodes,
   isConfined: tenancy.kind === 'tenant',
   parent: cluster?.parent,
@@ -112,21 +115,26 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     components: [topics, quotas, brokers, topicDeps.groupSettings, ...groups.components, ...transactions.components],
     routes: [
       ...kafkaTopicRoutes(topicDeps),
+      ...kafkaViewRoutes(topicDeps),
       kafkaProduceRoute(context, topics, produce),
       ...kafkaGroupRoutes(groups.directory),
       ...kafkaTransactionRoutes(transactions.cluster),
       ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),
     ],
     frontend: servesKafka(context) ? createFrontend(context, brokers, audited, quotas, topics) : undefined,
-    inspector: new KafkaInspector(ports.clock, topics, records.ends, groups.directory),
+    inspector: new KafkaInspector(context, topics, records.ends, groups.directory),
     readers: clusterReaders(nodes, 'kafkaReaders', 'kafka-group', async (...query) =>
       groups.deps === undefined ? { readers: [], next: undefined } : await groupReaders(groups.deps, shares, ...query),
     ),
     recordFormat: new KafkaFormat(context.ports, engine),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),
-    reportRetentionHolds: viewHolds(nodes, context.config),
+    reportRetentionHolds: viewHolds(nodes, shared.messaging.views),
     setTopics: (resolver) => topics.setResolver(resolver),
+    publishAdviceOf: (topic) => {
+      const advice = viewAdviceOf(topics, topic)
+      return advice && `${advice.problem} ${advice.remedy}`
+    },
     validateTopic: (table, policy) => topics.conflictWith(table, policy),
     changeHolder: new HeldConfigs(topics),
     partitionedTopics: () => topics.partitioned(),

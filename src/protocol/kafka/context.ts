@@ -22,6 +22,7 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   readonly kv: KvClient
   readonly kvShards: KvShards
   readonly tables: ClusterTables
+  readonly upgrade: Pick<BrokerServices['meta'], 'supportsFormat10' | 'isUpgraded'>
   readonly nodes: ClusterQueries
   /** Set in a tenant other than `default`, whose clients must not see or change the nodes. */
   readonly isConfined?: boolean

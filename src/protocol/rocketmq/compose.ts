@@ -4,9 +4,11 @@ import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import { sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Protocol } from '#broker'
+import type { View } from '#messaging'
 import { rocketmqGroupRoutes } from './admin/rocketmq-groups-admin.ts'
 import { RocketmqInspector } from './admin/rocketmq-inspector.ts'
 import { rocketmqLocator } from './admin/rocketmq-locator.ts'
+import { rocketmqTopicRoutes } from './admin/rocketmq-topics-admin.ts'
 import { PROTOCOL_NAME, type RocketmqContext } from './context.ts'
 import { composeGroups, type Groups } from './group/compose-groups.ts'
 import type { RocketmqServer } from './server.ts'
@@ -18,25 +20,21 @@ export function rocketmqProtocol(services: BrokerServices): Protocol {
   const { components, frontend } = composeFrontend(context, groups)
   return {
     name: PROTOCOL_NAME,
-    components: [namedFilters(context), groups.store, ...components],
-    routes: rocketmqGroupRoutes(context, groups),
+    components: [groups.store, ...components],
+    routes: [...rocketmqTopicRoutes(context), ...rocketmqGroupRoutes(context, groups)],
     inspector: new RocketmqInspector(context, groups),
-    locate: rocketmqLocator(context.config),
+    locate: rocketmqLocator(context),
     readers: { kind: 'rocketmq-group', page: (...query) => groups.progress.readersOf(groups.store.subscriptions(), ...query) },
     frontend,
+    implicitViews: () => subscribedTopics(groups),
     reportRetentionHolds: (sink) => groups.progress.reportRetentionHolds(groups.store.subscriptions(), sink),
   }
 }
 
-/** Stores the messages behind [[rocketmq.topic]] at every QoS. */
-function namedFilters({ shared, config }: RocketmqContext): Component {
-  const name = 'rocketmq topics'
-  const apply = async (): Promise<void> =>
-    shared.messaging.router.forceDurable(
-      name,
-      config().rocketmq.topic.map(({ filter }) => filter),
-    )
-  return { name, start: apply, reload: apply, stop: async () => {} }
+/** The topics that groups read under their own names. */
+function subscribedTopics({ store }: Groups): readonly View[] {
+  const names = new Set(store.subscriptions().flatMap(({ topic: { name, filter } }) => (name === filter ? name : [])))
+  return Array.from(names, (name) => ({ protocol: PROTOCOL_NAME, name, filter: name }))
 }
 
 function composeFrontend(context: RocketmqContext, groups: Groups): Pick<Protocol, 'components' | 'frontend'> {

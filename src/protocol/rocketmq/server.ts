@@ -39,7 +39,7 @@ export function createServer(context: RocketmqContext, groups: Groups, serveGrpc
   const transactions = new Transactions(context, writer, telemetry)
   const methods: readonly Method[] = [
     unary('QueryRoute', QueryRouteRequest, QueryRouteResponse, async ({ topic, endpoints }) => {
-      const { name } = resolveTopic(config(), topic.name)
+      const { name } = resolveTopic(context, topic.name)
       return { status: OK, messageQueues: [messageQueueOf({ ...topic, name }, endpoints)] }
     }),
     ...new ProducerService(context, writer, transactions).methods,

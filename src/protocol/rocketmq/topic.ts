@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves and authorizes topic names, and builds their routes. A RocketMQ topic is the stored topic of the same name, unless
-// [[rocketmq.topic]] maps the name to a filter.
-import type { Config } from '#base/config/schema'
+// a view maps the name to a filter.
+
 import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { hasWildcard } from '#base/topic-filter'
 import { type ClientScope, IMPLIED_QOS, type ResourceKind } from '#broker'
 import type { MessageQueue, Resource } from '#contract/proto/generated/rocketmq'
+import type { RocketmqContext } from './context.ts'
 import { StatusError } from './status.ts'
 import { MESSAGE_TYPE, PERMISSION_READ_WRITE } from './wire.ts'
 
@@ -15,6 +16,8 @@ export interface Topic {
   /** The stored topics behind the name. */
   readonly filter: string
 }
+
+export type TopicContext = Pick<RocketmqContext, 'shared'>
 
 type Action = 'publish' | 'subscribe'
 
@@ -32,21 +35,24 @@ export function requirePermission(scope: ClientScope, action: Action, name: stri
   throw new StatusError('FORBIDDEN', `the ACL denies ${action === 'publish' ? 'publishing' : 'subscribing'} to '${name}'`)
 }
 
-export function resolveTopic({ rocketmq }: Config, name: string): Topic {
+export function resolveTopic({ shared }: TopicContext, name: string): Topic {
   if (!ROCKETMQ_TOPIC_NAME.pattern.test(name))
-    throw new StatusError('ILLEGAL_TOPIC', `a topic name has ${ROCKETMQ_TOPIC_NAME.expected}; name other topics in [[rocketmq.topic]]`)
-  return rocketmq.topic.find((view) => view.name === name) ?? { name, filter: name }
+    throw new StatusError(
+      'ILLEGAL_TOPIC',
+      `a topic name has ${ROCKETMQ_TOPIC_NAME.expected}; name other topics with robustmq ctl rocketmq-topics or in [[rocketmq.topic]]`,
+    )
+  return { name, filter: shared.messaging.views.find('rocketmq', name)?.filter ?? name }
 }
 
-export function readableTopic(config: Config, scope: ClientScope, { name }: Resource): Topic {
-  const topic = resolveTopic(config, name)
+export function readableTopic(context: TopicContext, scope: ClientScope, { name }: Resource): Topic {
+  const topic = resolveTopic(context, name)
   requirePermission(scope, 'subscribe', topic.filter)
   return topic
 }
 
 /** The result's filter is a single topic. */
-export function writableTopic(config: Config, scope: ClientScope, { name }: Resource): Topic {
-  const topic = resolveTopic(config, name)
+export function writableTopic(context: TopicContext, scope: ClientScope, { name }: Resource): Topic {
+  const topic = resolveTopic(context, name)
   const { filter } = topic
   if (hasWildcard(filter)) throw new StatusError('FORBIDDEN', `'${name}' is read-only, because its filter has wildcards`)
   requirePermission(scope, 'publish', filter)

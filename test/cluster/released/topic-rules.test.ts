@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url'
 import type { Config } from '#base/config/schema'
 import { matches } from '#base/topic-filter'
 import { TopicResolver } from '#contract/topic/topic-resolver'
+import type { Stripes } from '#messaging'
 import { NodeHashing } from '#runtime'
 import { ArchivePlan } from '../../../src/engine/archive/archive-plan.ts'
 import { ReplicaCounts } from '../../../src/engine/catalogue/replica-counts.ts'
@@ -14,7 +15,7 @@ import type { StripeMetrics } from '../../../src/engine/log/stripe-metrics.ts'
 import { RetentionPlan } from '../../../src/engine/maintenance/retention-plan.ts'
 import { ShardRouter } from '../../../src/messaging/directory/shard-router.ts'
 import { retentionOf } from '../../../src/protocol/kafka/topic/setting/topic-settings.ts'
-import { type View, viewsOf } from '../../../src/protocol/kafka/topic/view.ts'
+import { firstLayoutOf, releasedStripesOf, setNameOf } from '../../../src/protocol/kafka/topic/view/view-layout.ts'
 import { SimRandom } from '../../sim/world/random.ts'
 import { archivesOf, drawConfig, policyOf, TOPICS } from '../../unit/contract/topic/generated-settings.ts'
 import { RELEASE_0_2_0 } from './commits.ts'
@@ -58,12 +59,14 @@ it('topics are routed, limited for offline sessions and replicated as released',
 it('Kafka views keep their ids and stripes', async () => {
   const old = await released('protocol/kafka/topic/view')
   const hashing = new NodeHashing(1)
-  const identityOf = ({ id, stripes }: View) => ({ id, stripes })
+  const layoutOf = ({ id, stripes }: { id: string; stripes: Stripes }) => ({ id, uid: undefined, sources: [`${setNameOf(stripes)}0`] })
   for (const { what, config, resolver } of CASES)
     for (const isCluster of [false, true])
       assert.deepEqual(
-        viewsOf(hashing, config, resolver, isCluster).map(identityOf),
-        old.viewsOf(hashing, config, config.topic, isCluster).map(identityOf),
+        config.kafka.topic.map((view) =>
+          firstLayoutOf(hashing, { ...view, protocol: 'kafka' }, releasedStripesOf(resolver.resolve(view.filter), isCluster), 1),
+        ),
+        old.viewsOf(hashing, config, config.topic, isCluster).map(layoutOf),
         what,
       )
 })

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands for Kafka topics, consumer groups, transactions and connections.
+// Commands for Kafka topics, views, consumer groups, transactions and connections.
 import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 import { ENCODING, MESSAGE } from './client-commands.ts'
+import { viewCommands } from './view-commands.ts'
 
 const TOPIC = operand('TOPIC', 'path.name', 'Name of the Kafka topic')
 const GROUP = operand('GROUP', 'path.name', 'Id of the consumer group')
@@ -95,6 +96,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     operands: [TOPIC],
     done: 'the topic {name} is deleted',
   }),
+  ...viewCommands('kafka-views', '/kafka/views', 'Kafka view'),
   command('kafka-groups list', 'GET /kafka/groups', 'List consumer groups and their lag', {
     shows: 'pages',
     options: [option('topic TOPIC', 'query.topic', 'Only groups with offsets in this topic')],

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands for RocketMQ consumer groups.
+// Commands for RocketMQ topics and consumer groups.
 import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
+import { viewCommands } from './view-commands.ts'
 
 const GROUP = operand('GROUP', 'path.name', 'Name of the consumer group')
 
 export const ROCKETMQ_COMMANDS: readonly Command[] = [
+  ...viewCommands('rocketmq-topics', '/rocketmq/topics', 'RocketMQ topic'),
   command('rocketmq-groups list', 'GET /rocketmq/groups', 'List RocketMQ consumer groups and their lag', {
     shows: 'pages',
     columns: columns(

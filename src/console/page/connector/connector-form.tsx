@@ -131,8 +131,8 @@ function PreviewPanel({ api, settingsIn }: { readonly api: AdminApi; readonly se
         topic: textIn(fields, 'tryTopic') ?? 'test',
         payload: String(fields.get('tryPayload')),
       }
-      const { isCarried, result } = await api.apply<Preview>('POST', '/connector-preview', request)
-      setOutcome(isCarried ? indented(result ?? '') : 'This message is filtered out.')
+      const { isCarried, result, hints = [] } = await api.apply<Preview>('POST', '/connector-preview', request)
+      setOutcome([isCarried ? indented(result ?? '') : 'This message is filtered out.', ...hints].join('\n\n'))
     } catch (failure) {
       setOutcome((failure as Error).message)
     }

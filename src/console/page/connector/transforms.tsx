@@ -152,10 +152,15 @@ function LivePreview({ api, settings }: { readonly api: AdminApi; readonly setti
     }
   }, [JSON.stringify(settings)])
   if (!hasInput) return <p class="empty">Enter the topics to see the newest stored messages and their outputs.</p>
-  const { messages = [], counts } = preview ?? {}
+  const { messages = [], counts, hints = [] } = preview ?? {}
   return (
     <section class="fields" aria-label="Preview">
       <Failure of={failure} />
+      {hints.map((hint) => (
+        <p key={hint} class="notice warn">
+          {hint}
+        </p>
+      ))}
       <p role="status">
         {counts && `${counts.matched} matched, ${counts.filtered} filtered, ${counts.failed} failed. Nothing was published.`}
       </p>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes Kafka connections, and diagnoses a consumer: ACLs, group, assignment, committed offsets and the topic itself.
 
-import type { Clock } from '#base/port/clock'
+import { ignoreFailure } from '#base/error'
 import {
   type ClientInspector,
   type ConnectionDetail,
@@ -16,9 +16,12 @@ import {
 } from '#broker'
 import { ScanBudget } from '#messaging'
 import type { KafkaConnection } from '../connection/connection.ts'
+import type { KafkaContext } from '../context.ts'
 import type { Ends, PartitionEnds } from '../fetch/partition-ends.ts'
 import type { GroupDescription, GroupDirectory, GroupOffset, Membership } from '../group/group-directory.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+import { viewAdviceOf } from '../topic/view/view-advice.ts'
+import { isViewable } from '../topic/view/view-layout.ts'
 
 interface Facts {
   readonly address: string
@@ -32,13 +35,13 @@ const GROUPS_MAX = 3
 const ACL_ADVICE = 'Allow it with an ACL rule or a Kafka ACL. A denial in either of them wins.'
 
 export class KafkaInspector implements ClientInspector<Facts> {
-  readonly #clock: Clock
+  readonly #context: KafkaContext
   readonly #topics: KafkaTopics
   readonly #ends: PartitionEnds
   readonly #groups: GroupDirectory
 
-  constructor(clock: Clock, topics: KafkaTopics, ends: PartitionEnds, groups: GroupDirectory) {
-    this.#clock = clock
+  constructor(context: KafkaContext, topics: KafkaTopics, ends: PartitionEnds, groups: GroupDirectory) {
+    this.#context = context
     this.#topics = topics
     this.#ends = ends
     this.#groups = groups
@@ -78,20 +81,48 @@ export class KafkaInspector implements ClientInspector<Facts> {
         name,
         this.#topics.all().map((known) => known.name),
       )
-      const advice = 'Create the topic or correct its name. Kafka clients read MQTT topics through a view: see [[kafka.topic]].'
+      const advice =
+        'Create the topic or correct its name. Kafka clients read MQTT topics through a view: robustmq ctl kafka-views create NAME FILTER'
       return [...findings, cause('no-topic', `There is no Kafka topic '${name}'.${similar}`, advice)]
     }
     const before = await this.#endsOf(topic)
-    await question.listen()
+    findings.push(...(await this.#listenForOtherProtocols(question, before)))
     const ends = await this.#endsOf(topic)
     if (question.isConnected && !isDenied) findings.push(...(await this.#checkGroups(question, ends)))
     return [...findings, ...this.#checkTransactions(topic, ends), checkRecords(name, before, ends)]
   }
 
+  /** Looks for messages that were published to the topic's name: stored ones, and any that pass this node while the operator waits. */
+  async #listenForOtherProtocols({ topic, listen }: DeliveryQuestion<Facts>, ends: readonly Ends[]): Promise<readonly Finding[]> {
+    let isPublished = false
+    const stop = this.#context.shared.messaging.publisher.traffic.observe({
+      add: (batch) => {
+        isPublished ||= !batch.hasPacked && batch.topics.includes(topic)
+      },
+    })
+    await listen().finally(stop)
+    const advice = viewAdviceOf(this.#topics, topic)
+    const finding = ends.some(({ first, end }) => end > first) ? hint : cause
+    return advice !== undefined && (isPublished || (await this.#isStored(topic)))
+      ? [finding('needs-view', advice.problem, advice.remedy)]
+      : []
+  }
+
+  async #isStored(topic: string): Promise<boolean> {
+    const { shared, partitions } = this.#context
+    const logs = shared.messaging.store
+      .logsOf(topic)
+      .filter(isViewable)
+      .map(({ id }) => id)
+    await shared.messaging.store.confirm(logs)
+    const ends = await Promise.all(logs.map((log) => partitions.endOfMatching(log, topic).catch(ignoreFailure)))
+    return ends.some((end) => end !== undefined)
+  }
+
   async #endsOf(topic: KafkaTopic): Promise<readonly Ends[]> {
     const partitions = Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index }))
     await this.#ends.catchUp(partitions)
-    const budget = new ScanBudget(this.#clock)
+    const budget = new ScanBudget(this.#context.ports.clock)
     return await Promise.all(partitions.map(({ index }) => this.#ends.of(topic, index, budget)))
   }
 
@@ -193,5 +224,7 @@ function checkRecords(topic: string, before: readonly Ends[], ends: readonly End
   const grown = ends.flatMap(({ end }, index) => (end > (before[index]?.end ?? 0) ? index : []))
   if (grown.length > 0) return good('published', `Records are being produced to ${partitionsText(grown)} of '${topic}'.`)
   if (ends.some(({ first, end }) => end > first)) return good('published', `'${topic}' has records, but none was added during this check.`)
-  return hint('not-published', `'${topic}' has no records.`, 'Check the producer and the retention of the topic, or send a test message.')
+  const advice =
+    'Check the producer and the retention of the topic, or send a test message. MQTT messages reach Kafka consumers only through a view.'
+  return hint('not-published', `'${topic}' has no records.`, advice)
 }

@@ -40,7 +40,7 @@ export function composeGroups(
   )
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
   const coordinator = new Coordinator({ ...context, groupSettings }, brokers, topics, rebalances, lookups.shares)
-  const deps: GroupDeps = { ports, coordinator, brokers, topics, commits, initialStripes: context.config().engine.stripes }
+  const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
   return {
     deps,
     components: [coordinator, new GroupMetrics(ports, coordinator, () => new LagCalculator(topics, lookups.ends, lookups.shares))],

@@ -50,6 +50,8 @@ export class LoadedGroup {
   readonly id: string
   readonly offsets: OffsetTable
   readonly staged: StagedOffsets
+  /** By the id of a view: its partition count when the group first asked this coordinator for its offsets. */
+  readonly viewSizes = new Map<string, number>()
   readonly #host: GroupHost
   readonly #record: GroupRecord
   #members: AnyGroup
@@ -172,7 +174,7 @@ export class LoadedGroup {
     if (members.type === 'share') {
       const removeShares = async (): Promise<void> => {
         await this.#host.shares.remove(this.id, members.topicIds)
-        await this.#host.shares.removeFromStripes(this.id, members.removedViewIds)
+        await this.#host.shares.removeFromViews(this.id, members.removedViewIds)
       }
       if (!((await this.confirmed()) && (await this.#attempt(removeShares)))) return false
     }

@@ -13,5 +13,5 @@ export interface ShareState {
   reset(groupId: string, partition: TopicPartition, start: number): Promise<void>
   remove(groupId: string, topicIds: readonly string[]): Promise<void>
   /** For views that are no longer configured, and whose logs are therefore unknown. */
-  removeFromStripes(groupId: string, viewIds: readonly string[]): Promise<void>
+  removeFromViews(groupId: string, viewIds: readonly string[]): Promise<void>
 }

@@ -18,6 +18,7 @@ import type { TimeSearch } from '../fetch/time-search.ts'
 import type { ShareState } from '../group/share-state.ts'
 import type { GroupSettings } from '../topic/setting/group-settings.ts'
 import { type KafkaTopic, type KafkaTopics, notForShared } from '../topic/topic.ts'
+import { isViewable } from '../topic/view/view-layout.ts'
 
 export interface SharePartitionDeps {
   readonly clock: Pick<Clock, 'realtime'>
@@ -78,10 +79,11 @@ export class SharePartitions implements ShareState {
       await Promise.all(slice.flatMap((partition) => this.queueOf(groupId, partition) ?? []).map((queue) => queues.delete(queue)))
   }
 
-  async removeFromStripes(groupId: string, viewIds: readonly string[]): Promise<void> {
+  async removeFromViews(groupId: string, viewIds: readonly string[]): Promise<void> {
     const { store, queues } = this.#deps
-    const stripes = store.logs().filter(({ model, storage }) => model === 'shared' && storage !== 'memory')
-    for (const viewId of viewIds) await Promise.all(stripes.map(({ id }) => queues.delete(queueIn(id, viewId, groupId))))
+    const logs = store.logs().filter(isViewable)
+    for (const viewId of viewIds)
+      for (const slice of slicesOf(logs, CONCURRENCY)) await Promise.all(slice.map(({ id }) => queues.delete(queueIn(id, viewId, groupId))))
   }
 
   async #startOf(groupId: string, { topic, index }: TopicPartition): Promise<Position> {

@@ -233,7 +233,7 @@ export class TopicChanges {
     if (!this.#host.isView(name)) return unknownTopic(name)
     return new Refusal(
       KAFKA_ERROR.policyViolation,
-      `'${name}' is a view of MQTT topics: change it in [[kafka.topic]] of the configuration.`,
+      `'${name}' is a view of MQTT topics: change it with robustmq ctl kafka-views, or in [[kafka.topic]] of the configuration.`,
     )
   }
 

@@ -26,8 +26,10 @@ export interface KafkaTopic {
   /** 32 hexadecimal digits, never used again. */
   readonly id: string
   readonly partitionCount: number
-  /** Set for a view: the MQTT filter it exposes. A view is read-only, and its partitions are the stripes. */
+  /** Set for a view: the MQTT filter it exposes. A view is read-only, and its partitions are the logs of those topics. */
   readonly filter: string | undefined
+  /** Set for a view: the partitions from this one on can have taken topics over from others. */
+  readonly firstAddedPartition?: number
   /** Set if the partitions share their logs. Their offsets then differ from the logs' positions. */
   readonly shared?: SharedLayout | undefined
   readonly rules: ProduceRules
@@ -56,7 +58,7 @@ export type OffsetSource = Pick<PartitionClient, 'offsetsOf'> & { readonly share
 
 const EMPTY: PartitionOffsets = Object.freeze({ first: 0, stableEnd: 0, end: 0 })
 
-/** A partition's offsets as this node knows them. Those of a view are the bounds of its stripe. */
+/** A partition's offsets as this node knows them. Those of a view are the bounds of its log. */
 export function offsetsOf(partitions: OffsetSource, topic: KafkaTopic, index: number, log: LogId | undefined): PartitionOffsets {
   if (log === undefined) return EMPTY
   return topic.shared === undefined ? partitions.offsetsOf(log) : partitions.shared.offsetsOf(log, partitionOf(topic, index))

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// This node's cache of stored topics and configured views. Also runs with Kafka disabled, since every replica applies its topic's
+// This node's cache of topics and views. Also runs with Kafka disabled, since every replica applies its topic's
 // retention.
 
 import { summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
-import type { LogDescription, LogId } from '#contract/client/engine-client'
+import type { LogId } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { parseStripeSetKey } from '#contract/client/stripe-set'
 import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
@@ -28,7 +28,7 @@ import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics, notForShared
 import { TopicChanges } from './topic-changes.ts'
 import type { TopicEntry } from './topic-index.ts'
 import { TopicTable } from './topic-table.ts'
-import { logsOf, type View, viewsOf } from './view.ts'
+import { KafkaViews } from './view/kafka-views.ts'
 
 /** A topic with the fields needed for administration. */
 export interface KnownTopic extends KafkaTopic {
@@ -46,6 +46,7 @@ export class Topics implements KafkaTopics, Component {
   readonly name = 'kafka topics'
   readonly changes: TopicChanges
   readonly epochs: LeaderEpochs
+  readonly views: KafkaViews
   readonly #context: KafkaContext
   readonly #table: TopicTable
   readonly #orphans: OrphanLogs
@@ -56,12 +57,9 @@ export class Topics implements KafkaTopics, Component {
   readonly #held = new Map<string, KnownTopic>()
   readonly #watchers: ((removed: readonly KafkaTopic[]) => void)[] = []
   #sorted: readonly KnownTopic[] | undefined
-  #views = new Map<string, View>()
   #resolver: TopicResolver
   /** Cleared when the resolver or a topic changes. Every partition asks several times in each retention round. */
   readonly #retentions = new Map<string, PartitionRetentionPolicy>()
-  /** Each view's logs, cached until the engine's log list (`among`) changes. */
-  #viewLogs = { among: [] as readonly LogDescription[], byView: new Map<string, readonly (LogId | undefined)[]>() }
   /** The logs of each shared topic that are known so far. They are never removed. */
   readonly #sharedLogs = new WeakMap<KafkaTopic, (LogId | undefined)[]>()
   #warnings: readonly string[] = []
@@ -72,11 +70,12 @@ export class Topics implements KafkaTopics, Component {
     this.#table = new TopicTable(tables)
     shared.quota?.countStored('partitions', () => this.#table.partitionCount)
     this.epochs = new LeaderEpochs(context)
+    this.views = new KafkaViews(context, (names) => this.#refresh(names))
     this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.messaging.store.logs(), partitions)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
       quota: shared.quota,
-      isView: (name) => this.#views.has(name),
+      isView: (name) => this.views.topicOf(name) !== undefined,
       isExternal: (name) => this.isExternal(name),
       unsharedFeatureOf: (name) => unsharedFeatureOf(this.#resolver.resolve(name).deciderOf('archive')),
       sharedLayoutOf: (name, replicas) => partitions.shared.layoutOf(name, replicas),
@@ -84,36 +83,30 @@ export class Topics implements KafkaTopics, Component {
       removed: () => void this.#orphans.sweep(),
     })
     this.#resolver = TopicResolver.ofConfig(config())
-    // MQTT clients are served before this component starts.
-    this.#storeViews()
-    shared.messaging.store.lineage?.addUnorderedReaders(async () => config().kafka.topic.map(({ name }) => `the Kafka view '${name}'`))
   }
 
   async start(): Promise<void> {
     await this.epochs.load()
     await this.#table.watch((changed) => this.#refresh(changed))
-    this.reload()
+    await this.views.start()
     this.#context.partitions.setRetentionLookup(({ topicId }) => this.#retentionOf(topicId))
-    this.#context.shared.messaging.store.lineage?.afterCountChange(() => this.#refresh(this.#views.keys()))
     this.#sweeps.start()
   }
 
   async stop(): Promise<void> {
     this.#sweeps.stop()
+    this.views.stop()
     await this.#orphans.stop()
   }
 
   reload(): void {
-    const { ports, config, liveness } = this.#context
-    this.#storeViews()
-    this.#views = new Map(viewsOf(ports.hashing, config(), this.#resolver, liveness !== undefined).map((view) => [view.name, view]))
-    this.#refresh(new Set([...this.#byName.keys(), ...this.#views.keys()]))
+    this.#refresh([...this.#byName.keys()])
   }
 
   setResolver(resolver: TopicResolver): void {
     this.#resolver = resolver
     this.#retentions.clear()
-    if (this.#sweeps.isRunning && this.#views.size > 0) this.reload()
+    this.views.setResolver(resolver)
   }
 
   /** Refuses run-time settings that would make a compacted topic external, or a shared one external or archived. */
@@ -189,8 +182,8 @@ export class Topics implements KafkaTopics, Component {
     return source.kind === 'default' ? {} : { 'retention.ms': String(Number.isFinite(value) ? value : -1) }
   }
 
-  upToDate(): Promise<void> {
-    return this.#table.upToDate()
+  async upToDate(): Promise<void> {
+    await Promise.all([this.#table.upToDate(), this.views.upToDate()])
   }
 
   watch(changed: (removed: readonly KafkaTopic[]) => void): void {
@@ -206,8 +199,7 @@ export class Topics implements KafkaTopics, Component {
       return logs[at]
     }
     if (topic.filter === undefined) return this.#context.partitions.find(partitionOf(topic, partition))
-    const view = this.#views.get(topic.name)
-    return view?.id === topic.id ? this.#logsOf(view)[partition] : undefined
+    return this.views.logOf(topic, partition)
   }
 
   createLog(topic: KafkaTopic, partition: number): Promise<LogId> {
@@ -252,19 +244,6 @@ export class Topics implements KafkaTopics, Component {
     return topic.held === activeHold(this.#context.ports.clock, topic.held) ? topic : { ...topic, held: undefined }
   }
 
-  #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {
-    const among = this.#context.shared.messaging.store.logs()
-    if (among !== this.#viewLogs.among) this.#viewLogs = { among, byView: new Map() }
-    const logs = this.#viewLogs.byView.get(id) ?? logsOf(stripes, among)
-    this.#viewLogs.byView.set(id, logs)
-    return logs
-  }
-
-  #storeViews(): void {
-    const filters = this.#context.config().kafka.topic.map(({ filter }) => filter)
-    this.#context.shared.messaging.router.forceDurable('kafka views', filters)
-  }
-
   #refresh(names: Iterable<string>): void {
     const removed: KnownTopic[] = []
     let hasChanged = false
@@ -293,30 +272,24 @@ export class Topics implements KafkaTopics, Component {
   /** A topic with messages of its own is never hidden by a view. */
   #topicOf(name: string): KnownTopic | undefined {
     const config = this.#context.config()
-    const known = (entry: TopicEntry, filter: string | undefined, replicas: number | undefined): KnownTopic => {
-      const { id, partitionCount, shared, settings, held } = entry
-      return { name, id, partitionCount, filter, shared, replicas, settings, held, rules: produceRulesOf(settings, config) }
-    }
     const entry = this.#table.entries.get(name)
-    if (entry !== undefined) return known(entry, undefined, entry.replicas)
-    const view = this.#views.get(name)
+    if (entry !== undefined) {
+      const { id, partitionCount, shared, replicas, settings, held } = entry
+      return { name, id, partitionCount, filter: undefined, shared, replicas, settings, held, rules: produceRulesOf(settings, config) }
+    }
+    const view = this.views.topicOf(name)
     const settings = { 'message.timestamp.type': 'LogAppendTime' }
-    return (
-      view &&
-      known(
-        { id: view.id, partitionCount: this.#context.shared.messaging.store.lineage?.count ?? config.engine.stripes, settings },
-        view.filter,
-        view.stripes.replicas,
-      )
-    )
+    return view && { ...view, name, settings, rules: produceRulesOf(settings, config) }
   }
 
   #warn(): void {
-    const warnings = [...this.#views.values()].flatMap(({ name, warnings }) =>
-      this.#table.entries.has(name)
-        ? [`the Kafka view '${name}' has no effect: there is a topic of that name; delete the topic or rename the view`]
-        : warnings,
-    )
+    const warnings = this.views
+      .names()
+      .flatMap((name) =>
+        this.#table.entries.has(name)
+          ? [`the Kafka view '${name}' has no effect: there is a topic of that name; delete the topic or rename the view`]
+          : this.views.omissionsOf(name),
+      )
     for (const problem of warnings) {
       if (!this.#warnings.includes(problem)) this.#context.ports.logger.log('warn', 'a view does not show all that it names', { problem })
     }

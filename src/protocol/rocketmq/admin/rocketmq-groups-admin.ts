@@ -126,7 +126,7 @@ const groupRoutes = ({ ports }: RocketmqContext, groups: Groups): readonly ApiRo
   ),
 ]
 
-function resetRoute({ config, ports }: RocketmqContext, groups: Groups): ApiRoute {
+function resetRoute({ shared, ports }: RocketmqContext, groups: Groups): ApiRoute {
   const subscribedTopics = async (name: string, body: z.output<typeof RESET>): Promise<Topic[]> => {
     const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
     // Replaying a retry topic would deliver its messages twice, because their originals are replayed too.
@@ -153,7 +153,7 @@ function resetRoute({ config, ports }: RocketmqContext, groups: Groups): ApiRout
     },
     async ({ params: { name }, body }) => {
       const topics = await subscribedTopics(name, body)
-      if (body.topic !== undefined && topics.length === 0) topics.push(resolveTopic(config(), body.topic))
+      if (body.topic !== undefined && topics.length === 0) topics.push(resolveTopic({ shared }, body.topic))
       for (const topic of topics) await groups.store.reset({ group: name, topic }, body.to)
     },
   )

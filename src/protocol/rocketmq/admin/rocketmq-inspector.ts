@@ -53,7 +53,7 @@ export class RocketmqInspector implements ClientInspector<Facts> {
   probe(_connection: ClientConnection, { scope, topic: name }: ProbeRequest): Facts {
     const members = this.#groups.members.ofClients([scope.principal.clientId])
     const resources = members.map(({ group }) => groupAclName(group))
-    if (ROCKETMQ_TOPIC_NAME.pattern.test(name)) resources.push(resolveTopic(this.#context.config(), name).filter)
+    if (ROCKETMQ_TOPIC_NAME.pattern.test(name)) resources.push(resolveTopic(this.#context, name).filter)
     return {
       denied: resources.filter((resource) => !maySubscribe(scope, resource)),
       members: members.map(({ group, tagFilters }) => ({ group, tags: tagFilters.get(name), topics: [...tagFilters.keys()] })),
@@ -63,9 +63,13 @@ export class RocketmqInspector implements ClientInspector<Facts> {
   async diagnose({ clientId, topic: name, facts, isComplete, listen }: DeliveryQuestion<Facts>): Promise<readonly Finding[]> {
     if (!ROCKETMQ_TOPIC_NAME.pattern.test(name))
       return [
-        cause('no-topic', `A RocketMQ topic name has ${ROCKETMQ_TOPIC_NAME.expected}.`, 'Give other topics a name in [[rocketmq.topic]].'),
+        cause(
+          'no-topic',
+          `A RocketMQ topic name has ${ROCKETMQ_TOPIC_NAME.expected}.`,
+          'Give other topics a name: robustmq ctl rocketmq-topics create NAME FILTER',
+        ),
       ]
-    const topic = resolveTopic(this.#context.config(), name)
+    const topic = resolveTopic(this.#context, name)
     const denials = new Set(facts.flatMap(({ denied }) => denied))
     const findings = Array.from(denials, (denied) =>
       cause('denied', `The client may not subscribe to '${denied}'.`, 'Allow that with an ACL rule.'),

@@ -54,7 +54,7 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
   const methods = [
     // All consumers share the topic's only queue, so there is no rebalancing.
     unary('QueryAssignment', QueryAssignmentRequest, QueryAssignmentResponse, async (request, caller) => {
-      subscriptionOf(context.config(), caller, request)
+      subscriptionOf(context, caller, request)
       return { status: OK, assignments: [{ messageQueue: messageQueueOf(request.topic, request.endpoints) }] }
     }),
     streaming('ReceiveMessage', ReceiveMessageRequest, ReceiveMessageResponse, async (request, caller) => {
@@ -78,13 +78,13 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
 }
 
 async function answerSettings(
-  { config, store, members }: ConsumerDeps,
+  { shared, store, members }: ConsumerDeps,
   { clientType, subscription }: Settings,
   caller: Caller,
 ): ReturnType<ConsumerSettings> {
   if (subscription === undefined) throw new StatusError('BAD_REQUEST', "a consumer's settings need a subscription")
   const group = groupOf(caller, subscription.group)
-  const topics = subscription.subscriptions.map(({ topic }) => readableTopic(config(), caller.scope, topic))
+  const topics = subscription.subscriptions.map(({ topic }) => readableTopic({ shared }, caller.scope, topic))
   for (const { expression } of subscription.subscriptions) tagsOf(expression)
   members.join(group, clientType === CLIENT_TYPE.pushConsumer ? 'push' : 'simple', caller)
   members.find(group, caller.clientId)?.tagFilters.clear()

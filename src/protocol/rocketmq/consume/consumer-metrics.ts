@@ -17,14 +17,15 @@ export class ConsumerMetrics implements Component {
   readonly delivered: Counter
   readonly acknowledged: Counter
   readonly deadLetters: Counter
-  readonly #config: RocketmqContext['config']
+  readonly #context: RocketmqContext
   readonly #groups: Groups
   readonly #share: LoopShare
   readonly #rounds: PeriodicTask
   #lags: readonly LabelledValue[] = []
 
-  constructor({ ports: { clock, metrics }, config }: RocketmqContext, groups: Groups) {
-    this.#config = config
+  constructor(context: RocketmqContext, groups: Groups) {
+    const { clock, metrics } = context.ports
+    this.#context = context
     this.#groups = groups
     this.#share = new LoopShare(clock)
     this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure().catch(ignoreFailure))
@@ -58,7 +59,7 @@ export class ConsumerMetrics implements Component {
     for (const { group, topic } of store.subscriptions()) {
       await this.#share.enter()
       if (!this.#rounds.isRunning) return
-      if (resolveTopic(this.#config(), topic.name).filter !== topic.filter) continue
+      if (resolveTopic(this.#context, topic.name).filter !== topic.filter) continue
       let value = 0
       for (const subscription of store.withRetries({ group, topic })) value += (await progress.lagOf(subscription)).lag
       lags.push({ labels: { group, topic: topic.name }, value })

@@ -127,7 +127,7 @@ export class LongPoll {
 
   #authorize(): Subscription {
     const { group, messageQueue } = this.#request
-    return subscriptionOf(this.#deps.config(), this.#caller, { group, topic: messageQueue.topic })
+    return subscriptionOf(this.#deps, this.#caller, { group, topic: messageQueue.topic })
   }
 
   /** The deadlines are monotonic. Starting at a random log keeps one backlog from starving the others. */

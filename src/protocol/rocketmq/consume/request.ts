@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates and authorizes the fields that the requests of consumers share.
-import type { Config } from '#base/config/schema'
 import { formatDuration } from '#base/config/text/duration'
 import type { FilterExpression, Resource, Time } from '#contract/proto/generated/rocketmq'
 import { GROUP_NAME, groupAclName, INVISIBLE_MS_MAX, type Subscription } from '../group/group.ts'
 import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
-import { readableTopic, requirePermission } from '../topic.ts'
+import { readableTopic, requirePermission, type TopicContext } from '../topic.ts'
 import { msOf } from '../wire.ts'
 
 const FILTER_TYPE = Object.freeze({ unspecified: 0, tag: 1 })
@@ -21,12 +20,12 @@ export function groupOf({ scope }: Caller, { name }: Resource): string {
 }
 
 export const subscriptionOf = (
-  config: Config,
+  context: TopicContext,
   caller: Caller,
   { group, topic }: Readonly<Record<'group' | 'topic', Resource>>,
 ): Subscription => ({
   group: groupOf(caller, group),
-  topic: readableTopic(config, caller.scope, topic),
+  topic: readableTopic(context, caller.scope, topic),
 })
 
 /** Undefined selects all messages. */

@@ -25,7 +25,7 @@ const STATUSES: Readonly<Record<SettleOutcome, Status>> = {
 
 export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
   unary('AckMessage', AckMessageRequest, AckMessageResponse, async (request, caller) => {
-    const subscription = subscriptionOf(deps.config(), caller, request)
+    const subscription = subscriptionOf(deps, caller, request)
     const entries = await Promise.all(
       request.entries.map(async (entry) => ({
         ...entry,
@@ -36,7 +36,7 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
   }),
   unary('ChangeInvisibleDuration', ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, async (request, caller) => {
     const { receiptHandle, invisibleDuration, suspend } = request
-    const subscription = subscriptionOf(deps.config(), caller, request)
+    const subscription = subscriptionOf(deps, caller, request)
     const outcome = await withHandle(deps, caller, subscription, receiptHandle, (handle) => {
       if (handle.isPush && !suspend) return retryLater(deps, subscription, handle)
       const { rangeQueues } = deps.engine
@@ -45,7 +45,7 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
     return { status: STATUSES[outcome], receiptHandle }
   }),
   unary('ForwardMessageToDeadLetterQueue', ForwardMessageToDeadLetterQueueRequest, StatusResponse, async (request, caller) => {
-    const subscription = subscriptionOf(deps.config(), caller, request)
+    const subscription = subscriptionOf(deps, caller, request)
     await withHandle(deps, caller, subscription, request.receiptHandle, (handle) => deps.deadLetters.move(subscription, handle))
     // Clients repeat this call forever on any other status. If the lease has ended, the message is settled or will be redelivered.
     return { status: OK }

@@ -48,7 +48,7 @@ export const RETRY_MULTIPLIER = 2
 export const retryDelayAfter = (attempt: number, { retryDelayMs, retryDelayMsMax }: GroupSettings): number =>
   Math.min(retryDelayMs * RETRY_MULTIPLIER ** (attempt - 1), retryDelayMsMax)
 
-/** The name includes the filter, because a queue keeps its filter while [[rocketmq.topic]] can change. */
+/** The name includes the filter, because a queue keeps its filter while that of a name can change. */
 export const queueOf = ({ group, topic }: Subscription, log: LogId): RangeQueueId => ({
   log,
   name: `rocketmq/${group}/${topic.name}/${topic.filter}`,

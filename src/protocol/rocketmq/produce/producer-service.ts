@@ -43,7 +43,7 @@ export class ProducerService {
   #inflatedBytes = 0
 
   constructor(context: RocketmqContext, writer: TopicWriter, transactions: Transactions) {
-    const { config, ports } = context
+    const { ports } = context
     this.#context = context
     this.#writer = writer
     this.#transactions = transactions
@@ -54,7 +54,7 @@ export class ProducerService {
         if (resolution !== RESOLUTION.commit && resolution !== RESOLUTION.rollback)
           throw new StatusError('BAD_REQUEST', 'the resolution must be COMMIT or ROLLBACK')
         await transactions.end(
-          writableTopic(config(), scope, topic),
+          writableTopic(context, scope, topic),
           transactionId,
           resolution === RESOLUTION.commit ? 'committed' : 'aborted',
         )
@@ -62,7 +62,7 @@ export class ProducerService {
       }),
       unary('RecallMessage', RecallMessageRequest, RecallMessageResponse, async ({ topic, recallHandle }, { scope }) => ({
         status: OK,
-        messageId: await recall(context, writableTopic(config(), scope, topic).filter, recallHandle),
+        messageId: await recall(context, writableTopic(context, scope, topic).filter, recallHandle),
       })),
     ]
   }
@@ -97,10 +97,9 @@ export class ProducerService {
   /** One malformed or forbidden message fails the request before anything is stored. */
   #validate({ messages }: SendMessageRequest, { scope }: Caller): readonly ValidMessage[] {
     if (messages.length === 0) throw new StatusError('BAD_REQUEST', 'the request has no messages')
-    const config = this.#context.config()
-    let bytesLeft = config.rocketmq.messageBytesMax
+    let bytesLeft = this.#context.config().rocketmq.messageBytesMax
     return messages.map((message) => {
-      const topic = writableTopic(config, scope, message.topic)
+      const topic = writableTopic(this.#context, scope, message.topic)
       validateType(message.systemProperties)
       if (message.systemProperties.bodyEncoding === ENCODING.gzip && this.#inflatedBytes > INFLATED_BYTES_MAX)
         throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of decompressed bodies are in flight')

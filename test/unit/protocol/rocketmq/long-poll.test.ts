@@ -28,7 +28,7 @@ async function logsServed(readMsPerMessage: readonly number[]): Promise<readonly
   const ignore = () => () => {}
   const deps = {
     ports: { clock, random: new SimRandom(1), crash: assert.ifError, hashing: { hash: () => Buffer.alloc(16) } },
-    config: () => ({ rocketmq: { topic: [] } }),
+    shared: { messaging: { views: { find: () => undefined } } },
     store: { subscribe: ignore, get: () => ({ attemptsMax: 17 }), withRetries: (subscription: unknown) => [subscription] },
     reads: new Semaphore(32),
     slowQueues: new Map(),

@@ -3,6 +3,7 @@
 import type { ScanBudget } from '#messaging'
 import type { Ends, PartitionEnds } from '../../fetch/partition-ends.ts'
 import type { KafkaTopic, KafkaTopics } from '../../topic/topic.ts'
+import { startsAtZero } from '../added-partitions.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import type { ShareState } from '../share-state.ts'
 
@@ -12,7 +13,7 @@ export interface Lag {
   readonly isLagEstimated?: true | undefined
 }
 
-/** A committed offset, or the start offset of a share group. */
+/** A committed offset, the start of a view's added partition, or the start offset of a share group. */
 interface GroupPosition extends Lag {
   readonly offset: number
   readonly committedAtMs?: number
@@ -56,6 +57,9 @@ export class LagCalculator {
     const positions = new Map<number, GroupPosition>()
     for (const [index, { offset, committedAtMs }] of group.offsets.topics.get(topic.id) ?? [])
       positions.set(index, { offset, committedAtMs, ...(await this.lagOf(topic, index, offset)) })
+    for (let index = topic.firstAddedPartition ?? topic.partitionCount; index < topic.partitionCount; index++)
+      if (!positions.has(index) && startsAtZero(group, topic, index))
+        positions.set(index, { offset: 0, ...(await this.lagOf(topic, index, 0)) })
     for (let index = 0; group.members.type === 'share' && index < topic.partitionCount; index++) {
       const progress = await this.#shares.progressOf(group.id, { topic, index })
       if (progress !== undefined)

@@ -15,8 +15,6 @@ export interface GroupDeps {
   readonly brokers: Brokers
   readonly topics: KafkaTopics
   readonly commits: Counter
-  /** The partitions of a view from this index on were added by splits. */
-  readonly initialStripes: number
 }
 
 /** Authorizes a member's request and loads its group. An unknown group yields UNKNOWN_MEMBER_ID, so the client rejoins. */

@@ -4,6 +4,7 @@ import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { hasPartition } from '../../topic/topic.ts'
+import { noteReader, startsAtZero } from '../added-partitions.ts'
 import type { CommittedOffset } from '../core/offset-table.ts'
 import { partitionKey } from '../core/partition-set.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
@@ -59,7 +60,7 @@ async function fetchOffsets(deps: GroupDeps, caller: Caller, requested: GroupReq
 }
 
 function offsetsOf(
-  { topics, initialStripes }: GroupDeps,
+  { topics }: GroupDeps,
   { permissions }: Caller,
   group: LoadedGroup | undefined,
   requested: GroupRequest,
@@ -83,12 +84,11 @@ function offsetsOf(
   return requested.topics.map(({ name, partitions }) => {
     const topic = topics.byName(name)
     const error = permissions.may('describeOffsets', 'topic', name, topic?.filter) ? KAFKA_ERROR.none : KAFKA_ERROR.topicAuthorizationFailed
+    if (topic !== undefined && group !== undefined && error === KAFKA_ERROR.none) noteReader(group, topic)
     const offsets = partitions.flatMap((index) => {
       if (topic === undefined || error !== KAFKA_ERROR.none) return partitionResult(index, undefined, error)
       const offset = group?.offsets.get(topic.id, index)
-      // A consumer that resets to 'latest' would miss what the new partition of a view has got before the consumer learnt of it.
-      const isSplitOff = topic.filter !== undefined && index >= initialStripes && index < topic.partitionCount
-      if (offset === undefined && isSplitOff && group?.offsets.topics.has(topic.id)) return resultOf(topic.id, index, FROM_START)
+      if (offset === undefined && group !== undefined && startsAtZero(group, topic, index)) return resultOf(topic.id, index, FROM_START)
       // Skip duplicates: offset metadata would amplify the response a thousandfold.
       if (offset !== undefined && answered.has(offset)) return []
       if (offset !== undefined) answered.add(offset)

@@ -169,7 +169,7 @@ export class GroupNode {
       groupSettings: this.groupSettings,
     }
     const coordinator = new Coordinator(this.context, brokers, world.topics, this.metrics.counter('rebalances', ''), NO_SHARES)
-    this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', ''), initialStripes: 1 }
+    this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
     this.#services = [...groupServices(this.side), findCoordinatorService(this.side, { nodeOf: async () => self })]
     const may = (_operation: string, _type: string, name: string): boolean => !this.denied.has(name)
     const permissions = { can: may, may, mayReadCopy: () => true }
@@ -236,5 +236,5 @@ export const NO_SHARES = {
   stateOf: unexpected,
   reset: unexpected,
   remove: unexpected,
-  removeFromStripes: unexpected,
+  removeFromViews: unexpected,
 }
