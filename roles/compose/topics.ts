@@ -65,7 +65,8 @@ export function composeTopics(
     onChange: () => settings.onOrderKeysChanged(),
   })
   const order = { orderKeys: () => rollout.keys, stripes: () => engine.lineage.count }
-  const settings = new TopicSettings(config, { ...facts, ...order, ports, meta, archives, partitionedTopics, quota, apply })
+  const views = () => [...broker.shared.messaging.views.all(), ...broker.protocols.flatMap((protocol) => protocol.implicitViews?.() ?? [])]
+  const settings = new TopicSettings(config, { ...facts, ...order, ports, meta, archives, partitionedTopics, views, quota, apply })
   const handovers: Handovers = new Handovers({
     ports: { ...ports, logger: ports.logger.scope('storage') },
     meta,

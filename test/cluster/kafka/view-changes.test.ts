@@ -56,7 +56,9 @@ test('groups lose nothing through changes of storage, model and order, a move ba
 
   const unread = [...(await publish(api, 'backlog'))]
   for (const settings of [{ storage: 'rocksdb' }, { model: 'independent' }, { order_by: [1] }, { storage: 'segment' }]) {
-    await place(api, settings)
+    const reply = JSON.stringify(await place(api, settings))
+    assert.match(reply, /Kafka view 'plant'[^"]*order holds only per partition/)
+    assert.match(reply, /RocketMQ topic 'plant'[^"]*order holds only per log/)
     unread.push(...(await publish(api, Object.values(settings).join())))
   }
   await node.process.kill()
