@@ -70,7 +70,9 @@ const SINK_SCHEMA = z.strictObject({
   each: EXPRESSION.optional().describe(
     'One output for each element of this list, which `where`, `set` and templates see as item: payload.samples.',
   ),
-  key: TEMPLATE.optional().describe('Messages with the same key are forwarded in order. Defaults to the topic.'),
+  key: TEMPLATE.optional().describe(
+    'Messages with the same key are forwarded in order. Defaults to the topic; republish and mqtt keep the stored order.',
+  ),
   start: z
     .enum(['latest', 'earliest'])
     .default('latest')

@@ -45,15 +45,20 @@ export class SharedScan {
     this.#store = store
   }
 
-  /** The store for a reader of `filter`, until `close` is called. */
-  watch(filter: string): { readonly store: ReadStore; close(): void } {
+  /** The store for a reader of `filters`, until `close` is called. */
+  watch(filters: readonly string[]): { readonly store: ReadStore; close(): void } {
     const watch: Watch = { clearFrom: new Map([...this.#logs].map(([log, { end }]) => [log, end])), onMatch: undefined }
-    const watches = this.#watched.get(filter) ?? new Set()
-    if (watches.size === 0) this.#filters = undefined
-    this.#watched.set(filter, watches.add(watch))
-    this.#watches.update(filter, () => watches)
+    for (const filter of filters) {
+      const watches = this.#watched.get(filter) ?? new Set()
+      if (watches.size === 0) this.#filters = undefined
+      this.#watched.set(filter, watches.add(watch))
+      this.#watches.update(filter, () => watches)
+    }
     if (this.#timer === undefined) this.#advance()
-    return { store: this.#viewOf(watch), close: () => this.#unwatch(filter, watch) }
+    const close = (): void => {
+      for (const filter of filters) this.#unwatch(filter, watch)
+    }
+    return { store: this.#viewOf(watch), close }
   }
 
   #unwatch(filter: string, watch: Watch): void {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A site while it is connected to this node. It needs no lease: origin marks make a former owner's writes harmless, and its next save
 // fails.
+
 import { Sleeper } from '#base/async/sleep'
+import { groupBy } from '#base/collection/group-by'
 import { isPlatformError } from '#base/error'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { BrokerIdentity } from '#contract/record/session'
@@ -41,7 +43,8 @@ export class SiteSession {
   readonly #owner: BrokerIdentity
   readonly #before: Progress
   readonly #sleeper: Sleeper
-  readonly #watches = new Map<string, ReturnType<SharedScan['watch']>>()
+  /** By priority. */
+  readonly #watches = new Map<number, ReturnType<SharedScan['watch']>>()
   #saved: Progress
   #savedAtMs = 0
   #revision: KvRevision
@@ -56,14 +59,15 @@ export class SiteSession {
     this.#before = this.#saved = progress
     this.#revision = revision
     this.#sleeper = new Sleeper(services.ports.clock)
-    for (const { filter } of routes) this.#watches.set(filter, scan.watch(filter))
+    for (const [priority, group] of groupBy(routes, (route) => route.priority))
+      this.#watches.set(priority, scan.watch(group.map(({ filter }) => filter)))
     this.end = new LinkEnd(
       progress.link as LinkState,
       {
         ...{ name: connectorNameOf(peer.site), routes, batchMs, incomingRoutes: up.length, scope: peer.scope, before: progress.totals },
         redact: (text) => text,
         mayRead: ({ topic, headers }) => peer.mayRead(topic, headers),
-        storeFor: (filter) => this.#watches.get(filter)?.store ?? services.store,
+        storeFor: (priority) => this.#watches.get(priority)?.store ?? services.store,
         saveSoon: () => this.#saveSoon(),
       },
       { ...services, bufferBytes, mayWrite: () => true, publisher: publisherOf(created) },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One side of a link. The edge and the hub differ only in how they get a connection and save the state.
+import { groupBy } from '#base/collection/group-by'
 import { isPlatformError } from '#base/error'
 import { expiryTime, type Timer } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
@@ -26,8 +27,8 @@ export interface LinkEndOptions extends Omit<SenderOptions, 'session' | 'progres
   readonly scope: MarkedScope
   /** The totals of earlier runs. */
   readonly before: Totals
-  /** The logs as one route sees them. */
-  readonly storeFor?: (filter: string) => ReadStore
+  /** The logs as the routes of one priority see them. */
+  readonly storeFor?: (priority: number) => ReadStore
   /** Nothing is sent until the state has been saved. */
   readonly saveSoon?: () => void
 }
@@ -113,7 +114,8 @@ export class LinkEnd implements LinkProgress {
   }
 
   state(): LinkState {
-    const routes = this.#senders.length === 0 ? this.#state.routes : this.#senders.map(({ state }) => state)
+    const current = this.#senders.flatMap(({ states }) => states)
+    const routes = this.#state.routes.map((route) => current.find(({ filter }) => filter === route.filter) ?? route)
     return { ...this.#state, routes, contactMs: this.#session?.connection.contactMs ?? this.#state.contactMs }
   }
 
@@ -179,15 +181,17 @@ export class LinkEnd implements LinkProgress {
         services.counters.lost.add(count)
       },
     }
+    const byPriority = groupBy(routes, (route) => options.routes[routes.indexOf(route)]?.priority ?? 0)
     const shared = {
       ...services,
       frame: { ...services.frame, generation: this.#state.generation },
       counters: { ...services.counters, lost },
-      bufferBytes: () => Math.max(ROUTE_BUFFER_BYTES_MIN, services.bufferBytes() / routes.length),
+      bufferBytes: () => Math.max(ROUTE_BUFFER_BYTES_MIN, services.bufferBytes() / byPriority.size),
     }
-    this.#senders = routes.map(
-      (route, index) => new RouteSender(index, route, options, { ...shared, readStore: this.#options.storeFor?.(route.filter) }),
-    )
+    this.#senders = Array.from(byPriority, ([priority, states]) => {
+      const index = routes.findIndex((route) => states.includes(route))
+      return new RouteSender(index, states, options, { ...shared, readStore: this.#options.storeFor?.(priority) })
+    })
     for (const sender of this.#senders) sender.start()
   }
 

@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sends one route of a link. A `SinkRun` of its own reads the logs, so that no other route's backlog delays it.
+// Sends a link's routes of one priority. They share a `SinkRun`, so they keep the order of the logs, and no backlog of another priority
+// delays them. Each route keeps its own offsets and origins, because an edit can regroup the routes (D-2835).
 
+import { must } from '#base/assert'
 import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { lifetimeBase } from '#base/port/clock'
+import { matches } from '#base/topic-filter'
+import type { LogId, Position } from '#contract/client/engine-client'
 import { LOST_LOG, type RetainedValue } from '#contract/client/meta-client'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { BatchBuilder } from '../link/batch-codec.ts'
 import { BatchCompression } from '../link/batch-compression.ts'
-import { passedBeyond } from '../link/cursor.ts'
+import { type Offsets, PassedRecords, passedBeyond } from '../link/cursor.ts'
 import type { LinkConnection } from '../link/link-connection.ts'
 import type { RouteState } from '../link/link-state.ts'
 import { LINK } from '../link/link-type.ts'
@@ -17,6 +21,7 @@ import { hasPassed } from '../sink/loop-detection.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { Refusal, Sink, SinkRecord, WriteOutcome } from '../sink/sink.ts'
 import { parseTemplate } from '../sink/template.ts'
+import { mayHold } from './log-reader.ts'
 import { retainedBefore } from './retained-before.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type Origin, StoredRecord } from './stored-record.ts'
@@ -26,7 +31,7 @@ const BATCH_BYTES = 2 * 1024 * 1024
 const MARKED_RETAINED_MAX = 100_000
 const RETRY_MS = 1_000
 const UNTIL_WOKEN_MS = 3_600_000
-/** One key keeps the route's records in one lane, and so in order. */
+/** One key keeps the records in one lane, and so in order. */
 const ONE_KEY = parseTemplate('')
 
 /** A connection that is ready for batches. */
@@ -53,40 +58,72 @@ export interface SenderOptions {
 /** One of the retained messages with which a route begins. */
 class InitialRecord extends StoredRecord {}
 
+/** A route as it was when the sender began. */
+interface SentRoute {
+  readonly initial: RouteState
+  readonly places: ReadonlyMap<LogId, Position>
+  /** The reader starts where the slowest route is, so the others skip what they have sent. */
+  readonly sent: PassedRecords
+}
+
 export class RouteSender implements Sink {
   readonly run: SinkRun
   readonly #index: number
   readonly #options: SenderOptions
   readonly #services: RunServices
-  readonly #initial: RouteState
+  readonly #routes: readonly SentRoute[]
   readonly #sleeper: Sleeper
   readonly #compressions = new WeakMap<LinkConnection, BatchCompression>()
   #needsRetained: boolean
   #unfinishedRetained = 0
   #isStopped = false
 
-  /** `index` is that of the route in `options.routes`. */
-  constructor(index: number, state: RouteState, options: SenderOptions, services: RunServices) {
+  /** `index` is that of the first route in `options.routes`, under which all batches are sent. */
+  constructor(index: number, states: readonly RouteState[], options: SenderOptions, services: RunServices) {
     const { name, routes, batchMs, redact, mayRead } = options
     this.#index = index
     this.#options = options
     this.#services = services
-    this.#initial = state
-    this.#needsRetained = state.needsRetained
+    this.#routes = states.map((initial) => ({
+      initial,
+      places: new Map(initial.places),
+      sent: new PassedRecords([initial, ...(initial.passed ?? [])]),
+    }))
+    this.#needsRetained = states.some(({ needsRetained }) => needsRetained)
     this.#sleeper = new Sleeper(services.ports.clock)
     const definition: SinkDefinition = {
-      ...{ name, redact, filters: [state.filter], settings: undefined, defects: [], decode: undefined, compute: undefined },
+      ...{
+        name,
+        redact,
+        filters: states.map(({ filter }) => filter),
+        settings: undefined,
+        defects: [],
+        decode: undefined,
+        compute: undefined,
+      },
       ...{ elementsOf: undefined, key: ONE_KEY, start: 'latest', rate: Number.POSITIVE_INFINITY },
       sink: { ...LINK, open: () => this },
       batch: { ...LINK.batch(undefined), bytes: BATCH_BYTES, waitMs: routes[index]?.priority === 0 ? batchMs : 0 },
-      accepts: (record) => record.publisher !== services.publisher && mayRead?.(record as StoredRecord) !== false,
+      accepts: (record) =>
+        record.publisher !== services.publisher && !this.#wasSent(record as StoredRecord) && mayRead?.(record as StoredRecord) !== false,
     }
-    this.run = new SinkRun(definition, state.places, { ...services, catchUp: state.passed && { passed: state.passed } })
+    this.run = new SinkRun(definition, this.#startOffsets(), { ...services, catchUp: undefined })
   }
 
-  get state(): RouteState {
-    const places = this.run.offsets()
-    return { ...this.#initial, places, passed: passedBeyond(places, this.#initial.passed), needsRetained: this.#needsRetained }
+  get states(): readonly RouteState[] {
+    const offsets = this.run.offsets()
+    return this.#routes.map((route) => {
+      const { initial } = route
+      const places: Offsets = offsets
+        .filter(([log]) => this.#reads(route, log))
+        .map(([log, next]) => [log, Math.max(next, route.places.get(log) ?? 0)])
+      return {
+        ...initial,
+        places,
+        passed: passedBeyond(places, initial.passed),
+        needsRetained: initial.needsRetained && this.#needsRetained,
+      }
+    })
   }
 
   start(): void {
@@ -131,6 +168,32 @@ export class RouteSender implements Sink {
 
   async close(): Promise<void> {}
 
+  #startOffsets(): Offsets {
+    const logs = new Set(this.#routes.flatMap(({ places }) => [...places.keys()]))
+    const startIn = (log: LogId): Position =>
+      Math.min(...this.#routes.filter((route) => this.#reads(route, log)).map(({ places }) => places.get(log) ?? 0))
+    return Array.from(logs, (log) => [log, startIn(log)])
+  }
+
+  #reads({ initial, places }: SentRoute, log: LogId): boolean {
+    const description = this.#services.store.describe(log)
+    return places.has(log) || description === undefined || mayHold(description, [initial.filter])
+  }
+
+  /** Only a replayed dead letter can be of another sender's route, and it has no offset or origin. */
+  #routeOf(topic: string): SentRoute {
+    const routes = this.#routes
+    return must(
+      routes.length === 1 ? routes[0] : routes.find(({ initial }) => matches(initial.filter, topic)),
+      'a record was read for a route',
+    )
+  }
+
+  #wasSent(record: StoredRecord): boolean {
+    const { topic, origin, position } = record
+    return !(record instanceof InitialRecord) && this.#routeOf(topic).sent.has(origin.log, position, topic)
+  }
+
   /** Sends one batch, beginning at `start`. Resolves with undefined if the connection ended, and with the receiver's reason for a retry. */
   async #transfer({ connection, peer }: Session, records: readonly SinkRecord[], start: number) {
     const { ports } = this.#services
@@ -160,7 +223,7 @@ export class RouteSender implements Sink {
     const { payload, properties, qos, retain, timeMs, expiryMs = 0 } = record
     const nowMs = lifetimeBase(this.#services.ports.clock, expiryMs)
     if ((expiryMs !== 0 && expiryMs <= nowMs) || hasPassed(properties, peer)) return false
-    const input = record.input && { ...record.input, source: `${record.input.source}/${this.#initial.id}` }
+    const input = record.input && { ...record.input, source: `${record.input.source}/${this.#routeOf(record.topic).initial.id}` }
     const topic = renamed(this.#options.routes, record.topic)
     const lifetimeMs = expiryMs === 0 ? 0 : Math.ceil(expiryMs - nowMs)
     builder.add({
@@ -179,7 +242,8 @@ export class RouteSender implements Sink {
 
   /** The logs are read once the last retained message is queued, which keeps each topic in order. */
   async #sendRetained(): Promise<void> {
-    while (!this.#isStopped && !(await this.#enqueueRetained())) await this.#sleeper.sleep(RETRY_MS)
+    for (const route of this.#routes.filter(({ initial }) => initial.needsRetained))
+      while (!this.#isStopped && !(await this.#enqueueRetained(route))) await this.#sleeper.sleep(RETRY_MS)
     if (!this.#isStopped) this.run.start()
     while (!this.#isStopped && this.#unfinishedRetained > 0) await this.#sleeper.sleep(UNTIL_WOKEN_MS)
     if (this.#isStopped) return
@@ -188,12 +252,11 @@ export class RouteSender implements Sink {
   }
 
   /** False if it must be repeated. */
-  async #enqueueRetained(): Promise<boolean> {
+  async #enqueueRetained({ initial: { filter }, places }: SentRoute): Promise<boolean> {
     const { ports, store, retained } = this.#services
-    const { filter, places } = this.#initial
     let count = 0
     try {
-      for await (const values of retainedBefore({ clock: ports.clock, store, retained }, [filter], new Map(places))) {
+      for await (const values of retainedBefore({ clock: ports.clock, store, retained }, [filter], places)) {
         for (const value of values) void this.run.take(this.#recordOf(value, count++ < MARKED_RETAINED_MAX))
         this.run.endPage()
         while (!this.#isStopped && this.run.freeBytes <= 0 && this.#unfinishedRetained > 0) await this.#sleeper.sleep(UNTIL_WOKEN_MS)

@@ -338,7 +338,9 @@ export class SinkRun implements Run, ReaderOwner {
     this.#buffered++
     this.#bufferedBytes += record.sizeBytes
     record.forgetJson()
-    this.#lanes[record.failure === undefined ? record.keyHash % LANES : LANES]?.push(record)
+    const { key, sink } = this.#definition
+    const lane = key === undefined && sink.keepsLogOrder === true ? 0 : record.keyHash % LANES
+    this.#lanes[record.failure === undefined ? lane : LANES]?.push(record)
   }
 
   endPage(): void {

@@ -190,6 +190,8 @@ export interface SinkType<Settings = unknown> {
   readonly writesFiles?: boolean
   /** The destination is this cluster, so a stop can afford to finish the inputs that were begun. */
   readonly isLocal?: boolean
+  /** The destination orders messages across topics, so without a `key` all records share one lane. */
+  readonly keepsLogOrder?: boolean
   /** The defaults of release 0.2.0 that have changed since. Its connectors keep them. */
   readonly earlierDefaults?: Readonly<Record<string, unknown>>
   batch(settings: Settings): BatchSize

@@ -324,7 +324,8 @@ export const MQTT_SINK = sinkType({
     (['ca', 'client_cert'] as const)
       .filter((key) => settings[key] !== undefined && /^(mqtt|ws):/.test(settings.url))
       .map((key) => `${key}: needs a URL that begins with mqtts:// or wss://`),
-  batch: () => ({ records: 100, waitMs: 0 }),
+  keepsLogOrder: true,
+  batch: () => ({ records: 400, waitMs: 0 }),
   open: (settings, services) => new MqttSink(settings, services),
   preview: (settings, record) => {
     const { topic, payload, options } = messageOf(settings, record, { cluster: '', url: settings.url, hopsMax: settings.hops_max })

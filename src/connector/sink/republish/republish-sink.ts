@@ -146,6 +146,7 @@ export const REPUBLISH_SINK = sinkType({
   schema: SCHEMA,
   secrets: [],
   isLocal: true,
+  keepsLogOrder: true,
   defects: defectsOf,
   forwardsDeletions: ({ retain }) => retain,
   batch: () => ({ records: 1000, waitMs: 0 }),

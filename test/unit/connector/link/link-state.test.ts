@@ -99,7 +99,7 @@ test('the retained messages of lost logs are not marked as duplicates of each ot
   const marks: unknown[] = []
   await new Promise<void>((progressed) => {
     const options = { name: 'l', routes: [], batchMs: 0, redact: String, session: () => undefined, progressed }
-    const sender = new RouteSender(0, route, options as never, services as never)
+    const sender = new RouteSender(0, [route], options as never, services as never)
     sender.run.take = ({ input }) => void marks.push(input)
     sender.start()
   })
@@ -134,6 +134,30 @@ test('a jump of the time expires no backlog during the hold', async () => {
   const route = { id: 1, filter: 'a/#', renaming: '#', start: [], places: [], needsRetained: false }
   const record = { topic: 'a/1', payload: Buffer.of(1), properties: {}, qos: 1, retain: false, timeMs: 0 }
   const records = [500, 61_000, 1e9 + 5_000].map((expiryMs) => ({ ...record, expiryMs }))
-  await new RouteSender(0, route, options as never, services as never).write(records as never)
+  await new RouteSender(0, [route], options as never, services as never).write(records as never)
   assert.deepEqual(lifetimes, [60_000, 5_000])
+})
+
+test('routes of one priority are read from the earliest offset, and each keeps its own', () => {
+  const services = {
+    ports: { clock: new HandClock(), random: { stream() {} }, sources: {} },
+    store: { describe: (log: number) => ({ topic: log === 9 ? 'b/own' : undefined }) },
+    ...{ logger: { log() {} }, frame: { cluster: 'c' }, scopes: {}, counters: {} },
+  }
+  const common = { renaming: '#', start: [], needsRetained: false, passed: undefined }
+  const routes = [
+    { ...common, id: 1, filter: 'a/#', places: [[2, 10]] },
+    {
+      ...common,
+      id: 2,
+      filter: 'b/#',
+      places: [
+        [2, 70],
+        [9, 5],
+      ],
+    },
+  ] as const
+  const sender = new RouteSender(0, routes, { name: 'l', routes: [], redact: String } as never, services as never)
+  assert.deepEqual(Object.fromEntries(sender.run.offsets()), { 2: 10, 9: 5 })
+  assert.deepEqual(sender.states, routes)
 })
