@@ -56,7 +56,7 @@ export const FULL_AREAS = {
   mutants: { steps: [MUTANTS] },
   conformance: { steps: [conformance('3', 1)] },
   'split-conformance': { steps: [conformance('split', 2)] },
-  clients: { debian: [...CLIENTS, 'haproxy'], steps: [files('clients')] },
+  clients: { debian: [...CLIENTS, 'haproxy'], npm: { 'sparkplug-client': '3.2.4' }, steps: [files('clients')] },
   quic: {
     debian: ['openssl', 'golang-go', 'golang-github-lucas-clemente-quic-go-dev'],
     npm: { '@matrixai/quic-linux-x64': '2.0.9' },

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // RocketMQ nodes, and the official Node.js client. `npm run test:full -- rocketmq` installs the client and puts it on NODE_PATH.
+
 import { createRequire } from 'node:module'
 import { type AmqpNode, startAmqpNode } from '../amqp/amqp-nodes.ts'
 import { until } from '../eventually.ts'
+import { withoutPackage } from '../optional-package.ts'
 import { connectionsByProcess } from '../process-figures.ts'
 import { freePort, type ServerOptions, type ServerProcess, type TestScope } from '../server-process.ts'
 
@@ -72,16 +74,7 @@ type Library = { readonly [Kind in keyof Clients]: new (options: object) => Clie
 const PACKAGE = 'rocketmq-client-nodejs'
 const require = createRequire(import.meta.url)
 
-function isInstalled(): boolean {
-  try {
-    return Boolean(require.resolve(PACKAGE))
-  } catch {
-    return false
-  }
-}
-
-/** A reason to skip, or false. */
-export const withoutClient: string | false = isInstalled() ? false : `${PACKAGE} is not on NODE_PATH`
+export const withoutClient = withoutPackage(PACKAGE)
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 
