@@ -10,7 +10,7 @@ import type { Shell } from './shell.ts'
 interface SplitReply {
   readonly kind: SplitKind
   readonly groups?: number
-  readonly split?: { readonly state: 'waiting' | 'running' | 'done'; readonly to: number }
+  readonly split?: { readonly state: 'waiting' | 'running' | 'done'; readonly from: number; readonly to: number }
   readonly step?: SplitStep
   readonly problem?: string
 }
@@ -19,6 +19,7 @@ const POLL_MS = 500
 /** Polls may fail for this long, as they do while the node restarts or a leader is elected. */
 const OUTAGE_MS_MAX = 60_000
 const ADVICE = 'robustmq ctl cluster splits shows its progress'
+const ORDER_WARNING = 'warning: with several stripes, only topics with one order_by key keep their order across topics\n'
 
 /** Reports progress on standard error. Resolves with the kind's final `SplitReply`, or with a failure. */
 export async function followSplit(shell: Shell, target: Target, command: Command, kind: unknown, started: ApiResult): Promise<ApiResult> {
@@ -35,6 +36,7 @@ export async function followSplit(shell: Shell, target: Target, command: Command
     } else {
       const reply = (result.reply as { readonly data: readonly SplitReply[] }).data.find((each) => each.kind === kind)
       if (reply?.split === undefined || reply.split.state === 'done') return { kind: 'done', reply }
+      if (result === started && kind === 'stripes' && reply.split.from === 1) shell.err(ORDER_WARNING)
       answeredMs = shell.clock.monotonic()
       line = progressText(reply, reply.split.to)
     }

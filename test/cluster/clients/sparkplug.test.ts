@@ -10,7 +10,7 @@ import { numbers, type Peer, subscriber, urlOf } from '../bridging/bridge-fixtur
 import { until } from '../eventually.ts'
 import { edgeConfig, hubConfig, Installation } from '../link/link-fixture.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { splitTo } from '../nodes/stripe-traffic.ts'
+import { ctl } from '../nodes/stripe-traffic.ts'
 import { withoutPackage } from '../optional-package.ts'
 import type { TestScope } from '../server-process.ts'
 import { TcpGate } from '../tcp-gate.ts'
@@ -65,7 +65,9 @@ test('one node, also after a split and while a transform makes it store only som
   await (await runEdgeNode(context, node.port, 'first'))(host)
 
   await api.set('copy', { type: 'republish', filter: 'spBv1.0/+/DDATA/#', topic: 'copies' })
-  await splitTo(node, 4)
+  const split = await ctl(node, 'cluster', 'split', 'stripes', '--to', '4')
+  assert.equal(split.code, 0, split.stderr)
+  assert.match(split.stderr, /only topics with one order_by key/)
   await (await runEdgeNode(context, node.port, 'second'))(host)
 })
 

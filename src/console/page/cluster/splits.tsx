@@ -85,6 +85,9 @@ function SplitForm({ kind, groups, onSend }: SplitFormProps) {
   return (
     <DialogForm text={`Split ${name}`} submitLabel="Split" onSend={onSend}>
       <p class="notice warn">A split cannot be cancelled or undone. Take a backup first.</p>
+      {kind === 'stripes' && groups === 1 && (
+        <p class="notice warn">Afterwards, only topics with one ordering key keep their order across topics.</p>
+      )}
       <Field
         name="to"
         label={`Number of ${name} afterwards`}
