@@ -11,6 +11,8 @@ const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at % 2}/${at}`)
 const RETENTION = ['engine.retention.max_age=7d', 'engine.retention.max_bytes=1GiB', 'engine.retention.check_interval=1s']
 /** Shorter than the scenarios that use it, so that only the vote protects the data. */
 const SHORT_HOLD = 'meta.clock_jump_hold=3s'
+/** After any hold, a running clock's jump is a correction that ages no data, which would hide a wrong vote. */
+const NO_HOLD = 'meta.clock_jump_hold=0s'
 const WRONG_FOR_MS = 15_000
 
 const DIRECTIONS = [
@@ -22,7 +24,7 @@ export const CLOCK_SCENARIOS: readonly BrokerScenario[] = DIRECTIONS.flatMap(([d
   {
     name: `wrong clock: one machine of three and its three workers are a month ${direction}`,
     brokers: 3,
-    settings: [...RETENTION, SHORT_HOLD],
+    settings: [...RETENTION, NO_HOLD],
     play: (stage) => {
       const workers = stage.cluster.servers().filter(({ id }) => isBrokerNode(id))
       return keepBacklog(stage, [stage.random.pick(stage.cluster.nodes()), ...workers], stepMs)
