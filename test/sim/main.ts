@@ -8,7 +8,7 @@ const TAIL_LINES_DEFAULT = 60
 const SWITCHES = ['--hash', '--minimize', '--reference', '--fixed-roles', '--brief']
 const NUMBERS = ['--seed', '--seeds', '--from', '--tail']
 const SIMULATION_FLAGS = Object.keys(SIMULATIONS).map((name) => `--${name}`)
-const USAGE = `usage: main.js (--seeds COUNT [--from SEED] | --seed SEED) [SIMULATION ... | --story PART-OF-A-NAME] [OPTION ...]
+const USAGE = `usage: main.js (--seeds COUNT [--from SEED] | --seed SEED) [SIMULATION ... | [--topologies] --story PART-OF-A-NAME] [OPTION ...]
        main.js --mutants [PART-OF-A-NAME ...]
 simulations: ${SIMULATION_FLAGS.join(' ')}
 options: ${SWITCHES.join(' ')} --tail LINES
@@ -52,7 +52,7 @@ function readCommand(words: readonly string[]): Command | undefined {
   const count = seed === undefined ? numbers.get('--seeds') : 1
   if (count === undefined || ![...numbers.values()].every(Number.isSafeInteger)) return undefined
   const reference = words.includes('--reference')
-  if (scenario !== undefined) chosen.push('--brokers')
+  if (scenario !== undefined && !chosen.includes('--topologies')) chosen.push('--brokers')
   if (chosen.length === 0 && (reference || seed !== undefined)) chosen.push('--single')
   return {
     chosen,

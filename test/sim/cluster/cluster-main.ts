@@ -17,6 +17,11 @@ export interface ClusterArguments {
   readonly tailLines: number
 }
 
+export interface ScenarioArguments extends ClusterArguments {
+  /** Runs only the scenarios whose names contain this string, each with every seed. */
+  readonly scenario: string | undefined
+}
+
 const PROGRESS_MS = 5_000
 
 interface Totals {
@@ -67,9 +72,11 @@ export async function runClusters(given: ClusterArguments): Promise<number> {
 }
 
 /** Runs each permanent partial failure (T11) and each scenario. The seed varies everything else. */
-export async function runTopologies({ from, count, brief }: ClusterArguments): Promise<number> {
+export async function runTopologies({ from, count, brief, scenario: named = '' }: ScenarioArguments): Promise<number> {
+  const topologies = TOPOLOGIES.filter(({ name }) => name.includes(named))
+  const scenarios = SCENARIOS.filter(({ name }) => name.includes(named))
   for (let seed = from; seed < from + count; seed++) {
-    for (const part of [...TOPOLOGIES.map((topology) => ({ topology })), ...SCENARIOS.map((scenario) => ({ scenario }))]) {
+    for (const part of [...topologies.map((topology) => ({ topology })), ...scenarios.map((scenario) => ({ scenario }))]) {
       const failure = await failureOf(new ClusterSimulation({ seed, ...part }))
       if (failure === undefined) continue
       const { name } = 'scenario' in part ? part.scenario : part.topology
@@ -78,8 +85,8 @@ export async function runTopologies({ from, count, brief }: ClusterArguments): P
       return 1
     }
   }
-  process.stdout.write(`all ${TOPOLOGIES.length} topologies and ${SCENARIOS.length} scenarios passed with ${count} seeds\n`)
-  return 0
+  process.stdout.write(`all ${topologies.length} topologies and ${scenarios.length} scenarios passed with ${count} seeds\n`)
+  return topologies.length + scenarios.length === 0 ? 2 : 0
 }
 
 /** Reports a failure and then returns undefined. */

@@ -14,7 +14,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'from !== end || to <= end',
     to: 'false',
     expected: ['packs', 'objects', 'time'],
-    seedFirst: 24,
+    seedFirst: 38,
   },
   {
     name: 'archive-is-not-awaited-by-retention',
@@ -46,7 +46,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'this.#thinnedTo = thinnedTo;',
     to: '',
     expected: ['lost'],
-    seedFirst: 15,
+    seedFirst: 16,
   },
   {
     name: 'archive-mark-is-not-set-by-filling',
@@ -102,7 +102,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'done = Math.max(done, position);',
     to: '',
     expected: ['order', 'assertion'],
-    seedFirst: 7,
+    seedFirst: 8,
   },
   {
     name: 'archive-time-forgets-the-span-of-chunks',
@@ -118,7 +118,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'this.#hidden.set(topic, before);',
     to: '',
     expected: ['removal'],
-    seedFirst: 29,
+    seedFirst: 4,
   },
 ]
 

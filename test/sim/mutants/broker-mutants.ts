@@ -20,7 +20,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'a-replica-votes-that-lacks-old-records',
-    seedFirst: 9,
+    seedFirst: 13,
     rule: 'L12',
     file: 'src/raft/member/membership-reconciler.js',
     from: "(group.follows(node, index) && modeOf(node) === 'full')",
@@ -34,6 +34,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/pending-proposals.js',
     from: '(proposal.tick < tick && proposal.waiter.term === undefined)',
     to: 'proposal.tick < tick',
+    // The replicas' state hashes differ before a client notices.
+    expected: ['second history'],
   },
   {
     ...common,
@@ -61,6 +63,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/protocol/mqtt/session/session-cursors.js',
     from: 'next !== end || liveEnd',
     to: 'next < end || liveEnd',
+    seedFirst: 3,
   },
   {
     ...told,
@@ -88,6 +91,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/messaging/consumer/consumer.js',
     from: 'if (!progress.live || cursor.position < progress.next || this.#closed)',
     to: 'if (!progress.live || this.#closed)',
+    seedFirst: 3,
   },
   {
     ...told,
@@ -99,6 +103,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     to: '{}',
     // A node also learns from the metadata that a session of its own has a later epoch.
     also: { file: 'src/protocol/mqtt/presence/missed-takeovers.js', from: '!sessions.isEmpty', to: 'false' },
+    seedFirst: 4,
   },
   {
     ...told,
@@ -153,6 +158,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/engine-cluster.js',
     from: 'this.#lanes.fenced()',
     to: 'undefined',
+    seedFirst: 4,
   },
   {
     ...told,
@@ -230,7 +236,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...told,
     scenario: 'moves from node to node',
-    seedFirst: 2,
+    seedFirst: 4,
     name: 'a-session-is-yielded-before-it-is-saved',
     rule: 'Q9',
     file: 'src/protocol/mqtt/presence/session-registry.js',
@@ -288,8 +294,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'a-snapshot-lacks-the-numbers-of-batches',
     rule: 'Q3',
     file: 'src/engine/log/replica/log-snapshot.js',
-    from: 'if (key.equals(keys.compaction))',
-    to: 'if (key.equals(keys.compaction) || isWithin(key, tables.byName.writers.range))',
+    from: 'if (key.equals(keys.compaction)',
+    to: 'if (key.equals(keys.compaction) || isWithin(key, tables.byName.writers.range)',
   },
   {
     ...told,
@@ -344,7 +350,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...told,
     scenario: 'answers the next one',
-    seedFirst: 10,
+    seedFirst: 11,
     seedsMax: 40,
     name: 'a-shared-message-is-withdrawn-that-its-session-has-saved',
     rule: 'Q17',

@@ -49,7 +49,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) });',
     to: 'await this.#kv.write(operations.splice(-1), { sync: true });\n        await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) });',
-    seedFirst: 1,
+    seedFirst: 2,
   },
   {
     name: 'records-are-stored-without-an-applied-index',
@@ -161,7 +161,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'if (this.#needsLookup(entries))',
     to: 'if (false)',
-    seedFirst: 1,
+    seedFirst: 2,
   },
   {
     name: 'search-ignores-evicted-topics',
@@ -169,7 +169,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-search.js',
     from: 'const isCached = from >= completeFrom;',
     to: 'const isCached = true;',
-    seedFirst: 1,
+    seedFirst: 2,
   },
   {
     name: 'wildcard-search-trusts-stale-rows',
@@ -185,7 +185,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-loader.js',
     from: 'Math.max(topic.last, end - 1)',
     to: 'topic.last',
-    seedFirst: 1,
+    seedFirst: 2,
   },
   {
     name: 'place-of-a-time-is-after-the-chunk-that-has-it',

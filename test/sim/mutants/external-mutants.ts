@@ -27,7 +27,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'epoch < sealedBefore &&',
     to: 'epoch <= sealedBefore &&',
     expected: ['pointer', 'deletion'],
-    seedFirst: 139,
+    seedFirst: 146,
   },
   {
     name: 'external-epoch-is-unpinned-before-its-packs',
@@ -51,7 +51,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'intake.closedBefore(owner) <= pin.epoch',
     to: 'false',
     expected: ['pointer', 'deletion'],
-    seedFirst: 19,
+    seedFirst: 91,
   },
   {
     name: 'external-pointer-of-an-unpinned-epoch-is-accepted',
@@ -59,7 +59,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: "this.#pinned.includes(epoch) ? 'admitted' : 'unpinned'",
     to: "'admitted'",
     expected: ['pointer', 'deletion'],
-    seedFirst: 1,
+    seedFirst: 2,
   },
   {
     name: 'external-pointer-of-a-closed-epoch-is-accepted',
@@ -67,7 +67,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: "return 'late';",
     to: "return 'admitted';",
     expected: ['pointer', 'deletion'],
-    seedFirst: 22,
+    seedFirst: 91,
   },
   {
     name: 'external-sealed-epoch-is-pinned',
@@ -108,7 +108,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'return liveEnd;',
     to: 'return end;',
     expected: ['without progress', 'liveness', 'got'],
-    seedFirst: 25,
+    seedFirst: 32,
   },
   {
     name: 'external-small-payload-stays-in-the-log',

@@ -19,7 +19,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'round.partitionCount > 1',
     to: 'false',
     expected: ['poison'],
-    seedFirst: 6,
+    seedFirst: 3,
   },
   {
     name: 'groups-last-attempts-come-from-two-brokers',
@@ -64,7 +64,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'return this.#held !== undefined &&',
     to: 'return false &&',
     expected: ['poison', 'lost'],
-    seedFirst: 6,
+    seedFirst: 12,
   },
   {
     name: 'groups-forgets-parked-messages',

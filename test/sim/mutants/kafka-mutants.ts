@@ -55,7 +55,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'requested.requiresStable ?',
     to: 'false ?',
     expected: ['duplicate'],
-    seedFirst: 53,
+    seedFirst: 58,
   },
   {
     name: 'kafka-zombie-stages-offsets-in-an-old-generation',
@@ -64,7 +64,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'members.checkCommit(request, nowMs)',
     to: 'KAFKA_ERROR.none',
     expected: ['duplicate'],
-    seedFirst: 5,
+    seedFirst: 10,
   },
   {
     name: 'kafka-transactions-never-time-out',

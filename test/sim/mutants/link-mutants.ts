@@ -15,14 +15,14 @@ const INJECTED: readonly Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'seedFir
     file: 'src/engine/log/state/origin-table.js',
     from: 'this.marks.of(publisher, origin).merge(set);',
     to: ';',
-    seedFirst: 1,
+    seedFirst: 4,
   },
   {
     name: 'link-cut-counts-as-acknowledgement',
     file: 'src/connector/link/link-connection.js',
     from: 'settle(undefined);',
     to: 'settle({});',
-    seedFirst: 1,
+    seedFirst: 2,
   },
 ]
 

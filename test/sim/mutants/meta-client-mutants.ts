@@ -48,7 +48,7 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/group-server.js',
     from: 'await local.readIndex()',
     to: 'undefined',
-    seedFirst: 15,
+    seedFirst: 23,
   },
   {
     ...COMMON,
@@ -57,6 +57,6 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/group-slot.js',
     from: 'if (isStale || ',
     to: 'if (isStale || false && ',
-    seedFirst: 1,
+    seedFirst: 4,
   },
 ]

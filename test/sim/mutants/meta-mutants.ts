@@ -12,9 +12,10 @@ export const META_MUTANTS: readonly Mutant[] = [
     name: 'session-index-is-rebuilt-without-sessions',
     rule: 'R41',
     file: 'src/meta/machine/apply/data-index.js',
-    from: '[source.sessions(), ',
-    to: '[',
-    expected: ['state', 'assertion', 'node'],
+    // The sessions are still counted, because a negative count cannot be encoded.
+    from: 'if (this.#writes.length > 0)',
+    to: 'if (range.gte.equals(source.sessions().gte)) this.#writes.length = 0; else if (this.#writes.length > 0)',
+    expected: ['state'],
   },
   {
     name: 'session-writes-do-not-check-the-epoch',
@@ -33,6 +34,8 @@ export const META_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/machine/session.js',
     from: 'epoch: epoch,',
     to: 'epoch: present ? previous.epoch : epoch,',
+    // The index assumes one owner for each epoch, and would crash on a negative count.
+    also: { file: 'src/meta/machine/apply/data-index.js', from: ' && hasSameRows(before, after)', to: ' && false' },
     hunt: 'meta',
     expected: EXPECTED,
     seedFirst: 1,
@@ -101,7 +104,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'if (session.expirySeconds > 0)',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 8,
+    seedFirst: 1,
     seedsMax: 60,
   },
   {

@@ -50,7 +50,7 @@ export const MUTANTS: readonly Mutant[] = [
 ]
 
 function flagsOf({ hunt, scenario }: Mutant): readonly string[] {
-  if (scenario !== undefined) return ['--story', scenario]
+  if (scenario !== undefined) return [`--${hunt}`, '--story', scenario]
   return hunt === 'brokers' ? ['--brokers', '--fixed-roles'] : [`--${hunt}`]
 }
 

@@ -10,7 +10,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#log.propose(entry, (isCommitted) => {',
     to: '(output.responses.splice(0).forEach(({ client, events }) => this.#send(client, events)), this.#log).propose(entry, (isCommitted) => {',
     expected: ['lost', 'duplicate', 'settled', 'liveness'],
-    seedFirst: 7,
+    seedFirst: 11,
   },
   {
     name: 'queue-cleaner-drops-leased-messages',
@@ -64,7 +64,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#outbox.onApplied(event.applied, event.results);',
     to: 'if (connection.isAttached) this.#outbox.onApplied(event.applied, event.results); else this.#outbox.answered = event.applied;',
     expected: ['duplicate', 'order'],
-    seedFirst: 7,
+    seedFirst: 11,
   },
   {
     name: 'queue-election-revokes-delivered-leases',
@@ -82,7 +82,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'byPlace(a, b)) < 0',
     to: 'byPlace(a, b)) > 0',
     expected: ['order'],
-    seedFirst: 4,
+    seedFirst: 5,
   },
   {
     name: 'queue-miscounts-requeued-bytes',
@@ -100,7 +100,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'origin.sequence <= last',
     to: 'origin.id >= 2 ** 52 && origin.sequence <= last',
     expected: ['duplicate'],
-    seedFirst: 5,
+    seedFirst: 7,
   },
   {
     name: 'queue-stores-repeated-topic-messages',
@@ -118,7 +118,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#dispatcher.receive(client, request);',
     to: 'if (this.#deps.tryReserve(this.#log.id, 0)) this.#dispatcher.receive(client, request);',
     expected: ['liveness'],
-    seedFirst: 1099,
+    seedFirst: 1,
   },
   {
     name: 'queue-drops-unroutable-dead-letters',

@@ -66,7 +66,7 @@ const RETURNS: readonly Injected[] = [
       { file: 'src/raft/peer/snapshot-exchange.js', from: 'this.#group(group.id) === group', to: 'true' },
       { file: 'src/raft/location/log-location.js', from: 'this.#isClosed = true;', to: '' },
     ],
-    seedFirst: 4,
+    seedFirst: 2,
   },
   {
     name: 'dropped-replica-is-not-marked',

@@ -23,7 +23,7 @@ const INJECTED: readonly SplitMutant[] = [
     from: 'if (position < seal.position',
     to: 'if (false && position < seal.position',
     scenario: ONE_NODE,
-    seedFirst: 6,
+    seedFirst: 7,
   },
   {
     name: 'stripe-split-rerouted-message-is-released-in-the-parent',

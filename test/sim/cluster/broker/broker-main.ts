@@ -2,7 +2,7 @@
 // Runs seeds of the MQTT cluster simulation, and reports how to reproduce a failure.
 import { explain, failureOf, kindOf } from '../../failure.ts'
 import { addReached, type Reached, reachedLine } from '../../reached.ts'
-import type { ClusterArguments } from '../cluster-main.ts'
+import type { ClusterArguments, ScenarioArguments } from '../cluster-main.ts'
 import { kindsOf, minimized, type Reduction } from '../minimize.ts'
 import { type BrokerOptions, type BrokerResult, BrokerSimulation } from './broker-simulation.ts'
 import type { BrokerScenario } from './scenario/scenario.ts'
@@ -12,9 +12,7 @@ import { BROKER_SCENARIOS } from './scenario/scenarios.ts'
 /** One in this many seeds also runs a scenario. */
 const SCENARIO_SHARE = 3
 
-export interface BrokerArguments extends ClusterArguments {
-  /** Runs only the scenarios whose names contain this string, each with every seed. */
-  readonly scenario: string | undefined
+export interface BrokerArguments extends ScenarioArguments {
   readonly drawsRoles: boolean
 }
 

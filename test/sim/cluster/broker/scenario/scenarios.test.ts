@@ -13,7 +13,7 @@ for (const scenario of BROKER_SCENARIOS)
 const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = [
   [60_002, 'members of a shared group and its nodes die', 'the end of a stream is noticed after the node has rejoined'],
   [
-    10,
+    11,
     'a broker loses a shared group while its member is being saved, answers the next one, and dies',
     'a saved assignment is not withdrawn',
   ],
