@@ -227,9 +227,9 @@ export class ProtocolTraffic {
   }
 
   /** Keeps sending until `event` is over, and then requires progress. */
-  async during(event: () => Promise<unknown>): Promise<void> {
+  async during(event: () => Promise<unknown>, intervalMs = 50): Promise<void> {
     let isOver = false
-    const load = this.#flows.map((flow) => until(() => flow.step().then(() => isOver), { what: 'the event is not over' }))
+    const load = this.#flows.map((flow) => until(() => flow.step().then(() => isOver), { what: 'the event is not over', intervalMs }))
     const ended = event().finally(() => {
       isOver = true
     })

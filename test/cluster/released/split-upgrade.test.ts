@@ -25,6 +25,10 @@ import { buildReleased } from './program.ts'
 
 /** Brokers by name, meta nodes 1 to 3 and engines 4 to 6. In this order, each role meets both releases of every other. */
 const ORDER = ['first', 1, 4, 2, 5, 6, 3, 'second']
+/** The second upgrade restarts one node of each role at once. */
+const WAVES = [['first', 1, 4], [2, 5], [3, 6, 'second']]
+/** Per client. Nine nodes share the machine, and a higher rate starves the one that is starting. */
+const SEND_INTERVAL_MS = 500
 const ANN = { username: 'acme+ann', password: 'secret of ann' }
 
 /** Writes to a tenant, to an external topic, and in both directions of a link. */
@@ -64,7 +68,7 @@ async function featureTraffic(edge: Installation, broker: () => Broker) {
 for (const commit of ROLLING_UPGRADE_FROM)
   test(`split roles on ${commit.slice(0, 8)} are upgraded and rolled back under load without loss`, async (context) => {
     const released = buildReleased(commit).executable
-    const settings = [`admin.password=${PASSWORD}`]
+    const settings = [`admin.password=${PASSWORD}`, 'engine.stripes=1']
     const config =
       tomlTable('archive', { name: 'lake', type: 'directory', path: temporaryDirectory(context) }) +
       tomlTable('topic', { filter: 'lake/#', storage: 'external', archive: 'lake' }) +
@@ -83,13 +87,16 @@ for (const commit of ROLLING_UPGRADE_FROM)
       await process.untilReady()
       brokers.set(name, { ...listeners, process })
     }
-    const restart = async (node: number | string, executable: string): Promise<void> => {
+    const replace = async (node: number | string, executable: string): Promise<void> => {
       // The previous release must also replay the logs that this one leaves after a crash.
       if (executable === released && (node === 2 || node === 5)) await cluster.process(node).kill()
       else assert.equal(await (typeof node === 'string' ? brokers.get(node)?.process : cluster.process(node))?.stop(), 0)
       if (typeof node === 'string') await startBroker(node, executable)
       else
         await (await (node <= 3 ? cluster.spawn(node, undefined, executable) : cluster.spawnJoiner(node, 1, [], executable))).untilReady()
+    }
+    const restart = async (nodes: typeof ORDER, executable: string): Promise<void> => {
+      await Promise.all(nodes.map((node) => replace(node, executable)))
       await cluster.mustCtl('wait')
     }
     const assertStatus = (upgraded: number, version: number): Promise<void> =>
@@ -111,7 +118,8 @@ for (const commit of ROLLING_UPGRADE_FROM)
 
     for (const executable of [EXECUTABLE, released]) {
       for (const [done, node] of ORDER.entries()) {
-        await traffic.during(() => (done === 0 ? restart(node, executable) : later.during(() => restart(node, executable))))
+        const restarted = restart([node], executable)
+        await Promise.all((done === 0 ? [traffic] : [traffic, later]).map((clients) => clients.during(() => restarted, SEND_INTERVAL_MS)))
         await features.send()
         await assertStatus(executable === released ? ORDER.length - done - 1 : done + 1, VERSION_FLOOR)
         if (executable === EXECUTABLE && node === ORDER.at(-2)) await assert.rejects(finalize(), /cannot be finalized yet/)
@@ -119,7 +127,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
       await Promise.all([traffic, later, features].map((clients) => clients.verify()))
     }
 
-    for (const node of ORDER) await restart(node, EXECUTABLE)
+    for (const nodes of WAVES) await restart(nodes, EXECUTABLE)
     await traffic.during(finalize)
     await assertStatus(ORDER.length, PROGRAM_VERSION)
     await features.send()
