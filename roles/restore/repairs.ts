@@ -29,8 +29,9 @@ const SKIP_PRODUCER_IDS: Repair = {
     skipProducerIds(kv, GROUP.metadata, logsMayLead || recordsMayBeLost ? PRODUCER_IDS_SKIPPED : CONSISTENT_PRODUCER_IDS_SKIPPED),
 }
 
+/** The gap also reveals a session's first connection after the restore, so all restored metadata needs it. */
 const SKIP_SESSION_EPOCHS: Repair = {
-  isNeeded: ({ hasPacketIds }) => hasPacketIds,
+  isNeeded: ({ hasPacketIds, history }) => hasPacketIds || history !== undefined,
   apply: async ({ kv, config }) => await skipSessionEpochs(kv, GROUP.metadata, await storedMetaGroups(kv, config, 'data')),
 }
 

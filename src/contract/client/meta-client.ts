@@ -58,6 +58,8 @@ export interface OpenedSession {
   readonly previous: Session | undefined
   /** The response was lost and the result was recovered by reading the session, so `previous` is unknown. */
   readonly isRecovered?: boolean
+  /** The session began in a cluster that this one was restored from. */
+  readonly predatesRestore?: boolean
   /** Empty unless `present`. */
   readonly subscriptions: readonly Subscription[]
   readonly cursors: readonly Cursor[]

@@ -21,7 +21,15 @@ import type {
   SharedMemberCounts,
   StoredSession,
 } from '#contract/client/meta-client'
-import type { BrokerIdentity, Cursor, Session, SessionKey, Subscription, Will } from '#contract/record/session'
+import {
+  type BrokerIdentity,
+  type Cursor,
+  EPOCHS_SKIPPED,
+  type Session,
+  type SessionKey,
+  type Subscription,
+  type Will,
+} from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeCount } from '../codec/count-codec.ts'
 import { decodeCursor } from '../codec/cursor-codec.ts'
@@ -169,6 +177,12 @@ export class SessionService {
     return uid === uidOfFirstEpoch(epoch, ordinalOfUid(uid, initial), initial)
   }
 
+  /** Whether the gap that a restore leaves lies between the session's first epoch and its current one. Uids grow with the epoch. */
+  #predatesRestore({ uid, epoch }: Pick<Session, 'uid' | 'epoch'>): boolean {
+    const { initial } = this.#data.tree
+    return uid <= uidOfFirstEpoch(epoch - EPOCHS_SKIPPED, ordinalOfUid(uid, initial), initial)
+  }
+
   /**
    * Reconstructs the reply to an open whose outcome at `target` is unknown. Returns undefined if retrying is safe. The session may have
    * moved to a child, which counts epochs by itself, so an epoch between the two groups' counters proves nothing.
@@ -215,6 +229,7 @@ export class SessionService {
       present,
       previous,
       ...(reply.isRecovered && { isRecovered: true }),
+      ...(this.#predatesRestore(session) && { predatesRestore: true }),
       subscriptions,
       cursors: present && !staysInMemory ? await this.#claim(session.uid, session.epoch) : [],
     }

@@ -78,6 +78,36 @@ test('a resent QoS 2 message is dropped only if the backup has the same one unde
   await assertBacklog(node, ['load/a other', 'load/a payload', 'load/a same', 'load/a topic', 'load/b topic'])
 })
 
+test('a subscriber that awaits PUBREL from the lost node is released before its packet id is reused', async (context) => {
+  const directory = temporaryDirectory(context)
+  const old = await ServerProcess.start({ directory, context })
+  await subscribeAndLeave(old.port, 'reader', 2)
+  const node = await ServerProcess.start({ directory: await restore(context, await backUp(context, old, directory)), context })
+
+  const held = new Set([1, 200, 280])
+  // The second connection gets more messages than there are released ids.
+  for (const [count, unknownReleases] of [
+    [1, 254],
+    [300, 0],
+  ] as const) {
+    await publish(node, 'sensor', Array(count).fill('load/a'), 'new')
+    const { client } = await RawClient.connectPatiently(node.port, 'reader', { clean: false })
+    const seen = { count: 0, unknownReleases: 0 }
+    while (held.size > 1 || seen.count < count)
+      for (const { cmd, messageId = 0 } of await client.drain()) {
+        if (cmd === 'publish') {
+          assert.ok(!held.has(messageId), 'the client would discard the message')
+          held.add(messageId)
+          seen.count++
+        } else if (!held.delete(messageId)) seen.unknownReleases++
+        client.send({ cmd: cmd === 'publish' ? 'pubrec' : 'pubcomp', messageId })
+      }
+    await client.drain()
+    await client.disconnect()
+    assert.deepEqual(seen, { count, unknownReleases })
+  }
+})
+
 test('a Kafka producer id that was issued after the backup is not issued again', async (context) => {
   const idFrom = async ({ kafkaPort }: { readonly kafkaPort: number }): Promise<number> => {
     const producer = new WireProducer(await WireClient.connect(context, kafkaPort), 'orders')

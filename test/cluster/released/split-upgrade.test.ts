@@ -26,7 +26,11 @@ import { buildReleased } from './program.ts'
 /** Brokers by name, meta nodes 1 to 3 and engines 4 to 6. In this order, each role meets both releases of every other. */
 const ORDER = ['first', 1, 4, 2, 5, 6, 3, 'second']
 /** The second upgrade restarts one node of each role at once. */
-const WAVES = [['first', 1, 4], [2, 5], [3, 6, 'second']]
+const WAVES = [
+  ['first', 1, 4],
+  [2, 5],
+  [3, 6, 'second'],
+]
 /** Per client. Nine nodes share the machine, and a higher rate starves the one that is starting. */
 const SEND_INTERVAL_MS = 500
 const ANN = { username: 'acme+ann', password: 'secret of ann' }

@@ -102,6 +102,10 @@ export class ClientInbound {
     return entry?.payload
   }
 
+  has(id: number): boolean {
+    return this.#unfinished.has(id)
+  }
+
   /** Forgets the incomplete flows. */
   discard(): void {
     this.#unfinished.clear()

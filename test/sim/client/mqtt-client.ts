@@ -98,6 +98,7 @@ export class MqttClient {
   #sessionRequestedMs = 0
   #sessionBeganMs = Number.POSITIVE_INFINITY
   #acknowledging = false
+  #isServerRestored = false
 
   constructor(
     world: World,
@@ -190,6 +191,7 @@ export class MqttClient {
    */
   onRestore({ fromMs }: RestorePoint): void {
     this.drop('reset')
+    this.#isServerRestored = true
     this.#inbound.discard()
     this.#subscribed.clear()
     this.#confirmedMs = Math.min(this.#confirmedMs, this.#sessionRequestedMs)
@@ -385,6 +387,11 @@ export class MqttClient {
   }
 
   #released(id: number): void {
+    // A restored server releases the packet ids that it will use. No application is involved in those, so they have no delay.
+    if (this.#isServerRestored && !this.#inbound.has(id)) {
+      this.#send({ cmd: 'pubcomp', messageId: id })
+      return
+    }
     const payload = this.#inbound.release(id)
     if (payload !== undefined) this.#observer.released?.(this.options.id, payload)
     this.#acknowledgeLater()

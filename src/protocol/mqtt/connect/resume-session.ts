@@ -20,6 +20,8 @@ import { SessionCore } from '../session/session-core.ts'
 import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
 import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
 import { releaseExclusive } from '../subscribe/unsubscribe.ts'
+import { OutboundWindow } from '../window/outbound-window.ts'
+import { RESTORED_PACKET_ID_MAX } from '../window/packet-id-sweep.ts'
 
 /** After a restore, a session holds its unreleased messages up to this size, to compare them with resent ones. */
 const RETIRED_BYTES_MAX = 4 * 1024 * 1024
@@ -37,12 +39,15 @@ export async function resumeSession(
   const { subscriptions, cursors } = state ?? opened
   const allowed = await keepAllowed(context, opened, subscriptions, scope.access)
   const own = allowed.filter(({ filter }) => !isShared(filter))
-  const session = new SessionCore(context, link, opened.session, scope, windowLimit)
+  const isFirstAfterRestore = previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED
+  const mayHoldUnknownIds = opened.predatesRestore === true && subscriptions.some(({ qos }) => qos === 2)
+  const outbound = new OutboundWindow(windowLimit, mayHoldUnknownIds ? RESTORED_PACKET_ID_MAX : PACKET_ID_MAX)
+  const session = new SessionCore(context, link, opened.session, scope, outbound)
   const concerned = new MatchingLogs(context.store)
   try {
     if (present) {
       await restoreSubscriptions(session, own, cursors, concerned, state?.isPortable === true)
-      await restoreReleases(session, previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED)
+      await restoreReleases(session, isFirstAfterRestore)
       for (const { packetId, log } of state?.unreleased ?? []) session.releases.restore(packetId, log)
     } else if (previous !== undefined) {
       context.shares.ended([previous.uid])
@@ -53,7 +58,7 @@ export async function resumeSession(
     // No await from here to CONNACK, so live delivery starts exactly where the cursors are restored.
     session.goLive()
     if (present) {
-      session.restore(cursors, concerned)
+      session.restore(cursors, concerned, mayHoldUnknownIds && isFirstAfterRestore)
       session.shared.rejoin(memberships)
       const unfinished = own.filter(({ retainedAfter }) => retainedAfter !== undefined)
       const feeds = unfinished.map((subscription) => feedFor(session, subscription, concerned))

@@ -13,6 +13,13 @@ export function handleAcknowledgement(session: SessionCore, type: AckType, packe
     handlePubrel(session, packetId)
     return REASON.success
   }
+  if (
+    type === PACKET.pubcomp &&
+    session.sweep !== undefined &&
+    !session.outbound.isReleased(packetId) &&
+    session.sweep.takeAnswer(packetId)
+  )
+    return REASON.success
   const qos = session.outbound.qos(packetId)
   if (qos === 0) {
     if (type === PACKET.pubrec && !isFailure(reasonCode)) session.link.sendAck(PACKET.pubrel, packetId, REASON.packetIdentifierNotFound)

@@ -36,7 +36,8 @@ import type { RetainedFeed, RetainedOutlet } from '../retained/retained-feed.ts'
 import { HeldPackets } from '../window/held-packets.ts'
 import { InboundReleases } from '../window/inbound-releases.ts'
 import { InboundWindow } from '../window/inbound-window.ts'
-import { OutboundWindow } from '../window/outbound-window.ts'
+import type { OutboundWindow } from '../window/outbound-window.ts'
+import type { PacketIdSweep } from '../window/packet-id-sweep.ts'
 import { ChangeQueue } from './change-queue.ts'
 import type { DestinationCache } from './destination.ts'
 import { reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
@@ -91,7 +92,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   /** True from `goLive` until close. Outside that time the session may be in the subscription table, but receives nothing. */
   #isLive = false
 
-  constructor(context: MqttContext, link: Link, record: Session, scope: ClientScope, windowLimit: number) {
+  constructor(context: MqttContext, link: Link, record: Session, scope: ClientScope, outbound: OutboundWindow) {
     this.context = context
     this.link = link
     this.scope = scope
@@ -99,7 +100,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.uid = record.uid
     this.epoch = record.epoch
     this.#record = record
-    this.outbound = new OutboundWindow(windowLimit)
+    this.outbound = outbound
     this.consumer = new Consumer(context.reads, this)
     this.cursors = new SessionCursors(this, context.store.logs().at(-1)?.id)
     this.sample = new DeliverySample(context.slowSubscriptions, record.clientId, context.clock.realtime())
@@ -324,6 +325,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   /** Resumes delivery after an acknowledgement or a socket drain, once the window is half empty. */
   resume(): void {
     if (this.#closing !== undefined) return
+    this.sweep?.start()
     if (this.#resends?.pending === true) {
       void this.#resends.run()
       return
@@ -439,11 +441,16 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   }
 
   /** Restores the stored cursors. `resume` resends in-flight messages before any others. */
-  restore(cursors: readonly Cursor[], concerned: MatchingLogs): void {
+  restore(cursors: readonly Cursor[], concerned: MatchingLogs, needsSweep: boolean): void {
     this.#resends = new SessionResends(this)
-    this.#resends.restore(cursors)
+    this.#resends.restore(cursors, needsSweep)
     this.cursors.restore(cursors, this.subscriptions.values(), concerned)
     this.memory?.restore(cursors, this.consumer.behind())
+  }
+
+  /** Set on a QoS 2 subscriber's first connection after a restore. */
+  get sweep(): PacketIdSweep | undefined {
+    return this.#resends?.sweep
   }
 
   // ---- messages from the client

@@ -9,6 +9,7 @@ import type { CursorSource, Target } from '#messaging'
 import { PACKET, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
+import { PacketIdSweep } from '../window/packet-id-sweep.ts'
 import { Resender, type ResendOutlet, type Unsent } from '../window/resender.ts'
 import type { Link } from './link.ts'
 import type { SessionCursors } from './session-cursors.ts'
@@ -17,7 +18,7 @@ import type { SharedSubscriptions } from './shared-subscriptions.ts'
 
 /** The session that the messages belong to. */
 interface ResendOwner extends CursorSource {
-  readonly context: Pick<MqttContext, 'reads' | 'saver'>
+  readonly context: Pick<MqttContext, 'reads' | 'saver' | 'clock'>
   readonly link: Link
   readonly access: Access
   readonly outbound: OutboundWindow
@@ -38,6 +39,7 @@ const NO_OFFSET = -1
 export class SessionResends implements ResendOutlet {
   readonly #session: ResendOwner
   readonly #resender: Resender
+  #sweep: PacketIdSweep | undefined
 
   constructor(session: ResendOwner) {
     this.#session = session
@@ -50,7 +52,11 @@ export class SessionResends implements ResendOutlet {
   }
 
   blocks(log: LogId): boolean {
-    return this.#resender.blocks(log)
+    return this.#resender.blocks(log) || this.#sweep?.isBlocking === true
+  }
+
+  get sweep(): PacketIdSweep | undefined {
+    return this.#sweep
   }
 
   filters(): readonly string[] {
@@ -58,7 +64,7 @@ export class SessionResends implements ResendOutlet {
   }
 
   /** Loads the in-flight messages for `run`. */
-  restore(cursors: readonly Cursor[]): void {
+  restore(cursors: readonly Cursor[], needsSweep: boolean): void {
     const { outbound, shared, cursors: ours } = this.#session
     const unsent: Unsent[] = []
     for (const { log, inFlight } of cursors) for (const entry of inFlight) unsent.push({ ...entry, log })
@@ -71,6 +77,7 @@ export class SessionResends implements ResendOutlet {
       return group !== undefined
     })
     this.#resender.load(pending)
+    if (needsSweep) this.#sweep = new PacketIdSweep(this.#session.context.clock, outbound, this)
   }
 
   /** Resends as many messages as the window allows. */
@@ -80,6 +87,7 @@ export class SessionResends implements ResendOutlet {
 
   close(): void {
     this.#resender.close()
+    this.#sweep?.stop()
   }
 
   capacity(unsent: number): number {

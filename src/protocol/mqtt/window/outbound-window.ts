@@ -20,6 +20,7 @@ export type WindowEntry = InFlight & { readonly log: LogId; readonly group?: num
  */
 export class OutboundWindow {
   readonly #limit: number
+  readonly #packetIdMax: number
   // Nothing is allocated for a client that gets nothing above QoS 0.
   #mask = -1
   /** One array for all fields, so that a message touches one cache line (D-1401). */
@@ -32,10 +33,11 @@ export class OutboundWindow {
   /** Whether the ids in the ring are sequential, counting holes. Restored ids may have gaps. */
   #consecutive = true
 
-  /** `limit`: the client's Receive Maximum, or ours when it names none. */
-  constructor(limit: number) {
+  /** `limit`: the client's Receive Maximum, or ours when it names none. Only restored messages have ids above `packetIdMax`. */
+  constructor(limit: number, packetIdMax = PACKET_ID_MAX) {
     assert(limit >= 1 && limit <= PACKET_ID_MAX, 'a window holds from 1 to 65535 messages')
-    this.#limit = limit
+    this.#limit = Math.min(limit, packetIdMax)
+    this.#packetIdMax = packetIdMax
   }
 
   get size(): number {
@@ -47,7 +49,7 @@ export class OutboundWindow {
   }
 
   get full(): boolean {
-    return this.counted >= this.#limit || this.#size === PACKET_ID_MAX
+    return this.counted >= this.#limit || this.#size >= this.#packetIdMax
   }
 
   /** Messages that count against the limit: not the releases that an earlier connection left (MQTT 5 section 4.9), nor postponed ones. */
@@ -59,7 +61,7 @@ export class OutboundWindow {
   push(log: LogId, position: Position, qos: 1 | 2, group = 0, retained = false): number {
     assert(!this.full, 'a message is sent only when the window has capacity')
     let packetId = this.#lastPacketId
-    do packetId = nextPacketId(packetId)
+    do packetId = packetId < this.#packetIdMax ? packetId + 1 : 1
     while (this.#find(packetId) !== -1)
     this.#put(packetId, qos | (retained ? RETAINED : 0), log, position, group)
     return packetId
