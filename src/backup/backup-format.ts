@@ -13,7 +13,8 @@
 //   failure  := why the node had to abort it                     in place of the rest
 //
 // Integers are big-endian. Version 1 is an image of one node, with pairs and files. Version 2 is collected group by group, without files.
-// Version 3 is either of them, with data that release 0.2.0 must refuse.
+// Version 3 is either of them, with data that release 0.2.0 must refuse. A snapshot with such data has version 1, and SNAPSHOT_GUARD
+// before its head.
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -22,6 +23,12 @@ import type { KvPair } from '#base/port/kv'
 const MAGIC = Buffer.from('RobustMQ backup 1\n')
 export const GROUPS_MAGIC = Buffer.from('RobustMQ backup 2\n')
 const FORMAT_10_MAGIC = Buffer.from('RobustMQ backup 3\n')
+const LATER_MAGIC = /^RobustMQ backup [4-9]\n$/
+/**
+ * The root group's applied index, in a format that release 0.2.0 answers with "run a newer one". That release takes a snapshot with an
+ * unknown magic line for corrupt, and restores an older one instead (D-2811).
+ */
+const SNAPSHOT_GUARD: KvPair = { key: Buffer.from('6d0000000001', 'hex'), value: Buffer.of(10) }
 const HEADER_BYTES = 8
 const PAIR_BYTES = 8
 /** Larger than any record written. A key-value pair is never split across records. */
@@ -70,6 +77,11 @@ export class BackupWriter {
     return Buffer.concat([head.hasFormat10 ? FORMAT_10_MAGIC : compatible, this.json('head', head)])
   }
 
+  startSnapshot(head: BackupHead): Buffer {
+    const guard = head.hasFormat10 ? this.record('pairs', encodePairs([SNAPSHOT_GUARD])) : []
+    return Buffer.concat([MAGIC, ...guard, this.json('head', head)])
+  }
+
   json(kind: RecordKind, value: unknown): Buffer {
     return Buffer.concat(this.record(kind, Buffer.from(JSON.stringify(value))))
   }
@@ -90,7 +102,7 @@ export class BackupWriter {
   }
 }
 
-/** Yields verified records. Throws dataDamaged on corruption, or if the backup ends with a failure record. */
+/** Yields verified records. Throws dataVersion, and dataDamaged on corruption or if the backup ends with a failure record. */
 export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator<BackupRecord, void> {
   const source = new ByteSource(chunks)
   try {
@@ -102,6 +114,8 @@ export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator
 
 async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, void> {
   const magic = await source.take(MAGIC.length)
+  if (LATER_MAGIC.test(magic.toString()))
+    throw new PlatformError(ERROR_CODES.dataVersion, 'this backup or snapshot was made by a newer version of RobustMQ')
   if (![MAGIC, GROUPS_MAGIC, FORMAT_10_MAGIC].some((known) => magic.equals(known)))
     throw new PlatformError(ERROR_CODES.dataDamaged, 'this is not a backup, or it was made by a newer version of RobustMQ')
   for (let chain = 0; ; ) {
@@ -119,7 +133,8 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
     chain = crc32c(header, chain)
     const bytes = record.subarray(1)
     if (kind === 'failure') throw new PlatformError(ERROR_CODES.dataDamaged, `the node could not finish the backup: ${bytes}`)
-    yield { kind, bytes }
+    const isGuard = kind === 'pairs' && at === MAGIC.length
+    if (!isGuard) yield { kind, bytes }
   }
 }
 

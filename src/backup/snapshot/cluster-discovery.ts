@@ -40,7 +40,7 @@ export interface FoundCluster<Visitor> {
   readonly damage: readonly string[]
 }
 
-/** `wanted` limits the search to one owner. Rejects with notFound if no cluster matches, or with a store's error. */
+/** `wanted` limits the search to one owner. Rejects with notFound if no cluster matches, with dataVersion, or with a store's error. */
 export async function findClusters<Visitor extends SnapshotVisitor>(
   archives: readonly NamedStore[],
   wanted: string | undefined,

@@ -214,7 +214,7 @@ export class Snapshots implements Component {
     const inventory = this.#source.inventory()
     const hold = await this.#source.splits.hold('snapshot')
     try {
-      yield writer.start({ ...about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }) })
+      yield writer.startSnapshot({ ...about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }) })
       for await (const { kind, bytes } of this.#source.records()) {
         if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
         if (kind !== 'pairs') continue

@@ -35,7 +35,7 @@ async function assertRefused(directory: string, launch = () => ServerProcess.spa
   const before = listing(directory)
   const refused = await launch()
   assert.equal(await refused.exited, 1, refused.stderr)
-  assert.match(refused.stderr, /by a newer version of RobustMQ/)
+  assert.match(refused.stderr, /by a newer version of RobustMQ|format version 10, .*run a newer one/)
   assert.deepEqual(listing(directory), before)
 }
 
@@ -107,13 +107,15 @@ test('an upgrade can be rolled back until it is finalized', async (context) => {
   const fromArchive = await restored(PREVIOUS, 'ctl', 'archive', 'restore')
   await ctl(node.httpPort, 'cluster', 'finalize')
   await ctl(node.httpPort, 'backup', `${files}/finalized`)
+  await ctl(node.httpPort, 'archive', 'snapshot')
   await write('finalized')
   await node.kill()
 
-  await context.test('the previous release then refuses the data and later backups, and changes nothing', async () => {
+  await context.test('the previous release then refuses the data, later backups and the archive, and changes nothing', async () => {
     await assertRefused(directory)
     const empty = temporaryDirectory(context)
     await assertRefused(empty, () => runOn(empty, PREVIOUS, 'restore', `${files}/finalized`))
+    await assertRefused(empty, () => runOn(empty, PREVIOUS, 'ctl', 'archive', 'restore'))
     await assertRefused(await restored(EXECUTABLE, 'restore', `${files}/finalized`))
   })
   await context.test('nothing was lost on the way, and what had to wait works', async () => {

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { chooseCluster, findClusters, Snapshots, type SnapshotVisitor } from '#backup'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { encodePairs } from '../../../../src/backup/backup-format.ts'
-import { listSnapshots, PART_BYTES } from '../../../../src/backup/snapshot/stored-snapshots.ts'
+import { listSnapshots, PART_BYTES, putSnapshot } from '../../../../src/backup/snapshot/stored-snapshots.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { MemoryStore } from '../../engine/archive/memory-store.ts'
 import { HandClock } from '../../hand-clock.ts'
@@ -36,7 +37,7 @@ class Bucket {
       { get: () => archive, all: () => [archive] },
       {
         about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
-        hasFormat10: () => false,
+        hasFormat10: () => true,
         isWriter: () => state.isWriter,
         owner: async () => owner,
         mayDelete: async () => state.mayDelete,
@@ -194,4 +195,13 @@ test('a snapshot that a split has overlapped is never complete', async () => {
   await assert.rejects(node.snapshots.writeNow(), /a split started/)
   const complete = (await listSnapshots(bucket.store, 'a')).filter(({ isComplete }) => isComplete)
   assert.deepEqual([complete, bucket.splits.holds], [[], 0])
+})
+
+test('a snapshot of a newer release is refused, not replaced by an older one', async () => {
+  const bucket = new Bucket()
+  await bucket.node('a')
+  await bucket.pass()
+  const name = { owner: 'a', number: 2, createdAtMs: bucket.clock.realtime(), stamp: 'ff' }
+  await putSnapshot(bucket.store, name, Readable.from([Buffer.from('RobustMQ backup 4\n')]))
+  await assert.rejects(bucket.choose(), /made by a newer version/)
 })
