@@ -19,7 +19,7 @@ export function backupsOf(
   ports: Ports,
   config: Config,
   host: RaftHost,
-  engine: Pick<EngineService, 'partialLogs'> | undefined,
+  engine: Pick<EngineService, 'partialLogs' | 'appliedEnds'> | undefined,
   isStarted: () => boolean,
   cluster: Pick<BackupSource, 'collector' | 'barrier' | 'clusterId' | 'splits' | 'hasFormat10'>,
 ): readonly ApiRoute[] {
@@ -31,6 +31,7 @@ export function backupsOf(
       about: aboutNode(config),
       catchUp: () => (isStarted() ? host.catchUp() : Promise.reject(starting())),
       copy: (view) => (isStarted() ? host.copy(view) : copyWhileWaiting(ports, host, view)),
+      appliedEnds: () => (isStarted() ? engine.appliedEnds() : []),
       missingData: () => describeMissing(engine.partialLogs().length),
       inventory: openCensus,
     },

@@ -61,6 +61,8 @@ export interface BackupHead {
   readonly hasFormat10?: true
   /** The logs that a collected backup lacks, because they were unavailable. Needs `hasFormat10`. */
   readonly skippedGroups?: readonly number[]
+  /** In an image, how far the node had applied each log. The stored states can lag behind. Release 0.2.0 does not set it. */
+  readonly appliedEnds?: readonly (readonly [log: number, end: number])[]
 }
 
 /** The summary in the `contents` record. */

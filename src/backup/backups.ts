@@ -30,6 +30,8 @@ export interface BackupSource {
   missingData(): string | undefined
   /** Captures the logs and the result of `view` at a single point in time. */
   copy<View>(view: () => View): Promise<NodeCopy<View>>
+  /** Absent if the node is not running. */
+  appliedEnds?(): AppliedEnds
   inventory(): Inventory
   /** Undefined while other nodes cannot export groups. */
   collector?(): GroupCollector | undefined
@@ -48,7 +50,9 @@ export interface Backup {
   readonly chunks: AsyncIterable<Buffer>
 }
 
-type HeadFlags = Pick<BackupHead, 'isAsItIs' | 'clusterId' | 'isCollected' | 'skippedGroups'>
+type AppliedEnds = NonNullable<BackupHead['appliedEnds']>
+type ImageCopy = NodeCopy<{ readonly pairs: KvIterator; readonly appliedEnds: AppliedEnds }>
+type HeadFlags = Pick<BackupHead, 'isAsItIs' | 'clusterId' | 'isCollected' | 'skippedGroups' | 'appliedEnds'>
 type BackupPorts = { readonly clock: Clock; readonly kv: Kv; readonly logger: Logger }
 
 /** Covers every key, because keys start with the letter of their layer. */
@@ -107,7 +111,7 @@ export class Backups {
   }
 
   /** An image is complete once it is captured, so a split may run while it is streamed. */
-  async #verifiedImage(copy: NodeCopy<KvIterator>): Promise<Backup> {
+  async #verifiedImage(copy: ImageCopy): Promise<Backup> {
     try {
       await this.#hold?.verify().catch(explainUnlessSplitting)
     } catch (error) {
@@ -119,22 +123,22 @@ export class Backups {
   }
 
   /** The local replicas lag by different amounts, so they catch up once more while transactions pause. */
-  async #copyCaughtUp(): Promise<NodeCopy<KvIterator>> {
+  async #copyCaughtUp(): Promise<ImageCopy> {
     const barrier = this.#source.barrier?.()
     if (barrier === undefined) return await this.#copy()
-    const open = async (): Promise<NodeCopy<KvIterator>> => {
+    const open = async (): Promise<ImageCopy> => {
       await this.#source.catchUp().catch(explainNoQuorum)
       return await this.#copy()
     }
     return (await captureBetweenTransactions(this.#ports.clock, barrier, open, closeCopy)).capture
   }
 
-  #copy(): Promise<NodeCopy<KvIterator>> {
-    return this.#source.copy(() => this.#ports.kv.iterate(ALL))
+  #copy(): Promise<ImageCopy> {
+    return this.#source.copy(() => ({ pairs: this.#ports.kv.iterate(ALL), appliedEnds: this.#source.appliedEnds?.() ?? [] }))
   }
 
   /** Checks again after the copy, because a replica may have moved away in between. */
-  async #copyIfComplete(collector: GroupCollector): Promise<NodeCopy<KvIterator> | undefined> {
+  async #copyIfComplete(collector: GroupCollector): Promise<ImageCopy | undefined> {
     if (!(await collector.isAllLocal().catch(explainNoQuorum))) return undefined
     await this.#source.catchUp().catch(explainNoQuorum)
     const copy = await this.#copyCaughtUp()
@@ -147,12 +151,12 @@ export class Backups {
     }
   }
 
-  #image(copy: NodeCopy<KvIterator>, flags: HeadFlags = {}): Backup {
+  #image(copy: ImageCopy, flags: HeadFlags = {}): Backup {
     const { clock, kv } = this.#ports
     const files = copy.logs.flatMap((log) => log.files)
     const bytes = files.reduce((sum, { size }) => sum + size, kv.tableBytes?.() ?? 0)
     const clusterId = this.#source.clusterId?.()
-    const head = this.#head({ ...flags, ...(clusterId && { clusterId }) })
+    const head = this.#head({ ...flags, ...(clusterId && { clusterId }), appliedEnds: copy.view.appliedEnds })
     const check = new LogFileCheck()
     const chunks = this.#encode(head, checkedImage(copy, check), () => check.finish(head))
     return { createdAt: head.createdAt, bytes, chunks: this.#stream(throttled(clock, chunks), copy) }
@@ -174,7 +178,7 @@ export class Backups {
     return { ...this.#source.about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }), ...flags }
   }
 
-  #stream(chunks: AsyncGenerator<Buffer, void>, copy?: NodeCopy<KvIterator>): BackupStream {
+  #stream(chunks: AsyncGenerator<Buffer, void>, copy?: ImageCopy): BackupStream {
     return new BackupStream(this.#ports.clock, chunks, async () => {
       this.#release()
       if (copy !== undefined) await closeCopy(copy)
@@ -219,15 +223,15 @@ async function* verified(records: AsyncIterable<BackupRecord>, hold: SplitHold |
   await hold?.verify()
 }
 
-async function closeCopy({ view, logs }: NodeCopy<KvIterator>): Promise<void> {
-  await view.close()
+async function closeCopy({ view, logs }: ImageCopy): Promise<void> {
+  await view.pairs.close()
   for (const log of logs) await log.close()
 }
 
 /** Closes the active files that turn out to be corrupt, so that the next backup can be restored. */
-async function* checkedImage({ view, logs }: NodeCopy<KvIterator>, check: LogFileCheck): AsyncGenerator<BackupRecord, void> {
+async function* checkedImage({ view, logs }: ImageCopy, check: LogFileCheck): AsyncGenerator<BackupRecord, void> {
   const files = logs.flatMap((log) => log.files)
-  for await (const record of imageRecords(view, files)) {
+  for await (const record of imageRecords(view.pairs, files)) {
     check.take(record)
     yield record
   }

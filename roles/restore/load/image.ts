@@ -16,6 +16,7 @@ export async function loadImage(target: RestoreTarget, backup: OpenBackup): Prom
   // Transforms and links may have forwarded the records of unapplied entries, which must therefore keep their ids (D-2732).
   const replicas = part === 'metadata' ? [] : await readReplicas({ ...target, node: config.nodeId }, logs)
   const ends = new Map(unpacked.facts.ends)
+  for (const [id, end] of backup.head.appliedEnds ?? []) ends.set(id, Math.max(end, ends.get(id) ?? 0))
   for (const [id, { log }] of replicas) ends.set(id, log.end)
   // In a cluster, the metadata can overtake the logs between catching up and being copied.
   const metadataMayLead = backup.head.clusterId !== undefined

@@ -403,6 +403,11 @@ export class EngineService implements Component {
     return this.#table.all.filter(({ machine }) => machine.isPartial).map(({ machine }) => machine.log)
   }
 
+  /** The end of each local replica that has stored records. An entry is on this node's disk before it is applied. */
+  appliedEnds(): readonly (readonly [LogId, Position])[] {
+    return this.#table.all.flatMap(({ machine: { log, end, stored } }) => (stored === undefined || end === 0 ? [] : [[log, end] as const]))
+  }
+
   /** Leader only. Resolves when the change is committed. */
   async setReplicaMode(log: LogId, node: NodeId, mode: 'partial' | 'backfilling'): Promise<void> {
     await this.#table.get(log)?.setReplicaMode(node, mode)
