@@ -14,6 +14,12 @@ const MIB = 1024 * 1024
 const CHECK_MS = 1_000
 /** Polls faster during an alarm, so that publishers resume promptly. */
 const RAISED_CHECK_MS = 100
+/**
+ * While RocksDB has tables, the next check comes before publishers can have used up the margin at this rate. Once they have overrun
+ * the compaction headroom, deleting messages frees nothing (D-2812). A stored byte counts twice, since it also raises the minimum.
+ */
+const MARGIN_BYTES_PER_MS = MIB
+const CHECK_MS_MIN = 20
 /** Hysteresis: the alarm clears once this multiple of the minimum is free. */
 const CLEAR_FACTOR = 1.1
 
@@ -29,6 +35,7 @@ export class DiskAlarm {
   #freeMinBytes: number
   /** As of the last check. */
   #freeBytes = 0
+  #checkMs = CHECK_MS
   #timer: Timer | undefined
   #isRunning = false
 
@@ -103,13 +110,15 @@ export class DiskAlarm {
       this.#logger.log('warn', `the free space of the disk is unknown: ${messageOf(error)}`)
     }
     if (this.#isRunning)
-      this.#timer = this.#clock.after(this.raised || this.full.isFull ? RAISED_CHECK_MS : CHECK_MS, () => void this.#check())
+      this.#timer = this.#clock.after(this.raised || this.full.isFull ? RAISED_CHECK_MS : this.#checkMs, () => void this.#check())
   }
 
   #update({ freeBytes, sizeBytes }: DiskSpace, tableBytes: number): void {
     const { publishersWaitBelow, replicationWaitsBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
     const minimum = Math.max(publishersWaitBelow, compactionHeadroom(sizeBytes, this.#freeMinBytes, tableBytes))
     this.#freeBytes = freeBytes
+    const marginMs = tableBytes === 0 ? CHECK_MS : Math.floor((freeBytes - minimum) / MARGIN_BYTES_PER_MS)
+    this.#checkMs = Math.max(CHECK_MS_MIN, Math.min(CHECK_MS, marginMs))
     this.full.update(freeBytes >= Math.max(metadataWaitsBelow(sizeBytes), this.#hasReplicas ? replicationWaitsBelow : 0))
     if (!this.raised && freeBytes < minimum) {
       this.#hold.raise()

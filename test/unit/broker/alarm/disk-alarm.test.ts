@@ -68,3 +68,18 @@ test('disabling the disk alarm clears it, and stopping it leaves no timer', asyn
   fixture.alarm.stop()
   assert.equal(fixture.clock.timerCount, 0)
 })
+
+test('fast publishers are paused while a compaction of all tables still fits', async () => {
+  const clock = new HandClock()
+  const sizeBytes = 200_000_000
+  let tableBytes = 50_000_000
+  const disk = { space: async () => ({ freeBytes: sizeBytes - tableBytes, sizeBytes }) }
+  const alarm = new DiskAlarm(clock, disk, SILENT, { report: () => undefined }, Number.POSITIVE_INFINITY, false, () => tableBytes)
+  await alarm.start()
+  while (!alarm.raised) {
+    tableBytes += 1_000_000
+    clock.pass(10)
+    await nextTurn()
+  }
+  assert.ok(tableBytes < sizeBytes / 2, `${tableBytes} bytes of tables`)
+})
