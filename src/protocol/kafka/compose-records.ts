@@ -33,7 +33,7 @@ export function composeRecords({ ports, shared, partitions, liveness }: KafkaCon
   const { clock, compression, memory, metrics } = ports
   const { store } = shared.messaging
   const { epochs } = topics
-  const ends = new PartitionEnds(partitions, topics, new ViewScanner(clock, store))
+  const ends = new PartitionEnds(partitions, topics, new ViewScanner(clock, store), store)
   const slicer = new Slicer(clock)
   const lookup = new PartitionLookup(topics, liveness, slicer)
   const reader = new PartitionReader(clock, store, partitions.shared, new ViewBatches(clock), epochs)

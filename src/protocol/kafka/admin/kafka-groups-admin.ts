@@ -14,7 +14,10 @@ import { KAFKA_TAG } from './kafka-topics-admin.ts'
 const NAME = z.object({ name: z.string() })
 const COUNT = z.number().int()
 
-const LAG_ESTIMATED = z.literal(true).optional().describe('Present if the lag on a view was extrapolated, because it is too long to count.')
+const LAG_ESTIMATED = z
+  .literal(true)
+  .optional()
+  .describe('Present if the lag on a view was extrapolated, because it is too long to count, or if a log is unavailable.')
 
 const SUMMARY = z
   .object({

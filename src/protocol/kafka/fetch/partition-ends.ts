@@ -4,7 +4,7 @@
 import { groupBy } from '#base/collection/group-by'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient, PartitionOffsets } from '#contract/client/partition-client'
-import type { MessageCount, ScanBudget, ViewScanner } from '#messaging'
+import type { MessageCount, ScanBudget, ShardStore, ViewScanner } from '#messaging'
 import type { KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'
 import { type KafkaTopic, type KafkaTopics, offsetsOf } from '../topic/topic.ts'
@@ -22,13 +22,16 @@ export interface TopicPartition {
 }
 
 type Partitions = Pick<PartitionClient, 'catchUp' | 'endOfMatching' | 'offsetsOf' | 'shared'>
+type Store = Pick<ShardStore, 'isUnavailable'>
 
 export class PartitionEnds {
   readonly #partitions: Partitions
   readonly #topics: Pick<KafkaTopics, 'logOf'>
   readonly #views: ViewScanner
+  readonly #store: Store
 
-  constructor(partitions: Partitions, topics: Pick<KafkaTopics, 'logOf'>, views: ViewScanner) {
+  constructor(partitions: Partitions, topics: Pick<KafkaTopics, 'logOf'>, views: ViewScanner, store: Store) {
+    this.#store = store
     this.#views = views
     this.#partitions = partitions
     this.#topics = topics
@@ -42,6 +45,12 @@ export class PartitionEnds {
     const end = await this.#partitions.endOfMatching(log, topic.filter)
     const { first } = this.#partitions.offsetsOf(log)
     return { first, end: await this.#views.reachableEnd(log, topic.filter, first, end ?? 0, budget) }
+  }
+
+  /** The last known bounds of a partition whose only host is down. Undefined for any other. */
+  ofUnavailable(topic: KafkaTopic, index: number): Ends | undefined {
+    const log = this.#topics.logOf(topic, index)
+    return log !== undefined && this.#store.isUnavailable(log) ? this.ofLog(topic, index) : undefined
   }
 
   /** Messages of a view in [from, end); for other topics, offsets. */

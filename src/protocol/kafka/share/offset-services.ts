@@ -38,8 +38,9 @@ function asRetriable(error: unknown): Refusal {
   return new Refusal(KAFKA_ERROR.coordinatorNotAvailable, error.message)
 }
 
-/** An unknown group, topic or partition has no offset, which is not an error. */
-async function describe(deps: ShareDeps, { permissions }: Caller, request: DescribeRequest): Promise<Described> {
+/** An unknown group, topic or partition has no offset, which is not an error. A log that is down fails only its own partitions. */
+async function describe(deps: ShareDeps, caller: Caller, request: DescribeRequest): Promise<Described> {
+  const { permissions } = caller
   const { groupId } = request
   if (!permissions.may('describe', 'group', groupId)) return { error: KAFKA_ERROR.groupAuthorizationFailed }
   await deps.topics.upToDate()
@@ -48,7 +49,11 @@ async function describe(deps: ShareDeps, { permissions }: Caller, request: Descr
   if (group === undefined && error !== KAFKA_ERROR.groupIdNotFound) return { error: error || KAFKA_ERROR.notCoordinator }
   if (group !== undefined && group.members.type !== 'share') return NOT_A_SHARE_GROUP
   const own = (group?.topicIds ?? []).flatMap((id) => deps.topics.byId(id) ?? [])
-  await deps.ends.catchUp(own.flatMap(partitionsOf))
+  const named = request.topics && new Set(request.topics.map(({ name }) => name))
+  const needed = own.filter(({ name }) => named?.has(name) ?? true).flatMap(partitionsOf)
+  const failures = new Map(
+    Array.from(await deps.ends.catchUpEach(needed, caller), ([{ topic, index }, error]) => [`${topic.name} ${index}`, { error }]),
+  )
   const calculator = new LagCalculator(deps.topics, deps.ends, deps.shares)
   const share = new LoopShare(deps.ports.clock)
   const visible = own.filter(({ name, filter }) => permissions.can('describe', 'topic', name, filter))
@@ -60,9 +65,17 @@ async function describe(deps: ShareDeps, { permissions }: Caller, request: Descr
       topics.push({ name, id: NO_UUID, partitions: (partitions ?? []).map((index) => ({ index, ...notAuthorized() })) })
       continue
     }
-    const positions = group && topic && (await calculator.positionsOf(group, topic))
     const indexes = partitions ?? [...new Array(topic?.partitionCount ?? 0).keys()]
-    topics.push({ name, id: topic?.id ?? NO_UUID, partitions: indexes.map((index) => ({ index, ...positions?.get(index) })) })
+    const failureAt = (index: number): Outcome | undefined => failures.get(`${name} ${index}`)
+    const answering = [...new Set(indexes)].filter(
+      (index) => topic !== undefined && hasPartition(topic, index) && failureAt(index) === undefined,
+    )
+    const positions = group && topic && (await calculator.positionsOf(group, topic, answering))
+    topics.push({
+      name,
+      id: topic?.id ?? NO_UUID,
+      partitions: indexes.map((index) => ({ index, ...positions?.get(index), ...failureAt(index) })),
+    })
   }
   return { topics }
 }

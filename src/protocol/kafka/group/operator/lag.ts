@@ -9,7 +9,7 @@ import type { ShareState } from '../share-state.ts'
 
 export interface Lag {
   readonly lag: number
-  /** Only the lag on a view can be an estimate. */
+  /** Only the lag on a view or an unavailable log can be an estimate. */
   readonly isLagEstimated?: true | undefined
 }
 
@@ -19,15 +19,19 @@ interface GroupPosition extends Lag {
   readonly committedAtMs?: number
 }
 
-/** Computes lag for many groups, reading each topic's offsets once. Methods reject if a log read fails. */
+type LagEnds = Pick<PartitionEnds, 'of' | 'count' | 'ofUnavailable'>
+
+const indexesOf = ({ partitionCount }: KafkaTopic): readonly number[] => [...new Array(partitionCount).keys()]
+
+/** Computes lag for many groups, reading each partition's offsets once. Methods reject if a log read fails. */
 export class LagCalculator {
   readonly #topics: KafkaTopics
-  readonly #ends: Pick<PartitionEnds, 'of' | 'count'>
+  readonly #ends: LagEnds
   readonly #shares: ShareState
   readonly #budget: ScanBudget | undefined
-  readonly #known = new Map<KafkaTopic, Promise<readonly Ends[]>>()
+  readonly #known = new Map<KafkaTopic, Promise<Ends>[]>()
 
-  constructor(topics: KafkaTopics, ends: Pick<PartitionEnds, 'of' | 'count'>, shares: ShareState, budget?: ScanBudget) {
+  constructor(topics: KafkaTopics, ends: LagEnds, shares: ShareState, budget?: ScanBudget) {
     this.#budget = budget
     this.#shares = shares
     this.#topics = topics
@@ -36,31 +40,43 @@ export class LagCalculator {
 
   /** By partition. */
   endsOf(topic: KafkaTopic): Promise<readonly Ends[]> {
-    const ends =
-      this.#known.get(topic) ??
-      Promise.all(Array.from({ length: topic.partitionCount }, (_, index) => this.#ends.of(topic, index, this.#budget)))
-    this.#known.set(topic, ends)
-    return ends
+    return Promise.all(indexesOf(topic).map((index) => this.#endsAt(topic, index)))
+  }
+
+  #endsAt(topic: KafkaTopic, index: number): Promise<Ends> {
+    const stale = this.#ends.ofUnavailable(topic, index)
+    if (stale !== undefined) return Promise.resolve(stale)
+    const known = this.#known.get(topic) ?? []
+    this.#known.set(topic, known)
+    known[index] ??= this.#ends.of(topic, index, this.#budget)
+    return known[index]
+  }
+
+  #isUnavailable(topic: KafkaTopic, index: number): boolean {
+    return this.#ends.ofUnavailable(topic, index) !== undefined
   }
 
   /** Messages removed by retention do not count as lag. */
   async lagOf(topic: KafkaTopic, index: number, offset: number): Promise<Lag> {
-    const { first = 0, end = 0 } = (await this.endsOf(topic))[index] ?? {}
+    const { first, end } = await this.#endsAt(topic, index)
     const from = Math.max(first, offset)
+    if (this.#isUnavailable(topic, index)) return { lag: Math.max(0, end - from), isLagEstimated: true }
     if (from >= end) return { lag: 0 }
     const { messages, isEstimate } = await this.#ends.count(topic, index, from, end, this.#budget)
     return { lag: messages, ...(isEstimate && { isLagEstimated: true }) }
   }
 
   /** By partition. A share group's lag leaves out the acknowledged records after its start offset. */
-  async positionsOf(group: LoadedGroup, topic: KafkaTopic): Promise<ReadonlyMap<number, GroupPosition>> {
+  async positionsOf(group: LoadedGroup, topic: KafkaTopic, indexes = indexesOf(topic)): Promise<ReadonlyMap<number, GroupPosition>> {
     const positions = new Map<number, GroupPosition>()
-    for (const [index, { offset, committedAtMs }] of group.offsets.topics.get(topic.id) ?? [])
-      positions.set(index, { offset, committedAtMs, ...(await this.lagOf(topic, index, offset)) })
-    for (let index = topic.firstAddedPartition ?? topic.partitionCount; index < topic.partitionCount; index++)
-      if (!positions.has(index) && startsAtZero(group, topic, index))
-        positions.set(index, { offset: 0, ...(await this.lagOf(topic, index, 0)) })
-    for (let index = 0; group.members.type === 'share' && index < topic.partitionCount; index++) {
+    await Promise.all(indexes.map((index) => this.#endsAt(topic, index)))
+    for (const index of indexes) {
+      const committed = group.offsets.topics.get(topic.id)?.get(index)
+      if (committed !== undefined) {
+        const { offset, committedAtMs } = committed
+        positions.set(index, { offset, committedAtMs, ...(await this.lagOf(topic, index, offset)) })
+      } else if (startsAtZero(group, topic, index)) positions.set(index, { offset: 0, ...(await this.lagOf(topic, index, 0)) })
+      if (group.members.type !== 'share' || this.#isUnavailable(topic, index)) continue
       const progress = await this.#shares.progressOf(group.id, { topic, index })
       if (progress !== undefined)
         positions.set(index, {
@@ -76,7 +92,10 @@ export class LagCalculator {
     const lags = new Map<string, Lag>()
     for (const id of group.topicIds) {
       const topic = this.#topics.byId(id)
-      if (topic !== undefined) lags.set(topic.name, sumOf([...(await this.positionsOf(group, topic)).values()]))
+      if (topic === undefined) continue
+      const lag = sumOf([...(await this.positionsOf(group, topic)).values()])
+      const isPartial = indexesOf(topic).some((index) => this.#isUnavailable(topic, index))
+      lags.set(topic.name, isPartial ? { ...lag, isLagEstimated: true } : lag)
     }
     return lags
   }

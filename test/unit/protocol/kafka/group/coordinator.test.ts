@@ -480,6 +480,7 @@ describe('an operator', () => {
     of: async () => ({ first: 10, end: 100 }),
     count: async (_topic: unknown, _index: number, from: number, end: number) => ({ messages: end - from, isEstimate: false }),
     catchUp: async () => {},
+    ofUnavailable: () => undefined,
   }
 
   it('sees assignments and lag, and resets the offsets once the members have left', async () => {
