@@ -252,8 +252,10 @@ export class Connectors implements Component {
   /** Saves a new connector's start offsets before its definition is visible, so that it misses nothing published afterwards. */
   async begin(definition: Definition): Promise<void> {
     if (definition.source?.isEverywhere === true) return
-    await requireKnownStart(this.#host.store, definition)
-    await this.progress.save(definition.name, 0, await initialProgress(this.#host, definition), this.#ownIncarnation)
+    const { store, audit } = this.#host
+    await requireKnownStart(store, definition)
+    const progress = await initialProgress({ store, audit, services: { logger: this.#logger } }, definition)
+    await this.progress.save(definition.name, 0, progress, this.#ownIncarnation)
   }
 
   /** Deletes a connector's progress, and its origin marks. Marks that a log without a leader keeps are harmless. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The start offsets of a new sink connector. Sources have none.
 
+import type { Logger } from '#base/port/logger'
 import type { AuditFeed } from '#contract/client/audit'
 import { requireKnown } from '#contract/client/confirmation'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -16,6 +17,7 @@ export type StartStore = Pick<ShardStore, 'logs' | 'logsOf' | 'extent' | 'confir
 interface StartDeps {
   readonly store: StartStore
   readonly audit: AuditFeed
+  readonly services: { readonly logger: Logger }
 }
 
 export async function initialProgress(deps: StartDeps, definition: Definition): Promise<Progress> {
@@ -26,13 +28,13 @@ export async function initialProgress(deps: StartDeps, definition: Definition): 
 
 /** With 'latest', every message published after this resolves is at or beyond the returned offsets. */
 export async function startOffsets(
-  { store, audit }: StartDeps,
+  deps: StartDeps,
   definition: Definition,
   start = definition.source === undefined ? definition.start : 'latest',
 ): Promise<Offsets> {
   if (definition.source !== undefined) return []
   const isAudit = definition.sink !== undefined && isAuditFilter(definition.filters)
-  return isAudit ? await auditOffsets(audit, start) : await offsetsAt(store, definition.filters, start)
+  return isAudit ? await auditOffsets(deps.audit, start) : await offsetsAt(deps, definition.name, definition.filters, start)
 }
 
 /** Rejects with notReady if a new sink that starts at 'latest' would be sent the history of a log whose end is unknown. */
@@ -42,11 +44,25 @@ export async function requireKnownStart(store: StartStore, definition: Definitio
 }
 
 /** A log whose end is unknown is read from its start, because waiting for it would skip what reaches the other logs meanwhile. */
-export async function offsetsAt(store: StartStore, filters: readonly string[], start: 'latest' | 'earliest'): Promise<Offsets> {
+export async function offsetsAt(
+  { store, services }: Omit<StartDeps, 'audit'>,
+  connector: string,
+  filters: readonly string[],
+  start: 'latest' | 'earliest',
+): Promise<Offsets> {
   if (start === 'earliest') return matchingLogs(store, filters).map((log) => [log, store.extent(log).first])
   // A log that is missing from the offsets is read from its start, so the catalogue catches up first.
   await store.confirm([])
-  return Array.from(await store.confirm(matchingLogs(store, filters)), ([log, extent]) => [log, 'end' in extent ? extent.end : 0])
+  const extents = await store.confirm(matchingLogs(store, filters))
+  const unknown = new Set(
+    filters.flatMap((filter) => store.logsOf(filter).flatMap(({ id }) => (extents.get(id)?.kind === 'unknown' ? id : []))),
+  )
+  if (unknown.size > 0)
+    services.logger.log('warn', 'a connector starts in logs that do not respond, and may forward their earlier messages', {
+      connector,
+      logs: [...unknown].join(' '),
+    })
+  return Array.from(extents, ([log, extent]) => [log, 'end' in extent ? extent.end : 0])
 }
 
 /** Adds the start of the matching logs that were created after `places` were saved. */

@@ -407,6 +407,10 @@ export class TenantView implements TenantEngine, TenantScope {
   /** Undefined if a new subscription can start at the end that this node knows. */
   #pendingStartIn(log: LogId, silent: Registration['silent']): LogPosition | undefined {
     if (silent?.has(log) !== true || !(this.pendingStarts.has(log) || this.#node.cluster?.isUnknown(log) === true)) return undefined
+    if (!this.pendingStarts.has(log)) {
+      const risk = 'a session that resumes, or a shared subscription that changes broker, may get its earlier messages'
+      this.#node.ports.logger.log('warn', `subscriptions start in a log that does not respond: ${risk}`, { log })
+    }
     const start = this.pendingStarts.add(log)
     this.feed.deferUntilSettled(start)
     return start

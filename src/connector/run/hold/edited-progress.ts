@@ -28,7 +28,7 @@ export interface EditDeps {
 export async function withLinkRoutes(deps: EditDeps, key: string, before: Progress, routes: readonly Route[]): Promise<Progress> {
   const filters = routes.map(({ filter }) => filter)
   const added = filters.filter((filter) => before.link?.routes.some((route) => route.filter === filter) !== true)
-  const latest = added.length === 0 ? [] : await offsetsAt(deps.store, added, 'latest')
+  const latest = added.length === 0 ? [] : await offsetsAt(deps, key, added, 'latest')
   // A new link's start offsets are saved as those of a sink.
   const others = before.link === undefined ? allCursorsOf(before) : heldCursorsOf(before)
   const link = withRoutes(before.link, routes, latest, ({ filter, places }) => withNewLogs(deps.store, [filter], places), others)
