@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads stored times across corrections of the clock. When a clock that was behind is set, no time passes, so the skipped interval must
-// not count towards any age or lifetime. Stored times are never rewritten: whoever compares one uses these functions (D-2670).
+// not count towards any age or lifetime. Stored times are never rewritten: every comparison uses these functions (D-2670).
 
 /** The clock was set forward from `fromMs` to `toMs`. */
 export interface Correction {

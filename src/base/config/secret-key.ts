@@ -11,7 +11,7 @@ interface SecretRange {
   readonly expected: string
   /** Only the credentials in the value are secret; the rest of the URL is shown. */
   readonly isPublicUrl?: boolean
-  /** References stay in the loaded configuration, and whoever uses the key resolves them. */
+  /** References stay in the loaded configuration, and the code that uses the key resolves them. */
   readonly isDeferred?: boolean
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates large JSON (RFC 8259) and locates its top-level members without building values, so that they can be passed on byte for byte.
-// The work is linear, and the event loop gets a turn between slices. The encoding of strings is left to whoever decodes them.
+// The work is linear, and the event loop gets a turn between slices. The encoding of strings is left to their decoder.
 import type { LoopShare } from '../async/loop-share.ts'
 
 export const SLICE_BYTES = 64 * 1024

@@ -2,7 +2,7 @@
 // Keeps a tenant's TopicResolver current: from the stored topic settings, the configuration and the held changes.
 //
 // A node that finds its settings different from the version last recorded treats that version as held, so nothing is deleted between a
-// change and its record, whoever made the change and whichever node crashes. Recording then decides whether a hold is needed (D-2703).
+// change and its record, regardless of the origin of the change or of crashes. Recording then decides whether a hold is needed (D-2703).
 
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { hasExpired } from '#base/clock-correction'

@@ -36,7 +36,7 @@ export class ReplicaWait {
     if (confirmed !== 0) {
       this.#unconfirmedSinceMs = undefined
       if (isRequired) return undefined
-      return `if the server's replicas are away for ${GRACE_MS / 1000} s, writes continue and ${RISK}: set "min-replicas-to-write 1"`
+      return `if the server's replicas are disconnected for ${GRACE_MS / 1000} s, writes continue and ${RISK}: set "min-replicas-to-write 1"`
     }
     this.#unconfirmedSinceMs ??= this.#clock.monotonic()
     if (isRequired || this.#clock.monotonic() - this.#unconfirmedSinceMs < GRACE_MS)
