@@ -32,7 +32,8 @@ const WAVES = [
   [3, 6, 'second'],
 ]
 /** Per client. Nine nodes share the machine, and a higher rate starves the one that is starting. */
-const SEND_INTERVAL_MS = 500
+const SEND_INTERVAL_MS = 1000
+const LOW_CPU = ['engine.stripes=1', 'meta.heartbeat_interval=500ms', 'meta.election_timeout=5s']
 const ANN = { username: 'acme+ann', password: 'secret of ann' }
 
 /** Writes to a tenant, to an external topic, and in both directions of a link. */
@@ -72,7 +73,7 @@ async function featureTraffic(edge: Installation, broker: () => Broker) {
 for (const commit of ROLLING_UPGRADE_FROM)
   test(`split roles on ${commit.slice(0, 8)} are upgraded and rolled back under load without loss`, async (context) => {
     const released = buildReleased(commit).executable
-    const settings = [`admin.password=${PASSWORD}`, 'engine.stripes=1']
+    const settings = [`admin.password=${PASSWORD}`, ...LOW_CPU]
     const config =
       tomlTable('archive', { name: 'lake', type: 'directory', path: temporaryDirectory(context) }) +
       tomlTable('topic', { filter: 'lake/#', storage: 'external', archive: 'lake' }) +
@@ -124,8 +125,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
       for (const [done, node] of ORDER.entries()) {
         const restarted = restart([node], executable)
         await Promise.all((done === 0 ? [traffic] : [traffic, later]).map((clients) => clients.during(() => restarted, SEND_INTERVAL_MS)))
-        await features.send()
-        await assertStatus(executable === released ? ORDER.length - done - 1 : done + 1, VERSION_FLOOR)
+        await Promise.all([features.send(), assertStatus(executable === released ? ORDER.length - done - 1 : done + 1, VERSION_FLOOR)])
         if (executable === EXECUTABLE && node === ORDER.at(-2)) await assert.rejects(finalize(), /cannot be finalized yet/)
       }
       await Promise.all([traffic, later, features].map((clients) => clients.verify()))
