@@ -3,9 +3,14 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
-import { readChunks } from '#runtime'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { ID_HISTORY_KEY } from '#messaging'
+import { META_RANGE, RestoredItem } from '#meta'
+import { NodeClock, NodeDisk, readChunks } from '#runtime'
+import { openStore } from '../../../roles/ports.ts'
 import { isMetaKey } from '../../../roles/restore/stored-state.ts'
-import { BackupWriter, decodePairs, encodePairs, readBackup } from '../../../src/backup/backup-format.ts'
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { BackupWriter, decodePairs, encodePairs, headOf, readBackup } from '../../../src/backup/backup-format.ts'
 import { connectAmqp, openChannel, startAmqpNode, startAmqpSplit } from '../amqp/amqp-nodes.ts'
 import { eventually, until } from '../eventually.ts'
 import { startKafkaNode } from '../kafka/kafka-nodes.ts'
@@ -27,9 +32,9 @@ async function backUp(context: TestContext, { httpPort }: ServerProcess, directo
   return file
 }
 
-async function restore(context: TestContext, file: string): Promise<string> {
+async function restore(context: TestContext, file: string, ...words: readonly string[]): Promise<string> {
   const directory = temporaryDirectory(context)
-  assert.doesNotMatch(await run('restore', file, '--set', `data_path=${directory}`), /warning/)
+  assert.doesNotMatch(await run('restore', file, '--set', `data_path=${directory}`, ...words), /warning/)
   return directory
 }
 
@@ -90,10 +95,10 @@ test('a subscriber that awaits PUBREL from the lost node is released before its 
     [1, 254],
     [300, 0],
   ] as const) {
-    await publish(node, 'sensor', Array(count).fill('load/a'), 'new')
+    await publish(node, `sensor ${count}`, Array(count).fill('load/a'), 'new')
     const { client } = await RawClient.connectPatiently(node.port, 'reader', { clean: false })
     const seen = { count: 0, unknownReleases: 0 }
-    while (held.size > 1 || seen.count < count)
+    await until(async () => {
       for (const { cmd, messageId = 0 } of await client.drain()) {
         if (cmd === 'publish') {
           assert.ok(!held.has(messageId), 'the client would discard the message')
@@ -102,6 +107,8 @@ test('a subscriber that awaits PUBREL from the lost node is released before its 
         } else if (!held.delete(messageId)) seen.unknownReleases++
         client.send({ cmd: cmd === 'publish' ? 'pubrec' : 'pubcomp', messageId })
       }
+      return held.size === 1 && seen.count >= count
+    })
     await client.drain()
     await client.disconnect()
     assert.deepEqual(seen, { count, unknownReleases })
@@ -120,8 +127,8 @@ test('a Kafka producer id that was issued after the backup is not issued again',
   assert.notEqual(await idFrom(old), await idFrom(await startKafkaNode(context, { directory: await restore(context, file) })))
 })
 
-/** An image that has one part from `newer`, and the rest from `older`. With `clusterId`, it is that of a cluster member. */
-async function* mixedImage(older: string, newer: string, part: 'metadata' | 'segment files', clusterId?: string): AsyncGenerator<Buffer> {
+/** An image that has one part from `newer`, and the rest from `older`. `head` overrides fields of the older head. */
+async function* mixedImage(older: string, newer: string, part: 'metadata' | 'segment files', head: object = {}): AsyncGenerator<Buffer> {
   const writer = new BackupWriter()
   for (const file of [older, newer]) {
     const isNewer = file === newer
@@ -129,7 +136,7 @@ async function* mixedImage(older: string, newer: string, part: 'metadata' | 'seg
     let isKept = false
     for await (const { kind, bytes } of readBackup(readChunks(file))) {
       if (kind === 'file') isKept = JSON.parse(String(bytes)).path.startsWith(part === 'metadata' ? 'wal/' : 'segments/') === isNewer
-      if (kind === 'head' && !isNewer) yield writer.start({ ...JSON.parse(String(bytes)), clusterId })
+      if (kind === 'head' && !isNewer) yield writer.start({ ...JSON.parse(String(bytes)), ...head })
       else if (kind === 'pairs') yield* writer.record(kind, encodePairs(decodePairs(bytes).filter(keeps)))
       else if (isKept || kind === 'contents') yield* writer.record(kind, bytes)
     }
@@ -149,11 +156,25 @@ test('a transform does not repeat the output of a record that the image had yet 
     return await backUp(context, old, directory)
   }
   const file = `${temporaryDirectory(context)}/unapplied`
-  await writeFile(file, mixedImage(await backUpAfter('1'), await backUpAfter('2'), 'segment files'))
+  const [older, newer] = [await backUpAfter('1'), await backUpAfter('2')]
+  await writeFile(file, mixedImage(older, newer, 'segment files'))
 
   const node = await ServerProcess.start({ directory: await restore(context, file), config, context })
   await publish(node, '3', ['in'], '3')
   await assertBacklog(node, ['load/out 1', 'load/out 2', 'load/out 3'])
+
+  // A meta node does not unpack the logs, and must keep the ids of both inputs and both outputs all the same.
+  await writeFile(file, mixedImage(older, newer, 'segment files', await headOf(readChunks(newer))))
+  const settings = ['roles=meta', 'meta_addrs=1=127.0.0.1:1228', 'cluster.secret=a_secret_of_this_test']
+  const path = await restore(context, file, ...settings.flatMap((setting) => ['--set', setting]))
+  const kv = await openStore({ clock: new NodeClock(), disk: await NodeDisk.open(path), crash: assert.ifError }, path)
+  const history = new RestoredItem(GROUP.metadata, ID_HISTORY_KEY, DEFAULT_TENANT)
+  for (const pair of await kv.scan(META_RANGE).finally(() => kv.close())) history.take(pair)
+  const ends = Object.values<number>(JSON.parse(String(history.value))[0].ends)
+  assert.equal(
+    ends.reduce((sum, end) => sum + end),
+    4,
+  )
 })
 
 test("a subscription that is ahead of a follower's log skips no new message", async (context) => {
@@ -167,7 +188,7 @@ test("a subscription that is ahead of a follower's log skips no new message", as
   // No repair expects this of a standalone node, so the verification must notice.
   await writeFile(file, mixedImage(older, newer, 'metadata'))
   assert.match(await run('restore', file, '--set', `data_path=${temporaryDirectory(context)}`), /ends at offset 0, but a cursor is at 1/)
-  await writeFile(file, mixedImage(older, newer, 'metadata', 'cluster'))
+  await writeFile(file, mixedImage(older, newer, 'metadata', { clusterId: 'cluster' }))
 
   const node = await ServerProcess.start({ directory: await restore(context, file), context })
   await publish(node, 'second', ['load/a'], 'new')

@@ -5,8 +5,11 @@ import { readdirSync, statSync } from 'node:fs'
 import { test } from 'node:test'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { GroupSummary } from '../../../src/cli/cluster/cluster-inspector.ts'
+import { ALTER_SHARE_GROUP_OFFSETS, DESCRIBE_SHARE_GROUP_OFFSETS } from '../../../src/protocol/kafka/share/share-api.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
+import { startKafkaCluster } from '../kafka/kafka-nodes.ts'
+import { WireClient } from '../kafka/wire-client.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture, refused } from '../operator-command.ts'
 import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
@@ -26,6 +29,7 @@ filter = "load/#"
 replicas = 1
 copies = 1
 `
+const VIEWS = ['load', 'safe']
 const PAYLOAD_BYTES = 20_000
 const MESSAGES = 750
 const SLOW = { timeoutMs: 120_000 }
@@ -141,7 +145,8 @@ test('a topic with one copy is stored once, survives a drain with a kill, and wa
 test('a node that starts while the only copy is down does not take the log for empty', {
   timeout: 300_000,
 }, async (context) => {
-  const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'], config: CONFIG })
+  const config = CONFIG + VIEWS.map((name) => `[[kafka.topic]]\nname = "${name}"\nfilter = "${name}/+"\n`).join('')
+  const { cluster, kafkaPortOf } = await startKafkaCluster(context, { config })
   await done(cluster.ctl('wait'))
   await subscribeAndLeave(cluster.process(1).port, 'reader', 1)
   for (const topic of ['load/shared', 'load/dedicated']) await publish(cluster.process(1).port, topic, 'stored')
@@ -174,6 +179,32 @@ test('a node that starts while the only copy is down does not take the log for e
   await api.ask('PUT', '/topic-settings/state', { settings: { filter: 'load/state', replicas: 3, copies: 3 } })
   await assert.rejects(api.ask('GET', '/messages?topic=load/state'), /503 .*log \d+ does not respond/)
 
+  // The log fails only its own partition of a Kafka group.
+  const wires = await Promise.all(
+    cluster.nodes.filter((node) => node !== host).map((node) => WireClient.connect(context, kafkaPortOf(node))),
+  )
+  const groupId = 'workers'
+  const described = await until(async () => {
+    for (const wire of wires) {
+      await wire.call(ALTER_SHARE_GROUP_OFFSETS, {
+        groupId,
+        topics: VIEWS.map((name) => ({ name, partitions: [{ index: 0, offset: 0 }] })),
+      })
+      const [group] = (await wire.call(DESCRIBE_SHARE_GROUP_OFFSETS, { groups: [{ groupId, topics: null }] })).groups
+      if (group?.topics.length === VIEWS.length) return group.topics
+    }
+    return undefined
+  })
+  const outcomes = described.map(({ name, partitions }) => [name, partitions.some(({ error }) => error !== 0)])
+  assert.deepEqual(outcomes.sort(), [
+    ['load', true],
+    ['safe', false],
+  ])
+  assert.match(JSON.stringify(await api.ask('GET', `/kafka/groups/${groupId}`)), /"lag":1,"isLagEstimated":true/)
+  const reset = (topic: string) => api.ask('POST', `/kafka/groups/${groupId}/reset`, { topic, to: 'latest' })
+  assert.match(JSON.stringify(await reset('safe')), /"offset":1,/)
+  await assert.rejects(reset('load'), /503/)
+
   // New subscriptions get the retained message, and nothing else from before them.
   const subscribe = async (id: string, topic: string, qos: 0 | 1): Promise<RawClient> => {
     const { client } = await RawClient.connectPatiently(cluster.process(survivor).port, id, { clean: true })
@@ -184,6 +215,8 @@ test('a node that starts while the only copy is down does not take the log for e
   const newcomer = await subscribe('newcomer', 'load/#', 1)
   const newcomers = [newcomer, await subscribe('qos0', 'load/shared', 0), await subscribe('member', '$share/group/load/#', 1)]
   assert.equal(await take(newcomer), 'retained')
+  const { stdout, stderr } = cluster.process(survivor)
+  assert.match(stdout + stderr, /subscriptions start in a log that does not respond/)
 
   await (await cluster.spawn(host)).untilReady()
   for (const query of queries) await eventually(async () => assert.deepEqual(await find(query), ['stored']), SLOW)

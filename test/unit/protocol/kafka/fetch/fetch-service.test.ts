@@ -53,7 +53,7 @@ function rig(filter?: string) {
       },
       topics,
       new ViewScanner(clock, logs),
-      logs,
+      { isUnavailable: () => false },
     ),
     reader: new PartitionReader(clock, logs, NO_SHARED_PARTITIONS, new ViewBatches(clock), epochs),
     brokers: { self: 1, live: [1, 2], rackOf: (broker) => `zone-${broker}` },
@@ -412,7 +412,7 @@ test('a gap in a shared partition hides nothing in the other partitions of its l
     { shared, offsetsOf: unused, catchUp: unused, endOfMatching: unused },
     topics,
     new ViewScanner(clock, logs),
-    logs,
+    { isUnavailable: () => false },
   )
   const reader = new PartitionReader(clock, logs, shared, new ViewBatches(clock), epochs)
   const deps = { clock, topics, ends, reader, share: new LoopShare(clock) }
