@@ -191,6 +191,11 @@ async function showSplit(shell: Shell, target: Target, command: Command, values:
   const kind = values.get('body.kind')
   const result = await followSplit(shell, target, command, kind, await callAdmin(shell, target, command, callOf(command, values)))
   if (result.kind === 'failed') return fail(shell, result)
+  const { groups } = (result.reply ?? {}) as { readonly groups?: number }
+  if (groups !== undefined && groups < Number(values.get('body.to'))) {
+    shell.err(`the split was cancelled at ${countText(kind, groups)}\n`)
+    return 1
+  }
   shell.out(common.isJson ? `${printableJson(result.reply)}\n` : `the cluster has ${countText(kind, values.get('body.to'))}\n`)
   return 0
 }

@@ -19,6 +19,7 @@ const CLUSTER = [
   'transfer',
   'split',
   'splits',
+  'cancel-split',
   'finalize',
   'upgrade-status',
 ]

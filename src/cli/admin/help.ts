@@ -22,7 +22,7 @@ function overview(): string {
   })
   return `Usage: robustmq ctl NOUN [VERB] [OPTION]...
 
-${helpTable([...rows, ['cluster', 'status, token, add, promote, remove, rejoin, drain, wait, transfer, split, splits, finalize, upgrade-status']])}
+${helpTable([...rows, ['cluster', 'status, token, add, promote, remove, rejoin, drain, wait, transfer, split, splits, cancel-split, finalize, upgrade-status']])}
 robustmq ctl NOUN --help lists the verbs of a noun. The default verb is list or show.
 
 Authentication: run robustmq ctl login, or set ROBUSTMQ_TOKEN to a token or an API key (name:secret). ROBUSTMQ_URL sets the address.

@@ -51,7 +51,8 @@ export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [-
   wait                          wait until every node is ready and has caught up, between the steps of a rolling restart
   transfer NODE [--group ID]    transfer the leadership of every group, or of one, to a node
   split KIND --to N, splits     add data groups, offset groups or stripes, and show their numbers
-  finalize, upgrade-status      finalize an upgrade, and show whether it can be rolled back; these four use the
+  cancel-split                  end the active split early
+  finalize, upgrade-status      finalize an upgrade, and show whether it can be rolled back; these five use the
                                 admin API, and have their own --help
 
   --config FILE, --set          a member's configuration: meta_addrs, cluster_name, node_id, and the secret or certificates

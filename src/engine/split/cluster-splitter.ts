@@ -29,8 +29,10 @@ export function clusterStripeSplitter(
     drivesHere: () => splitter?.drivesHere() === true,
     advance: async ({ to }) => (await splitter?.advance(to)) === true,
     progress: () => splitter?.progress() ?? progressOfEngines(),
-    refusal: async ({ force }) => {
-      if (force) return undefined
+    refusal: async ({ to, force }) => {
+      // An election is no reason to refuse.
+      const obstacle = (await splitter?.obstacle(to)) && (await splitter?.obstacle(to))
+      if (obstacle !== undefined || force) return obstacle
       // Each node has its own Kafka views, and knows only those of running tenants.
       const { answers } = await engines.all('readers', [], { withinMs: QUERY_MS })
       const suspended = [...tenants.all()].filter(({ state, isUsed }) => state === 'suspended' && isUsed)

@@ -28,7 +28,7 @@ export interface SplitOptions {
 export interface StripeSplitsDeps {
   readonly table: LogTable
   readonly logs: DynamicLogs
-  readonly cluster: Pick<EngineCluster, 'requireCaughtUp'> | undefined
+  readonly cluster: Pick<EngineCluster, 'requireCaughtUp' | 'findSilent'> | undefined
   readonly queries: LogQueries
   /** See `Extent.liveEnd`. */
   readonly liveEnd: (log: LogId) => Position | undefined
@@ -63,8 +63,9 @@ export class StripeSplits {
     if (options === undefined) return
     const rows = new SplitRows(options.tables)
     const catchUp = async (): Promise<void> => await cluster?.requireCaughtUp([])
+    const findSilent = async (parents: readonly LogId[]) => (await cluster?.findSilent(parents)) ?? []
     this.#rows = rows
-    this.splitter = new StripeSplitter(ports, { ...options, table, logs, rows, handover: new Handover(queries), catchUp })
+    this.splitter = new StripeSplitter(ports, { ...options, table, logs, rows, handover: new Handover(queries), catchUp, findSilent })
     routes.connect(rows, {
       beforeChange: () => lineage.announceRouteChange(),
       onRouted: (parent, child) => appends.onRouted(parent, child),

@@ -28,6 +28,8 @@ export interface SplitterDeps {
   readonly firstGroup: number
   /** Brings this node's catalogue up to date. */
   readonly catchUp: () => Promise<void>
+  /** Resolves with the logs whose leader does not answer. */
+  readonly findSilent: (logs: readonly LogId[]) => Promise<readonly LogId[]>
 }
 
 /** See `GroupSplitter`. */
@@ -58,15 +60,32 @@ export class StripeSplitter {
   async advance(to: number): Promise<boolean> {
     const { table, rows, catchUp } = this.#deps
     const index = await this.#currentCount()
-    if (index >= to) return true
     await catchUp()
-    if (table.routes.markerOf(index) === undefined) await this.#create(table.routes.markerAddressOf(index))
+    if (table.routes.markerOf(index) === undefined) {
+      if (index >= to) return true
+      // A stripe that is begun must be completed, so a split waits here, where it can be cancelled.
+      const obstacle = await this.obstacle(index + 1)
+      if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.notReady, obstacle)
+      await this.#create(table.routes.markerAddressOf(index))
+    }
     const marker = table.routes.markerOf(index)
     if (marker === undefined) throw new PlatformError(ERROR_CODES.notReady, `the first log of stripe ${index} was removed`)
     const parent = this.#nextParent(index)
-    if (parent !== undefined) await this.#split(parent, index)
-    else await rows.complete(index, marker)
+    if (parent !== undefined) {
+      await this.#split(parent, index)
+      return false
+    }
+    await rows.complete(index, marker)
+    this.#ports.probe.reached('stripe-split.completed')
     return table.routes.count >= to
+  }
+
+  /** Why the stripes cannot be split to this count now. */
+  async obstacle(to: number): Promise<string | undefined> {
+    const { routes } = this.#deps.table
+    const parents = Array.from({ length: to - routes.count }, (_, at) => routes.parentsOf(routes.count + at)).flat()
+    const [silent] = await this.#deps.findSilent([...new Set([DRIVING_LOG, ...parents.map(({ id }) => id)])])
+    return silent === undefined ? undefined : `log ${silent} has no leader, and the split needs it: start its node, or remove that`
   }
 
   async #currentCount(): Promise<number> {

@@ -12,6 +12,9 @@ export const SPLIT_COMMANDS: readonly Command[] = [
       option('force', 'body.force', 'Accept that Kafka views and RocketMQ FIFO groups lose their order across the split'),
     ],
   }),
+  command('cluster cancel-split', 'DELETE /splits', 'End the active split after the group that is being divided', {
+    columns: columns('KIND kind', 'GROUPS groups number', 'STATE split.state', 'PROBLEM problem'),
+  }),
   command('cluster splits', 'GET /splits', 'Show the numbers of groups and stripes, and the progress of the latest split', {
     columns: columns(
       'KIND kind',

@@ -33,6 +33,10 @@ export function Splits({ api, role }: Pick<PageProps, 'api' | 'role'>) {
     await api.send('POST', '/splits', { kind, to: Number(fields.get('to')), force: fields.has('force') })
     refresh()
   }
+  const cancel = async (): Promise<void> => {
+    await api.send('DELETE', '/splits')
+    refresh()
+  }
   const isIdle = !value.data.some(isActive)
   const action: Column<Status> = {
     title: 'Action',
@@ -55,6 +59,13 @@ export function Splits({ api, role }: Pick<PageProps, 'api' | 'role'>) {
         keyOf={({ kind }) => kind}
         columns={hasRole(role, 'admin') ? [...COLUMNS, action] : COLUMNS}
       />
+      {!isIdle && hasRole(role, 'admin') && (
+        <div>
+          <DialogForm text="Stop the split" submitLabel="Stop" onSend={cancel}>
+            <p>The split ends after the group that is being divided. The groups that it has added stay.</p>
+          </DialogForm>
+        </div>
+      )}
       <p class="muted">A split spreads the load over more leaders while clients stay connected. Backups are refused until it ends.</p>
     </>
   )
@@ -84,7 +95,7 @@ function SplitForm({ kind, groups, onSend }: SplitFormProps) {
   const name = KINDS[kind].name.toLowerCase()
   return (
     <DialogForm text={`Split ${name}`} submitLabel="Split" onSend={onSend}>
-      <p class="notice warn">A split cannot be cancelled or undone. Take a backup first.</p>
+      <p class="notice warn">A split cannot be undone. Take a backup first.</p>
       {kind === 'stripes' && groups === 1 && (
         <p class="notice warn">Afterwards, only topics with one ordering key keep their order across topics.</p>
       )}

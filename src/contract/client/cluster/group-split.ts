@@ -39,6 +39,6 @@ export interface GroupSplitter {
   progress(): Promise<SplitProgress>
   /** Why the request cannot start, for reasons that are specific to the kind. Works on every node. */
   refusal(request: SplitRequest): Promise<string | undefined>
-  /** Performs the next bounded, idempotent step, and resolves to true once the request is met. A failed step is retried. */
+  /** Performs the next bounded, idempotent step, and resolves to true once the request is met and no group is half split. A failed step is retried. */
   advance(request: SplitRequest): Promise<boolean>
 }

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Controls online splits: accepts one request at a time, reports its progress, and keeps splits and backups apart. Runs on every node.
+
 import type { Component } from '#base/component'
-import { isPlatformError, PlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import { notFinalized } from '#contract/client/cluster/finalization'
 import { SPLIT_GROUPS_MAX, SPLIT_KINDS, type SplitKind, type SplitRequest, type SplitStep } from '#contract/client/cluster/group-split'
 import type { CopyKind, SplitExclusion, SplitHold } from '#contract/client/cluster/split-exclusion'
 import { SplitDriver, type SplitPorts, type Splitters } from './split-driver.ts'
@@ -32,11 +34,13 @@ type SplitQueries = { readonly activity: () => Promise<NodeActivity> }
 
 interface SplitMeta {
   readonly tables: ClusterTables
+  readonly supportsFormat10: boolean
 }
 
 export class GroupSplits implements Component, SplitExclusion {
   readonly name = 'splits'
   readonly #clock: Clock
+  readonly #meta: SplitMeta
   readonly #splitters: Splitters
   readonly #table: SplitTable
   readonly #driver: SplitDriver
@@ -48,6 +52,7 @@ export class GroupSplits implements Component, SplitExclusion {
 
   constructor(ports: SplitPorts, meta: SplitMeta, nodes: ClusterQueries, splitters: Splitters) {
     this.#clock = ports.clock
+    this.#meta = meta
     this.#splitters = splitters
     this.#table = new SplitTable(meta.tables)
     this.#driver = new SplitDriver(ports, this.#table, splitters, async () => (await this.#activity()).some(isCopying))
@@ -90,6 +95,18 @@ export class GroupSplits implements Component, SplitExclusion {
       const from = await this.#validate(request)
       if (from === to) return
       if (await this.#table.request({ kind, from, to, force, requestedMs: this.#clock.realtime() }, startedRevision)) return
+    }
+  }
+
+  /** Ends the active split, if any, after the group that is being divided. The groups that it has added stay. */
+  async cancel(): Promise<void> {
+    for (;;) {
+      await this.#refresh()
+      const { active } = this.#table
+      if (active === undefined || active.isCancelled) return
+      // The driver may be of release 0.2.0, which would stop halfway through a stripe.
+      if (active.state === 'running' && !this.#meta.supportsFormat10) throw notFinalized('cancelling a running split')
+      if (await this.#table.cancel(active, (await this.groupsOf(active.kind).catch(ignoreFailure)) ?? active.from)) return
     }
   }
 

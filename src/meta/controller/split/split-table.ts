@@ -8,6 +8,8 @@ import { SPLIT_KINDS, type SplitKind, type SplitRequest } from '#contract/client
 export interface SplitRow extends SplitRequest {
   readonly from: number
   readonly requestedMs: number
+  /** `to` was lowered to the number of groups at that moment. A group that was being divided is still completed. */
+  readonly isCancelled?: boolean | undefined
   readonly finishedMs?: number | undefined
 }
 
@@ -19,6 +21,7 @@ const isRow = objectOf({
   to: isCount,
   force: isBoolean,
   requestedMs: isTime,
+  isCancelled: optional(isBoolean),
   finishedMs: optional(isTime),
 })
 
@@ -79,6 +82,15 @@ export class SplitTable {
 
   start({ state: _, revision, ...row }: Split): Promise<boolean> {
     return this.#table.commitIf(new Map([[PENDING, revision]]), new Map(Object.entries({ [PENDING]: undefined, [STARTED]: row })))
+  }
+
+  /** A waiting request leaves no trace, because a change of the started row would fail the backup that it waits for. */
+  cancel({ state, revision, ...row }: Split, to: number): Promise<boolean> {
+    const name = state === 'waiting' ? PENDING : STARTED
+    return this.#table.commitIf(
+      new Map([[name, revision]]),
+      new Map([[name, name === PENDING ? undefined : { ...row, to, isCancelled: true }]]),
+    )
   }
 
   finish({ state: _, revision, ...row }: Split, finishedMs: number): Promise<boolean> {

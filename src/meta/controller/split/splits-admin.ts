@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes that start an online split and show its progress.
+// Admin routes that start and cancel an online split, and show its progress.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
@@ -25,6 +25,7 @@ const STATUS = z
         from: z.number().int(),
         to: z.number().int(),
         force: z.boolean(),
+        cancelled: z.boolean().optional().describe('The split ends, or has ended, after the group that was being divided.'),
         requestedAt: TIME,
         finishedAt: TIME.optional(),
       })
@@ -58,6 +59,20 @@ export function splitRoutes(splits: GroupSplits): readonly ApiRoute[] {
         return await list()
       },
     ),
+    route(
+      {
+        ...common,
+        method: 'delete',
+        summary: 'Cancel the active split. The groups that it has added stay',
+        role: 'admin',
+        failures: [ERROR_CODES.conflict],
+        risk: 'none',
+      },
+      async () => {
+        await splits.cancel()
+        return await list()
+      },
+    ),
   ]
 }
 
@@ -68,6 +83,7 @@ const toResponse = ({ split, ...status }: SplitStatus): z.input<typeof STATUS> =
     from: split.from,
     to: split.to,
     force: split.force,
+    cancelled: split.isCancelled,
     requestedAt: formatRfc3339(split.requestedMs),
     finishedAt: split.finishedMs === undefined ? undefined : formatRfc3339(split.finishedMs),
   },

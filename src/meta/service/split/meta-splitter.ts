@@ -72,8 +72,12 @@ export class MetaSplitter implements GroupSplitter {
     return { groups, step: { ...ids, phase: sectionAt(kind, position).phase, movedRows: state.movedRows } }
   }
 
-  async refusal(): Promise<string | undefined> {
-    return this.#refusalOf(this.#nextSplit())
+  async refusal({ to }: SplitRequest): Promise<string | undefined> {
+    const { kind, catalogue, router } = this.#options
+    const { groups } = catalogue.countOf(kind)
+    const parents = new Set(Array.from({ length: to - groups }, (_, at) => router.groups[router.tree.splitInto(groups + at).parent]))
+    const obstacles = await Promise.all([...parents].flatMap((parent) => (parent === undefined ? [] : obstacleIn(parent))))
+    return this.#refusalOf(this.#nextSplit()) ?? obstacles.find((obstacle) => obstacle !== undefined)
   }
 
   async advance({ to }: SplitRequest): Promise<boolean> {
@@ -145,4 +149,9 @@ export class MetaSplitter implements GroupSplitter {
     if (group === undefined) throw new PlatformError(ERROR_CODES.notReady, `this node is still opening a new ${kind} group; try again`)
     return group
   }
+}
+
+async function obstacleIn(parent: GroupClient): Promise<string | undefined> {
+  const answers = await readSplitState(parent).then(() => true, ignoreFailure)
+  return answers ? undefined : `group ${parent.keys.group} has no leader, and the split needs it: start its nodes`
 }

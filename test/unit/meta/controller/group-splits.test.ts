@@ -40,6 +40,7 @@ async function cluster() {
         gauges.set(`${node} ${name} ${labels?.kind}`, read),
     }
     const view = {
+      supportsFormat10: true,
       tables: meta.another(() => false).tables,
     }
     const nodes = new AllNodes(node, clock, { ...mesh.endpoint(node), others: () => [3 - node] } as never)
@@ -82,6 +83,17 @@ describe('a split request', () => {
     state.refusal = 'not today'
     await assert.rejects(one.request(data(4)), /not today/)
     assert.deepEqual(await status(), [2, undefined, undefined])
+  })
+
+  it('can be cancelled while it waits, without failing the snapshot that it waits for', async () => {
+    const { one, two, pass, status } = await cluster()
+    const hold = await two.hold('snapshot')
+    await one.request(data(4))
+    await one.cancel()
+    await hold.verify()
+    hold.release()
+    await pass(2000)
+    assert.deepEqual(await status(), [1, undefined, undefined])
   })
 
   it('wins against a concurrent one, or names it', async () => {
@@ -152,7 +164,7 @@ describe('splits and backups', () => {
 })
 
 it('a split of stripes needs force while a tenant is suspended, whose readers are unknown', async () => {
-  const local = { splitter: { isRunning: true }, lineage: { unorderedReaders: async () => [] } }
+  const local = { splitter: { isRunning: true, obstacle: async () => undefined }, lineage: { unorderedReaders: async () => [] } }
   const refusal = (state: 'active' | 'suspended', force: boolean) => {
     const tenants = { all: () => [{ id: 1, name: 'acme', state, isUsed: true, createdAtMs: 0, settings: {} }] }
     return clusterStripeSplitter(new AllNodes(1, new HandClock()), local as never, tenants).refusal({ kind: 'stripes', to: 2, force })
