@@ -32,9 +32,13 @@ export class DedicatedLogLimit {
     refused.add(1)
     if (this.#hasWarned) return false
     this.#hasWarned = true
-    logger.log('warn', 'there are as many independent logs as engine.independent_logs_max allows: further topics share a log', {
-      logs: existing,
-    })
+    logger.log(
+      'warn',
+      'there are as many independent logs as engine.independent_logs_max allows: further topics share a log, and new messages can overtake their backlog once they get their own',
+      {
+        logs: existing,
+      },
+    )
     return false
   }
 }

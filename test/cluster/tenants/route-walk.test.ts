@@ -69,6 +69,7 @@ const creations = (name: string, value: string): Readonly<Record<string, unknown
   'PUT /rules/{name}': { permission: 'deny', action: 'publish', topics: [`denied/${value}`] },
   'PUT /topic-settings/{name}': { settings: { filter: `kept/${name}/${value}`, max_age: '1h' } },
   'PATCH /topic-settings/{name}': { settings: { max_qos: 1 } },
+  'POST /handovers/force': { filter: `kept/${name}` },
   'POST /schemas/{name}': { type: 'json', schema: schema(value) },
   'PUT /connectors/{name}': { settings: sink(value) },
   'POST /kafka/views': { name: `view-${name}`, filter: `viewed/${value}` },

@@ -9,6 +9,7 @@ import { ENGINE_MUTANTS } from './engine-mutants.ts'
 import { EXTERNAL_MUTANTS } from './external-mutants.ts'
 import { FEED_MUTANTS } from './feed-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
+import { HANDOVER_MUTANTS } from './handover-mutants.ts'
 import { KAFKA_MUTANTS } from './kafka-mutants.ts'
 import { LINK_MUTANTS } from './link-mutants.ts'
 import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
@@ -47,6 +48,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXTERNAL_MUTANTS,
   ...LINK_MUTANTS,
   ...OPERATION_MUTANTS,
+  ...HANDOVER_MUTANTS,
 ]
 
 function flagsOf({ hunt, scenario }: Mutant): readonly string[] {

@@ -41,6 +41,7 @@ async function change({ admin, random, workload }: OperationContext, isUndo: boo
     inherit: true,
     storage: random.pick(['rocksdb', 'segment']),
     model: mayBeIndependent && random.chance(0.25) ? 'independent' : 'shared',
+    ...(random.chance(0.15) && { model: 'shared', order_by: [] }),
   }
   const attempt = isUndo
     ? await admin.attempt('DELETE /topic-settings/{name}', { params })

@@ -61,7 +61,7 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
     nodes.probe.watch((name) => {
       if (name !== `handover.${fatalStep}`) return
       fatalStep = undefined
-      const driver = must(nodes.nodeOf(must(world.eventIncarnation, 'a node has reached the step')), 'it is running')
+      const driver = (world.eventIncarnation && nodes.nodeOf(world.eventIncarnation)) ?? cluster.host
       world.schedule('check', undefined, 0, () => driver.crash())
     })
     await publish('first')

@@ -137,7 +137,7 @@ it("the CLI shows the node's groups, client and topic rates, and a topic's store
   assert.match(topics, /^noise\/b +[\d.]+ /m)
   assert.match(await done('clients', 'show', 'noisy'), /^messages +sent 0, received \d+, sentRate 0, receivedRate [\d.]+$/m)
   await client.endAsync()
-  assert.match(await done('topics', 'show', 'noise/b'), /^noise\/b +segment .* no +41\d\d$/m)
+  assert.match(await done('topics', 'show', 'noise/b'), /^noise\/b +segment .* no +4098$/m)
   assert.match(await done('topics', 'tree', 'noise/'), /^noise\/b +no +0 .* text$/m)
   const unstored = await ctl('topics', 'show', 'noise/a')
   assert.match(unstored.stderr, /no messages of 'noise\/a' are stored; QoS 0 messages/)
