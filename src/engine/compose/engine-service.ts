@@ -11,7 +11,7 @@ import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
-import type { EngineClient, LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { EngineClient, LogDescription, LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { PackedFormat } from '#contract/client/partition-client'
 import { STAMP_BYTES } from '#contract/record/external-record'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
@@ -42,6 +42,7 @@ import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { Unpacker } from '../log/read/unpacker.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
+import type { StripeDeps } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { tenantOf } from '../log/tenant-name.ts'
 import { stripeHash } from '../log/topic/topic-hash.ts'
@@ -151,17 +152,8 @@ export class EngineService implements Component {
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
-    const isUpgraded = (): boolean => meta.isUpgraded === true
-    const create: LogLifecycle['create'] = (log) => {
-      const stripe = new Stripe(log.id, log.storage, stripeDepsOf(shares, log, listeners.inMemory), this.intakeEpochs)
-      stripe.moved.hashOf = (topic) => stripeHash(topic, log.orderBy, isUpgraded())
-      return stripe
-    }
-    this.#table = new LogTable(
-      options.stripes,
-      (id, storage) => (cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' })),
-      isUpgraded,
-    )
+    const { table, create } = this.#createTable(meta, (log) => stripeDepsOf(shares, log, listeners.inMemory), cluster !== undefined)
+    this.#table = table
     this.#retentionIntervalMs = options.retentionIntervalMs
     const holds = holdSourcesOf(this.#table, () => this.#views)
     this.#retention = new RetentionPlans(options.topics, { ...holds, clock: ports.clock, metricsOf }, segments)
@@ -447,6 +439,19 @@ export class EngineService implements Component {
   /** The local replicas, except those of logs still being created. */
   #serving(): readonly Stripe[] {
     return this.#table.all.filter(({ isHeld }) => !isHeld)
+  }
+
+  /** In a cluster, the durable stripes are opened once their hosts are known. */
+  #createTable(meta: EngineMeta, depsOf: (log: LogDescription) => StripeDeps, isCluster: boolean) {
+    const isUpgraded = (): boolean => meta.isUpgraded === true
+    const create: LogLifecycle['create'] = (log) => {
+      const stripe = new Stripe(log.id, log.storage, depsOf(log), this.intakeEpochs)
+      stripe.moved.hashOf = (topic) => stripeHash(topic, log.orderBy, isUpgraded())
+      return stripe
+    }
+    const createInitial = (id: LogId, storage: StorageType): Stripe | undefined =>
+      isCluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' })
+    return { table: new LogTable(this.#options.stripes, createInitial, isUpgraded), create }
   }
 
   #unreplicated(stripes: readonly Stripe[]): readonly Stripe[] {
