@@ -8,7 +8,7 @@ import { LazyMap } from '#base/collection/lazy-map'
 import { expiryTime } from '#base/port/clock'
 import { type Access, type ClientScope, DeliverySample, type MessageSpans, traceparentIn } from '#broker'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
-import { exactly, type Loss } from '#contract/client/loss'
+import type { Loss } from '#contract/client/loss'
 import type { RetainedValue } from '#contract/client/meta-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import { isCopyTopic } from '#contract/record/copy-origin'
@@ -404,8 +404,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     events.emit('messageDropped', this.clientId, { reason, count })
   }
 
-  removed(count: number): void {
-    reportRemoved(this, exactly(count))
+  removed(records: number, isExact: boolean): void {
+    reportRemoved(this, { records, isExact })
   }
 
   missed(log: LogId, from: Position, to: Position, lost: Loss): void {
