@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Brings a tenant's stored placement plan in line with its settings, one handover at a time, and maintains the boundaries. It has no timer
 // while the plans are equal and no boundary has sources.
+
 import { Backoff } from '#base/async/backoff'
 import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
@@ -10,6 +11,7 @@ import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
+import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { Boundary } from '#contract/client/handover-client'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { type PlacementPlan, Placements } from '#contract/topic/placement'
@@ -101,12 +103,23 @@ export class Handovers implements Component {
     return [`${due.move} still use their previous storage: ${due.obstacle}; see robustmq ctl topics handovers`]
   }
 
+  rollbackRisks(): readonly string[] {
+    const shifted = this.#table.state?.boundaries.filter(({ firstOffset }) => firstOffset > 0) ?? []
+    return shifted.map(
+      ({ move }) => `${new TopicMove(move)} have changed their storage: backlogs would be reordered, and replay offsets fall`,
+    )
+  }
+
   /** Call when the result of `plan` may have changed. */
   replan(): void {
     if (this.#local === undefined) return
     const plan = this.#deps.plan()
     if (this.#table.nameOf(plan) === this.#table.nameOf(this.#local.wanted.plan)) return
-    this.#local.wanted = new Placements(plan)
+    const wanted = new Placements(plan)
+    const unordered = this.isCoordinated ? undefined : TopicMove.between(this.#local.wanted, wanted)
+    if (unordered !== undefined)
+      this.#deps.ports.logger.log('warn', `${unordered} change their logs; ${needsFinalizing('an ordered handover')}`)
+    this.#local.wanted = wanted
     this.#retries.reset()
     this.#wake()
   }
