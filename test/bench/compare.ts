@@ -17,6 +17,7 @@ import { Contenders } from './table/contenders.ts'
 import { FLEET_ROWS } from './table/fleet-rows.ts'
 import { KAFKA_ROWS } from './table/kafka-rows.ts'
 import { BATCH_ROWS, NODE_ROWS, SCATTERED_ROWS } from './table/message-rows.ts'
+import { OVERLOAD_ROWS } from './table/overload-rows.ts'
 import { median, type Readings, type Row } from './table/row.ts'
 import { WORKER_ROWS } from './table/worker-rows.ts'
 
@@ -40,6 +41,7 @@ const ROWS: readonly Row[] = [
   ...AMQP_ROWS,
   ...KAFKA_ROWS,
   ...WORKER_ROWS,
+  ...OVERLOAD_ROWS,
 ]
 
 const { values, positionals } = parseArgs({
