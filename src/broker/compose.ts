@@ -99,7 +99,7 @@ export interface MessagingServices extends Omit<Messaging, 'publisher' | 'retain
 }
 
 /** The open connections, the incarnation that owns them, and the budgets for their time and memory. */
-export interface NetworkServices extends Pick<NodeResources, 'identity' | 'membership' | 'heapBudget' | 'stalls'> {
+export interface NetworkServices extends Pick<NodeResources, 'identity' | 'membership' | 'heapBudget' | 'stalls' | 'logins'> {
   readonly memoryBudget: MemoryBudget
   readonly connections: ConnectionRegistry
   /** The connected clients that have a session, by client id. */
@@ -154,7 +154,7 @@ export function composeShared(
   const config = currentConfig()
   const refusals = new RefusalLog(clock, logger)
   const claims = claimsOf(deps.tenancy, currentConfig)
-  const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config, claims.own), claims)
+  const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config, claims.own), claims, node.logins)
   const deferredPermissions = new DeferredPermissions(security, refusals, nodes, config.roles.includes('broker'))
   const gauges = gaugesOf(
     sessionCounts,
@@ -211,7 +211,7 @@ const claimsOf = (tenancy: BrokerTenancy, config: () => Config): TenantClaims =>
 
 function composeNetwork(
   { ports: { clock }, nodes, meta }: BrokerDeps,
-  { node: { identity, membership, heapBudget, stalls, diskAlarm }, memoryBudget }: BrokerState,
+  { node: { identity, membership, heapBudget, stalls, logins, diskAlarm }, memoryBudget }: BrokerState,
   { publisher, delayed, fanOut }: Messaging,
 ): NetworkServices {
   const clients = new ConnectedClients(clock)
@@ -221,6 +221,7 @@ function composeNetwork(
     heapBudget,
     memoryBudget,
     stalls,
+    logins,
     clients,
     allClients: new AllClients(TENANT, nodes, meta, clients),
     connections: new ConnectionRegistry(clock),

@@ -50,6 +50,7 @@ export {
 export type { Exchange } from './security/authenticator.ts'
 export { BanList } from './security/ban-list.ts'
 export { expandVariables, GrantIndex, Grants, type Permission, patternOf } from './security/grants.ts'
+export { type Dropped, type LoginClient, SLOW_LOGIN_MS } from './security/login-queue.ts'
 export { LoginThrottle } from './security/login-throttle.ts'
 export type { StoredRule } from './security/managed-security.ts'
 export { PERMISSIONS_ORDER, type PermissionRecord, type TopicPermission, type VhostPermission } from './security/permission-record.ts'

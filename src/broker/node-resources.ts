@@ -14,6 +14,7 @@ import { MemoryAlarm } from './alarm/memory-alarm.ts'
 import { Membership } from './membership.ts'
 import { MemoryBudget } from './network/memory-budget.ts'
 import { WriteStalls } from './network/write-stall.ts'
+import { LoginQueue } from './security/login-queue.ts'
 import { MessageSpans } from './telemetry/message-spans.ts'
 import { SpanExporter } from './telemetry/span-exporter.ts'
 import { ClusterSecurity } from './tenant/cluster-security.ts'
@@ -38,6 +39,7 @@ export class NodeResources {
   readonly heapBudget: HeapBudget
   readonly memoryBudget: MemoryBudget
   readonly stalls: WriteStalls
+  readonly logins: LoginQueue
   /** Undefined while messages are not traced. */
   readonly telemetry: Telemetry | undefined
   /** Undefined on a single node. */
@@ -66,6 +68,7 @@ export class NodeResources {
     this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapBudget, logger, alarms, limits.memoryHigh, queuedBytes)
     this.memoryBudget = new MemoryBudget(clock, () => this.memoryAlarm.budgetBytes, mqtt.writeQueueTotal)
     this.stalls = new WriteStalls(clock, () => this.#config.mqtt.writeStallTimeout)
+    this.logins = new LoginQueue(clock, ports.metrics)
     this.membership = liveness && new Membership(liveness, () => this.#failOver(), logger, ports.crash)
   }
 

@@ -6,6 +6,7 @@ import { isLoopback } from '#base/address'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
 import type { Credentials, Exchange } from '../security/authenticator.ts'
+import type { LoginClient } from '../security/login-queue.ts'
 import type { AccountStatus, LoginStep, LoginVerdict } from '../security/security.ts'
 import type { Account } from '../security/user-table.ts'
 import type { ClientScope, ScopeClient } from './client-scope.ts'
@@ -22,7 +23,7 @@ export interface SaslDeps {
 }
 
 /** The connection that is being authenticated. */
-export interface SaslPeer extends ScopeClient {
+export interface SaslPeer extends ScopeClient, Partial<LoginClient> {
   /** The remote IP address. */
   readonly address: string
   readonly isTls: boolean
@@ -52,7 +53,7 @@ interface Choice {
 const SCRAM = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 const NOTHING = Buffer.alloc(0)
 
-export class SaslLogin {
+export class SaslLogin implements LoginClient {
   readonly #deps: SaslDeps
   readonly #peer: SaslPeer
   #choice: Choice | undefined
@@ -89,6 +90,14 @@ export class SaslLogin {
   get isAdmissible(): boolean {
     if (this.#scope !== undefined) return true
     return this.#choice === undefined && (this.#deps.scopes.security.allowsAnonymous(DEFAULT_ADMISSION) || this.#certified !== undefined)
+  }
+
+  get hasLeft(): boolean {
+    return this.#isClosed || this.#peer.hasLeft === true
+  }
+
+  get cannotRetry(): boolean {
+    return this.#peer.cannotRetry === true
   }
 
   /** Whether a mechanism is chosen and its exchange not over. */
@@ -177,6 +186,11 @@ export class SaslLogin {
     this.#scope?.close()
   }
 
+  /** Only a connection's first login waits in the login queue. */
+  get #queued(): LoginClient | undefined {
+    return this.#scope === undefined ? this : undefined
+  }
+
   get #certified(): Account | undefined {
     return this.#deps.scopes.security.accountOf(this.#peer.certificate, DEFAULT_ADMISSION)
   }
@@ -198,7 +212,12 @@ export class SaslLogin {
     if (isAnonymous && !security.claims.needsVerification(claimOfSecret(secret), DEFAULT_ADMISSION))
       return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
     if (userName === '' && security.claims.isForeign(claimOfSecret(secret), DEFAULT_ADMISSION)) return refusalOf({ kind: 'refused' })
-    const verdict = await security.login({ userName, password, proves, clientId, address: this.#peer.address }, DEFAULT_ADMISSION)
+    const verdict = await security.login(
+      { userName, password, proves, clientId, address: this.#peer.address },
+      DEFAULT_ADMISSION,
+      this.#queued,
+    )
+    if (verdict.kind === 'busy' && this.hasLeft) return LEFT
     if (verdict.kind !== 'accepted') return refusalOf(verdict)
     if (onBehalfOf !== '' && security.userNameOf(onBehalfOf) !== verdict.account.userName)
       return refused('its client wants to act for another user')
@@ -211,7 +230,8 @@ export class SaslLogin {
     const isFirst = exchange.userName === undefined && security.claims.hasOtherTenants
     if (isFirst && security.claims.isForeign(claimOfMessage(exchange.method, message), DEFAULT_ADMISSION))
       return refusalOf({ kind: 'refused' })
-    const step = await security.step(exchange, message, this.#peer.address)
+    const step = await security.step(exchange, message, this.#peer.address, DEFAULT_ADMISSION, this.#queued)
+    if (step.kind === 'busy' && this.hasLeft) return LEFT
     this.#claimedName = exchange.userName
     if (step.kind === 'challenge') return { kind: 'challenge', data: step.data ?? NOTHING }
     if (step.kind !== 'accepted') return refusalOf(step)
@@ -239,6 +259,8 @@ export class SaslLogin {
 }
 
 const refused = (why: string): LoginRefusal => ({ kind: 'refused', why })
+
+const LEFT: LoginRefusal = Object.freeze({ ...refused('its client has left before its login was checked'), isRetriable: true })
 
 const REVOCATIONS: Readonly<Record<Exclude<AccountStatus, 'good'>, string>> = Object.freeze({
   removed: 'its user may not connect any more',

@@ -86,6 +86,10 @@ export class LinkClient implements Departing, ScopeClient {
     return this.scope?.principal.userName
   }
 
+  get hasLeft(): boolean {
+    return this.#isClosed
+  }
+
   /** On success, `scope` and `userName` are set. */
   async login({ link: clientId, username, password = '', filters }: LinkLogin): Promise<LinkRefusal | undefined> {
     const scopes = this.#scopes
@@ -181,7 +185,7 @@ export class LinkClient implements Departing, ScopeClient {
   ): Promise<Account | LinkRefusal> {
     const { userName } = claimed
     if (userName === undefined) return permanent('a link needs a user name, or a certificate that names a user')
-    const verdict = await this.#scopes.security.login({ ...claimed, userName, password: Buffer.from(password) }, this.#admission)
+    const verdict = await this.#scopes.security.login({ ...claimed, userName, password: Buffer.from(password) }, this.#admission, this)
     if (verdict.kind === 'accepted') return verdict.account
     const isWrong = verdict.kind === 'refused' || verdict.kind === 'distrusted'
     return isWrong ? WRONG_PASSWORD : transient('the password cannot be checked now')

@@ -27,6 +27,7 @@ import { AuthenticatorChain, type ChainVerdict } from './authenticator-chain.ts'
 import { type Ban, BanList } from './ban-list.ts'
 import { CallbackAccess } from './callback-access.ts'
 import { FailureLog } from './failure-log.ts'
+import { type Dropped, type LoginClient, LoginQueue } from './login-queue.ts'
 import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './login-throttle.ts'
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
 import { startScram } from './scram/scram-exchange.ts'
@@ -90,6 +91,7 @@ export class Security {
   readonly #logger: Logger
   readonly #secret: Buffer
   readonly #throttle: LoginThrottle
+  readonly #logins: LoginQueue
   readonly #passwords: PasswordAuthenticator
   readonly #sources: SourceSet
   readonly #failures: FailureLog
@@ -98,7 +100,14 @@ export class Security {
   #users: UserTable
   #bans = new BanList([])
 
-  constructor(ports: SecurityPorts, metrics: SecurityMetrics, settings: SecuritySettings, claims = new TenantClaims()) {
+  constructor(
+    ports: SecurityPorts,
+    metrics: SecurityMetrics,
+    settings: SecuritySettings,
+    claims = new TenantClaims(),
+    logins = new LoginQueue(ports.clock),
+  ) {
+    this.#logins = logins
     this.claims = claims
     this.metrics = metrics
     this.#ports = ports
@@ -230,7 +239,7 @@ export class Security {
   }
 
   /** Checks user name and password, or a token. */
-  async login(given: Credentials, admission: ListenerAdmission): Promise<LoginVerdict> {
+  async login(given: Credentials, admission: ListenerAdmission, client?: LoginClient): Promise<LoginVerdict> {
     if (this.claims.isForeign(given, admission)) return this.#count({ kind: 'refused' })
     const credentials = { ...given, userName: this.userNameOf(given.userName) }
     const { userName, address } = credentials
@@ -242,7 +251,12 @@ export class Security {
     if (turn !== 'go') return this.#count({ kind: turn === 'busy' ? 'busy' : 'throttled' })
     let outcome: AttemptOutcome = 'undecided'
     try {
-      const verdict = this.#revalidate(await this.#chainOf(order).check(credentials), admission)
+      // A hung source must not delay the built-in users.
+      const isBuiltIn = this.#sources.size > 0 && this.#users.find(userName) !== undefined
+      const check = (): Promise<ChainVerdict> => this.#chainOf(order).check(credentials)
+      const checked = await this.#queued(`${lane} ${isBuiltIn}`, client, check, waitingMax)
+      if (typeof checked === 'string') return this.#dropped(checked)
+      const verdict = this.#revalidate(checked, admission)
       outcome = outcomeOf(verdict)
       return this.#count(verdict)
     } finally {
@@ -259,17 +273,35 @@ export class Security {
   }
 
   /** One step of an exchange, under the same limits as passwords. */
-  async step(exchange: Exchange, data: Buffer | undefined, address: string, admission = DEFAULT_ADMISSION): Promise<LoginStep> {
+  async step(
+    exchange: Exchange,
+    data: Buffer | undefined,
+    address: string,
+    admission = DEFAULT_ADMISSION,
+    client?: LoginClient,
+  ): Promise<LoginStep> {
     try {
       const { userName } = exchange
       if (userName !== undefined) return await this.#proof(exchange, userName, data, address, admission)
-      const step = await exchange.respond(data)
+      // Only the first step can derive a key.
+      const step = await this.#queued(exchange.method, client, () => exchange.respond(data), this.#settings.passwordQueueMax)
+      if (typeof step === 'string') return this.#dropped(step)
       const isBlocked = exchange.userName !== undefined && this.#throttle.isBlocked(address, exchange.userName)
       return isBlocked ? this.#count({ kind: 'throttled' }) : step
     } catch (error) {
       if (isPlatformError(error, ERROR_CODES.quotaExceeded)) return this.#count({ kind: 'busy' })
       throw error
     }
+  }
+
+  /** `client` is undefined for a connected client that renews its login, which does not wait behind new ones. */
+  #queued<T>(lane: string, client: LoginClient | undefined, check: () => Promise<T>, waitingMax: number): Promise<T | Dropped> {
+    return client === undefined ? check() : this.#logins.run(`${this.claims.own} ${lane}`, client, check, waitingMax)
+  }
+
+  /** A client that has left does not count as refused. */
+  #dropped(reason: Dropped): { readonly kind: 'busy' } {
+    return reason === 'left' ? { kind: 'busy' } : this.#count({ kind: 'busy' })
   }
 
   /** Verifies the client's proof. Only this step counts as a login attempt. */

@@ -4,6 +4,7 @@
 import type { Socket } from 'node:net'
 import { must } from '#base/assert'
 import type { Channel, ChannelHandler, ClientCertificate, Transport } from '#base/port/network'
+import { unwatchPaused, watchPaused } from './paused-sockets.ts'
 import { destroySocket, remoteOf } from './socket.ts'
 import { pauseSocket, readShared, sharedReader } from './socket-input.ts'
 import { SocketOutput } from './socket-output.ts'
@@ -93,10 +94,13 @@ export class SocketChannel implements Channel {
   }
 
   pause(): void {
-    if (!this.#ending) pauseSocket(this.#socket)
+    if (this.#ending) return
+    pauseSocket(this.#socket)
+    watchPaused(this.#socket)
   }
 
   resume(): void {
+    unwatchPaused(this.#socket)
     this.#socket.resume()
   }
 
@@ -143,6 +147,7 @@ export class SocketChannel implements Channel {
 
   static closed(channel: SocketChannel): void {
     clearTimeout(channel.#grace)
+    unwatchPaused(channel.#socket)
     channel.#output.discard()
     handlerOf(channel.#handler).onClose(channel.#error)
   }

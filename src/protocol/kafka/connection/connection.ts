@@ -63,6 +63,8 @@ const SHUTDOWN_MS_MAX = 2_000
 const THROTTLE_MS_MAX = 5 * 60_000
 /** The only request whose response is commonly megabytes. */
 const FETCH_KEY = 1
+/** The heartbeats of classic, consumer and share groups. A quota must not cost a client its membership. */
+const HEARTBEAT_KEYS: readonly number[] = [12, 68, 76]
 /** Limit on client-supplied strings in log lines. */
 const LOGGED_LENGTH_MAX = 256
 
@@ -133,6 +135,15 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
 
   get isClosed(): boolean {
     return this.#isClosed
+  }
+
+  get hasLeft(): boolean {
+    return this.#isClosed && !this.cannotRetry
+  }
+
+  /** A request behind the login may be a Produce with acks=0. */
+  get cannotRetry(): boolean {
+    return this.#isClosed && this.#receiver.frames.nextKey !== undefined
   }
 
   whenClosed(closed: () => void): () => void {
@@ -284,7 +295,7 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
     if (this.#isEnding || this.#isYielding || !this.#checkSize()) return false
     const key = this.#receiver.frames.nextKey
     // After EOF only buffered requests remain, and a pause could outlast the time allowed for them.
-    if (key === undefined || (this.#receiver.isThrottled && !this.#isClosed)) return false
+    if (key === undefined || (this.#receiver.isThrottled && !this.#isClosed && !HEARTBEAT_KEYS.includes(key))) return false
     const last = this.#inFlight.at(-1)
     if (last !== undefined) {
       const { dispatcher, requestPool } = this.#deps

@@ -20,6 +20,7 @@ export {
 } from './packet.ts'
 export { summarizePackets } from './packet-summary.ts'
 export { PropertyCursor } from './property.ts'
+export { countPackets } from './read/frame.ts'
 export { PacketReader, READER_LIMITS, type ReaderLimits } from './read/reader.ts'
 export { connackReturnCode, isFailure, REASON, RETURN_CODE, subackReturnCode } from './reason-code.ts'
 export {

@@ -11,6 +11,7 @@ import {
   type Claim,
   claimOfMessage,
   type Exchange,
+  type LoginClient,
   type LoginStep,
   type LoginVerdict,
   type Principal,
@@ -21,7 +22,7 @@ import { type AuthPacket, type ConnectPacket, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 
 /** What authentication needs of the connection. */
-export interface AuthChannel {
+export interface AuthChannel extends LoginClient {
   sendAuth(reasonCode: number, method: string, data: Buffer | undefined): void
   /** Resumes reading before the session exists, to receive the client's next AUTH. */
   awaitAuth(): void
@@ -106,6 +107,7 @@ export class Authentication {
     const { authenticationMethod: method, userName } = packet
     const admission =
       method === undefined ? await this.#admitByPassword(packet, clientId) : await this.#admitByExchange(method, packet, clientId)
+    if (admission === BUSY && this.#channel.hasLeft) return LEFT
     if (admission.kind === 'admitted') this.#access = admission.access
     // A server-assigned id differs every time, so it is not logged.
     else if (admission.kind === 'refused')
@@ -151,7 +153,7 @@ export class Authentication {
     }
     if (!this.#accepts('password')) return NO_PASSWORDS
     const credentials = { userName, password, clientId, address: this.#address }
-    const verdict = await security.login(credentials, this.#admission)
+    const verdict = await security.login(credentials, this.#admission, this.#queued)
     return verdict.kind === 'accepted' ? this.#admitted(clientId, verdict.account, undefined) : refusalOf(verdict)
   }
 
@@ -205,7 +207,7 @@ export class Authentication {
     const secret = looksLikeToken(data) ? { password: Buffer.from(data), onBehalfOf: '' } : readBearer(data)
     if (secret === undefined) return NO_EXCHANGE
     const { password, onBehalfOf } = secret
-    const verdict = await this.#security.login({ userName: '', password, clientId, address: this.#address }, this.#admission)
+    const verdict = await this.#security.login({ userName: '', password, clientId, address: this.#address }, this.#admission, this.#queued)
     if (verdict.kind !== 'accepted') return refusalOf(verdict)
     return onBehalfOf === '' || this.#security.userNameOf(onBehalfOf) === verdict.account.userName ? verdict : OTHER_USER
   }
@@ -215,7 +217,7 @@ export class Authentication {
     try {
       let data = first
       for (let round = 0; round < ROUNDS_MAX; round++) {
-        const step = await this.#security.step(exchange, data, this.#address, this.#admission)
+        const step = await this.#security.step(exchange, data, this.#address, this.#admission, this.#queued)
         if (step.kind !== 'challenge') return step
         const answer = this.#ended ? undefined : await this.#challenge(exchange.method, step.data)
         if (answer === undefined) return { kind: 'invalid', why: 'the client left' }
@@ -230,8 +232,8 @@ export class Authentication {
   #logRefusal(refusal: Refused, clientId: string | undefined, userName: string | undefined): void {
     // A client that disconnected during the exchange was not refused.
     if (this.#ended) return
-    // A failed authentication source affects all clients, so its log line is rate-limited as one.
-    const concerned = refusal === UNCHECKED ? '' : undefined
+    // Overload or a failed authentication source affects all clients, so its log line is rate-limited as one.
+    const concerned = refusal === UNCHECKED || refusal === BUSY ? '' : undefined
     this.#refusals.refused({ clientId, address: this.#address }, refusal.why, { user: userName }, concerned)
   }
 
@@ -247,6 +249,11 @@ export class Authentication {
   #admitted(clientId: string, account: Account | undefined, proof: ServerProof | undefined): Admission {
     const principal: Principal = { clientId, userName: account?.userName, address: this.#address, listener: this.#admission.name }
     return { kind: 'admitted', access: this.#security.accessOf(principal, account, this.#admission), proof }
+  }
+
+  /** Re-authentication does not wait in the login queue. */
+  get #queued(): LoginClient | undefined {
+    return this.#access === undefined ? this.#channel : undefined
   }
 
   #accepts(authenticator: string): boolean {

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Handles CONNECT (MQTT 5 section 3.1): checks the packet, then opens or takes over the session in the meta service and resumes it.
 
-import type { Access, ClientScope, Principal, ScopeClient } from '#broker'
-import type { OpenedSession } from '#contract/client/meta-client'
+import type { Access, ClientScope, LoginClient, Principal, ScopeClient } from '#broker'
 import { type ExpirySeconds, type Session, TENANT, type Will } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
 import { type MqttContext, PROTOCOL_NAME } from '../context.ts'
 import { sessionStorageOf } from '../memory/storage-rules.ts'
+import type { OverdueWill } from '../presence/overdue-will.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
+import { hasCancelledWill, mayOvertake, retryOverdue, settlePrevious } from './previous-will.ts'
 import { resumeSession } from './resume-session.ts'
 import { mayTakeOver, openOwnSession } from './session-ownership.ts'
 import { moveToMemory, planResume, planWithoutState } from './session-storage.ts'
@@ -20,6 +21,10 @@ export interface Accepted {
   readonly present: boolean
   /** The granted interval, which may be less than the requested one. */
   readonly expirySeconds: ExpirySeconds
+  /** The will message applies even if the client gets no CONNACK. */
+  readonly keepsWill: boolean
+  /** The connection stops it when it ends. */
+  readonly overdueWill: OverdueWill | undefined
 }
 
 /** Random bytes in a server-assigned client id. */
@@ -132,13 +137,15 @@ export async function openSession(
   packet: ConnectPacket,
   scope: ClientScope,
   listener: string,
-): Promise<Accepted | number> {
+  client: LoginClient,
+): Promise<Accepted | number | 'left'> {
   const { meta, quota } = context
   const stored = await meta.sessionRecord({ tenant: TENANT, clientId: scope.principal.clientId })
+  if (client.hasLeft) return 'left'
   const reservation = stored === undefined && quota !== undefined ? await quota.reserve('sessions') : undefined
   if (quota !== undefined && reservation?.count === 0) return refuseForQuota(context, scope.principal, quota.refuse('sessions'))
   try {
-    return (await openOver(stored, context, link, packet, scope, listener)) ?? REASON.clientIdentifierNotValid
+    return (await openOver(stored, context, link, packet, scope, listener, client)) ?? REASON.clientIdentifierNotValid
   } finally {
     reservation?.release()
   }
@@ -152,7 +159,8 @@ async function openOver(
   packet: ConnectPacket,
   scope: ClientScope,
   listener: string,
-): Promise<Accepted | undefined> {
+  client: LoginClient,
+): Promise<Accepted | 'left' | undefined> {
   const { access } = scope
   const { config, memorySessions } = context
   const { clientId, userName } = access.principal
@@ -164,7 +172,9 @@ async function openOver(
       ? planWithoutState(packet.cleanStart, inMemory)
       : await planResume(context, stored, inMemory, expirySeconds > 0 && !inMemory)
   const { cleanStart, memory } = plan
-  const nowMs = await context.offlineSessions.prepareOpen(stored, cleanStart)
+  const will = willToStore(context, packet, access)
+  const nowMs = await context.offlineSessions.prepareOpen(stored, cleanStart, (due, isKept) => mayOvertake(will, due, isKept))
+  if (client.hasLeft) return 'left'
   if (cleanStart) await context.shares.ending(clientId)
   const request = {
     tenant: TENANT,
@@ -173,36 +183,25 @@ async function openOver(
     cleanStart,
     ...(memory && { memory }),
     expirySeconds,
-    will: willToStore(context, packet, access),
+    will,
     nowMs,
     // A quota counts the stored sessions.
     isFirst: stored === undefined && context.membership === undefined && context.quota === undefined,
   }
-  let opened = await openOwnSession(context, request, access, stored?.user)
+  const opened = await openOwnSession(context, request, access, stored?.user)
   if (opened === undefined) return undefined
   if (cleanStart && !packet.cleanStart && stored !== undefined && stored.expirySeconds > 0) memorySessions.reportLost(stored)
+  const keepsWill = hasCancelledWill(opened)
   try {
     const state = opened.present && opened.session.holder !== undefined ? await moveToMemory(context, opened, plan) : undefined
-    opened = await settlePrevious(context, opened)
-    const session = await resumeSession(context, link, opened, scope, Math.min(packet.receiveMaximum, config.inflightMax), state)
-    return { session, present: opened.present, expirySeconds }
+    const settled = await settlePrevious(context, opened)
+    const session = await resumeSession(context, link, settled, scope, Math.min(packet.receiveMaximum, config.inflightMax), state)
+    return { session, present: opened.present, expirySeconds, keepsWill, overdueWill: retryOverdue(context, opened, settled, nowMs) }
   } catch (error) {
     // The meta service already records the client as connected.
-    await context.offlineSessions.leave(opened.session, true)
+    await context.offlineSessions.leave(opened.session, keepsWill)
     throw error
   } finally {
     if (stored !== undefined) memorySessions.release(stored)
   }
-}
-
-/** Publishes the previous connection's will message if it is due. */
-async function settlePrevious(context: MqttContext, opened: OpenedSession): Promise<OpenedSession> {
-  const { session } = opened
-  if (session.pendingWill === undefined) return opened
-  await context.offlineSessions.publishPendingWill(session)
-  // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
-  // be refused.
-  if ((await context.meta.sessionRecord(session))?.epoch !== session.epoch)
-    throw new Error('another connection has taken it over meanwhile')
-  return { ...opened, session: { ...session, pendingWill: undefined } }
 }

@@ -16,6 +16,7 @@ import {
   type DisconnectCause,
   type ListenerTraffic,
   type ScopeClient,
+  SLOW_LOGIN_MS,
   TENANT_UNAVAILABLE,
   type TracedConnection,
 } from '#broker'
@@ -24,6 +25,7 @@ import {
   type AckType,
   type AuthPacket,
   type ConnectPacket,
+  countPackets,
   type DisconnectPacket,
   PACKET,
   type PacketHandler,
@@ -36,6 +38,7 @@ import {
 } from '../codec/index.ts'
 import { type Admission, type AuthChannel, Authentication, claimOf, type ServerProof } from '../connect/authenticate.ts'
 import { type Accepted, checkConnect, clientIdOf, findTakeover, openScope, openSession } from '../connect/connect.ts'
+import { mustFollow, refuseBeforeWill } from '../connect/previous-will.ts'
 import { admitsToSession, refusedSession } from '../connect/session-ownership.ts'
 import type { MqttContext } from '../context.ts'
 import { handleAcknowledgement } from '../publish/acknowledge.ts'
@@ -62,6 +65,8 @@ const GRACE_MS = 2_000
 const INBOUND_MAX = 8_192
 /** Bytes buffered while the session is opened: enough for a client that connects, publishes and disconnects without waiting. */
 const AHEAD_BYTES_MAX = 64 * 1024
+/** The lane of the login queue. The sessions of all tenants share the metadata groups. */
+const SESSION_LANE = 'sessions'
 
 /** The state that all connections of one listener share. */
 interface MqttListener {
@@ -90,6 +95,8 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   #passiveAcks = 0
   #hold: PublishHold | undefined
   #pacer: ValidationPacer | undefined
+  /** A PUBLISH has been read, and waits before it is handled. */
+  #holdsMessage = false
   #ended = false
   #closed = false
   resumeDeliveries(): void {
@@ -102,6 +109,9 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   /** The client disconnected normally, which discards its will message [MQTT-3.14.4-3]. */
   #withoutWill = false
   #opening: Promise<void> | undefined
+  /** Set from CONNECT until CONNACK. A probe, such as a health check, asks for nothing that would outlast its connection. */
+  #login: { readonly sinceMs: number; readonly isProbe: boolean; hasPublished?: boolean } | undefined
+  #overdueWill: Accepted['overdueWill']
   /** The client id, while this connection is queued behind others with the same id. */
   #waitsFor: string | undefined
   /** Set while the connection waits for the broker of its tenant. */
@@ -113,7 +123,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     this.#listener = listener
     this.#reader = new PacketReader(this, context.readerLimits, context.propertyCursor)
     this.#out = new Outgoing(context, channel, listener.traffic, this)
-    this.#inbound = new Inbound(channel, this)
+    this.#inbound = new Inbound(context.clock, channel, this)
     this.#keepAlive = new KeepAlive(context.clock, context.deadlines, context.config.connectTimeout, this)
     if (context.traces.size > 0) context.traces.tapIfMatching(this.traced)
   }
@@ -126,6 +136,20 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     return this.#session?.access.principal.userName
   }
 
+  /** A client that has closed its side may still read. Its probe or pipelined requests are therefore answered if that is quick. */
+  get hasLeft(): boolean {
+    const login = this.#login
+    if (this.#ended || login === undefined) return this.#ended
+    if (!this.#isInputOver || this.cannotRetry) return false
+    return (!login.isProbe && this.#reader.keptBytes === 0) || this.#context.clock.monotonic() - login.sinceMs >= SLOW_LOGIN_MS
+  }
+
+  get cannotRetry(): boolean {
+    if (!this.#isInputOver || this.#login === undefined) return false
+    this.#login.hasPublished ??= countPackets(PACKET.publish, this.unread) > 0
+    return this.#login.hasPublished
+  }
+
   // ---- the channel
 
   get borrowsChunks(): boolean {
@@ -134,6 +158,10 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
 
   onData(chunk: Buffer): void {
     if (this.#ended) return
+    if (this.#inbound.ahead?.buffer(chunk) === true) {
+      this.#keepAlive.extend()
+      return
+    }
     const { metrics, clock } = this.#context
     const nowMs = clock.monotonic()
     const isLone = clock.coalescer?.isActive !== true && clock.fastPath?.begin(chunk.length)
@@ -162,6 +190,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
 
   /** The client has closed its side and may still read, as `nc` does. */
   onEnd(): void {
+    this.#inbound.flush()
     this.#isInputOver = true
     this.#context.changes.run(() => this.#finishInput())
   }
@@ -196,6 +225,18 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
 
   get isHeld(): boolean {
     return this.#inbound.held
+  }
+
+  get unread(): Buffer {
+    return this.#reader.unread
+  }
+
+  get keepAliveMs(): number {
+    return this.#keepAlive.intervalMs
+  }
+
+  sendPingresp(): void {
+    this.#out.sendPingresp()
   }
 
   get waitingBytes(): number {
@@ -234,6 +275,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     }
     // Packets pipelined behind CONNECT wait for the session.
     this.#reader.pause()
+    this.#login = { sinceMs: this.#context.clock.monotonic(), isProbe: packet.cleanStart && packet.will === undefined }
     this.#opening = this.#context.fullDisk.during(this, this.#open(packet))
   }
 
@@ -243,9 +285,14 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
       this.#refuseBeforeConnack()
       return
     }
+    const overdue = this.#overdueWill
+    if (overdue !== undefined && mustFollow(overdue, session, publish)) {
+      this.#publishAfterWill(overdue.firstAttempt, session, publish)
+      return
+    }
     const lookup = publish.retain ? prepareRetained(session, publish) : undefined
     if (lookup === undefined) this.#publish(session, publish)
-    else this.#publishAfter(lookup, session, copyOfPublish(publish))
+    else this.#handleAfter(lookup, publish, (copy) => this.#publish(session, copy))
   }
 
   #publish(session: SessionCore, publish: PublishView): void {
@@ -257,8 +304,22 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     else if (isOverQuota && this.#inbound.charge(session.scope, 0) === 'rate') this.#pacing.suspendFor(session.scope.resumed())
   }
 
-  #publishAfter(lookup: Promise<void>, session: SessionCore, publish: PublishView): void {
-    this.#pacing.suspendFor(lookup.then(() => (this.#ended ? undefined : this.#publish(session, publish))))
+  #handleAfter(work: Promise<void>, publish: PublishView, handle: (copy: PublishView) => void): void {
+    const copy = copyOfPublish(publish)
+    this.#holdsMessage = true
+    const handled = work.then(() => {
+      this.#holdsMessage = false
+      if (!this.#ended) handle(copy)
+    })
+    this.#pacing.suspendFor(handled)
+  }
+
+  /** `storing` is undefined if the will message's topic has proved unavailable. */
+  #publishAfterWill(storing: Promise<void> | undefined, session: SessionCore, publish: PublishView): void {
+    if (storing === undefined) {
+      const reasonCode = refuseBeforeWill(session, publish)
+      if (reasonCode !== REASON.success) this.disconnect(reasonCode)
+    } else this.#handleAfter(storing, publish, (copy) => this.onPublish(copy))
   }
 
   chargeValidation(elapsedMs: number): void {
@@ -309,7 +370,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
 
   onPingreq(): void {
     if (this.#session === undefined) this.#refuseBeforeConnack()
-    else this.#out.sendPingresp()
+    else if (this.#inbound.ahead?.takeAnswer() !== true) this.sendPingresp()
   }
 
   onDisconnect(packet: DisconnectPacket): void {
@@ -492,13 +553,21 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
       const open = async (): Promise<SessionCore | undefined> => {
         this.#waitsFor = undefined
         if (this.#ended) return undefined
-        const accepted = await openSession(context, this.#out, packet, scope, this.#listener.name)
+        const accepted = await openSession(context, this.#out, packet, scope, this.#listener.name, this)
+        if (accepted === 'left') return void this.#endQuietly()
         if (typeof accepted === 'number') return void this.#refuseConnect(accepted)
         this.#accept(accepted, packet, clientId, admission.proof)
         return accepted.session
       }
-      const entered = await context.sessions.enter(clientId, this, open, (held) => admitsToSession(context, admission.access, held))
+      const entered = await context.sessions.enter(
+        clientId,
+        this,
+        open,
+        (held) => admitsToSession(context, admission.access, held),
+        (step) => context.logins.run(SESSION_LANE, this, step),
+      )
       if (entered === 'busy') this.#refuseConnect(REASON.serverBusy)
+      else if (entered === 'left') this.#endQuietly()
       else if (entered === 'refused') this.#refuseConnect(refusedSession(context, admission.access))
     } catch (error) {
       context.logger.log('warn', `a session could not be opened: ${messageOf(error)}`, { client: clientId })
@@ -517,6 +586,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     const admission = await authentication.admit(packet, clientId)
     const takeover = admission.kind === 'admitted' ? findTakeover(this.#context, clientId) : undefined
     const isTakeover = takeover !== undefined && (await takeover)
+    if (!this.#ended && admission.kind !== 'refused' && this.#departing === undefined && this.hasLeft) this.#endQuietly()
     if (this.#ended || admission.kind === 'left') return undefined
     const opened =
       admission.kind === 'refused' ? admission.reasonCode : openScope(this.#context, packet, admission.access, this, isTakeover)
@@ -527,10 +597,19 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     return admission
   }
 
-  #accept({ session, present, expirySeconds }: Accepted, packet: ConnectPacket, clientId: string, proof: ServerProof | undefined): void {
+  #accept(accepted: Accepted, packet: ConnectPacket, clientId: string, proof: ServerProof | undefined): void {
     const { config, clock, metrics, clients } = this.#context
+    const { session, present, expirySeconds, keepsWill, overdueWill } = accepted
+    if (this.hasLeft) this.#endQuietly()
     this.#session = session
-    if (this.#ended) return
+    this.#login = undefined
+    if (this.#ended) {
+      // The client was never online, so its will message would only repeat the previous connection's.
+      this.#withoutWill = !keepsWill
+      overdueWill?.stop()
+      return
+    }
+    this.#overdueWill = overdueWill
     const granted = grantedKeepAlive(packet, config.keepAliveMax)
     this.#keepAlive.begin(granted)
     const arrived = {
@@ -576,7 +655,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     if (!this.#isInputOver || this.#ended) return
     const { isPaused, keptBytes } = this.#reader
     // A queued connection with no further packets is closed without opening its session.
-    if (isPaused && (keptBytes > 0 || (!this.#closed && this.#waitsFor === undefined))) return
+    if (isPaused && (keptBytes > 0 || this.#holdsMessage || (!this.#closed && this.#waitsFor === undefined))) return
     if (this.#closed || this.#session === undefined) this.#endQuietly()
     else void this.#session.acknowledged().then(() => this.#endQuietly())
   }
@@ -607,7 +686,9 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   #logRefusal(reasonCode: number | undefined, message: string | undefined): void {
     if (message === undefined) return
     const client = { clientId: this.clientId, address: hostOf(this.#channel.remote) }
-    this.#context.refusals.refused(client, message, reasonCode === undefined ? {} : { code: `0x${reasonCode.toString(16)}` })
+    // The refusals of a storm share one rate-limited log line.
+    const subject = reasonCode === REASON.serverBusy ? '' : undefined
+    this.#context.refusals.refused(client, message, reasonCode === undefined ? {} : { code: `0x${reasonCode.toString(16)}` }, subject)
   }
 
   /** Nothing is read or acknowledged from here on; the session is closed in meta. */
@@ -617,6 +698,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     this.#inbound.end(this.scope)
     if (this.#session !== undefined) reportDisconnected(this.#session, this.#cause, this.#channel.remote)
     this.#authentication?.end()
+    this.#overdueWill?.stop()
     this.#reader.stop()
     this.#keepAlive.end()
     this.scope?.close()

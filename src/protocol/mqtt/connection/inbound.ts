@@ -1,11 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Charges a connection's input to its scope after each chunk, and translates a pause into a paused socket.
+import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import type { ClientScope } from '#broker'
+import { ReadAhead, type ThrottledClient } from './read-ahead.ts'
+
+interface InboundClient extends ThrottledClient {
+  resumeReading(): void
+  onData(chunk: Buffer): void
+}
 
 export class Inbound {
+  /** Created by the first pause. */
+  ahead: ReadAhead | undefined
+  readonly #clock: Clock
   readonly #channel: Channel
-  readonly #connection: { resumeReading(): void }
+  readonly #connection: InboundClient
   /** PUBLISH packets that are not charged yet. */
   #messages = 0
   #messageBytes = 0
@@ -13,14 +23,15 @@ export class Inbound {
   #isSuspended = false
   #ended = false
 
-  constructor(channel: Channel, connection: { resumeReading(): void }) {
+  constructor(clock: Clock, channel: Channel, connection: InboundClient) {
+    this.#clock = clock
     this.#channel = channel
     this.#connection = connection
   }
 
-  /** Whether reading is paused. */
+  /** Whether a pause may be holding back input. */
   get held(): boolean {
-    return this.#held || this.#isSuspended
+    return (this.#held || this.#isSuspended) && this.ahead?.isCaughtUp !== true
   }
 
   /** Counts an incoming PUBLISH. Returns whether it must be charged before the rest of its chunk is handled. */
@@ -35,7 +46,7 @@ export class Inbound {
     // Chunks that the transport had already read still arrive during a pause.
     if (pause === 'none' || this.#held || this.#ended) return pause
     this.#held = true
-    this.#channel.pause()
+    this.#pause()
     void scope.resumed().then(() => this.#connection.resumeReading())
     return pause
   }
@@ -44,13 +55,21 @@ export class Inbound {
   release(): void {
     if (this.#ended) return
     this.#held = false
-    if (!this.#isSuspended) this.#channel.resume()
+    if (this.#isSuspended) return
+    this.flush()
+    if (!this.#held && !this.#isSuspended) this.#channel.resume()
+  }
+
+  /** Handles the input that was read ahead. */
+  flush(): void {
+    const input = this.ahead?.endPause()
+    if (input !== undefined) this.#connection.onData(input)
   }
 
   /** Keeps the channel paused until `unsuspend`, independently of the scope. */
   suspend(): void {
     this.#isSuspended = true
-    this.#channel.pause()
+    this.#pause()
   }
 
   unsuspend(): void {
@@ -61,6 +80,13 @@ export class Inbound {
   /** Messages in the same chunk as the DISCONNECT count too. */
   end(scope: ClientScope | undefined): void {
     this.#ended = true
+    this.ahead?.endPause()
     if (this.#messages > 0 && scope !== undefined) this.charge(scope, 0)
+  }
+
+  #pause(): void {
+    if (this.#ended) return
+    this.ahead ??= new ReadAhead(this.#clock, this.#channel, this.#connection)
+    this.ahead.pause()
   }
 }

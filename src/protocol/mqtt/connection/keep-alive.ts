@@ -5,7 +5,7 @@ import type { DeadlineWheel, Expiring } from '#broker'
 import type { ConnectPacket } from '../codec/index.ts'
 
 export interface KeepAliveClient {
-  /** The broker has paused reading, so silence is not the client's fault. */
+  /** The broker holds back the client's input, so silence is not the client's fault. */
   readonly isHeld: boolean
   /** Bytes queued for the client. */
   readonly waitingBytes: number
@@ -39,6 +39,11 @@ export class KeepAlive implements Expiring {
     this.#client = client
     this.deadlineMs = clock.monotonic() + connectTimeoutMs
     deadlines.add(this)
+  }
+
+  /** The granted keep alive; 0 for none. */
+  get intervalMs(): number {
+    return this.#periodMs / 1.5
   }
 
   /** Switches from the connect timeout to the keep alive; 0 disables it. */

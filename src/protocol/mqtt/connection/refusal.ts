@@ -6,7 +6,7 @@ import { REASON } from '../codec/index.ts'
 const MESSAGES: ReadonlyMap<number, string> = new Map([
   [REASON.protocolError, 'a client violated the MQTT protocol'],
   [REASON.clientIdentifierNotValid, 'a client id is longer than mqtt.client_id_bytes_max, or empty where the session needs a name'],
-  [REASON.serverBusy, 'too many connections wait for the same client id'],
+  [REASON.serverBusy, 'a client is refused: too many logins wait on this node, or for the same client id'],
   [REASON.topicNameInvalid, 'a client used an invalid topic name'],
   [REASON.receiveMaximumExceeded, 'a client sent more messages without waiting for their acknowledgement than mqtt.receive_maximum'],
   [REASON.topicAliasInvalid, 'a client used a topic alias above mqtt.topic_alias_maximum'],

@@ -2,12 +2,13 @@
 // Will messages and expiry of offline sessions. The sessions and their timers are only in the meta service. Every write names the
 // session's epoch, which a reconnect raises.
 //
-// A will message is removed from its session only by being published, and that happens before the session expires or is reopened. One
-// that a reconnect makes due stays in the new session as `pendingWill` until it is published.
+// A will message is removed from its session only by being published, and that happens before the session expires. One that a
+// reconnect makes due, or whose topic is unavailable then, stays in the new session as `pendingWill` until it is published.
 //
 // The broker that closes a session runs what is due immediately. The node with the duties of the session's data group runs everything
 // else, including what that broker failed to do. If two nodes both publish a will message, its sequence number deduplicates it.
 
+import { waitAtMost } from '#base/async/deadline'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -15,6 +16,7 @@ import type { Logger } from '#base/port/logger'
 import type { BrokerEvents } from '#broker'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { SessionRef } from '#contract/client/duty-client'
+import type { LogId } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, type Will } from '#contract/record/session'
 import { expiryDueMs, IMMEDIATELY, willDueMs } from '#contract/record/session-deadlines'
@@ -31,6 +33,8 @@ interface Disconnect {
 }
 
 const RETRY_MS = 1_000
+/** How long a will message may delay its client's next connection. */
+const WILL_WAIT_MS = 3_000
 const DONE = Object.freeze({ kind: 'done' })
 /** The head start of the broker that closed or opened a session, before another node runs what is due. */
 const HEAD_START_MS = 10_000
@@ -48,6 +52,10 @@ export class OfflineSessions {
   readonly #duties: SessionDuties
   /** Will messages being published, by `nameOf`, so that concurrent callers share one attempt. */
   readonly #publishing = new Map<string, Promise<void>>()
+  /** Logs whose last will message was not stored in time. No client waits for them, so that they do not fill the login queue. */
+  readonly #stalledLogs = new Set<LogId>()
+  /** The work of `waitBriefly`, which may outlast its caller. */
+  readonly #unfinished = new Set<Promise<unknown>>()
   /** Called with each memory session that this node has ended. */
   onMemorySessionEnded: (session: Session) => void = () => {}
   #identity: BrokerIdentity | undefined
@@ -93,7 +101,7 @@ export class OfflineSessions {
 
   async stop(): Promise<void> {
     this.#stopped = true
-    await this.#duties.stop()
+    await Promise.all([this.#duties.stop(), ...this.#unfinished])
   }
 
   /**
@@ -103,7 +111,11 @@ export class OfflineSessions {
   async leave(session: Session, keepWill: boolean): Promise<boolean> {
     const leaving: Disconnect = { session, keepWill, nowMs: this.#meta.duties.clock.now() }
     try {
-      return await this.#close(leaving)
+      const closed = await this.#storeClose(leaving)
+      if (closed === undefined) return false
+      const due = closed.pendingWill?.will ?? (willDueMs(closed) === IMMEDIATELY ? closed.will : undefined)
+      await (due === undefined ? this.#runImmediate(closed) : this.waitBriefly(due, this.#runImmediate(closed)))
+      return true
     } catch (error) {
       this.#closeLater(leaving)
       throw error
@@ -132,10 +144,9 @@ export class OfflineSessions {
     })
   }
 
-  async #close(leaving: Disconnect): Promise<boolean> {
+  async #close(leaving: Disconnect): Promise<void> {
     const closed = await this.#storeClose(leaving)
     if (closed !== undefined) await this.#runImmediate(closed)
-    return closed !== undefined
   }
 
   /** Undefined if another connection has the session. */
@@ -148,28 +159,58 @@ export class OfflineSessions {
   }
 
   /** Resolves after the first attempt. Retries by itself, because a session that has ended has no timer. */
-  async #runImmediate(closed: Session): Promise<void> {
+  async #runImmediate(closed: Session, isRetry = false): Promise<void> {
     try {
+      if (isRetry && (await this.#isInherited(closed))) return
       await this.#runDue(closed, IMMEDIATELY)
     } catch (error) {
       warnUnsettled(this.#logger, closed, error)
       this.#clock.after(RETRY_MS, () => {
-        if (!this.#stopped) void this.#runImmediate(closed)
+        if (!this.#stopped) void this.#runImmediate(closed, true)
       })
     }
   }
 
+  /** Whether a later connection has the pending will message. Otherwise each reconnect during an outage would add a retry loop. */
+  async #isInherited(closed: Session): Promise<boolean> {
+    const stored = await this.#meta.sessionRecord(closed)
+    return stored?.pendingWill !== undefined && stored.epoch !== closed.epoch
+  }
+
   /**
-   * Before a stored session is opened, publishes the will message that is due by now or by a clean start. Doing so afterwards could
-   * lose it in a crash. Rejects if it cannot be stored. Returns the time by which the meta service judges expiry.
+   * Before a stored session is opened, publishes the will message that is due by now or by a clean start. Rejects if it cannot be
+   * stored, unless the client `mayOvertake` it. `isKept` says whether the open keeps it as the pending will message. Returns the time
+   * by which the meta service judges expiry.
    */
-  async prepareOpen(stored: Session | undefined, cleanStart: boolean): Promise<number> {
+  async prepareOpen(
+    stored: Session | undefined,
+    cleanStart: boolean,
+    mayOvertake?: (due: Will, isKept: boolean) => boolean,
+  ): Promise<number> {
     const nowMs = this.#meta.duties.clock.now()
     if (stored === undefined || !this.#isOffline(stored)) return nowMs
-    await this.publishPendingWill(stored)
+    const { pendingWill, will } = stored
+    const settle = (due: Will, isKept: boolean, publishing: Promise<void>): Promise<boolean> =>
+      mayOvertake?.(due, isKept) === true ? this.waitBriefly(due, publishing) : publishing.then(() => true)
+    if (pendingWill !== undefined && !(await settle(pendingWill.will, true, this.publishPendingWill(stored)))) return nowMs
     const offline = stored.owner === undefined ? stored : { ...stored, owner: undefined, disconnectedAtMs: nowMs }
-    if (stored.will !== undefined && (cleanStart || willDueMs(offline) <= nowMs)) await this.#publishWill(stored, stored.will)
+    if (will !== undefined && (cleanStart || willDueMs(offline) <= nowMs))
+      await settle(will, cleanStart || will.delaySeconds === 0, this.#publishWill(stored, will))
     return nowMs
+  }
+
+  /** Waits for the publication of a will message, unless its log is unavailable. Returns whether it has succeeded. */
+  async waitBriefly(will: Will, publishing: Promise<void>): Promise<boolean> {
+    const log = this.#wills.logOf(will)
+    let isDone = false
+    const ended: Promise<unknown> = Promise.allSettled([publishing]).then(([{ status }]) => {
+      isDone = status === 'fulfilled'
+      this.#unfinished.delete(ended)
+    })
+    this.#unfinished.add(ended)
+    if (!this.#stalledLogs.has(log)) await waitAtMost(this.#clock, WILL_WAIT_MS, ended)
+    if (!isDone) this.#stalledLogs.add(log)
+    return isDone
   }
 
   /** Publishes the previous connection's will message, if it is pending. After a rejection it is retried, even if the session ends. */
@@ -229,6 +270,7 @@ export class OfflineSessions {
     const stored = await this.#meta.sessionRecord(session)
     const isStored = stored?.pendingWill?.epoch === session.epoch || (stored?.epoch === session.epoch && stored.will !== undefined)
     if (isStored) await this.#wills.publishHeld(session, will)
+    if (this.#stalledLogs.size > 0) this.#stalledLogs.delete(this.#wills.logOf(will))
   }
 
   async #end(session: Session): Promise<void> {

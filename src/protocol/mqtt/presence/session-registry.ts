@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sessions connected to this node, by client id. Serializes concurrent connections with the same id.
 
-import type { DeliverySample } from '#broker'
+import type { DeliverySample, Dropped } from '#broker'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { SessionUser } from '#contract/record/session'
 
@@ -75,13 +75,15 @@ export class SessionRegistry {
   /**
    * Runs `open` after earlier connections with this id have finished opening, and the current one has been taken over. Returns 'busy'
    * if too many are queued, 'left' if `claimant` closed while queued, and 'refused' if `admits` fails. `admits` is checked before
-   * queueing, so that a refused client blocks nobody, and again afterwards.
+   * queueing, so that a refused client blocks nobody, and again afterwards. `schedule` decides when the takeover and `open`
+   * run, or that they do not.
    */
   async enter(
     clientId: string,
     claimant: object,
     open: () => Promise<RegisteredSession | undefined>,
     admits: (holder: RegisteredSession | undefined) => boolean = () => true,
+    schedule: <T>(step: () => Promise<T>) => Promise<T | Dropped> = (step) => step(),
   ): Promise<'done' | 'busy' | 'left' | 'refused'> {
     if (!admits(this.#slots.get(clientId)?.session)) return 'refused'
     const slot = this.#slots.get(clientId) ?? this.#newSlot(clientId)
@@ -92,11 +94,13 @@ export class SessionRegistry {
     }
     slot.isOpening = true
     try {
-      if (!admits(slot.session)) return 'refused'
-      await slot.session?.takenOver()
-      this.#set(slot, await open())
-      if (slot.session !== undefined && slot.session.epoch < slot.displacedBy) void slot.session.takenOver()
-      return 'done'
+      return await schedule(async () => {
+        if (!admits(slot.session)) return 'refused'
+        await slot.session?.takenOver()
+        this.#set(slot, await open())
+        if (slot.session !== undefined && slot.session.epoch < slot.displacedBy) void slot.session.takenOver()
+        return 'done'
+      })
     } finally {
       const next = slot.waiting.shift()
       // `isOpening` stays set, so no new connection can jump the queue.

@@ -8,7 +8,7 @@ import type { ClientScope } from '#broker'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type Session, type SessionKey, type Will, willSequenceOf } from '#contract/record/session'
-import type { LogSet, Shard, ShardStore } from '#messaging'
+import type { LogSet, ShardStore } from '#messaging'
 
 /** Checks the ACL again when a will message is published. */
 export type WillPermission = (session: SessionKey, will: Will) => boolean | Promise<boolean>
@@ -40,12 +40,17 @@ export class WillPublisher {
   /** Publishes and removes the will message stored in `session`. Resolves when both are committed. */
   async publishHeld(session: Session, will: Will): Promise<void> {
     if (!(await this.#mayFire(session, will))) await this.#take(session)
-    else if (this.#isDurable(this.#scope.target(will.topic), will)) {
+    else if (this.#isDurable(this.logOf(will))) {
       const log = await this.#append(session, will)
       if (await this.#take(session)) await this.#release(session, log)
     } else if (await this.#take(session)) {
       await this.#release(session, await this.#append(session, will))
     }
+  }
+
+  logOf({ topic, qos, retain }: Will): LogId {
+    const shard = this.#scope.target(topic)
+    return retain ? shard.retained : shard.logFor(Math.min(qos, shard.maxQos))
   }
 
   /** Returns false if it was already removed. */
@@ -57,8 +62,7 @@ export class WillPublisher {
     return this.#store.release(session.uid, sequenceOf(session), log)
   }
 
-  #isDurable(shard: Shard, { qos, retain }: Will): boolean {
-    const log = retain ? shard.retained : shard.logFor(Math.min(qos, shard.maxQos))
+  #isDurable(log: LogId): boolean {
     // A log that is still being created has no description yet, but is always durable.
     return log >= PROVISIONAL_LOGS || this.#durableLogs.has(log)
   }

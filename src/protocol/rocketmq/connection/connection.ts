@@ -98,6 +98,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   onClose(error: Error | undefined): void {
     this.#isClosed = true
     this.#loginTimer.cancel()
+    for (const { login } of this.#calls) login.hasLeft = true
     this.#session.onClose(error)
     for (const call of this.#calls) call.close()
     this.#retireLogins()

@@ -66,6 +66,8 @@ export class Login implements SaslPeer {
   readonly isTls: boolean
   readonly certificate: ClientCertificate | undefined
   readonly sasl: SaslLogin
+  /** Set when the connection has closed. */
+  hasLeft = false
   /** Rejects with a StatusError if the client is refused. */
   readonly verified: Promise<void>
   readonly #calls = new Set<{ close(): void }>()

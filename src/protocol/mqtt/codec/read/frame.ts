@@ -40,3 +40,23 @@ export function frameSize(bytes: Buffer, size: number): number {
   }
   return size + 1
 }
+
+/** Bounds the time of `countPackets`. */
+const COUNTED_PACKETS_MAX = 16_384
+
+/** Counts the packets of a type without decoding any. The input begins with a packet in `head`, and continues in `tail`. */
+export function countPackets(type: number, head: Buffer, tail?: Buffer): number {
+  const byteAt = (at: number): number => (at < head.length ? head[at] : tail?.[at - head.length]) ?? 0
+  const end = head.length + (tail?.length ?? 0)
+  let count = 0
+  for (let at = 0, packets = 0; at < end && packets < COUNTED_PACKETS_MAX; packets++) {
+    if (packetTypeOf(byteAt(at++)) === type) count++
+    let length = 0
+    for (let shift = 0, byte = 0x80; byte >= 0x80 && shift < 28; shift += 7) {
+      byte = byteAt(at++)
+      length |= (byte & 0x7f) << shift
+    }
+    at += length
+  }
+  return count
+}

@@ -116,6 +116,11 @@ export class PacketReader {
     return this.#state === PAUSED ? this.#carryEnd - this.#carryStart + (this.#decoding?.size ?? 0) : 0
   }
 
+  /** The input that has not been delivered, from the beginning of a packet. Valid until the next call. */
+  get unread(): Buffer {
+    return this.#carry.subarray(this.#carryStart, this.#carryEnd)
+  }
+
   /** Memory held for bytes that have not been read. */
   get carriedBytes(): number {
     return this.#carry.length + (this.#decoding?.size ?? 0)

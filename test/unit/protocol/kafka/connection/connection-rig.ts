@@ -29,6 +29,8 @@ export const STORE = api({ name: 'Store', key: 0, versions: [0, 0] }, { payload:
 export const READ = api({ name: 'Read', key: 1, versions: [0, 0] }, { count: int32 }, { payload: bytes })
 /** A request that uses one millisecond of CPU time. */
 export const WORK = api({ name: 'Work', key: 2, versions: [0, 0] }, {}, {})
+/** Has the key of Heartbeat. */
+export const BEAT = api({ name: 'Beat', key: 12, versions: [0, 0] }, {}, {})
 
 export const MIB = 1024 * 1024
 const NO_METRICS: Metrics = { counter: () => ({ add: () => {} }), gauge: () => {}, histogram: () => ({ observe: () => {} }) }
@@ -63,6 +65,7 @@ export class ConnectionRig {
           ? { payload: Buffer.alloc(count) }
           : new Promise((resolve) => caller.whenClosed(() => resolve({ payload: Buffer.alloc(0) }))),
       ),
+      serve(BEAT, () => ({})),
       serve(WORK, () => {
         this.workCount++
         clock.nowMs++

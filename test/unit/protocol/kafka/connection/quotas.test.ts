@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Quota } from '../../../../../src/protocol/kafka/quota/client-quotas.ts'
-import { ConnectionRig, MIB, READ, STORE, WORK } from './connection-rig.ts'
+import { BEAT, ConnectionRig, MIB, READ, STORE, WORK } from './connection-rig.ts'
 
 test('a throttled producer is paused without holding memory, and loses nothing', async () => {
   const rig = new ConnectionRig({}, [{ entity: { user: null }, values: { producer_byte_rate: 100_000 } }])
@@ -16,6 +16,15 @@ test('a throttled producer is paused without holding memory, and loses nothing',
   rig.stores.shift()?.()
   await rig.settle()
   assert.deepEqual([client.correlationIds, client.isClosed], [[1, 2], false])
+})
+
+test("a throttled consumer's heartbeat is answered, and its other requests wait", async () => {
+  const rig = new ConnectionRig({}, [{ entity: { user: null }, values: { consumer_byte_rate: 1_000 } }])
+  const client = rig.connect()
+  await client.call(READ, { count: 60_000 })
+  client.send(client.frame(BEAT, {}), client.frame(WORK, {}))
+  await rig.pass(1)
+  assert.deepEqual([client.correlationIds.at(-1), rig.workCount], [2, 0])
 })
 
 /** Two connections of one client fetch 6,000 bytes each. Returns for how many seconds the second is then paused. */

@@ -216,7 +216,7 @@ test('Q13 a session that expires is ended after its will is stored, not before: 
   assert.deepEqual(scenario, ['append', 'take', 'release', 'end', 'forget'])
 })
 
-test('Q13 a will that could not be stored is tried again, and until then its client gets no clean session', async () => {
+test('Q13 a will that could not be stored is tried again, and until then a client that may not overtake it gets no session', async () => {
   const { scenario, store, prepareOpen, leave, pass } = await setUp()
   await leave(willOf())
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Orders the will message of a session's previous connection before the new connection's messages.
+import type { OpenedSession } from '#contract/client/meta-client'
+import type { Will } from '#contract/record/session'
+import { willDueMs } from '#contract/record/session-deadlines'
+import { type PublishView, REASON } from '../codec/index.ts'
+import type { MqttContext } from '../context.ts'
+import { isSameWill, OverdueWill } from '../presence/overdue-will.ts'
+import { destinationOf } from '../session/destination.ts'
+import { refusePublish } from '../session/publish-acks.ts'
+import type { SessionCore } from '../session/session-core.ts'
+
+/**
+ * Whether a connection with the will message `own` may be accepted before `due` is stored. A session keeps one pending will message, so
+ * the next open would drop `own`. Unless the session keeps `due`, only `own` can stand for it after a crash.
+ */
+export const mayOvertake = (own: Will | undefined, due: Will, isKept: boolean): boolean =>
+  own === undefined ? isKept : isSameWill(own, due)
+
+/** Whether the open has cancelled a delayed will message. The new one then applies even if its client never gets a CONNACK. */
+export const hasCancelledWill = ({ previous, session }: OpenedSession): boolean =>
+  previous?.will !== undefined && session.pendingWill === undefined
+
+/** Publishes the session's pending will message, which the result still has if its topic is unavailable. */
+export async function settlePrevious({ offlineSessions, meta }: MqttContext, opened: OpenedSession): Promise<OpenedSession> {
+  const { session } = opened
+  const due = session.pendingWill?.will
+  if (due === undefined) return opened
+  const publishing = offlineSessions.publishPendingWill(session)
+  if (!mayOvertake(session.will, due, true)) await publishing
+  else if (!(await offlineSessions.waitBriefly(due, publishing))) return opened
+  // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
+  // be refused.
+  if ((await meta.sessionRecord(session))?.epoch !== session.epoch) throw new Error('another connection has taken it over meanwhile')
+  return { ...opened, session: { ...session, pendingWill: undefined } }
+}
+
+/** Starts to retry the will message that was due at the open and is still not stored, if there is one. */
+export function retryOverdue(context: MqttContext, opened: OpenedSession, settled: OpenedSession, nowMs: number): OverdueWill | undefined {
+  const { clock, offlineSessions, wills } = context
+  const { session, previous } = settled
+  if (session.pendingWill !== undefined)
+    return new OverdueWill(clock, session.pendingWill.will.topic, () => offlineSessions.publishPendingWill(session))
+  // An open removes a delayed will message from the session even after its delay.
+  if (previous?.will === undefined || !hasCancelledWill(opened) || willDueMs(previous) > nowMs) return undefined
+  const { will } = previous
+  return mayOvertake(session.will, will, false) ? new OverdueWill(clock, will.topic, () => wills.publishHeld(previous, will)) : undefined
+}
+
+/** Whether the message is on the topic of a will message that is not stored yet, or may share its ordering key. */
+export function mustFollow(overdue: OverdueWill, session: SessionCore, publish: PublishView): boolean {
+  if (overdue.isStored || publish.topicAlias > session.context.config.topicAliasMaximum) return false
+  // A resent QoS 2 message is only acknowledged.
+  if (publish.qos === 2 && session.releases.get(publish.packetId) !== undefined) return false
+  const shard = destinationOf(session, publish)?.shard
+  if (shard === undefined) return false
+  return shard.topic === overdue.topic || (shard.retained === session.scope.target(overdue.topic).retained && shard.isOrdered === true)
+}
+
+/** Refuses a message as its unavailable topic would. Returns REASON.success, or the reason code to disconnect with. */
+export function refuseBeforeWill(session: SessionCore, publish: PublishView): number {
+  const { scope, link } = session
+  scope.logRefusal("a message is refused: its client's previous will message on that topic could not be stored yet")
+  // The unavailable log may have the first copy of a resent message, so a refusal could be untrue.
+  if (publish.qos === 2 && publish.dup) return REASON.unspecifiedError
+  // An MQTT 3.x client is disconnected, and resends the message. Later ones must not be stored before it.
+  if (!link.hasReasonCodes && publish.qos > 0) link.pauseReading()
+  return refusePublish(session, publish, REASON.quotaExceeded)
+}
