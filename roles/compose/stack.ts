@@ -53,6 +53,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
       () => meta.usage()[key],
       () => meta.catchUpUsage(),
     )
+  quota?.storage.countMetadata(() => meta.storedBytes())
   const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog, quota })
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }

@@ -7,7 +7,15 @@ import { tenantConfig } from '#base/config/tenant-config'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
-import { type Broker, type ClusterDeps, type QuotaExchange, quotaProblem, type TenantInstance, type TenantQuota } from '#broker'
+import {
+  type Broker,
+  type ClusterDeps,
+  type QuotaExchange,
+  quotaProblem,
+  type TenantInstance,
+  type TenantQuota,
+  withMeteredReads,
+} from '#broker'
 import type { AuditFeed, AuditRecorder } from '#contract/client/audit'
 import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
@@ -58,7 +66,8 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED })
   host.watchers.set(id, () => stack.topics.onTenantChanged())
   const components = [...stack.settings, ...stack.components]
-  const routes = withNodeSelector(stack.routes, nodes, ports.clock)
+  const metered = stack.routes.map((route) => withMeteredReads(route, stack.broker.shared.scopes.http))
+  const routes = withNodeSelector(metered, nodes, ports.clock)
   const lifecycle = new Node(host.ports.clock, ports.logger)
   let stopping: Promise<void> | undefined
   const stop = async (): Promise<void> => {

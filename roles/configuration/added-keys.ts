@@ -13,6 +13,7 @@ export const ADDED_KEYS: readonly string[] = [
   'security.kafka_acl_scope',
   'security.password_storage',
   'security.protect_kafka_topics',
+  'tenant[].countAllBytes',
   'tenant[].keepUnread',
   'topic[].inherit',
   'topic[].orderBy',

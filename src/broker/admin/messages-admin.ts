@@ -255,6 +255,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
     {
       method: 'get',
       path: '/messages',
+      returnsMessages: true,
       tag: 'Messages',
       summary: 'Browse stored messages, or search them with `where`, `to` or `order`',
       role: 'viewer',

@@ -44,6 +44,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
       {
         method: 'get',
         path: '/retained',
+        returnsMessages: true,
         tag: 'Retained messages',
         summary: 'List retained messages',
         role: 'viewer',
@@ -57,6 +58,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
         ...common,
         method: 'get',
         path: '/retained/{topic}',
+        returnsMessages: true,
         summary: 'Show the retained message of a topic',
         role: 'viewer',
         params,

@@ -157,6 +157,7 @@ const queuedRoute = (sessions: SessionDirectory, share: LoopShare): ApiRoute =>
     {
       method: 'get',
       path: '/sessions/{clientId}/messages',
+      returnsMessages: true,
       tag: 'Sessions',
       summary: 'List the messages queued for a session, without consuming them',
       role: 'viewer',

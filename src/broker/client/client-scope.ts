@@ -2,15 +2,19 @@
 // One client's identity, permissions and limits, and the only way for its messages to enter. The scope decides, and the protocol
 // translates the verdict or pause into its own reply (D-1780). Calls are synchronous, and `admit` and `publish` allocate nothing for a
 // valid message.
+
 import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
+import { sizeOfWill, type Will } from '#contract/record/session'
 import { Draft, type Messaging, type OnInvalid, type OutgoingMessage, type PayloadGuard, type PublishOwner, type Shard } from '#messaging'
 import type { ClientHistory } from '../metric/client-history.ts'
 import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { DeadlineWheel, Expiring } from '../network/deadline-wheel.ts'
 import { QUOTA_REASONS } from '../quota/quota-keys.ts'
-import type { TenantQuota } from '../quota/tenant-quota.ts'
+import type { RateAccounts, TenantQuota } from '../quota/tenant-quota.ts'
 import type { Access } from '../security/access.ts'
 import type { Principal } from '../security/access-rule.ts'
 import type { AccountStatus, Security } from '../security/security.ts'
@@ -52,6 +56,9 @@ const REFUSALS: Readonly<Partial<Record<Pause, string>>> = Object.freeze({
   rate: 'the client exceeds limits.client_message_rate or limits.client_byte_rate',
 })
 
+/** A will message up to this size is part of its login, which `connect_rate` limits. */
+const FREE_WILL_BYTES = 1024
+
 /** A message that deletes a retained one frees storage. */
 const takesStorage = (target: Shard, draft: Draft): boolean =>
   draft.retain ? draft.end > draft.start : draft.logIn(target) !== target.transient
@@ -62,16 +69,15 @@ export class ClientScope implements Expiring {
   bytesIn = 0
   messagesOut = 0
   bytesOut = 0
-  /** Set by `ClientScopes` for a connection that counts towards a quota. */
-  onClosed: (() => void) | undefined
+  /** How the tenant's `connections` count the client. `ClientScopes` sets 'connected'. */
+  countsAs: 'connected' | 'draining' | undefined
   readonly #deps: ScopeDeps
   readonly #entry: EntryPoint
   readonly #client: ScopeClient
   readonly #flow: FlowControl
   /** Undefined for `default`, and for messages that were acknowledged earlier. */
   readonly #quota: TenantQuota | undefined
-  /** The client's place in the queue of its tenant's delivery rate; 0 for none. */
-  #deliveryTicket = 0
+  readonly #accounts: RateAccounts | undefined
   /** Undefined for operators, connectors and deferred messages, to which client ACLs do not apply. */
   #access: Access | undefined
   #permissions: PermissionCache | undefined
@@ -81,8 +87,9 @@ export class ClientScope implements Expiring {
     this.#deps = deps
     this.#entry = entry
     this.#client = client
-    this.#flow = new FlowControl(deps, client)
     this.#quota = entry.kind === 'deferred' ? undefined : deps.quota
+    this.#accounts = this.#quota?.openAccounts(access && `${entry.name} ${access.principal.userName ?? ''}`)
+    this.#flow = new FlowControl(deps, client, this.#accounts)
     this.#access = access
     if (Number.isFinite(this.expiresAtMs)) deps.deadlines.add(this)
   }
@@ -151,11 +158,22 @@ export class ClientScope implements Expiring {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#flow.close()
-    this.onClosed?.()
+    this.#closeAccounts()
+    if (this.countsAs === 'connected') this.#quota?.disconnect()
+    else if (this.countsAs === 'draining') this.#quota?.endDrain()
     this.#watchExpiry()
     const { clientId, isIdLabel } = this.principal
     if (isIdLabel === true && clientId !== '')
       this.#deps.history.ended(this.#deps.clock.realtime(), clientId, false, reason, this.#entry.name)
+  }
+
+  /** The client has left while its messages wait for the tenant's rates. Returns false if they must be discarded. */
+  drain(): boolean {
+    if (this.countsAs !== 'connected' || this.#isClosed) return true
+    this.#closeAccounts()
+    if (this.#quota?.beginDrain() === true) this.countsAs = 'draining'
+    else this.logRefusal("unacknowledged messages are discarded: too many closed connections wait for the tenant's rates")
+    return this.countsAs === 'draining'
   }
 
   // ---- messages
@@ -168,7 +186,7 @@ export class ClientScope implements Expiring {
   /** Applies the ACL, the size limit, the schema and the quotas. `delayedName` is the '$delayed/…' name of a delayed publish. */
   admit(target: Shard, draft: Draft, delayedName?: string): Verdict {
     if (this.#access?.mayPublish(target.topic, draft.qos, draft.retain, delayedName) === false) return this.#deny(target, draft)
-    const isPlain = !draft.retain && delayedName === undefined && this.#quota?.isFull !== true
+    const isPlain = !draft.retain && delayedName === undefined && this.#quota?.storage.isFull !== true
     return isPlain ? this.validate(target, draft) : this.#admitWithQuotas(target, draft, delayedName)
   }
 
@@ -178,6 +196,20 @@ export class ClientScope implements Expiring {
    */
   prepareRetained(target: Shard): Promise<void> | undefined {
     return this.#quota && this.#deps.retainedQuota.lookUp?.(target)
+  }
+
+  /** Applies the tenant's quotas to a will message, which cannot be refused once it is due. Returns the reason for a refusal. */
+  admitWill(topic: string, will: Will): string | undefined {
+    const quota = this.#quota
+    if (quota?.countsAllBytes !== true) return undefined
+    const [target, bytes] = [this.target(topic), sizeOfWill(will)]
+    // Asking for the log may create it, so that is left to the only case that needs it.
+    const isStored = will.retain || will.delaySeconds > 0 || will.qos > 0 || (quota.storage.isFull && target.logFor(0) !== target.transient)
+    const isCharged = bytes > FREE_WILL_BYTES
+    if (isCharged && this.#accounts?.byteRate.inheritedWaitMs !== 0) return quota.refuse('byteRate')
+    if (isStored && !quota.storage.admitsSessionState(bytes)) return quota.refuse('storedBytes')
+    if (isCharged) this.#take('byteRate', bytes)
+    return undefined
   }
 
   /** The part of `admit` that reads the payload, for a protocol that authorizes a whole batch with `may`. */
@@ -276,6 +308,23 @@ export class ClientScope implements Expiring {
     return this.#flow.throttleMs
   }
 
+  /** Whether the client's next message must wait for the tenant's rates. */
+  get isInDebt(): boolean {
+    return this.#flow.exceededRate !== undefined
+  }
+
+  /** Whether the client's first message must wait for what earlier connections of its user have published. */
+  get hasInheritedDebt(): boolean {
+    const accounts = this.#accounts
+    return accounts !== undefined && accounts.messageRate.inheritedWaitMs + accounts.byteRate.inheritedWaitMs > 0
+  }
+
+  /** Resolves when the client is out of debt and has no other pause, or the scope is closed. */
+  debtRepaid(): Promise<void> {
+    this.#flow.gate()
+    return this.#flow.resumed()
+  }
+
   /** Whether this much input would exceed a rate of the tenant. A protocol that charges whole chunks then charges at once. */
   exceedsQuota(messages: number, bytes: number): boolean {
     const rates = this.#quota?.rates
@@ -284,10 +333,13 @@ export class ClientScope implements Expiring {
 
   /**
    * Accounts for a chunk or request that has been received, and returns whether the next one must wait. The tenant's rates count only
-   * `messageBytes`, the payloads with their headers, so that they do not pause a consumer for its acknowledgements.
+   * `messageBytes`, the payloads with their headers, and hold back only messages: see `gate` and `isInDebt`.
    */
   charge(messages: number, bytes: number, messageBytes = bytes): Pause {
-    if (this.#quota !== undefined && messages > 0) this.#flow.takeQuota(this.#quota, messages, messageBytes)
+    if (this.#quota !== undefined && messages > 0) {
+      this.#take('messageRate', messages)
+      this.#take('byteRate', messageBytes)
+    }
     this.messagesIn += messages
     this.bytesIn += bytes
     this.#entry.traffic.received(messages, bytes)
@@ -298,8 +350,8 @@ export class ClientScope implements Expiring {
 
   /** Whether a new message must wait. Only a publisher to queues passes `areQueuesFull`: whether they have used up their disk budget. */
   gate(areQueuesFull?: boolean): Pause {
-    const isOverQuota = areQueuesFull === undefined ? this.#quota?.isFull : this.#quota?.areQueuesFull
-    return this.#flow.check(true, areQueuesFull === true ? 'disk' : isOverQuota === true ? 'quota' : undefined)
+    const isOverQuota = areQueuesFull === undefined ? this.#quota?.storage.isFull : this.#quota?.storage.isPinnedFull
+    return this.#flow.gate(areQueuesFull === true ? 'disk' : isOverQuota === true ? 'quota' : undefined)
   }
 
   /** `gate` for a request that is refused instead of paused. Such a caller bounds its own backlog. Returns the reason, if any. */
@@ -309,6 +361,11 @@ export class ClientScope implements Expiring {
     const pause = this.gate(areQueuesFull)
     const rate = pause === 'rate' ? this.#flow.exceededRate : undefined
     return rate === undefined ? REFUSALS[pause] : QUOTA_REASONS[rate]
+  }
+
+  /** Why a retained, delayed or half message is refused, although "drop-oldest" admits others. */
+  metadataRefusal(): string | undefined {
+    return this.#quota?.storage.admitsMetadata() === false ? this.#quota.refuse('storedBytes') : undefined
   }
 
   /** Resolves when the pause has ended, or the scope is closed. */
@@ -323,13 +380,27 @@ export class ClientScope implements Expiring {
     this.#entry.traffic.sent(messages, bytes)
     if (this.#quota === undefined) return false
     this.#quota.messagesOut += messages
-    this.#deliveryTicket = this.#quota.take('deliveryByteRate', messageBytes)
-    return this.#deliveryTicket !== 0
+    return this.#take('deliveryByteRate', messageBytes)
+  }
+
+  /** Whether a read over HTTP keeps to the tenant's delivery rate. */
+  get mayRead(): boolean {
+    return this.#quota?.countsAllBytes !== true || this.deliveryWaitMs === 0
+  }
+
+  /** Throws quotaExceeded unless `mayRead`. */
+  admitRead(): void {
+    if (!this.mayRead) throw new PlatformError(ERROR_CODES.quotaExceeded, `${this.#quota?.refuse('deliveryByteRate')}; try again`)
+  }
+
+  /** Accounts for messages that an operator has read. */
+  chargeRead(bytes: number): void {
+    if (this.#quota?.countsAllBytes === true) this.#take('deliveryByteRate', bytes)
   }
 
   /** How much longer deliveries must wait. */
   get deliveryWaitMs(): number {
-    return this.#quota?.rates.deliveryByteRate.waitMs(this.#deliveryTicket) ?? 0
+    return this.#accounts?.deliveryByteRate.waitMs() ?? 0
   }
 
   /** The most that one response should deliver: a second's worth of the tenant's rate. */
@@ -339,9 +410,19 @@ export class ClientScope implements Expiring {
 
   /** Resolves when the deliveries so far are within the rate, or the scope is closed. */
   async deliveriesResumed(): Promise<void> {
-    const [rate, ticket] = [this.#quota?.rates.deliveryByteRate, this.#deliveryTicket]
-    for (let waitMs = rate?.waitMs(ticket) ?? 0; waitMs > 0 && !this.#isClosed; waitMs = rate?.waitMs(ticket) ?? 0)
+    const account = this.#accounts?.deliveryByteRate
+    if (account === undefined) return
+    const { taken } = account
+    for (let waitMs = account.waitMs(taken); waitMs > 0 && !this.#isClosed; waitMs = account.waitMs(taken))
       await sleep(this.#deps.clock, Math.min(waitMs, RECHECK_MS))
+  }
+
+  #take(key: keyof RateAccounts, count: number): boolean {
+    return this.#accounts !== undefined && this.#quota?.take(this.#accounts, key, count) === true
+  }
+
+  #closeAccounts(): void {
+    if (this.#accounts !== undefined) for (const account of Object.values(this.#accounts)) account.close()
   }
 
   #refuseAsFull({ topic }: Shard, draft: Draft): Verdict {
@@ -358,7 +439,9 @@ export class ClientScope implements Expiring {
   }
 
   #admitWithQuotas(target: Shard, draft: Draft, delayedName: string | undefined): Verdict {
-    if (this.#quota?.isFull === true && (delayedName !== undefined || takesStorage(target, draft))) return this.#refuseAsFull(target, draft)
+    const storage = this.#quota?.storage
+    const isFull = draft.retain || delayedName !== undefined ? storage?.admitsMetadata() === false : storage?.isFull === true
+    if (isFull && (delayedName !== undefined || takesStorage(target, draft))) return this.#refuseAsFull(target, draft)
     // When a delayed message is due, it is counted if invalid, and checked against the quota.
     if (delayedName !== undefined) return this.#validate(target, draft, target.guard?.onInvalid === 'count' ? undefined : target.guard)
     const verdict = this.validate(target, draft)

@@ -92,7 +92,7 @@ export class ClientScopes {
       return { kind: 'quota', reason: quota.refuse(exceeded), isRate: exceeded === 'connectRate' }
     if (this.#config.audit.clientLogins) this.#deps.audit.record(loginEntry(protocol, principal), OUTCOME.done)
     const scope = new ClientScope(this.#deps, entry, client, access)
-    if (quota !== undefined) scope.onClosed = () => quota.disconnect()
+    if (quota !== undefined) scope.countsAs = 'connected'
     return { kind: 'opened', scope }
   }
 

@@ -7,7 +7,7 @@ import type { PublisherHold } from '../alarm/publisher-hold.ts'
 import type { ListenerTraffic } from '../listener/listener-traffic.ts'
 import type { OperationMetrics } from '../metric/operation-metrics.ts'
 import type { Backpressure } from '../network/backpressure.ts'
-import type { TenantQuota } from '../quota/tenant-quota.ts'
+import type { RateAccounts, TenantQuota } from '../quota/tenant-quota.ts'
 import type { EntryPoint } from './entry-point.ts'
 
 /** 'quota': the tenant has used up its `stored_bytes`. */
@@ -50,29 +50,31 @@ export class FlowControl {
   #byteRate: RateLimit | undefined
   /** When the debt of the rate limits is repaid, on the monotonic clock. */
   #throttledUntilMs: number | undefined
-  /** The client's places in the queues of its tenant's rates; 0 for none. */
-  #messageTicket = 0
-  #byteTicket = 0
+  readonly #accounts: RateAccounts | undefined
+  /** The tenant's rates pause only a client that has a message to publish, so that its other packets and its close are seen. */
+  #hasMessage = false
   /** Alarms pause only publishers, because consumers free the resources. */
   #isPublishing = false
   #resumed: Promise<void> | undefined
   #cancelWait: (() => void) | undefined
   #isClosed = false
 
-  constructor(deps: FlowDeps, client: FlowClient) {
+  constructor(deps: FlowDeps, client: FlowClient, accounts: RateAccounts | undefined) {
+    this.#accounts = accounts
     this.#deps = deps
     this.#client = client
   }
 
   /** How much longer the rate limits pause the client. */
   get throttleMs(): number {
-    return Math.max(this.#ownThrottleMs, this.#waitMs('messageRate', this.#messageTicket), this.#waitMs('byteRate', this.#byteTicket))
+    return Math.max(this.#ownThrottleMs, this.#accounts?.messageRate.waitMs() ?? 0, this.#accounts?.byteRate.waitMs() ?? 0)
   }
 
   /** The rate quota of the tenant that pauses the client, if any. */
   get exceededRate(): 'messageRate' | 'byteRate' | undefined {
-    if (this.#waitMs('messageRate', this.#messageTicket) > 0) return 'messageRate'
-    return this.#waitMs('byteRate', this.#byteTicket) > 0 ? 'byteRate' : undefined
+    if (this.#accounts === undefined) return undefined
+    if (this.#accounts.messageRate.waitMs() > 0) return 'messageRate'
+    return this.#accounts.byteRate.waitMs() > 0 ? 'byteRate' : undefined
   }
 
   get #ownThrottleMs(): number {
@@ -97,18 +99,23 @@ export class FlowControl {
     return isOver
   }
 
-  /** Takes published messages from the tenant's rates. */
-  takeQuota(quota: TenantQuota, messages: number, bytes: number): void {
-    this.#messageTicket = quota.take('messageRate', messages)
-    this.#byteTicket = quota.take('byteRate', bytes)
-  }
-
   noteExternal(intake: LogIntake): void {
     if (this.#intake?.isFull !== true) this.#intake = intake
   }
 
-  /** `storage` is the reason why the client's messages cannot be stored, if there is one. */
-  check(isPublishing: boolean, storage?: 'disk' | 'quota'): Pause {
+  /** Before a message. `storage` is the reason why it cannot be stored, if there is one. */
+  gate(storage?: 'disk' | 'quota'): Pause {
+    this.#hasMessage = true
+    return this.#update(true, storage)
+  }
+
+  /** After input. */
+  check(isPublishing: boolean): Pause {
+    this.#hasMessage &&= this.#resumed !== undefined
+    return this.#update(isPublishing)
+  }
+
+  #update(isPublishing: boolean, storage?: 'disk' | 'quota'): Pause {
     this.#isPublishing = isPublishing || (this.#resumed !== undefined && this.#isPublishing)
     const pause = storage ?? this.#reason()
     if (pause === this.pause) return pause
@@ -130,10 +137,6 @@ export class FlowControl {
     this.#cancelWait?.()
   }
 
-  #waitMs(key: 'messageRate' | 'byteRate', ticket: number): number {
-    return ticket === 0 ? 0 : (this.#deps.quota?.rates[key].waitMs(ticket) ?? 0)
-  }
-
   #throttle(limit: keyof FlowDeps['limits'], waitMs: number): boolean {
     if (waitMs === 0) return false
     this.#deps.limits[limit].add(1)
@@ -145,7 +148,7 @@ export class FlowControl {
     const { alarms, backpressure } = this.#deps
     if (this.#isPublishing && alarms.disk.raised) return 'disk'
     if (this.#isPublishing && alarms.memory.raised) return 'memory'
-    if (this.throttleMs > 0) return 'rate'
+    if ((this.#hasMessage ? this.throttleMs : this.#ownThrottleMs) > 0) return 'rate'
     if (this.#intake?.isFull === false) this.#intake = undefined
     return backpressure.holds(this.#client.publisher ?? NO_SESSION) || !this.#isRelieved() ? 'backlog' : 'none'
   }

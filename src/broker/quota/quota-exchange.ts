@@ -129,7 +129,9 @@ export class QuotaExchange implements Component {
       const { storedBytes, onFull } = use.settings
       this.#quotas.get(id)?.update(use)
       const dropsOldest = onFull === 'drop-oldest'
-      const usedBytes = dropsOldest ? keptBytesOf(this.#logs.get(id) ?? [], use.reports) : use.stored.all
+      const usedBytes = dropsOldest
+        ? keptBytesOf(this.#logs.get(id) ?? [], use.reports)
+        : (this.#quotas.get(id)?.storage.usedBytes ?? use.stored.all)
       storage.set(id, { bytesMax: storedBytes, dropsOldest, usedBytes })
     }
     if (storage.size > 0) this.#deps.setStorage(storage)
@@ -223,7 +225,15 @@ export class QuotaExchange implements Component {
     const reports = peers.map((peer) => peer.reports.get(id) ?? EMPTY_REPORT)
     const oldestMs = this.#ports.clock.monotonic() - SILENT_MS
     const silentCount = peers.filter(({ heardMs }) => Math.max(heardMs, this.#sinceMs.get(id) ?? heardMs) < oldestMs).length
-    return { settings: this.#settingsOf(id), reports, silentCount, stored: storedBytesOf([...reports, { logs: this.#logs.get(id) ?? [] }]) }
+    const { settings, hasCurrentDefaults = false } = this.#deps.tenants.numbered(id) ?? {}
+    const countsAllBytes = settings?.countAllBytes ?? hasCurrentDefaults
+    return {
+      settings: settings ?? {},
+      countsAllBytes,
+      reports,
+      silentCount,
+      stored: storedBytesOf([...reports, { logs: this.#logs.get(id) ?? [] }]),
+    }
   }
 }
 

@@ -54,6 +54,11 @@ export function quotaProblem(quota: TenantQuota): string | undefined {
   return keys.length === 0 ? undefined : `the tenant uses 90 % or more of its quota ${keys.map(snakeCase).join(', ')}`
 }
 
+function undecided(count: number, problem: string, key: string): readonly string[] {
+  const who = `${count === 1 ? 'a tenant' : `${count} tenants`} created by 0.2.0`
+  return count === 0 ? [] : [`${who} ${problem}; decide with robustmq ctl tenants set NAME ${key}=true, or false`]
+}
+
 export class QuotaMonitor implements Component {
   readonly name = 'tenant quotas'
   readonly #ports: Pick<Ports, 'clock' | 'crash'>
@@ -88,14 +93,20 @@ export class QuotaMonitor implements Component {
 
   warnings(): readonly string[] {
     const { tenants, defaultBytes } = this.#deps
-    const count = [...tenants.all()].filter((tenant) => {
-      const quota = tenant.state !== 'deleting' && tenant.settings.keepUnread === undefined ? storageQuotaOf(tenant) : undefined
+    const upgraded = [...tenants.all()].filter(({ state, hasCurrentDefaults }) => state !== 'deleting' && hasCurrentDefaults !== true)
+    const undercut = upgraded.filter((tenant) => {
+      const quota = tenant.settings.keepUnread === undefined ? storageQuotaOf(tenant) : undefined
       return quota?.mode === 'reject' && isUndercut(quota, defaultBytes())
-    }).length
-    if (count === 0) return this.#warnings
-    const who = `${count === 1 ? 'a tenant' : `${count} tenants`} created by 0.2.0`
-    const problem = `${who} can lose unread messages to engine.retention.max_bytes before reaching stored_bytes`
-    return [...this.#warnings, `${problem}; decide with robustmq ctl tenants set NAME keep_unread=true, or false`]
+    })
+    const uncounted = upgraded.filter(
+      ({ settings }) =>
+        settings.countAllBytes === undefined && (settings.storedBytes ?? settings.byteRate ?? settings.deliveryByteRate) !== undefined,
+    )
+    return [
+      ...this.#warnings,
+      ...undecided(undercut.length, 'can lose unread messages to engine.retention.max_bytes before reaching stored_bytes', 'keep_unread'),
+      ...undecided(uncounted.length, 'can exceed byte quotas, as with retained or delayed messages and HTTP reads', 'count_all_bytes'),
+    ]
   }
 
   reportAlarms(alarms: Alarms): void {

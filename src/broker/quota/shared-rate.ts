@@ -1,13 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // One process's part of a cluster-wide rate: a token bucket that allows debt, and whose refill rate is a lease (D-2431).
 //
-// Both sides are running totals. A client remembers the total taken after its own input, its ticket, and may continue once as much has
-// been granted. Waiting clients are thus served in order, and a new lease applies to those that already wait.
+// Both sides are running totals, and their difference is the sum of the clients' debts. A client waits only for its own debt (D-2890).
+
 import type { Clock } from '#base/port/clock'
+import { Debt, DebtLedger } from './debt-ledger.ts'
 
 const SECOND_MS = 1_000
 /** Shorter waits would wake a client for each message. */
 const WAIT_MS_MIN = 10
+/** A debt that ends this soon causes no wait. Beside a large debt, a client could otherwise send only one message per wait. */
+const GRACE_MS = 100
+/** The owners whose unpaid debts are kept apart. Those of further owners are merged, so changing the user evades nothing. */
+const OWNERS_MAX = 16
 /** A shorter interval says little about a rate. */
 const SAMPLE_MS_MIN = 90
 /** A process that keeps within its share asks for this multiple of its use. */
@@ -23,6 +28,10 @@ export class SharedRate {
   demand = 0
   readonly #clock: Pick<Clock, 'monotonic'>
   readonly #burstSeconds: number
+  readonly #ledger = new DebtLedger()
+  /** The debts of closed connections, by owner. */
+  readonly #unpaid = new Map<string, Debt>()
+  readonly #unpaidOfOthers = new Debt()
   #granted = Number.POSITIVE_INFINITY
   #limit = Number.POSITIVE_INFINITY
   #share = 0
@@ -49,13 +58,13 @@ export class SharedRate {
     return this.#wasShort && this.#share < this.#limit * (1 - RAMP_START) && this.demand <= this.#share
   }
 
-  /** Returns whether the bucket is in debt. */
-  take(count: number): boolean {
+  /** Adds to `debt` what the bucket does not cover. */
+  take(debt: Debt, count: number): void {
     this.#refill()
     this.taken += count
-    if (this.taken <= this.#granted) return false
+    if (this.credit >= 0 || count === 0) return
     this.#wasShort = true
-    return true
+    this.#ledger.add(debt, Math.min(count, -this.credit))
   }
 
   /** Takes one, unless the bucket is empty. */
@@ -67,11 +76,31 @@ export class SharedRate {
     return isAllowed
   }
 
-  /** How long the holder of a ticket must wait. A small share is about to grow, so the result may be too short, and is asked for again. */
-  waitMs(ticket: number): number {
-    if (ticket > this.#granted) this.#refill()
-    if (ticket <= this.#granted) return 0
-    return Math.max(WAIT_MS_MIN, Math.ceil(((ticket - this.#granted) * SECOND_MS) / Math.max(this.#share, this.#equalShare)))
+  /** How long it takes until `debt` has fallen to `rest`. The share and the other debts may change, so the caller asks again. */
+  waitMs(debt: Debt, rest = 0): number {
+    if (!debt.isOpen) return 0
+    this.#refill()
+    const needed = Math.min((this.#ledger.amountOf(debt) - rest) * this.#ledger.size, -this.credit)
+    const waitMs = (needed * SECOND_MS) / Math.max(this.#share, this.#equalShare) - GRACE_MS
+    return waitMs <= 0 ? 0 : Math.max(WAIT_MS_MIN, Math.ceil(waitMs))
+  }
+
+  unpaidWaitMs(owner: string): number {
+    const debt = this.#unpaid.get(owner)
+    return Math.max(debt === undefined ? 0 : this.waitMs(debt), this.waitMs(this.#unpaidOfOthers))
+  }
+
+  /** Returns the owner's debt, which now includes that of its closed connection. */
+  leaveUnpaid(debt: Debt, owner: string): Debt {
+    const unpaid = this.unpaidDebtOf(owner)
+    this.#ledger.transfer(debt, unpaid)
+    return unpaid
+  }
+
+  unpaidDebtOf(owner: string): Debt {
+    for (const [other, { isOpen }] of this.#unpaid) if (!isOpen && other !== owner) this.#unpaid.delete(other)
+    if (!this.#unpaid.has(owner) && this.#unpaid.size < OWNERS_MAX) this.#unpaid.set(owner, new Debt())
+    return this.#unpaid.get(owner) ?? this.#unpaidOfOthers
   }
 
   /** Measures the use since the last call. Throttling hides the demand, so a throttled process doubles its request. */
@@ -92,6 +121,7 @@ export class SharedRate {
     this.#refill()
     if (limit === undefined) {
       this.#limit = this.#granted = Number.POSITIVE_INFINITY
+      this.#ledger.repay(Number.POSITIVE_INFINITY)
       return
     }
     const isNew = this.#limit === Number.POSITIVE_INFINITY
@@ -111,7 +141,9 @@ export class SharedRate {
   #refill(): void {
     if (this.#limit === Number.POSITIVE_INFINITY) return
     const nowMs = this.#clock.monotonic()
-    this.#granted = Math.min(this.#granted + ((nowMs - this.#refilledMs) * this.#share) / SECOND_MS, this.taken + this.#burst)
+    const refill = ((nowMs - this.#refilledMs) * this.#share) / SECOND_MS
+    this.#granted = Math.min(this.#granted + refill, this.taken + this.#burst)
+    if (this.#ledger.size > 0) this.#ledger.repay(this.credit >= 0 ? Number.POSITIVE_INFINITY : refill)
     this.#refilledMs = nowMs
   }
 }

@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Enforces one tenant's quotas in one process, from its own counts and the last reports of the other processes.
+
 import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { CountKey, LocalKey, QuotaGuard, QuotaKey, RateKey, Reservation } from '#contract/client/quota-guard'
 import type { TenantSettings } from '#contract/client/tenant-directory'
 import { COUNT_KEYS, type Figures, LOCAL_KEYS, QUOTA_KEYS, QUOTA_REASONS, type QuotaReport, RATE_KEYS, sumOf } from './quota-keys.ts'
+import { RateAccount } from './rate-account.ts'
 import { SharedRate } from './shared-rate.ts'
+import { StorageBudget } from './storage-budget.ts'
 
 /** What the exchange knows about a tenant. */
 export interface ClusterUse {
   readonly settings: TenantSettings
+  readonly countsAllBytes: boolean
   /** One for each other process. */
   readonly reports: readonly QuotaReport[]
   /** How many of them are outdated. */
@@ -17,6 +21,10 @@ export interface ClusterUse {
   readonly stored: { readonly all: number; readonly queues: number }
 }
 
+export type RateAccounts = Readonly<Record<Exclude<RateKey, 'connectRate'>, RateAccount>>
+
+/** As many connections may drain as the quota admits, and at least these. */
+const DRAINING_MIN = 100
 /** Logins come in bursts, and are refused instead of delayed. */
 const CONNECT_BURST_SECONDS = 2
 /** The part of a quota from which an alarm is raised. */
@@ -32,9 +40,7 @@ export class TenantQuota implements QuotaGuard {
   /** Since the instance started. A pause counts as a refusal. */
   readonly refusals: Partial<Record<QuotaKey, number>> = {}
   messagesOut = 0
-  /** Whether `stored_bytes` refuses messages for topics, and for queues. */
-  isFull = false
-  areQueuesFull = false
+  readonly storage: StorageBudget
   readonly #clock: Clock
   /** Asks for an exchange before the next regular one. */
   readonly #hurry: () => void
@@ -48,13 +54,13 @@ export class TenantQuota implements QuotaGuard {
   /** The cluster-wide counts when a process fell silent; undefined while none is. */
   #usedAtSilence: Figures | undefined
   #connections = 0
-  /** The total of published bytes at which this process has used its part of the free storage. */
-  #remeasureAtBytes = Number.POSITIVE_INFINITY
+  #draining = 0
 
   constructor(clock: Clock, cluster: ClusterUse, hurry: () => void) {
     this.#clock = clock
     this.#hurry = hurry
     this.#cluster = cluster
+    this.storage = new StorageBudget(hurry)
     this.rates = {
       connectRate: new SharedRate(clock, CONNECT_BURST_SECONDS),
       messageRate: new SharedRate(clock),
@@ -131,14 +137,35 @@ export class TenantQuota implements QuotaGuard {
     this.released('connections')
   }
 
-  /** Accounts for traffic. Returns the ticket that its client must wait for, or 0. */
-  take(key: RateKey, count: number): number {
-    const rate = this.rates[key]
-    const isInDebt = rate.take(count)
-    if (this.rates.byteRate.taken > this.#remeasureAtBytes || (isInDebt && rate.isStarved)) this.#hurry()
-    if (!isInDebt) return 0
-    this.refuse(key)
-    return rate.taken
+  /** Stops counting a connection whose client has left, but whose messages still wait for a rate. False if there are too many. */
+  beginDrain(): boolean {
+    if (this.#draining >= Math.max(DRAINING_MIN, this.limitOf('connections') ?? Number.POSITIVE_INFINITY)) return false
+    this.#draining++
+    this.disconnect()
+    return true
+  }
+
+  endDrain(): void {
+    this.#draining--
+  }
+
+  /** `count_all_bytes`. */
+  get countsAllBytes(): boolean {
+    return this.#cluster.countsAllBytes
+  }
+
+  openAccounts(owner?: string): RateAccounts {
+    const open = (key: RateKey): RateAccount => new RateAccount(this.rates[key], owner)
+    return { messageRate: open('messageRate'), byteRate: open('byteRate'), deliveryByteRate: open('deliveryByteRate') }
+  }
+
+  /** Accounts for traffic. Returns whether its client must wait. */
+  take(accounts: RateAccounts, key: keyof RateAccounts, count: number): boolean {
+    const mustWait = accounts[key].take(count)
+    if (key === 'byteRate') this.storage.notePublished(count)
+    if (this.rates[key].isStarved) this.#hurry()
+    if (mustWait) this.refuse(key)
+    return mustWait
   }
 
   // ---- the exchange
@@ -154,9 +181,10 @@ export class TenantQuota implements QuotaGuard {
     return withoutZeros([...counts, ...RATE_KEYS.map((key) => [key, this.rates[key].used] as const)])
   }
 
-  /** The counts that the metadata has for the whole cluster. */
+  /** The counts and bytes that the metadata has for the whole cluster. */
   storedUse(): Figures {
-    return withoutZeros(COUNT_KEYS.map((key) => [key, this.#stored.get(key)?.read() ?? 0]))
+    const counts = COUNT_KEYS.map((key) => [key, this.#stored.get(key)?.read() ?? 0] as const)
+    return withoutZeros([...counts, ['storedBytes', this.storage.metadataBytes]])
   }
 
   report(): Omit<QuotaReport, 'logs'> {
@@ -173,11 +201,14 @@ export class TenantQuota implements QuotaGuard {
       const demands = reports.map(({ demand }) => demand[key] ?? 0)
       this.rates[key].lease(settings[key], demands, silentCount === 0)
     }
-    const { storedBytes = Number.POSITIVE_INFINITY, onFull } = settings
-    this.isFull = onFull !== 'drop-oldest' && stored.all >= storedBytes
-    this.areQueuesFull = this.isFull || stored.queues >= storedBytes
-    const freeBytes = storedBytes - (onFull === 'drop-oldest' ? stored.queues : stored.all)
-    this.#remeasureAtBytes = freeBytes <= 0 ? Number.POSITIVE_INFINITY : this.rates.byteRate.taken + freeBytes / (reports.length + 1)
+    this.storage.update({
+      bytesMax: settings.storedBytes ?? Number.POSITIVE_INFINITY,
+      dropsOldest: settings.onFull === 'drop-oldest',
+      countsAll: cluster.countsAllBytes,
+      logBytes: stored.all,
+      queueBytes: stored.queues,
+      processCount: reports.length + 1,
+    })
   }
 
   /** The cluster-wide use of each quota that is set, as a fraction of it. */
@@ -190,13 +221,13 @@ export class TenantQuota implements QuotaGuard {
 
   /** The quotas that are nearly used up. Storage that drops its oldest messages is meant to be full. */
   nearlyReached(): readonly QuotaKey[] {
-    const { settings, stored } = this.#cluster
-    const isRotating = settings.onFull === 'drop-oldest' && stored.queues < (settings.storedBytes ?? 0) * ALARM_RATIO
+    const { settings } = this.#cluster
+    const isRotating = settings.onFull === 'drop-oldest' && this.storage.blockingBytes < (settings.storedBytes ?? 0) * ALARM_RATIO
     return this.ratios().flatMap(([key, ratio]) => (ratio < ALARM_RATIO || (key === 'storedBytes' && isRotating) ? [] : key))
   }
 
   #used(key: QuotaKey): number {
-    if (key === 'storedBytes') return this.#cluster.stored.all
+    if (key === 'storedBytes') return this.storage.usedBytes
     const others = this.#cluster.reports.map(({ used }) => used)
     const own = isRate(key) ? this.rates[key].used : (this.#stored.get(key)?.read() ?? 0) + (this.#local.get(key)?.() ?? 0)
     return own + sumOf(others, key)

@@ -62,7 +62,7 @@ const USAGE = z
 
 export interface TenantUsage {
   readonly route: ApiRoute
-  /** What counts towards `stored_bytes`, on the nodes that respond. */
+  /** The size of the tenant's logs, on the nodes that respond. */
   readonly storedBytes: (id: TenantId) => Promise<number>
 }
 
@@ -115,7 +115,7 @@ function quotasOf({ isUsed, settings }: Tenant, usages: readonly NodeUsage[]) {
   const instances = usages.flatMap(({ instance }) => instance ?? [])
   const [locals, refusals] = [instances.map(({ local }) => local), instances.map(({ refusals }) => refusals)]
   const usedOf = (key: QuotaKey): number | undefined => {
-    if (key === 'storedBytes') return storedBytesOf(usages).all
+    if (key === 'storedBytes') return storedBytesOf(usages).all + Math.max(0, ...instances.map(({ stored }) => stored.storedBytes ?? 0))
     const isStored = key === 'subscriptions' || !EXCHANGED_KEYS.includes(key)
     if (isStored && isUsed && instances.length === 0) return undefined
     return Math.round((instances[0]?.stored[key] ?? 0) + sumOf(locals, key))

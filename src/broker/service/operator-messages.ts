@@ -54,7 +54,8 @@ export class OperatorMessages implements MessageClient {
     const problem = this.#validateTopic(topic)
     if (problem !== undefined) throw new PlatformError(ERROR_CODES.invalid, problem)
     // Deleting a retained message frees space, so an alarm does not prevent it.
-    const refusal = retain && payload.length === 0 ? undefined : this.#scope.refusal()
+    const refusal =
+      retain && payload.length === 0 ? undefined : (this.#scope.refusal() ?? (retain ? this.#scope.metadataRefusal() : undefined))
     if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
     const outgoing = this.#outgoing(message)
     this.#scope.charge(1, payload.length, payload.length + outgoing.headers.length)

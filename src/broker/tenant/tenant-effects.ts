@@ -30,7 +30,7 @@ export async function settingsEffects(
   }
   if (after.onFull !== undefined && after.storedBytes === undefined)
     effects.push({ kind: 'no-effect', message: `on_full has no effect, because tenant '${name}' has no stored_bytes` })
-  const quota = storageQuotaOf({ ...(tenant ?? { keepsUnreadByDefault: true }), settings: after })
+  const quota = storageQuotaOf({ ...(tenant ?? { hasCurrentDefaults: true }), settings: after })
   for (const effect of previewQuota(tenant?.isUsed ? storageQuotaOf(tenant) : undefined, quota))
     effects.push({ ...effect, message: `in tenant '${name}', ${effect.message}` })
   if (after.keepUnread === true && quota?.mode !== 'keep-unread')

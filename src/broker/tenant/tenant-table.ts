@@ -26,13 +26,20 @@ const LAST_ID = '#last'
 const deletedKey = (id: TenantId): string => `#${id}`
 const READ_MS_MAX = 5_000
 
-/** Release 0.2.0 cannot change settings that have a key unknown to it, so `keepUnread` is stored beside them. */
-type StoredTenant = Tenant & Pick<TenantSettings, 'keepUnread'>
+/** Release 0.2.0 cannot change settings that have a key unknown to it, so later keys are stored beside them. */
+type StoredTenant = Tenant & Pick<TenantSettings, 'keepUnread' | 'countAllBytes'>
 type Entry = StoredTenant | TenantId
 
-const toStored = ({ settings: { keepUnread, ...settings }, ...tenant }: Tenant): StoredTenant => ({ ...tenant, settings, keepUnread })
-const fromStored = ({ keepUnread, ...tenant }: StoredTenant): Tenant =>
-  keepUnread === undefined ? tenant : { ...tenant, settings: { ...tenant.settings, keepUnread } }
+const toStored = ({ settings: { keepUnread, countAllBytes, ...settings }, ...tenant }: Tenant): StoredTenant => ({
+  ...tenant,
+  settings,
+  keepUnread,
+  countAllBytes,
+})
+const fromStored = ({ keepUnread, countAllBytes, ...tenant }: StoredTenant): Tenant => ({
+  ...tenant,
+  settings: { ...tenant.settings, ...(keepUnread !== undefined && { keepUnread }), ...(countAllBytes !== undefined && { countAllBytes }) },
+})
 
 export const noSuchTenant = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)
 
@@ -129,7 +136,7 @@ export class TenantTable implements TenantDirectory, Component {
     const last = this.#table.entries.get(LAST_ID)
     const id = (typeof last === 'number' ? last : DEFAULT_TENANT) + 1
     if (id > TENANT_ID_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, `a cluster can create ${TENANT_ID_MAX} tenants in all`)
-    return { id, name, state: 'active', isUsed: false, keepsUnreadByDefault: true, createdAtMs: Math.floor(this.#clock.realtime()) }
+    return { id, name, state: 'active', isUsed: false, hasCurrentDefaults: true, createdAtMs: Math.floor(this.#clock.realtime()) }
   }
 
   async #update(name: string, changesOf: (tenant: Tenant) => ReadonlyMap<string, Tenant | undefined>): Promise<Tenant> {

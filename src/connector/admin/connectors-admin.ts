@@ -148,6 +148,7 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
     {
       method: 'post',
       path: '/connector-preview',
+      returnsMessages: true,
       tag: 'Connectors',
       summary: 'Preview the output for a sample or for stored messages, without sending it',
       role: 'admin',

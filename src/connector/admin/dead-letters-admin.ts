@@ -34,6 +34,7 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
         ...common,
         method: 'get',
         path: '/connectors/{name}/dead-letters',
+        returnsMessages: true,
         summary: 'List dead letters, newest first',
         role: 'viewer',
         query: z.object({ limit: z.coerce.number().int().min(1).max(LIMIT_MAX).default(100) }),

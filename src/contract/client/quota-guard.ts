@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a component keeps to its tenant's quota on a number of objects. The components of `default` get no guard.
+// How a component keeps to its tenant's quota on a number of objects, or on storage. The components of `default` get no guard.
 import type { TenantQuotas } from './tenant-directory.ts'
 
 export type QuotaKey = keyof TenantQuotas
@@ -16,7 +16,26 @@ export interface Reservation {
   release(): void
 }
 
+/** A copy that the broker makes of a stored message: from a topic into a queue or stream, or of a dead letter for several queues. */
+export type CopyKind = 'queue' | 'stream' | 'dead-letter'
+
+/** `stored_bytes`, for what is stored other than by a publish to a log. */
+export interface StorageGuard {
+  /** The most that the copies of one message may take. */
+  readonly copiedBytesMax: number
+  /** Registers the cluster-wide size of something that is stored in the metadata. */
+  countMetadata(read: () => number): void
+  /** Whether a retained, delayed or half message may be stored. */
+  admitsMetadata(): boolean
+  /** Whether a will message or a subscription may be stored. A full tenant has a reserve for these. */
+  admitsSessionState(bytes: number): boolean
+  admitsCopy(kind: CopyKind): boolean
+  /** Reports bytes that are being stored, and for which no publisher was charged. */
+  noteCopied(bytes: number): void
+}
+
 export interface QuotaGuard {
+  readonly storage: StorageGuard
   /** Undefined without such a quota. */
   limitOf(key: QuotaKey): number | undefined
   /** Registers the cluster-wide count of objects that are stored in the metadata. `catchUp` makes it include earlier commits. */

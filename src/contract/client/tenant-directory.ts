@@ -29,6 +29,8 @@ export interface TenantSettings extends TenantQuotas {
   readonly onFull?: 'reject' | 'drop-oldest' | undefined
   /** Whether a quota that rejects overrules the default size limit for unread messages. */
   readonly keepUnread?: boolean | undefined
+  /** Whether the byte quotas also cover the metadata, copies in queues, and reads over HTTP. */
+  readonly countAllBytes?: boolean | undefined
   /** The hosts that the tenant's connectors may reach; none by default. */
   readonly connectorHosts?: readonly string[] | undefined
 }
@@ -40,8 +42,8 @@ export interface Tenant {
   /** Set by the first login or request. Until then, no node runs anything for the tenant. */
   readonly isUsed: boolean
   readonly createdAtMs: number
-  /** Absent for a tenant that release 0.2.0 created. */
-  readonly keepsUnreadByDefault?: boolean
+  /** The default of `keepUnread` and `countAllBytes`. Absent for a tenant that release 0.2.0 created. */
+  readonly hasCurrentDefaults?: boolean
   readonly settings: TenantSettings
 }
 

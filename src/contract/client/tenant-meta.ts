@@ -33,6 +33,8 @@ export interface TenantMeta extends MetaClient {
   readonly isUpgraded: boolean
   /** Valid once `duties.start` has resolved, and lags as DutyClient does. */
   usage(): TenantUsage
+  /** The size of the retained, delayed and will messages and the stored subscriptions of a tenant other than `default`. Lags as `usage`. */
+  storedBytes(): number
   /** Resolves when the sessions and subscriptions of `usage` include all that was committed before the call. */
   catchUpUsage(): Promise<void>
   /** Ends the view's watches, tables and notices, and keeps its data. Idempotent. The client of `default` ends only with the node. */

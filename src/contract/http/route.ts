@@ -87,6 +87,8 @@ interface Description {
    * 'aware': the one handler restricts itself to `caller.tenant`.
    */
   readonly tenancy?: 'per-tenant' | 'aware'
+  /** The reply counts towards the tenant's `delivery_byte_rate`. */
+  readonly returnsMessages?: boolean
   /** The route concerns one node: the receiving one, or the one selected by `?node=`. */
   readonly isNodeScoped?: boolean
   /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */

@@ -52,6 +52,8 @@ export interface Will {
 export const EPOCHS_SKIPPED = 2 ** 32
 
 export const PACKET_ID_MAX = 0xffff
+export const sizeOfWill = ({ topic, headers, payload }: Will): number => topic.length + headers.length + payload.length
+
 /** Above all packet ids, so that a will message never collides with a publish of its session. */
 export const WILL_SEQUENCE = 0x10000
 /** Keeps will sequences below 2^31, where delayed messages start. Epochs this far apart never have pending wills at once. */

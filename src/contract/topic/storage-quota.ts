@@ -10,9 +10,9 @@ export interface StorageQuota {
 
 export function storageQuotaOf({
   settings,
-  keepsUnreadByDefault,
-}: Pick<Tenant, 'settings' | 'keepsUnreadByDefault'>): StorageQuota | undefined {
-  const { storedBytes: bytes, onFull = 'reject', keepUnread = keepsUnreadByDefault } = settings
+  hasCurrentDefaults,
+}: Pick<Tenant, 'settings' | 'hasCurrentDefaults'>): StorageQuota | undefined {
+  const { storedBytes: bytes, onFull = 'reject', keepUnread = hasCurrentDefaults } = settings
   return bytes === undefined ? undefined : { bytes, mode: onFull === 'reject' && keepUnread ? 'keep-unread' : onFull }
 }
 

@@ -28,6 +28,8 @@ interface DedicatedLimits extends Mutable<RetentionLimits> {
 }
 
 export class RetentionPlan implements RetentionRound {
+  /** Size limits then act on records instead of whole files, because a full tenant never finishes its current file (D-2894). */
+  isNearQuota = false
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   readonly #clock: TrimmingDeps['clock']
   readonly #trimming: ConsumedTrimming
@@ -131,13 +133,16 @@ export class RetentionPlan implements RetentionRound {
     this.#dedicated.set(machine.log, limits)
     this.#resolve(limits)
     if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
-    const byAge = {
+    const recordBytesMax = (): number => (this.isNearQuota ? limits.maxBytes : 0)
+    const byRecord = {
       get maxAgeMs() {
         return limits.maxAgeMs
       },
-      maxBytes: 0,
+      get maxBytes() {
+        return recordBytesMax()
+      },
     }
-    const retention = new Retention(machine, byAge, this.#metricsOf(machine.storage))
+    const retention = new Retention(machine, byRecord, this.#metricsOf(machine.storage))
     return new SegmentRetention(segments, new Map([[machine.log, retention]]), () => limits.maxBytes)
   }
 

@@ -103,10 +103,12 @@ export class StorageQuotas {
   }
 
   async #enforce(tenants: readonly TenantId[]): Promise<void> {
-    const { table, cluster, maintenance } = this.#deps
+    const { table, cluster, maintenance, retention } = this.#deps
     for (const tenant of tenants) {
       const { bytesMax, usedBytes = 0, dropsOldest } = this.#quotas.get(tenant) ?? {}
-      if (bytesMax === undefined || usedBytes < bytesMax * EARLY_ROUNDS.fromPart) continue
+      const isNearQuota = bytesMax !== undefined && usedBytes >= bytesMax * EARLY_ROUNDS.fromPart
+      if (retention.hasSettings(tenant)) retention.of(tenant).isNearQuota = isNearQuota
+      if (!isNearQuota) continue
       advanceMarks(table.replicasOf(tenant), cluster())
       await this.#retainIfDue(tenant)
       if (dropsOldest) await maintenance.step(() => this.#dropExcess(tenant))

@@ -92,6 +92,7 @@ export class DelayedMessages {
   ) {
     this.#quota = quota
     quota?.countStored('delayed', () => this.count)
+    quota?.storage.countMetadata(() => this.#pendingBytes)
     this.#meta = meta
     this.#submit = submit
     this.#store = store

@@ -35,6 +35,7 @@ const TABLE = {
   counts: 0x88,
   header: 0x89,
   tenantSummary: 0x8a,
+  sizedAt: 0x8b,
 } as const
 /** Added to the number of a table to get that of its twin. */
 const TWIN = 0x10
@@ -47,6 +48,8 @@ export class IndexKeys {
   /** The summary of `default`. */
   readonly summary: Buffer
   readonly header: Buffer
+  /** The header's `tenantsChangedAt` when `rowBytes` was last maintained, which release 0.2.0 does not do. */
+  readonly sizedAt: Buffer
   /** The keys of the index, and the group's other keys. */
   readonly derived: KeyRange
   readonly replicated: KeyRange
@@ -59,6 +62,7 @@ export class IndexKeys {
     this.#subscriptions = keys.table('subscription').gte
     this.summary = this.#key(TABLE.summary).take()
     this.header = this.#key(TABLE.header).take()
+    this.sizedAt = this.#key(TABLE.sizedAt).take()
     this.derived = { gte: this.summary, lt }
     this.replicated = { gte, lt: this.summary }
   }
@@ -194,6 +198,8 @@ export interface IndexSummary {
   /** Zero for `default`, whose totals are part of the replicated state. */
   retainedCount: number
   retainedBytes: number
+  /** The size of delayed messages, will messages and subscriptions. Zero for `default`; stored in place of `lastDisconnectMs` (D-2892). */
+  rowBytes: number
   readonly timers: TableSummary
   readonly delayed: TableSummary
   readonly notices: Readonly<Record<NoticeKind, NoticeSummary>>
@@ -212,6 +218,7 @@ export function emptySummary(applied: number): IndexSummary {
     subscriptions: 0,
     retainedCount: 0,
     retainedBytes: 0,
+    rowBytes: 0,
     timers: table(),
     delayed: table(),
     notices,
@@ -245,7 +252,11 @@ export function decodeHeader(bytes: Buffer | undefined): IndexHeader {
 export const encodeSummary = (summary: IndexSummary): Buffer => writeSummary(summary).take()
 
 export const encodeTenantSummary = (summary: IndexSummary): Buffer =>
-  writeSummary(summary).uint64(summary.subscriptions).uint64(summary.retainedCount).uint64(summary.retainedBytes).take()
+  writeSummary({ ...summary, lastDisconnectMs: summary.rowBytes })
+    .uint64(summary.subscriptions)
+    .uint64(summary.retainedCount)
+    .uint64(summary.retainedBytes)
+    .take()
 
 function writeSummary({ applied, offline, lastDisconnectMs, delayedTotal, timers, delayed, notices, owners }: IndexSummary): FieldWriter {
   const writer = new FieldWriter(VERSION, 256).uint64(applied).uint64(offline).uint64(lastDisconnectMs).uint64(delayedTotal)
@@ -260,8 +271,14 @@ function writeSummary({ applied, offline, lastDisconnectMs, delayedTotal, timers
 export const decodeSummary = (bytes: Buffer | undefined, { subscriptions }: IndexHeader): IndexSummary =>
   bytes?.[0] === VERSION ? readSummary(bytes, () => ({ subscriptions, retainedCount: 0, retainedBytes: 0 })) : emptySummary(0)
 
-export const decodeTenantSummary = (bytes: Buffer): IndexSummary =>
-  readSummary(bytes, (reader) => ({ subscriptions: reader.uint64(), retainedCount: reader.uint64(), retainedBytes: reader.uint64() }))
+export function decodeTenantSummary(bytes: Buffer): IndexSummary {
+  const summary = readSummary(bytes, (reader) => ({
+    subscriptions: reader.uint64(),
+    retainedCount: reader.uint64(),
+    retainedBytes: reader.uint64(),
+  }))
+  return { ...summary, rowBytes: summary.lastDisconnectMs, lastDisconnectMs: 0 }
+}
 
 type Totals = Pick<IndexSummary, 'subscriptions' | 'retainedCount' | 'retainedBytes'>
 
@@ -279,6 +296,7 @@ function readSummary(bytes: Buffer, readTotals: (reader: FieldReader) => Totals)
     delayed: table(),
     notices: { takeover: notices(), share: notices(), end: notices() },
     owners: Array.from({ length: reader.uint32() }, owner),
+    rowBytes: 0,
     ...readTotals(reader),
   }
   reader.end()

@@ -113,6 +113,7 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     ...(body === undefined ? [] : [ERROR_CODES.tooLarge]),
     ...(role === 'anyone' ? [] : [ERROR_CODES.notAuthenticated, ERROR_CODES.notPermitted]),
     ...failures,
+    ...(route.returnsMessages === true && !failures.includes(ERROR_CODES.quotaExceeded) ? [ERROR_CODES.quotaExceeded] : []),
     // The tenant may be unknown or suspended.
     ...(query?.shape['tenant'] === undefined ? [] : [ERROR_CODES.notFound, ERROR_CODES.conflict]),
   ]

@@ -38,7 +38,7 @@ export class MemoryKv implements Kv {
 
   /** Like `dump`, without the index's summary and notices, which depend on how a replica got its state. */
   dumpState(): readonly string[] {
-    return this.dump().filter((line) => !/^6d.{8}(8[05679a]|9[567])/.test(line))
+    return this.dump().filter((line) => !/^6d.{8}(8[05679ab]|9[567])/.test(line))
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {

@@ -49,6 +49,12 @@ export const TENANTS = tables(
         text: 'With stored_bytes and "reject", engine.retention.max_bytes deletes only consumed messages. Default: true, but false for a tenant created by 0.2.0.',
       }),
     ),
+    countAllBytes: optional(
+      boolean({
+        example: true,
+        text: 'The byte quotas also cover retained, delayed, half and will messages, subscriptions, copies in queues, and reads over HTTP. Default: true, but false for a tenant created by 0.2.0.',
+      }),
+    ),
     connectorHosts: optional(
       texts({
         example: ['db.acme.example', '10.1.0.0/16'],

@@ -11,10 +11,11 @@ import { Ring } from '#base/collection/ring'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { NoticeKind } from '#contract/client/duty-client'
 import type { SharedMemberCounts } from '#contract/client/meta-client'
-import { type BrokerIdentity, type Session, SHARE_TENANT, type Subscription } from '#contract/record/session'
+import { type BrokerIdentity, type Session, SHARE_TENANT, type Subscription, sizeOfWill } from '#contract/record/session'
 import { nextDueMs } from '#contract/record/session-deadlines'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeCount } from '../../codec/count-codec.ts'
+import { decodeDelayedHead } from '../../codec/delayed-codec.ts'
 import {
   decodeMemberCounts,
   encodeMemberCounts,
@@ -94,13 +95,17 @@ export class DataIndex {
         return
       case 'subscription':
         if (growth(before, after) !== 0) this.#summaries.edit(tenantOfRow(key)).subscriptions += growth(before, after)
+        // The key and the value both hold the filter.
+        this.#countBytes(tenantOfRow(key), growth(before, after) * 2 * key.length)
         if (isSharedSubscription(key)) this.#changeMember(key, before, after)
         return
       case 'retainedHead':
         this.#countRetained(tenantOfRow(key), before, after)
         return
       case 'delayedHead': {
-        const summary = this.#summaries.edit(tenantOfDelayed(key))
+        const tenant = tenantOfDelayed(key)
+        const summary = this.#summaries.edit(tenant)
+        if (tenant !== DEFAULT_TENANT) summary.rowBytes += delayedBytesOf(after) - delayedBytesOf(before)
         count(summary, summary.delayed, growth(before, after))
         return
       }
@@ -131,6 +136,10 @@ export class DataIndex {
         if (this.#writes.length > 0) await write(this.#writes.splice(0))
       }
     await write(this.takeWrites())
+  }
+
+  #countBytes(tenant: TenantId, change: number): void {
+    if (tenant !== DEFAULT_TENANT && change !== 0) this.#summaries.edit(tenant).rowBytes += change
   }
 
   #countRetained(tenant: TenantId, before: Buffer | undefined, after: Buffer | undefined): void {
@@ -167,6 +176,7 @@ export class DataIndex {
     const stored = beforeBytes && decodeSession(beforeBytes)
     const before = stored && sessionOf(key, stored)
     const after = afterBytes && sessionOf(key, decodeSession(afterBytes))
+    this.#countBytes(tenant, willBytesOf(after) - willBytesOf(before))
     if (before?.uid !== after?.uid) {
       if (before !== undefined) this.#writes.push({ key: this.#keys.uid(before.uid), value: undefined })
       if (after !== undefined) this.#writes.push({ key: this.#keys.uid(after.uid), value: PRESENT })
@@ -216,6 +226,10 @@ export class DataIndex {
 }
 
 const growth = (before: Buffer | undefined, after: Buffer | undefined): number => Number(after !== undefined) - Number(before !== undefined)
+
+const delayedBytesOf = (head: Buffer | undefined): number => (head === undefined ? 0 : head.length + decodeDelayedHead(head).sizeBytes)
+
+const willBytesOf = (session: Session | undefined): number => (session?.will === undefined ? 0 : sizeOfWill(session.will))
 
 function count({ applied }: IndexSummary, table: TableSummary, delta: number): void {
   table.count += delta

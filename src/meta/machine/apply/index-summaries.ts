@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The summaries of a data group's index, one for each tenant. A batch writes that of `default`, and those that it has changed.
+
 import type { Kv, KvOperation } from '#base/port/kv'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import { decodeCount, encodeCount } from '../../codec/count-codec.ts'
 import {
   decodeHeader,
   decodeSummary,
@@ -31,10 +33,10 @@ export class IndexSummaries {
 
   /** Returns false, and starts from nothing, if the stored index is not that of the state at `applied`. */
   async load(kv: Kv, applied: number): Promise<boolean> {
-    const [headerBytes, summaryBytes] = await kv.getMany([this.#keys.header, this.#keys.summary])
+    const [headerBytes, summaryBytes, sizedAt] = await kv.getMany([this.#keys.header, this.#keys.summary, this.#keys.sizedAt])
     const header = decodeHeader(headerBytes)
     const summary = decodeSummary(summaryBytes, header)
-    const isValid = header.applied === applied && summary.applied === applied
+    const isValid = header.applied === applied && summary.applied === applied && decodeCount(sizedAt) === header.tenantsChangedAt
     this.#others.clear()
     this.#default = isValid ? summary : emptySummary(applied)
     this.#builtAt = isValid ? header.builtAt : applied
@@ -64,6 +66,7 @@ export class IndexSummaries {
   /** Ends with the header and the summary of `default`. `IndexedGroup` relies on that order. */
   addWritesTo(writes: KvOperation[]): void {
     const keys = this.#keys
+    if (this.#changed.size > 0) writes.push({ key: keys.sizedAt, value: encodeCount(this.#tenantsChangedAt) })
     for (const [tenant, outdated] of this.#changed) {
       const summary = this.#others.get(tenant) as IndexSummary
       if (outdated !== undefined) writes.push({ key: outdated, value: undefined })

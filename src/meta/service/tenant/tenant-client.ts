@@ -113,6 +113,10 @@ export class TenantClient implements TenantMeta {
     }
   }
 
+  storedBytes(): number {
+    return this.#totals.bytes() + this.#shared.indexes.sum(this.tenant, ({ rowBytes }) => rowBytes)
+  }
+
   catchUpUsage(): Promise<void> {
     return this.#shared.indexes.catchUp()
   }

@@ -49,6 +49,8 @@ export async function takeMessages(deps: AdminDeps, queue: Queue, options: TakeO
   // Results are held until their callers have read them, which only the alarm bounds.
   if (deps.alarms.raised.some((alarm) => alarm.name === 'memory'))
     throw new PlatformError(ERROR_CODES.quotaExceeded, 'the broker is low on memory; try again, or consume over AMQP')
+  const scope = authorizer?.scope ?? deps.shared.scopes.http
+  scope.admitRead()
   let isLost = false
   const holder = deps.engine.queues.openHolder(() => {
     isLost = true
@@ -74,7 +76,10 @@ export async function takeMessages(deps: AdminDeps, queue: Queue, options: TakeO
       receipts.push({ position: message.position, attempt: message.attempt })
       taken.push(copy)
       bytes += message.headers.length + copy.payload.length
-      authorizer?.scope.sent(1, message.payload.length, message.payload.length + message.headers.length)
+      const size = message.payload.length + message.headers.length
+      if (authorizer === undefined) scope.chargeRead(size)
+      else scope.sent(1, message.payload.length, size)
+      if (!scope.mayRead) break
     }
     if (isAbandoned()) return []
     settleAll(options.settlement)

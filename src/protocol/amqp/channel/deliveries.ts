@@ -104,6 +104,7 @@ export class Deliveries implements ConsumerOwner {
       throw new AmqpError('ACCESS_REFUSED', `read access to ${describeResource('queue', host.vhost, queueName)} was revoked`)
     }
     if (!method.nowait) host.output.send(this.#channel, { name: 'basic.consume-ok', consumerTag: tag })
+    if (host.authorizer.scope.deliveryWaitMs > 0) host.output.throttle(host.authorizer.scope)
     consumer.start(source, this.#prefetchFor(consumer), host.output.congested)
   }
 

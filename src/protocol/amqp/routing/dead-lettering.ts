@@ -61,7 +61,9 @@ interface RoutedLetter extends Route {
 
 export class DeadLettering implements Component, QueueOwner {
   readonly name = 'amqp dead-lettering'
-  routesVersion = 0
+  #routesVersion = 0
+  /** Whether letters were held because the tenant had no space for their copies. */
+  #awaitsSpace = false
   readonly #context: AmqpContext
   readonly #topology: Topology
   readonly #router: Router
@@ -78,10 +80,23 @@ export class DeadLettering implements Component, QueueOwner {
     this.#router = router
     this.#sender = new DeadLetterSender(context, router)
     this.#share = new LoopShare(context.ports.clock)
-    const onChanged = (): void => void this.routesVersion++
+    const onChanged = (): void => void this.#routesVersion++
     topology.catalog.watch({ onAdded: onChanged, onRemoved: onChanged })
     topology.catalog.watchPolicies(onChanged)
     router.extend({ refused: (queue, message, sender) => this.#forwardRefused(queue, message, sender) })
+  }
+
+  /** Also changes when the letters that were held for lack of space can be routed. */
+  get routesVersion(): number {
+    if (this.#awaitsSpace && this.#hasSpace) {
+      this.#awaitsSpace = false
+      this.#routesVersion++
+    }
+    return this.#routesVersion
+  }
+
+  get #hasSpace(): boolean {
+    return this.#context.shared.quota?.storage.admitsCopy('dead-letter') !== false
   }
 
   /** Must start after the topology is loaded. */
@@ -121,7 +136,9 @@ export class DeadLettering implements Component, QueueOwner {
         isBehindUnroutable ||= route.isKept
       } else if (!isBehindUnroutable) {
         window.push({ letter, ...route })
-        load += route.targets.length * Math.max((letter.headers.length + letter.payload.length) / WINDOW_BYTES, 1 / WINDOW_COPIES)
+        const bytes = letter.headers.length + letter.payload.length
+        this.#context.shared.quota?.storage.noteCopied((route.targets.length - 1) * bytes)
+        load += route.targets.length * Math.max(bytes / WINDOW_BYTES, 1 / WINDOW_COPIES)
       }
       if (load < 1) continue
       const sent = await this.#sendWindow(source, window.splice(0), lanes)
@@ -259,6 +276,11 @@ export class DeadLettering implements Component, QueueOwner {
       const all = exchange === undefined ? [] : this.#router.routeDeferred(exchange, message)
       const targets = all.filter((target) => target.kind !== 'queue' || !cycleQueues.has(target.name))
       if (targets.length < all.length) this.#warn(source, 'dropping dead letters that would return to a queue without having been rejected')
+      if (targets.length > 1 && !this.#hasSpace) {
+        this.#awaitsSpace = true
+        this.#warn(source, `holding dead letters for several queues: ${this.#context.shared.quota?.refuse('storedBytes')}`)
+        return { message, targets: [], problem: 'limit' }
+      }
       return { message, targets, problem: all.length === 0 ? 'unroutable' : undefined }
     } catch (error) {
       if (!(error instanceof AmqpError)) throw error

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the targets of a message on the local copy of the topology, and stores the message in each of them.
+
 import { must } from '#base/assert'
 import { ignoreFailure } from '#base/error'
 import type { EnqueueListener, EnqueueOutcome, NewQueueMessage, Origin, QueueClient } from '#contract/client/queue-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import { peekExpirationMs, peekPriority } from '../codec/properties.ts'
 import type { AmqpContext } from '../context.ts'
@@ -24,10 +26,12 @@ const PRECEDENCE: Readonly<Record<EnqueueOutcome, number>> = { deleted: 0, store
 export class Router {
   readonly #topology: Topology
   readonly #queues: QueueClient
+  readonly #quota: QuotaGuard | undefined
   readonly #indexes = new Map<Exchange, BindingIndex>()
   readonly #extensions: RouterExtensions = {}
 
-  constructor({ engine }: AmqpContext, topology: Topology) {
+  constructor({ engine, shared }: AmqpContext, topology: Topology) {
+    this.#quota = shared.quota
     this.#topology = topology
     this.#queues = engine.queues
     topology.catalog.watch({ onAdded: (object) => this.#index(object), onRemoved: (object) => this.#unindex(object) })
@@ -51,7 +55,9 @@ export class Router {
     const exchange = this.#topology.exchangeFor(vhost, message.exchange)
     if (exchange.isInternal)
       throw new AmqpError('ACCESS_REFUSED', `cannot publish to internal ${describeResource('exchange', vhost, exchange.name)}`)
-    return this.routeTo(exchange, message, gate)
+    const targets = this.routeTo(exchange, message, gate)
+    if (this.#quota === undefined || (targets.length - 1) * sizeOf(message) <= this.#quota.storage.copiedBytesMax) return targets
+    throw new AmqpError('PRECONDITION_FAILED', `copies of the message for ${targets.length} queues exceed the tenant's quota stored_bytes`)
   }
 
   /** Routes a dead letter or a due message. A route that the gate refuses is left out; if it was the only one, this throws. */
@@ -83,7 +89,7 @@ export class Router {
       if (stepsLeft < 0)
         throw new AmqpError('PRECONDITION_FAILED', `routing the message takes more than ${STEPS_MAX} steps; use fewer or simpler bindings`)
     }
-    if (targets.length * (message.body.length + message.properties.length) > COPIED_BYTES_MAX)
+    if (targets.length * sizeOf(message) > COPIED_BYTES_MAX)
       throw new AmqpError('PRECONDITION_FAILED', `copies of the message for ${targets.length} queues exceed ${COPIED_BYTES_MAX} bytes`)
     return targets
   }
@@ -101,6 +107,7 @@ export class Router {
       origin,
       isDeadLetter: message.isDeadLetter,
     }
+    if (targets.length > 1) this.#quota?.storage.noteCopied((targets.length - 1) * sizeOf(message))
     const delivery = new Delivery(this.#topology, this.#extensions, targets, listener, tag)
     if (targets.some(deadLettersRefused)) delivery.message = decodeMessage(record.headers, Buffer.from(message.body))
     for (let index = 0; index < targets.length; index++) {
@@ -109,6 +116,18 @@ export class Router {
       else if (target.type !== 'stream') this.#queues.enqueue(target.id, record, delivery, index)
       else must(this.#extensions.stream?.(target), 'streams extend the router').deliver(message, record, delivery, index)
     }
+  }
+
+  /** `deliver` for a message that stays in its topic's log. It fails, and so is retried from there, while the tenant has no space. */
+  forward(target: Target, message: AmqpMessage, listener: EnqueueListener, origin: Origin): void {
+    const storage = this.#quota?.storage
+    if (storage?.admitsCopy(target.kind === 'queue' && target.type === 'stream' ? 'stream' : 'queue') === false) {
+      this.#quota?.refuse('storedBytes')
+      listener.onEnqueued(0, 'failed')
+      return
+    }
+    storage?.noteCopied(sizeOf(message))
+    this.deliver([target], message, listener, 0, origin)
   }
 
   #followNames(vhost: string, message: AmqpMessage, reached: Set<Exchange | Target>): void {
@@ -157,6 +176,8 @@ export class Router {
     else if (object.kind === 'exchange') this.#indexes.delete(object)
   }
 }
+
+const sizeOf = ({ body, properties }: AmqpMessage): number => body.length + properties.length
 
 const deadLettersRefused = (target: Target): boolean => target.kind === 'queue' && target.deadLetter?.includesRefused === true
 

@@ -26,7 +26,7 @@ const ANSWER_MS_MAX = 500
 export interface LogForwarderDeps extends FollowerDeps, AncestorDeps {
   readonly clock: Clock
   readonly topology: Pick<Topology, 'upToDate'>
-  readonly router: Pick<Router, 'deliver'>
+  readonly router: Pick<Router, 'forward'>
   readonly topics: Pick<ForwardedTopics, 'all' | 'coverOf' | 'route'>
   readonly cursors: Pick<CursorStore, 'load' | 'save' | 'originOf'>
   /** Both are shared by the forwarders of a node. */

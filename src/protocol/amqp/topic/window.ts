@@ -45,7 +45,7 @@ export class Window {
   }
 
   /** Resolves with the position at which the target continues, which is `end` if it took everything. */
-  async send(router: Pick<Router, 'deliver'>, uid: number): Promise<Position> {
+  async send(router: Pick<Router, 'forward'>, uid: number): Promise<Position> {
     const copies = this.copies.get(uid)
     if (copies === undefined) return this.end
     return await new Promise((resolve) => {
@@ -58,7 +58,7 @@ export class Window {
             if (--pending === 0) resolve(next)
           },
         }
-        router.deliver([target], message, listener, 0, origin)
+        router.forward(target, message, listener, origin)
       }
     })
   }

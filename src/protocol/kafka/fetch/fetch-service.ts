@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fetch: reads the requested partitions and long-polls until the minimum size is reached. FetchSessions expands incremental
 // requests first, so every request here is a full fetch.
+
 import { SLICE_ITEMS } from '#base/async/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
@@ -9,6 +10,7 @@ import type { PartitionClient } from '#contract/client/partition-client'
 import { fetchRouter, type RackedBrokers } from '../cluster/racks.ts'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import { awaitDeliveries, mustAwaitDeliveries } from '../quota/delivery-wait.ts'
 import type { Call, Caller } from '../service.ts'
 import type { LeaderEpochs } from '../topic/leader-epochs.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
@@ -73,6 +75,7 @@ export class FetchService {
   async answer(request: Request, call: Call): Promise<Response> {
     const { clock, lookup, epochs } = this.#deps
     const untilMs = clock.monotonic() + waitMsOf(request, call)
+    if (mustAwaitDeliveries(call.caller) && !(await awaitDeliveries(call.caller))) return { topics: [], throttleMs: 0 }
     const options = { caller: call.caller, isReadCommitted: request.isolation === READ_COMMITTED }
     const byTopic = await lookup.find<Request['topics'][number]['partitions'][number], PartitionFetch | Result>(
       request.topics,

@@ -49,6 +49,7 @@ export const SHARED_EXTERNAL = new BatchRefusal(KAFKA_ERROR.policyViolation, not
 export const LOG_BEHIND = retriable('too many bytes wait for the log of the partition')
 export const CUT_OFF = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'this node is cut off from its cluster')
 export const RESOURCE_ALARM = retriable('the disk or the memory of this node is nearly full')
+export const RATE_QUOTA = retriable("earlier connections of the user have exceeded the tenant's quota message_rate or byte_rate")
 export const STORAGE_QUOTA = new BatchRefusal(KAFKA_ERROR.policyViolation, "the tenant's quota stored_bytes is reached")
 export const DEAD_LETTER_FAILED = retriable('the dead letter of an invalid record could not be stored')
 export const NO_LOG = retriable('the log of the partition is not ready')

@@ -7,6 +7,7 @@ import { sleep } from '#base/async/sleep'
 import { type Sliced, Slicer } from '#base/async/slicer'
 import { inTurns } from '#base/async/turns'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { ClientScope } from '#broker'
@@ -34,6 +35,7 @@ import {
   NOT_ALLOWED,
   OUT_OF_ORDER,
   PERMANENT,
+  RATE_QUOTA,
   RESOURCE_ALARM,
   refusalOf,
   refusalOfIntake,
@@ -97,6 +99,8 @@ interface Connection {
 const TIMEOUT_MS = { min: 5_000, max: 300_000 } as const
 /** Time after which a request with many batches yields to the event loop. */
 const TURN_MS_MAX = 5
+/** Below the shortest timeout. A waiting request holds memory that other tenants may need. */
+const DEBT_WAIT_MS_MAX = 4_000
 const EMPTY = Buffer.alloc(0)
 
 export class ProduceService {
@@ -152,19 +156,20 @@ export class ProduceService {
     const isReady =
       (added === undefined || this.#notAdded(entries, added).length === 0) &&
       !isBlocked(call.caller) &&
+      !scopeOf(call.caller).hasInheritedDebt &&
       entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
     const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, added, call.caller, reached), reached])
     const due = isReady && connection.unappended === 0 ? undefined : Promise.all([connection.last, prepared])
     connection.last = this.#appendAll(entries, call, due, reach).catch(fail)
   }
 
-  /** Waits out alarms, resolves topics, creates logs and adds partitions to the transaction. Failures are recorded on the entries. */
+  /** Waits out alarms and debt, resolves topics, creates logs and adds partitions to the transaction. Failures are recorded on the entries. */
   async #prepare(entries: readonly Entry[], added: AddedPartitions | undefined, caller: Caller, expired: Promise<void>): Promise<void> {
     const { ports, topics } = this.#deps
     const open = entries.filter(({ refusal }) => refusal === undefined)
-    if (isBlocked(caller)) await unblocked(caller, expired)
-    if (isBlocked(caller)) {
-      for (const entry of open) entry.refusal = RESOURCE_ALARM
+    const blocker = await waitForAdmission(ports.clock, caller, expired)
+    if (blocker !== undefined) {
+      for (const entry of open) entry.refusal = blocker
       return
     }
     const unknown = open.filter((entry) => this.#topicOf(entry) === undefined)
@@ -251,7 +256,8 @@ export class ProduceService {
     const fields = yield* admitBatch(ports, entry.batch, rules, version)
     if (fields instanceof BatchRefusal) return fields
     const scope = scopeOf(caller)
-    if (scope.charge(fields.count, entry.batch.length) === 'rate') caller.throttle(scope.throttleMs)
+    scope.charge(fields.count, entry.batch.length)
+    if (scope.throttleMs > 0) caller.throttle(scope.throttleMs)
     const target = scope.target(name)
     if (!scope.inspectsPayloads(target)) return fields
     const screened = yield* screenBatch(ports.compression, entry.batch, { scope, target, caller, partition: entry.index })
@@ -354,6 +360,15 @@ const scopeOf = ({ scope }: Caller): ClientScope => must(scope, 'only an admitte
 function isBlocked(caller: Caller): boolean {
   const pause = scopeOf(caller).gate()
   return pause === 'disk' || pause === 'memory'
+}
+
+/** A throttle time does not reach a client's next connection, so its first request waits here, even if the client has left. */
+async function waitForAdmission(clock: Clock, caller: Caller, expired: Promise<void>): Promise<BatchRefusal | undefined> {
+  const scope = scopeOf(caller)
+  for (const untilMs = clock.monotonic() + DEBT_WAIT_MS_MAX; scope.hasInheritedDebt; await sleep(clock, scope.throttleMs))
+    if (clock.monotonic() + scope.throttleMs > untilMs) return RATE_QUOTA
+  if (isBlocked(caller)) await unblocked(caller, expired)
+  return isBlocked(caller) ? RESOURCE_ALARM : undefined
 }
 
 /** Resolves when the pause has ended, the client has left, or `expired` resolves. */

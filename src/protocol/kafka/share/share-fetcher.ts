@@ -4,6 +4,7 @@
 //
 // A call to a partition without a leader takes seconds to fail. The fetch leaves such a call running and serves the other partitions,
 // whose records would otherwise use up their delivery attempts in responses that arrive too late (D-1263).
+
 import { waitAtMost } from '#base/async/deadline'
 import { Semaphore } from '#base/async/semaphore'
 import { sleep } from '#base/async/sleep'
@@ -17,6 +18,7 @@ import type { TopicPartition } from '../fetch/partition-ends.ts'
 import { piecesOf, type ResponseBudget } from '../fetch/partition-fetch.ts'
 import type { PartitionReader, ReadOptions } from '../fetch/partition-reader.ts'
 import { isAdded, type TrackedTopic } from '../group/core/share-group.ts'
+import { awaitDeliveries, mustAwaitDeliveries } from '../quota/delivery-wait.ts'
 import type { Caller } from '../service.ts'
 import { Refusal } from '../topic/refusal.ts'
 import type { LastAttempts } from './last-attempts.ts'
@@ -86,6 +88,7 @@ export class ShareFetcher {
   async fetch(session: ShareSession, request: Request, caller: Caller): Promise<readonly FetchedPartition[]> {
     const { clock } = this.#deps.ports
     const startMs = clock.monotonic()
+    if (mustAwaitDeliveries(caller) && !(await awaitDeliveries(caller))) return []
     const waitMs = request.bytesMin > 0 ? Math.min(request.waitMsMax, WAIT_MS_MAX) : 0
     const fetch: Fetch = { session, caller, round: undefined, pendingCalls: 0, results: [] }
     while (!isAbandoned(fetch) && fetch.results.length === 0) {

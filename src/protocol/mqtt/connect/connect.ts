@@ -107,7 +107,10 @@ function checkWill(context: MqttContext, { will }: ConnectPacket, scope: ClientS
   const topic = willTopicOf(context, will.topic, scope.principal)
   if (topic === undefined) return REASON.topicNameInvalid
   if (scope.checkSize(will.payload.length, topic) !== undefined) return REASON.packetTooLarge
-  if (scope.access.mayPublish(topic, will.qos, will.retain)) return REASON.success
+  if (scope.access.mayPublish(topic, will.qos, will.retain)) {
+    const refusal = scope.admitWill(topic, will)
+    return refusal === undefined ? REASON.success : refuseForQuota(context, scope.principal, `${refusal} for its will message`)
+  }
   scope.countDenial('will')
   if (context.security.ignoresDeniedWill) {
     scope.logRefusal('a will message is ignored: the rules do not let its client publish it', topic)

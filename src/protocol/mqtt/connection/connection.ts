@@ -290,6 +290,10 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
       this.#publishAfterWill(overdue.firstAttempt, session, publish)
       return
     }
+    if (session.scope.isInDebt) {
+      this.#handleAfter(session.scope.debtRepaid(), publish, (copy) => this.onPublish(copy))
+      return
+    }
     const lookup = publish.retain ? prepareRetained(session, publish) : undefined
     if (lookup === undefined) this.#publish(session, publish)
     else this.#handleAfter(lookup, publish, (copy) => this.#publish(session, copy))
@@ -653,6 +657,10 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   /** After end of input, closes the connection once all packets are handled and, if the client still reads, acknowledged. */
   #finishInput(): void {
     if (!this.#isInputOver || this.#ended) return
+    if (this.#holdsMessage && this.scope?.isInDebt === true && !this.scope.drain()) {
+      this.#endQuietly()
+      return
+    }
     const { isPaused, keptBytes } = this.#reader
     // A queued connection with no further packets is closed without opening its session.
     if (isPaused && (keptBytes > 0 || this.#holdsMessage || (!this.#closed && this.#waitsFor === undefined))) return

@@ -17,7 +17,7 @@ import { hasPrefix } from '../topic/filter-name.ts'
 import { logDeniedSubscription, reauthorizeSession } from './reauthorize.ts'
 import { type ReplayRequest, readReplay } from './replay-request.ts'
 import { emitSubscribed } from './subscription-events.ts'
-import { isNodeFull, refuseForQuota, requestsOf } from './subscription-limits.ts'
+import { checkQuotas, isNodeFull, requestsOf } from './subscription-limits.ts'
 import type { ResolvedRequest } from './subscription-name.ts'
 import { removeSubscription } from './unsubscribe.ts'
 
@@ -165,7 +165,7 @@ async function prepareUpTo(
     const refusal =
       unable ||
       refuse(session, named, known ? 0 : count, replay !== undefined || session.replays.has(filter)) ||
-      (!known && count >= countMax ? refuseForQuota(session) : REASON.success) ||
+      (known ? REASON.success : checkQuotas(session, filter, count >= countMax)) ||
       (!known && isNodeFull(session, filter) ? REASON.quotaExceeded : REASON.success) ||
       (named.exclusive ? await claimExclusive(session, filter) : REASON.success)
     if (refusal !== REASON.success) {

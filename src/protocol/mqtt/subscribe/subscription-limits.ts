@@ -55,10 +55,20 @@ export function unstoredSubscriptionsOf({ clock, sessions, memorySessions }: Mqt
   }
 }
 
-export function refuseForQuota({ context, access }: SessionCore): number {
-  context.refusals.refused(access.principal, `a subscription is refused: ${context.quota?.refuse('subscriptions')}`)
+/** The reason code for a new subscription under the tenant's quotas. */
+export function checkQuotas(session: SessionCore, filter: string, isCountReached: boolean): number {
+  if (isCountReached) return refuseForQuota(session, 'subscriptions')
+  return isTenantFull(session, filter) ? refuseForQuota(session, 'storedBytes') : REASON.success
+}
+
+function refuseForQuota({ context, access }: SessionCore, key: 'subscriptions' | 'storedBytes'): number {
+  context.refusals.refused(access.principal, `a subscription is refused: ${context.quota?.refuse(key)}`)
   return REASON.quotaExceeded
 }
+
+/** Whether the tenant has no space to store one more subscription of the session. Its row holds the filter twice. */
+const isTenantFull = ({ context, clientId, isOnDisk }: SessionCore, filter: string): boolean =>
+  isOnDisk && context.quota?.storage.admitsSessionState(2 * (clientId.length + filter.length)) === false
 
 /** Upper bound on the heap per subscription with an ordinary filter. */
 const SUBSCRIPTION_BYTES = 2_048

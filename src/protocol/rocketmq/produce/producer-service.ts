@@ -123,6 +123,8 @@ export class ProducerService {
     // A message that is appended later must be refused now, while its producer is waiting.
     const problem = caller.scope.precheck(outgoingOf(stored))
     if (problem !== undefined) throw failureOf({ kind: 'rejected', reason: 'invalid', problem })
+    const refusal = caller.scope.metadataRefusal()
+    if (refusal !== undefined) throw new StatusError('TOO_MANY_REQUESTS', refusal)
     if (delayMs > 0) return { recallHandle: await schedule(this.#context, stored, messageId, delayMs, caller) }
     if (this.#writer.isExternal(stored.topic))
       throw new StatusError('UNSUPPORTED', "an external topic takes no transactional messages, which would wait on the nodes' disks")

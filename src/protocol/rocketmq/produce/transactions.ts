@@ -46,6 +46,7 @@ export class Transactions implements Component {
     this.#telemetry = telemetry
     this.#store = new HalfStore(meta.kvShards.of('rocketmq/txn'))
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_INTERVAL_MS, () => this.#sweep().catch(ignoreFailure))
+    context.shared.quota?.storage.countMetadata(() => this.#open.bytes)
     ports.metrics.gauge('robustmq_rocketmq_transactions_open', 'Open RocketMQ transactions in the cluster.', () => this.#open.count)
   }
 

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Three processes share one tenant's quotas, in virtual time.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type LogSize, QuotaExchange, type TenantQuota } from '#broker'
+import { type LogSize, QuotaExchange, QuotaMonitor, type TenantQuota } from '#broker'
 import type { ClusterQueries, QueryHandlers } from '#contract/client/cluster/cluster-queries'
 import type { Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import type { StorageUse } from '../../../../src/broker/quota/quota-exchange.ts'
 import { fairShare } from '../../../../src/broker/quota/shared-rate.ts'
+import { SimMetrics } from '../../../sim/port/metrics.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 const ID = 1
@@ -54,18 +56,14 @@ async function cluster(settings: TenantSettings) {
       clock.endTurn()
     }
   }
-  const tickets = NODES.map(() => 0)
+  const clients = quotas.map((quota) => ({ quota, accounts: quota.openAccounts() }))
   /** A client of each node offers messages per second, and waits when told to. Resolves with the rates that they get. */
   const offer = async (seconds: number, offered: readonly number[]): Promise<readonly number[]> => {
     const before = quotas.map(({ rates }) => rates.messageRate.taken)
     await pass(seconds * 1000, () => {
-      for (const [node, quota] of quotas.entries())
-        for (
-          let left = ((offered[node] ?? 0) * STEP_MS) / 1000;
-          left > 0 && quota.rates.messageRate.waitMs(tickets[node] ?? 0) === 0;
-          left--
-        )
-          tickets[node] = quota.take('messageRate', 1)
+      for (const [node, { quota, accounts }] of clients.entries())
+        for (let left = ((offered[node] ?? 0) * STEP_MS) / 1000; left > 0 && accounts.messageRate.waitMs() === 0; left--)
+          quota.take(accounts, 'messageRate', 1)
     })
     return quotas.map(({ rates }, node) => (rates.messageRate.taken - (before[node] ?? 0)) / seconds)
   }
@@ -74,7 +72,7 @@ async function cluster(settings: TenantSettings) {
     for (const changed of watchers) changed(ID)
   }
   await pass(STEP_MS)
-  return { state, storage, quotas: quotas as [TenantQuota, TenantQuota, TenantQuota], pass, offer, set }
+  return { clock, tenants, state, storage, quotas: quotas as [TenantQuota, TenantQuota, TenantQuota], pass, offer, set }
 }
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
@@ -129,10 +127,11 @@ test('a node that is cut off keeps its share, and the others get it once the nod
 
 test('removing a rate releases a client that is deep in debt', async () => {
   const { quotas, set } = await cluster({ byteRate: 1024 })
-  const ticket = quotas[0].take('byteRate', 1 << 20)
-  assert.ok(quotas[0].rates.byteRate.waitMs(ticket) > 60_000)
+  const accounts = quotas[0].openAccounts()
+  quotas[0].take(accounts, 'byteRate', 1 << 20)
+  assert.ok(accounts.byteRate.waitMs() > 60_000)
   set({})
-  assert.equal(quotas[0].rates.byteRate.waitMs(ticket), 0)
+  assert.equal(accounts.byteRate.waitMs(), 0)
 })
 
 test('one node can take all connections, the others learn of it at once, and a closed one makes way', async () => {
@@ -157,7 +156,7 @@ test('both sides of a partition together stay within the connections', async () 
 
 test('stored bytes count each log once, and drop-oldest refuses only for queues', async () => {
   const { state, storage, quotas, pass, set } = await cluster({ storedBytes: 1000 })
-  const fullness = () => quotas.map(({ isFull, areQueuesFull }) => `${isFull} ${areQueuesFull}`)
+  const fullness = () => quotas.map(({ storage: { isFull, isPinnedFull } }) => `${isFull} ${isPinnedFull}`)
   state.logs = [[[1, 600, false]], [[1, 590, false]], [[2, 300, true]]]
   await pass(2100)
   assert.deepEqual(storage[0], { bytesMax: 1000, dropsOldest: false, usedBytes: 900 })
@@ -206,4 +205,28 @@ test('a replica that has yet to drop its excess makes no other node drop', async
     storage.map((use) => use?.usedBytes),
     [1000, 1000, 1800],
   )
+})
+
+test('a tenant of 0.2.0 gets a warning instead of refusals for its metadata, until the key is set', async () => {
+  const { clock, tenants, quotas, set } = await cluster({ storedBytes: 1000 })
+  const deps = { tenants, exchange: { quotas: new Map(), logs: new Map() }, defaultBytes: () => 0, capacityBytes: async () => undefined }
+  const monitor = new QuotaMonitor({ clock, crash: assert.fail, metrics: new SimMetrics() }, deps)
+  const { storage } = quotas[0]
+  storage.countMetadata(() => 1000)
+  assert.equal(storage.admitsMetadata(), true)
+  assert.match(monitor.warnings().join(), /count_all_bytes=true/)
+  set({ storedBytes: 1000, countAllBytes: true })
+  assert.deepEqual([storage.admitsMetadata(), monitor.warnings()], [false, []])
+  assert.deepEqual(
+    [100, 100, 50].map((bytes) => storage.admitsSessionState(bytes)),
+    [true, false, true],
+  )
+})
+
+test('a bounded number of closed connections drain without counting', async () => {
+  const { quotas } = await cluster({ connections: 1 })
+  const drains = Array.from({ length: 101 }, () => quotas[0].connect(false) === undefined && quotas[0].beginDrain())
+  assert.equal(drains.indexOf(false), 100)
+  quotas[0].endDrain()
+  assert.equal(quotas[0].beginDrain(), true)
 })

@@ -10,7 +10,7 @@ import type { NoticeKind } from '#contract/client/duty-client'
 import { KV_LIMITS } from '#contract/client/kv-client'
 import { SHARE_TENANT, TENANT } from '#contract/record/session'
 import { createMetaMachine, type MetaService, type TenantMeta } from '#meta'
-import { isTenantSummary } from '../../../../../src/meta/codec/index-codec.ts'
+import { decodeTenantSummary, encodeTenantSummary, IndexKeys, isTenantSummary } from '../../../../../src/meta/codec/index-codec.ts'
 import { GroupKeys } from '../../../../../src/meta/codec/key.ts'
 import { NOTICES_MAX } from '../../../../../src/meta/machine/apply/data-index.ts'
 import type { MuxStateMachine } from '../../../../../src/meta/machine/apply/mux.ts'
@@ -75,6 +75,25 @@ test('each tenant reads what it would read alone, with and without a local repli
   await assertContents((await createMetaNode({ kv: node.kv, dataGroups: 2, offsetGroups: 2 })).service)
   assert.deepEqual(node.service.defaultTenant.usage(), { sessions: 6, subscriptions: 12, retained: 6, delayed: 6 })
   assert.deepEqual(node.service.openTenant(12).usage(), { sessions: 10, subscriptions: 20, retained: 10, delayed: 10 })
+})
+
+test('stored bytes are counted anew after release 0.2.0 has written the index, and end with their rows', async () => {
+  const { service, kv } = await createMetaNode()
+  await service.registerNode(1, NOW_MS)
+  await populateAll(service)
+  const bytes = service.openTenant(12).storedBytes()
+  assert.ok(bytes > service.openTenant(12).retainedBytes())
+  const keys = new IndexKeys(new GroupKeys(200))
+  const summaries = await kv.scan(keys.tenantSummariesFrom(0))
+  const unsized = summaries.map(({ key, value }) => ({ key, value: encodeTenantSummary({ ...decodeTenantSummary(value), rowBytes: 0 }) }))
+  await kv.write([...unsized, { key: keys.sizedAt, value: undefined }], { sync: false })
+
+  const restarted = (await createMetaNode({ kv })).service
+  const view = restarted.openTenant(12)
+  await view.catchUpUsage()
+  assert.equal(view.storedBytes(), bytes)
+  while (!(await restarted.eraseTenant(12))) await view.catchUpUsage()
+  assert.equal(view.storedBytes(), 0)
 })
 
 test('a replica that installs a snapshot rebuilds the same index', async () => {

@@ -64,11 +64,11 @@ class World {
       originOf: (id, position) => ({ id, sequence: position + 1 }),
     },
     router: {
-      deliver: ([target], _message, listener, tag, origin) => {
+      forward: (target, _message, listener, origin) => {
         const { uid } = target as Queue
         if (uid === SILENT && this.hasFaults) return
         const outcome = this.#enqueue(uid, must(origin, 'forwarded messages have an origin').sequence)
-        this.clock.after(uid === FLAKY && this.#random.chance(0.05) ? 800 : 0, () => listener.onEnqueued(tag, outcome))
+        this.clock.after(uid === FLAKY && this.#random.chance(0.05) ? 800 : 0, () => listener.onEnqueued(0, outcome))
       },
     },
     onLost: (_log, _count, reason) => assert.fail(reason),

@@ -46,9 +46,9 @@ test("each queue gets the child's records only after the parent's, and a full qu
         originOf: (id, position) => ({ id, sequence: position + 1 }),
       },
       router: {
-        deliver: ([target], _message, listener, tag, origin) => {
-          delivered.push(`${origin?.sequence} to ${(target as Queue).uid}`)
-          clock.after(0, () => listener.onEnqueued(tag, 'stored'))
+        forward: (target, _message, listener, origin) => {
+          delivered.push(`${origin.sequence} to ${(target as Queue).uid}`)
+          clock.after(0, () => listener.onEnqueued(0, 'stored'))
         },
       },
       onLost: (_log, _count, reason) => assert.fail(reason),
