@@ -20,6 +20,8 @@ export interface FixtureOptions {
   readonly config?: Readonly<Record<string, unknown>>
 }
 
+const SETTINGS = [`admin.password=${PASSWORD}`, 'engine.stripes=1']
+
 export class TenantFixture {
   /** Undefined for a standalone node. */
   readonly cluster: MetaCluster | undefined
@@ -41,7 +43,7 @@ export class TenantFixture {
   ): Promise<TenantFixture> {
     const listeners: Listeners[] = []
     while (listeners.length < nodes) listeners.push(await chooseListeners())
-    const common = [`admin.password=${PASSWORD}`, 'engine.stripes=1', ...settings]
+    const common = [...SETTINGS, ...settings]
     const settingsOf = (node: number): readonly string[] => listenerSettings(listeners[node - 1] as Listeners)
     const config = stringify(tables)
     const started =
@@ -55,6 +57,15 @@ export class TenantFixture {
             config,
           })
     return new TenantFixture(scope, listeners, started)
+  }
+
+  /** One process for each role. The fixture's only node is the broker. */
+  static async startSplit(scope: TestScope): Promise<TenantFixture> {
+    const listeners = await chooseListeners()
+    const cluster = await MetaCluster.startLayout(scope, { founders: ['meta'], joiners: ['engine'] }, { settings: SETTINGS })
+    const broker = await cluster.spawnBroker('broker', { settings: [...SETTINGS, ...listenerSettings(listeners)] })
+    await broker.untilReady()
+    return new TenantFixture(scope, [listeners], broker)
   }
 
   /** A node, counted from 1. Its `api` is the cluster administrator's, and runs every request in `tenant` if one is given. */
