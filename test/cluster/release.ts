@@ -34,6 +34,7 @@ const protocolUpTo = (max: number): string => `
   export const PROTOCOL = { min: 1, max: ${max} }
   export const SOCKETS_PROTOCOL = 2
   export const URGENCY_PROTOCOL = 3
+  export const RESUMABLE_SNAPSHOTS_PROTOCOL = 4
   export const highestCommon = (a, b) => {
     const highest = Math.min(a.max, b.max)
     return highest >= Math.max(a.min, b.min) ? highest : undefined

@@ -25,6 +25,11 @@ export interface PeerTransport {
   start(handler: TransportHandler): Promise<void>
   /** Never blocks or throws. A frame that overflows its class's queue is dropped and reported. */
   send(to: NodeId, traffic: TrafficClass, frame: Gathered): void
+  /**
+   * Calls `send`, possibly at once, when no appends are queued for the peer or its connection has ended. Callers take turns, and each
+   * then sends about `bytes`. Absent where bandwidth is unlimited.
+   */
+  whenDrained?(to: NodeId, bytes: number, send: () => void): void
   /** Resolves when the peer's `onSnapshot` has resolved; rejects otherwise. */
   sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void>
   /** Replaces the peer addresses and disconnects nodes that are not listed. */

@@ -36,6 +36,8 @@ export class FrameSender {
   #queue: Gathered[] = []
   #queuedBytes = 0
   #writtenBytes = 0
+  /** The callers of `whenDrained`, oldest first. */
+  readonly #waiting = new Set<{ readonly bytes: number; readonly send: () => void }>()
   #isFlushing = false
   /** The most recently opened stream. */
   #opening: ClientWire | undefined
@@ -67,9 +69,14 @@ export class FrameSender {
     }
     this.#queue.push(frame)
     this.#queuedBytes += bytes
-    if (this.#stream === undefined || this.#isFlushing) return
-    this.#isFlushing = true
-    this.#clock.endOfTurn(this.#flush)
+    this.#flushLater()
+  }
+
+  /** See `PeerTransport.whenDrained`. */
+  whenDrained(bytes: number, send: () => void): void {
+    if (this.#stream === undefined) send()
+    else this.#waiting.add({ bytes, send })
+    this.#flushLater()
   }
 
   close(): void {
@@ -78,6 +85,7 @@ export class FrameSender {
     this.#opening?.cancel()
     this.#stream = undefined
     this.#drop()
+    this.#admit(Number.POSITIVE_INFINITY)
   }
 
   #open(): void {
@@ -122,6 +130,7 @@ export class FrameSender {
     this.#stream = undefined
     this.#drop()
     this.#options.onLoss()
+    this.#admit(Number.POSITIVE_INFINITY)
     this.#options.onFailure(error)
     this.#retry = this.#clock.after(this.#backoff.next(), () => this.#open())
   }
@@ -134,6 +143,12 @@ export class FrameSender {
     return !wasEmpty
   }
 
+  #flushLater(): void {
+    if (this.#stream === undefined || this.#isFlushing) return
+    this.#isFlushing = true
+    this.#clock.endOfTurn(this.#flush)
+  }
+
   readonly #flush = (): void => {
     this.#isFlushing = false
     const stream = this.#stream
@@ -141,6 +156,20 @@ export class FrameSender {
       const message = encodeFrames(this.#take())
       const bytes = byteCountOf(message)
       if (!stream.write(message, () => this.#written(stream, bytes))) this.#writtenBytes += bytes
+    }
+    if (this.#waiting.size === 0 || this.#writtenBytes >= WRITTEN_BYTES_MAX) return
+    this.#admit(MESSAGE_BYTES)
+    // The admitted callers may turn out to have nothing to send.
+    if (this.#waiting.size > 0) this.#clock.after(0, () => this.#flushLater())
+  }
+
+  #admit(bytesMax: number): void {
+    let bytes = 0
+    for (const waiter of this.#waiting) {
+      if (bytes >= bytesMax) return
+      this.#waiting.delete(waiter)
+      bytes += waiter.bytes
+      waiter.send()
     }
   }
 

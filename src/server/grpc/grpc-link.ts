@@ -49,6 +49,8 @@ type OpenSocket = (call: string) => Promise<ClientWire | undefined>
 
 export class GrpcLink {
   readonly peer: RpcPeer
+  /** The negotiated version. */
+  readonly protocol: number
   readonly #client: Client
   readonly #metadata: Metadata
   /** Undefined if the peer's release does not support dedicated sockets. */
@@ -72,18 +74,19 @@ export class GrpcLink {
         return socket && new SocketWire(socket, ports.clock, { protocol, messageBytesMax, directSocket, broken })
       }
       const peer = { nodeId: serverHello.node, bootEpoch: serverHello.boot }
-      return new GrpcLink(client, metadata, peer, protocol >= SOCKETS_PROTOCOL ? openSocket : undefined)
+      return new GrpcLink(client, metadata, peer, protocol, protocol >= SOCKETS_PROTOCOL ? openSocket : undefined)
     } catch (error) {
       client.close()
       throw isPlatformError(error) ? error : openFailure(to, address, error as ServiceError, isAuthenticated)
     }
   }
 
-  private constructor(client: Client, metadata: Metadata, peer: RpcPeer, openSocket: OpenSocket | undefined) {
+  private constructor(client: Client, metadata: Metadata, peer: RpcPeer, protocol: number, openSocket: OpenSocket | undefined) {
     this.#openSocket = openSocket
     this.#client = client
     this.#metadata = metadata
     this.peer = peer
+    this.protocol = protocol
   }
 
   /** Rejects with the error of gRPC, or with `unreachable` when the link was closed meanwhile. */

@@ -18,8 +18,10 @@ import { InboundPeers } from './trust/inbound-peers.ts'
 import { isNode, type PeerAuthenticator, type Session } from './trust/peer-authenticator.ts'
 import { refusal } from './trust/peer-registry.ts'
 import { decodeFrames } from './wire/peer-codec.ts'
-import { receiveSnapshot, sendSnapshot } from './wire/snapshot-stream.ts'
-import type { ServerWire } from './wire/wire.ts'
+import { RESUMABLE_SNAPSHOTS_PROTOCOL } from './wire/protocol-version.ts'
+import { IncomingSnapshots, OutgoingSnapshot, RESUMABLE_SNAPSHOT_CALL } from './wire/resumable-snapshot.ts'
+import { receiveSnapshot, sendSnapshot, snapshotParts } from './wire/snapshot-stream.ts'
+import type { ClientWire, ServerWire } from './wire/wire.ts'
 
 /** Send queue limits per peer. Dropping is safe: late votes are useless, and entries are resent from the log. */
 const QUEUE_BYTES_MAX: Readonly<Record<TrafficClass, number>> = { control: 4 * 1024 * 1024, append: 16 * 1024 * 1024 }
@@ -44,6 +46,8 @@ export class GrpcTransport implements PeerTransport {
   readonly #inboundPeers = new InboundPeers(() => this.#updateRoutes())
   #handler: TransportHandler | undefined
   readonly #snapshots = { in: 0, out: 0 }
+  readonly #incoming: IncomingSnapshots
+  #lastSnapshotId = 0
 
   constructor(ports: RelayPorts, server: GrpcServer, authenticator: PeerAuthenticator, pool: GrpcPool, metrics: GrpcMetrics) {
     this.#logger = ports.logger
@@ -60,7 +64,12 @@ export class GrpcTransport implements PeerTransport {
       },
     })
     server.handleWire(FRAMES_CALL, (wire, session) => this.#receiveFrames(wire, session))
-    server.handleFromNodes('Peer/Snapshot', (call, session) => void this.#receiveSnapshot(call, session))
+    server.handleFromNodes('Peer/Snapshot', (call, session) => this.#serveSnapshotCall(call, session))
+    this.#incoming = new IncomingSnapshots(pool.clock, (from, parts) => this.#receiveSnapshot(from, parts))
+    server.handleWire(RESUMABLE_SNAPSHOT_CALL, (wire, session) => {
+      if (!isNode(session)) throw forNodesOnly(RESUMABLE_SNAPSHOT_CALL)
+      this.#incoming.serve(wire, session.peer)
+    })
   }
 
   /** The relay of each peer that is not reached directly. */
@@ -82,13 +91,22 @@ export class GrpcTransport implements PeerTransport {
     else peer.senders[traffic].send(frame)
   }
 
+  whenDrained(to: NodeId, bytes: number, send: () => void): void {
+    const peer = this.#peers.get(to)
+    if (peer === undefined) send()
+    else peer.senders.append.whenDrained(bytes, send)
+  }
+
   async sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
     if (this.#snapshots.out >= SNAPSHOTS_MAX) throw tooManySnapshots('sends')
     this.#snapshots.out++
     try {
       const link = await this.#pool.connect(to)
       try {
-        await sendSnapshot(link.stream('Peer/Snapshot'), to, header, chunks)
+        const parts = snapshotParts(header, chunks)
+        if (link.protocol < RESUMABLE_SNAPSHOTS_PROTOCOL) return await sendSnapshot(link.stream('Peer/Snapshot'), to, parts)
+        const transfer = new OutgoingSnapshot(this.#pool.clock, ++this.#lastSnapshotId, () => this.#reconnectSnapshot(to))
+        await transfer.send(await link.wire(RESUMABLE_SNAPSHOT_CALL), parts)
       } finally {
         link.close()
       }
@@ -105,6 +123,7 @@ export class GrpcTransport implements PeerTransport {
   stop(): Promise<void> {
     this.#handler = undefined
     this.#relay.stop()
+    this.#incoming.abort()
     for (const peer of this.#peers.values()) disconnect(peer)
     this.#peers.clear()
     return Promise.resolve()
@@ -152,7 +171,10 @@ export class GrpcTransport implements PeerTransport {
       connect: () => this.#pool.connect(node),
       onLoss: () => this.#handler?.onUnreachable(node),
       onFailure: (error) => {
-        if (error.detail['isRefused'] === true) this.#handler?.onGone(node)
+        if (error.detail['isRefused'] === true) {
+          this.#incoming.abort(node)
+          this.#handler?.onGone(node)
+        }
         this.#pool.reportFailure(node, error)
       },
     })
@@ -200,20 +222,29 @@ export class GrpcTransport implements PeerTransport {
     for (const frame of decodeFrames(message)) this.#handler?.onFrame(nodeId, frame)
   }
 
-  async #receiveSnapshot(call: ServerCall, session: Session): Promise<void> {
-    const { nodeId } = session.peer
-    const { in: active } = this.#snapshots
-    this.#snapshots.in++
+  async #reconnectSnapshot(to: NodeId): Promise<ClientWire> {
+    if (this.#handler === undefined) throw notReady()
+    return await (await this.#pool.connect(to)).wire(RESUMABLE_SNAPSHOT_CALL)
+  }
+
+  #serveSnapshotCall(call: ServerCall, { peer }: Session): void {
+    // The sender waits for this before it writes.
+    if (this.#snapshots.in < SNAPSHOTS_MAX) call.sendMetadata(new Metadata())
+    this.#receiveSnapshot(peer.nodeId, call).then(
+      () => call.end(),
+      (error: unknown) => this.#server.fail(call, error),
+    )
+  }
+
+  async #receiveSnapshot(from: NodeId, parts: AsyncIterable<Buffer>): Promise<void> {
     try {
-      if (active >= SNAPSHOTS_MAX) throw tooManySnapshots('receives')
-      call.sendMetadata(new Metadata())
-      const { header, chunks } = await receiveSnapshot(call)
+      if (++this.#snapshots.in > SNAPSHOTS_MAX) throw tooManySnapshots('receives')
+      const { header, chunks } = await receiveSnapshot(parts)
       if (this.#handler === undefined) throw notReady()
-      await this.#handler.onSnapshot(nodeId, header, chunks)
-      call.end()
+      await this.#handler.onSnapshot(from, header, chunks)
     } catch (error) {
-      this.#logger.log('warn', 'failed to receive a snapshot', { node: nodeId, reason: messageOf(error) })
-      this.#server.fail(call, error)
+      this.#logger.log('warn', 'failed to receive a snapshot', { node: from, reason: messageOf(error) })
+      throw error
     } finally {
       this.#snapshots.in--
     }

@@ -34,6 +34,8 @@ export type ServerStreamHandler = (request: Buffer, sink: RpcSink, peer: RpcPeer
 
 /** Either end of a bidirectional stream. */
 export interface RpcDuplex {
+  /** Grows while a frame is still arriving, if the transport can tell. */
+  readonly receivedBytes?: number
   /**
    * Queues a frame, which must not be modified afterwards. Frames written while connecting are sent in order. False means backpressure
    * (wait for `onDrain`) or an ended stream. Throws `tooLarge` for an oversized frame.

@@ -34,6 +34,10 @@ export class DuplexStream implements RpcDuplex {
     this.#unpacker = new FrameUnpacker(frameBytesMax)
   }
 
+  get receivedBytes(): number {
+    return this.#wire?.receivedBytes ?? 0
+  }
+
   /** Call once, before `attach`. */
   listen(listener: DuplexListener): void {
     this.#listener = listener

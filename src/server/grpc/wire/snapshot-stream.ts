@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Transfers a snapshot as a header, chunks with a CRC each, and a trailer with the total size and SHA-256. Each side holds one chunk
-// at a time, and both learn the outcome.
+// A snapshot travels as parts: a header, chunks with a CRC each, and a trailer with the total size and SHA-256. Peers that cannot resume
+// (resumable-snapshot.ts) exchange the parts in one gRPC call.
 import { createHash } from 'node:crypto'
 import type { ClientDuplexStream, StatusObject } from '@grpc/grpc-js'
 import { status as GRPC } from '@grpc/grpc-js'
@@ -8,29 +8,32 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import { malformed } from '#contract/proto/message-codec'
-import type { ServerCall } from '../grpc-call.ts'
 import { decodeSnapshotPart, encodeSnapshotChunk, encodeSnapshotEnd, encodeSnapshotHeader } from './peer-codec.ts'
 import { failureOf } from './status.ts'
 
 type OutgoingStream = ClientDuplexStream<Buffer, Buffer>
 
-/** Resolves when the receiver has accepted the snapshot. Rejects with the receiver's error, `unreachable` or an error from `chunks`. */
-export async function sendSnapshot(stream: OutgoingStream, to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
+export async function* snapshotParts(header: Buffer, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+  const digest = createHash('sha256')
+  let size = 0
+  yield encodeSnapshotHeader(header)
+  for await (const chunk of chunks) {
+    digest.update(chunk)
+    size += chunk.length
+    yield encodeSnapshotChunk(chunk)
+  }
+  yield encodeSnapshotEnd(size, digest.digest())
+}
+
+/** Resolves when the receiver has accepted the snapshot. Rejects with the receiver's error, `unreachable` or an error from `parts`. */
+export async function sendSnapshot(stream: OutgoingStream, to: NodeId, parts: AsyncIterable<Buffer>): Promise<void> {
   const end = endOf(stream, to)
   // The stream may end while a chunk is awaited. The next write observes the rejection.
   end.catch(() => undefined)
-  const digest = createHash('sha256')
-  let size = 0
   try {
     // Until the receiver responds, grpc-js would buffer every write.
     await Promise.race([headersReceived(stream), end.then(refuseEarlyEnd)])
-    await write(stream, encodeSnapshotHeader(header), end)
-    for await (const chunk of chunks) {
-      digest.update(chunk)
-      size += chunk.length
-      await write(stream, encodeSnapshotChunk(chunk), end)
-    }
-    await write(stream, encodeSnapshotEnd(size, digest.digest()), end)
+    for await (const part of parts) await write(stream, part, end)
   } catch (error) {
     stream.cancel()
     throw error
@@ -40,8 +43,10 @@ export async function sendSnapshot(stream: OutgoingStream, to: NodeId, header: B
 }
 
 /** Reads the header. Iterating `chunks` throws if the stream breaks or fails verification. */
-export async function receiveSnapshot(call: ServerCall): Promise<{ readonly header: Buffer; readonly chunks: AsyncIterable<Buffer> }> {
-  const messages = call[Symbol.asyncIterator]() as AsyncIterator<Buffer>
+export async function receiveSnapshot(
+  parts: AsyncIterable<Buffer>,
+): Promise<{ readonly header: Buffer; readonly chunks: AsyncIterable<Buffer> }> {
+  const messages = parts[Symbol.asyncIterator]()
   const first = await nextPart(messages)
   if (first.kind !== 'header') throw malformed('a snapshot does not begin with its header')
   return { header: first.header, chunks: chunksOf(messages) }

@@ -41,6 +41,7 @@ export interface SocketWireOptions {
 }
 
 export class SocketWire implements ClientWire, ServerWire {
+  receivedBytes = 0
   readonly #cadence = new InputCadence()
   readonly #socket: Socket
   readonly #direct: DirectSocket
@@ -189,6 +190,7 @@ export class SocketWire implements ClientWire, ServerWire {
   readonly #read = (chunk: Buffer): void => {
     if (this.#hasFailed) return
     this.#silentTicks = 0
+    this.receivedBytes += chunk.length
     this.#clock.coalescer?.noteInput(this.#cadence, undefined, this.#receivedUrgency)
     const refusal = this.#reader.add(chunk)
     if (refusal !== undefined) this.#refuse(refusal)

@@ -16,6 +16,8 @@ export interface WireListener {
 }
 
 export interface Wire {
+  /** All input so far, including incomplete messages. Absent where gRPC reads the socket. */
+  readonly receivedBytes?: number
   /** Call once, before yielding to the event loop. Callbacks are never synchronous, and at most one of `onEnd` and `onBreak` fires. */
   listen(listener: WireListener): void
   /** Returns true if the message was sent and more may follow. Otherwise calls `written` when that is so, unless the wire breaks first. */
