@@ -53,7 +53,7 @@ export function composeRoutes({ nodeId, roles }: Config, host: RaftHost, founder
 /** The replicas that this node currently runs. */
 export interface LocalReplicas {
   readonly replicas: RaftHost['replicas']
-  readonly hasSlowDisk: RaftHost['hasSlowDisk']
+  readonly isSlowNode: RaftHost['isSlowNode']
   readonly limitCatchUp: RaftHost['limitCatchUp']
   /** The first is the root group. */
   readonly meta: () => readonly RaftGroup[]
@@ -129,7 +129,7 @@ export function localReplicas(config: Config, host: RaftHost): LocalReplicas {
     stripes: among(initialStripes(config)),
     logs: () => [...replicas.values()].filter(({ id }) => id >= GROUP.log),
     replicas,
-    hasSlowDisk: (node) => host.hasSlowDisk(node),
+    isSlowNode: (node) => host.isSlowNode(node),
     limitCatchUp: (limit) => host.limitCatchUp(limit),
   }
 }
@@ -176,7 +176,7 @@ export function composePlacement(
     routes: routes.follow(table, nodes, ports.clock, (group) => progressOf(replicas.get(group))),
     early: [
       rate,
-      new LeaderBalancer(ports, self, all, policy, groups.hasSlowDisk),
+      new LeaderBalancer(ports, self, all, policy, groups.isSlowNode),
       new MembershipReconciler(ports, { groups: all, policy, modes }),
     ],
     late: [nodes, planner, brokers, bootstrap, readiness, directory],

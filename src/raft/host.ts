@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hosts all Raft groups of a node. Durable groups share a log store and a write pipeline; ephemeral groups have their own, so they
 // never wait for the disk. Replicated groups reach their peers through one `PeerHub`.
+import { summarize } from '#base/alarms'
 import { assert, must } from '#base/assert'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
@@ -160,8 +161,8 @@ export class RaftHost implements Component {
     return this.#hub?.receivedSnapshotBytes(id) ?? 0
   }
 
-  /** Whether the disk of this node, or of a peer that shares a group with it, is known to be slow or full. */
-  hasSlowDisk(node: NodeId): boolean {
+  /** Whether this node, or a peer that shares a group with it, is known to have a slow or full disk, or to be far behind. */
+  isSlowNode(node: NodeId): boolean {
     return this.#hub?.disks.isSlow(node) === true
   }
 
@@ -400,6 +401,8 @@ export class RaftHost implements Component {
     if (this.divergence !== undefined && this.#groups().some(({ isDiverged }) => isDiverged)) return this.divergence
     if (this.#phase !== 'running') return `raft is ${this.#phase}`
     if (this.#hub?.disks.stall !== undefined) return this.#hub.disks.stall
+    const lagging = this.#hub?.laggingGroups() ?? []
+    if (lagging.length > 0) return `catching up with the other replicas: ${summarize(lagging.map((id) => `raft group ${id}`))}`
     const leaderless = this.#requiredGroups().filter(({ id, leader }) => leader === NODE_NONE && !this.#dynamic.isChanging(id))
     return leaderless.length === 0 ? undefined : `no leader is known for raft groups ${leaderless.map(({ id }) => id).join(', ')}`
   }
@@ -448,7 +451,7 @@ export class RaftHost implements Component {
     this.#ports.logger.log('info', 'restored groups', { store: name, groups: restored.length, begun: begun.length })
   }
 
-  /** The node's readiness does not depend on dynamic replicated groups. */
+  /** A dynamic replicated group without a leader does not make the node unready. */
   #dynamicDriver(lane: Lane, { id, machine, members, isInitial = false }: AddGroupOptions): GroupDriver {
     if (members === undefined) return this.#driver(lane, id, machine, undefined)
     this.#optional.add(id)

@@ -10,8 +10,13 @@ import type { LogStore } from './log-store.ts'
 
 /** A group as its reclaimer sees it. */
 export interface CompactingGroup {
-  /** Makes the state durable and drops the log up to it; resolves when the store knows the new start. Entries after `required` may stay. */
-  compact(required?: LogIndex): Promise<void>
+  /** The snapshot bytes sent to replicas that have not caught up yet. */
+  readonly catchUpBytes: number
+  /**
+   * Makes the state durable and drops the log up to it; resolves when the store knows the new start. Entries after `required` may stay.
+   * With `sparesCatchUps`, so do those that the receiver of a snapshot still needs.
+   */
+  compact(required?: LogIndex, sparesCatchUps?: boolean): Promise<void>
 }
 
 export interface LogReclaimerOptions {
@@ -23,6 +28,11 @@ export interface LogReclaimerOptions {
 
 /** The size is checked after each `bytesMax / CHECKS_PER_LIMIT` bytes written. */
 const CHECKS_PER_LIMIT = 16
+/**
+ * The store may exceed its limit by this multiple of the snapshot bytes sent. A replica can catch up only if it receives faster than its
+ * group writes, so 1 would do for a single group. The rest is for the installation, and for other groups in the same files.
+ */
+const CATCH_UP_FACTOR = 4
 
 export class LogReclaimer {
   readonly #store: LogStore
@@ -53,7 +63,7 @@ export class LogReclaimer {
     const pressure = this.#store.pressure()
     if (pressure.bytes <= this.#options.bytesMax) return
     this.#probe.reached('raft.log.reclaim')
-    this.#begin(this.#reclaim('oldest', pressure.bytes - this.#options.bytesMax))
+    this.#begin(this.#reclaimExcess(pressure.bytes - this.#options.bytesMax))
   }
 
   /** Reclaims as much as possible, regardless of the store's size. */
@@ -84,6 +94,15 @@ export class LogReclaimer {
     )
   }
 
+  async #reclaimExcess(excessBytes: number): Promise<void> {
+    const { bytesMax, group } = this.#options
+    await this.#reclaim('unheld', excessBytes)
+    const leftBytes = this.#store.pressure().bytes - bytesMax
+    if (leftBytes <= 0) return
+    const sentBytes = this.#store.pressure(leftBytes).holders.reduce((sum, holder) => sum + (group(holder.group)?.catchUpBytes ?? 0), 0)
+    if (sentBytes > 0 && leftBytes > CATCH_UP_FACTOR * sentBytes) await this.#reclaim('oldest', leftBytes)
+  }
+
   async #reclaimAll(): Promise<void> {
     for (let before = Number.NEGATIVE_INFINITY; this.#store.pressure().holders.length > 0; ) {
       const { freedBytes } = this.#store.pressure()
@@ -93,11 +112,15 @@ export class LogReclaimer {
     }
   }
 
-  async #reclaim(extent: 'oldest' | 'all', excessBytes = 0): Promise<void> {
+  async #reclaim(extent: 'unheld' | 'oldest' | 'all', excessBytes = 0): Promise<void> {
     const { bytes: before, holders } = this.#store.pressure(excessBytes)
     // A group that is not running keeps its log: data is dropped only by an explicit deletion.
     // The others compact together, so that thousands of them share their fsyncs.
-    await Promise.all(holders.map(({ group, compactTo }) => this.#options.group(group)?.compact(extent === 'all' ? undefined : compactTo)))
+    await Promise.all(
+      holders.map(({ group, compactTo }) =>
+        this.#options.group(group)?.compact(extent === 'all' ? undefined : compactTo, extent === 'unheld'),
+      ),
+    )
     await this.#store.reclaim()
     this.#logger.log('debug', 'reclaimed log', { groups: holders.length, bytesBefore: before, bytesAfter: this.#store.pressure().bytes })
   }

@@ -53,6 +53,8 @@ export interface RaftGroup {
   follows(node: NodeId, index: LogIndex): boolean
   /** Whether this replica leads, or has heard from its leader within the election timeout. A learner keeps `leader` when that node falls silent. */
   readonly hearsLeader: boolean
+  /** On a leader, the snapshot bytes sent to replicas that have not caught up yet. Another leader would have to send them again. */
+  readonly catchUpBytes: number
   /** Whether this replica has never taken part in an election or heard from a leader. */
   readonly canBootstrap: boolean
   /**

@@ -6,6 +6,7 @@ import { BOOTSTRAP_TERM, bootstrapChanges } from './bootstrap.ts'
 import { type ConfChange, encodeConfChange, membersOf } from './conf-change.ts'
 import { Follower } from './follower.ts'
 import { Leadership } from './leader/leadership.ts'
+import type { Progress } from './leader/progress.ts'
 import type { ReadResult } from './leader/read-index.ts'
 import { Replication } from './leader/replication.ts'
 import { type CommittedPage, entryCostBytes, RaftLog } from './log.ts'
@@ -383,6 +384,11 @@ export class RaftCore {
   /** Starts a leadership transfer. It has succeeded when this replica stops leading, and failed if `isTransferring` ends first. */
   transfer(to: NodeId): 'started' | 'refused' {
     return this.role === 'leader' ? this.#leadership.transfer(to) : 'refused'
+  }
+
+  /** Undefined unless this replica leads and the node is a member. */
+  progressOf(node: NodeId): Pick<Progress, 'state' | 'match'> | undefined {
+    return this.#replication.progress(node)
   }
 
   /** Whether a replica is in 'replicate' state and has the log up to `index`. Always false on a non-leader. */

@@ -5,7 +5,7 @@ import { errorOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { Applier } from '../applier.ts'
 import { Conditions } from '../conditions.ts'
-import { type ConfChange, membersOf } from '../core/conf-change.ts'
+import { type ConfChange, hasVote, membersOf } from '../core/conf-change.ts'
 import {
   type ConfState,
   type Entry,
@@ -34,7 +34,9 @@ import { groupError } from '../refusal.ts'
 import { hardStateCovering } from '../restore.ts'
 import type { StateMachine } from '../state-machine.ts'
 import type { PeerMessage, StandingHeartbeat } from '../wire/peer-message.ts'
+import { CatchUpHolds } from './catch-up-holds.ts'
 import { EntryLoads } from './entry-loads.ts'
+import { FollowerLag } from './follower-lag.ts'
 import { LogPins, type PinnedLog } from './log-pins.ts'
 import type { GroupOptions } from './options.ts'
 import { Pause } from './pause.ts'
@@ -65,6 +67,9 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   /** The start of the log in the store. */
   #durableStart: LogIndex = 0
   #pins: LogPins | undefined
+  #holds: CatchUpHolds | undefined
+  /** Undefined on a standalone node. */
+  #lag: FollowerLag | undefined
   #appliedAtTick: LogIndex = 0
   /** The ticker may have stopped ticking this group, and must be told of the next input. */
   #isQuiescent = false
@@ -133,6 +138,15 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     return this.#core?.isDiverged ?? false
   }
 
+  /** Whether this replica is a voter that could not stand in for another. Without a leader there is nobody to catch up with. */
+  get isFarBehind(): boolean {
+    return this.#lag?.isFarBehind === true && this.hearsLeader && hasVote(this.conf, this.#options.node)
+  }
+
+  get catchUpBytes(): number {
+    return this.#holds?.sentBytes ?? 0
+  }
+
   /** Whether a local group has yet to elect itself. The ticker decides for replicated groups. */
   get needsTicks(): boolean {
     return this.#peers === undefined && (this.#core?.needsTicks ?? false)
@@ -198,7 +212,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const core = this.#core
     if (core === undefined) throw this.#requests.unavailable()
     if (core.role === 'leader' && this.#isSlower(to))
-      throw groupError(this.id, ERROR_CODES.invalid, `cannot be led by node ${to}: its disk is slow or full`)
+      throw groupError(this.id, ERROR_CODES.invalid, `cannot be led by node ${to}: its disk is slow or full, or it is catching up`)
     await transferTo(to, core, this.id, this.#conditions, this.#onProgress)
   }
 
@@ -214,6 +228,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const successors = (): readonly NodeId[] => this.#successors()
     this.#core = new RaftCore({ ...stored, node, applied, stable, limits, timing, random, skipsAhead, rejoinIndex, successors })
     this.#durableStart = start.index
+    this.#lag = this.#peers && new FollowerLag(timing.electionTicks, this.#core.canBootstrap)
     this.applyCommitted()
   }
 
@@ -222,16 +237,20 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     this.#appliedAtTick = core.applied
     core.tick()
     this.#peers?.tick(core.leader, core.conf)
+    this.#holds?.tick(core, this.#options.timing.electionTicks)
+    if (this.#holds?.isEmpty === true) this.#holds = undefined
     if (core.role === 'leader') {
+      this.#lag?.reset()
       this.#peers?.sendHash(core.applied, this.peers)
       for (const node of core.takeLostLogPeers()) this.#options.onPeerLogLost(node)
-    }
+    } else if (core.hasLiveLeader) this.#lag?.tick(core.commit)
     this.#onProgress(core)
   }
 
   quiesceLeader(down: readonly NodeId[]): StandingHeartbeat | undefined {
     const core = this.#restored()
     this.#isQuiescent = core.quiesce(down)
+    if (this.#isQuiescent) this.#holds = undefined
     return this.#isQuiescent ? { group: this.id, term: core.term, commit: core.commit } : undefined
   }
 
@@ -248,6 +267,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     }
     this.onMessage(leader, { kind: 'consensus', group, message })
     this.#isQuiescent = this.leader === leader && this.term === term && this.#isIdle
+    if (this.#isQuiescent) this.#lag?.reset()
     return this.#isQuiescent
   }
 
@@ -345,14 +365,16 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     }
   }
 
-  async compact(required = Number.POSITIVE_INFINITY): Promise<void> {
+  async compact(required = Number.POSITIVE_INFINITY, sparesCatchUps = false): Promise<void> {
     const core = this.#restored()
     const covered = await this.#machine.persist()
-    // Entries that a follower lacks stay as long as possible. It would need a snapshot, and another if it is receiving one.
+    // Entries that a follower lacks stay as long as possible, or it would need a snapshot.
     const wanted = Math.max(required, core.firstUnacknowledged - 1)
+    const held = (sparesCatchUps && this.catchUpBytes > 0 ? this.#holds?.index : undefined) ?? Number.POSITIVE_INFINITY
     // During an apply, the state machine may cover more than it has reported.
-    const index = Math.min(covered, core.applied, wanted, this.#neededFrom() - 1)
+    const index = Math.min(covered, core.applied, wanted, held, this.#neededFrom() - 1)
     if (!core.compact(index)) return
+    this.#holds?.compacted(index)
     this.#options.schedule(this)
     await this.#conditions.until(() => this.#durableStart >= index)
   }
@@ -430,11 +452,19 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const core = this.#restored()
     const start = core.startAt(index)
     if (core.role !== 'leader' || start === undefined) return undefined
+    this.#holds ??= new CatchUpHolds()
+    this.#holds.begin(to, index)
     return { kind: 'snapshotOffer', from: this.#options.node, to, term: core.term, start, formatVersion: 0 }
+  }
+
+  continueSnapshot({ to, term }: SnapshotOffer, bytes: number): boolean {
+    this.#holds?.sent(to, bytes)
+    return this.term === term && this.#restored().progressOf(to)?.state === 'snapshot'
   }
 
   snapshotDone(to: NodeId, index: LogIndex | undefined): void {
     const core = this.#restored()
+    if (index === undefined) this.#holds?.end(to)
     core.snapshotDone(to, index)
     this.#afterStep(core)
   }
@@ -460,7 +490,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     return faster.length === 0 ? faster : roundRobin(faster, this.id)
   }
 
-  /** Whether a peer's disk is slow while the local one is not. */
+  /** Whether a peer is slow while this node is not. */
   #isSlower(peer: NodeId): boolean {
     const { link, node } = this.#options
     return link?.disks.isSlow(peer) === true && !link.disks.isSlow(node)
@@ -476,6 +506,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     // An offer is valid only at the head of a snapshot stream: here there would be nothing to install.
     if (message.kind === 'snapshotOffer') this.#options.onRejected(message.from, 'malformed')
     else if (stepOrCrash(core, message, this.#options)) {
+      if (message.from === core.leader && message.term === core.term) this.#lag?.observe(message)
       this.#afterStep(core)
       this.applyCommitted()
     }

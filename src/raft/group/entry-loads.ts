@@ -31,7 +31,7 @@ export class EntryLoads {
     return this.#count === 0
   }
 
-  /** A lagging voter gets its entries at once, since the next failure may need it. A learner is throttled. */
+  /** A lagging voter gets its entries at full speed, since the next failure may need it. A learner is throttled. */
   begin(core: RaftCore, { to, from, end }: EntryLoad): void {
     const { id, limits, link, onLoaded, crash } = this.#options
     const isThrottled = link !== undefined && !hasVote(core.conf, to)
@@ -48,9 +48,9 @@ export class EntryLoads {
             core.loaded(to, entries)
             this.#loaded(core)
           }
-          if (!isThrottled) return send()
-          link.throttle({ to, bytes, senders: core.conf.voters.length, send })
-          // A stopping group waits for the store read, but not for the throttle.
+          if (link === undefined) return send()
+          link.sendOld({ to, bytes, senders: core.conf.voters.length, send }, isThrottled)
+          // A stopping group waits for the store read, but not for the send.
           if (!this.#applier.isHalted) this.#loaded(core)
         },
         (error: unknown) => {

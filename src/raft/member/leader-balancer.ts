@@ -55,7 +55,7 @@ export class LeaderBalancer implements Component {
   readonly #groups: () => readonly RaftGroup[]
   #leads: ReadonlyMap<RaftGroup, LedGroup> = new Map()
   readonly #policy: LeaderPolicy
-  readonly #hasSlowDisk: (node: NodeId) => boolean
+  readonly #isSlowNode: (node: NodeId) => boolean
   readonly #rounds: PeriodicTask
 
   /** `groups` is read every round, because logs are added and removed. */
@@ -64,13 +64,13 @@ export class LeaderBalancer implements Component {
     node: NodeId,
     groups: () => readonly RaftGroup[],
     policy = ROUND_ROBIN,
-    hasSlowDisk = (_node: NodeId): boolean => false,
+    isSlowNode = (_node: NodeId): boolean => false,
   ) {
     this.#ports = ports
     this.#node = node
     this.#groups = groups
     this.#policy = policy
-    this.#hasSlowDisk = hasSlowDisk
+    this.#isSlowNode = isSlowNode
     this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
   }
 
@@ -92,7 +92,7 @@ export class LeaderBalancer implements Component {
     )
     const due = [...this.#leads].flatMap(([group, lead]) => {
       const to = this.#transferTarget(group.status(), lead, isLeaving)
-      return to === undefined ? [] : [{ group, lead, to }]
+      return to === undefined || (group.catchUpBytes > 0 && !isLeaving) ? [] : [{ group, lead, to }]
     })
     let movesLeft = isLeaving ? due.length : Math.ceil(led.length / GROUPS_PER_TRANSFER)
     for (const { group, lead, to } of due) {
@@ -112,7 +112,7 @@ export class LeaderBalancer implements Component {
   #transferTarget(status: GroupStatus, lead: LedGroup, isLeaving: boolean): NodeId | undefined {
     const { conf } = status
     if (conf.outgoing.length > 0) return undefined
-    const absent = [...status.absent, ...conf.voters.filter(this.#hasSlowDisk)]
+    const absent = [...status.absent, ...conf.voters.filter(this.#isSlowNode)]
     const nowMs = this.#ports.clock.monotonic()
     const order = this.#policy.orderOf(status).filter((node) => conf.voters.includes(node))
     const eligible = order.filter((node) => this.#policy.mayLead(node))

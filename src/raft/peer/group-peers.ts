@@ -32,8 +32,8 @@ export interface PeerLink {
   send(to: NodeId, message: PeerMessage): void
   /** Sends a non-urgent message with the next frame to that node, or after a few milliseconds. */
   sendSoon(to: NodeId, message: PeerMessage): void
-  /** Sends old entries to a learner under the catch-up throttle. */
-  throttle(piece: Omit<CatchUpPiece, 'group'>): void
+  /** Sends old entries once the connection has drained, and the catch-up throttle permits if it applies. */
+  sendOld(piece: Omit<CatchUpPiece, 'group'>, isThrottled: boolean): void
   /** `conf`: the current configuration. */
   sendSnapshot(to: NodeId, conf: ConfState): void
   /** Replaces the state by the snapshot that was received. */

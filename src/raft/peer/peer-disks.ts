@@ -7,6 +7,8 @@
 //
 // A full disk counts as the slowest possible one (D-1800). Its node hands over the groups that it can, but is stalled only while all its
 // groups have a quorum without it: otherwise its consumers are needed to free space.
+//
+// A node that is far behind in any group also reports itself as slow, and hands over to the peers that do not (D-2881).
 import type { Logger } from '#base/port/logger'
 import { hasVote, membersOf } from '../core/conf-change.ts'
 import type { ConfState, NodeId } from '../core/message.ts'
@@ -49,6 +51,8 @@ interface Report {
 }
 
 export class PeerDisks {
+  /** Whether a local voter is far behind its leader. Set before each tick. */
+  isBehind = false
   readonly #options: PeerDisksOptions
   readonly #reports = new Map<NodeId, Report>()
   /** The nodes that are told of a slow disk, and those of them that it is compared with. */
@@ -74,7 +78,7 @@ export class PeerDisks {
     return this.#stall === 'full' || (this.#stall === 'slow' && this.#fasterPeers.length > 0 && this.#options.local.isHung)
   }
 
-  /** The peers that should lead instead of this node. Empty unless it is stalled or full. */
+  /** The peers that should lead instead of this node. Empty unless it is stalled, full or far behind. */
   get fasterPeers(): readonly NodeId[] {
     return this.#fasterPeers
   }
@@ -115,7 +119,7 @@ export class PeerDisks {
   }
 
   get #isSlow(): boolean {
-    return this.#options.local.isSlow || this.#options.local.isFull
+    return this.#options.local.isSlow || this.#options.local.isFull || this.isBehind
   }
 
   get #latencyMs(): number {
@@ -150,14 +154,14 @@ export class PeerDisks {
       else logger.log('warn', `${STALLS[stall]}: handing over leadership`, { latency_ms: local.latencyMs })
     }
     this.#stall = stall
-    this.#fasterPeers = stall !== undefined || local.isFull ? faster : NO_NODES
+    this.#fasterPeers = stall !== undefined || local.isFull || this.isBehind ? faster : NO_NODES
     if (this.#fasterPeers.some((node) => !before.includes(node))) onFasterPeer()
   }
 
   #isFaster(node: NodeId): boolean {
     const { local } = this.#options
     const report = this.#reports.get(node)
-    return report !== undefined && (local.isFull ? !report.isSlow : report.latencyMs * FASTER_FACTOR <= local.latencyMs)
+    return report !== undefined && (local.isFull || this.isBehind ? !report.isSlow : report.latencyMs * FASTER_FACTOR <= local.latencyMs)
   }
 
   #stallBeside(faster: readonly NodeId[]): Stall | undefined {

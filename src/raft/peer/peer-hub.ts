@@ -27,6 +27,7 @@ import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 /** A group as the hub sees it. */
 export interface PeerGroup extends SnapshotGroup, TickedGroup {
   readonly conf: ConfState
+  readonly isFarBehind: boolean
   onMessage(from: NodeId, message: PeerMessage): void
   unreachable(node: NodeId): void
   /** The node's process has exited. */
@@ -97,7 +98,16 @@ export class PeerHub implements TransportHandler {
     this.#snapshots = new SnapshotExchange({ ...ports, throttle: this.throttle }, (id) => this.#groups.get(id), this.#admission)
   }
 
+  /** The groups in which this node is far behind. A slow or full disk has its own rules, which keep a node in service if it is needed. */
+  laggingGroups(): readonly GroupId[] {
+    const { isSlow, isFull } = this.#ports.diskHealth ?? HEALTHY_DISK
+    const lagging: GroupId[] = []
+    if (!isSlow && !isFull) for (const group of this.ticker.awake) if (group.isFarBehind) lagging.push(group.id)
+    return lagging
+  }
+
   tick(): void {
+    this.disks.isBehind = this.laggingGroups().length > 0
     this.disks.tick()
     this.ticker.tick()
   }
@@ -138,11 +148,15 @@ export class PeerHub implements TransportHandler {
         this.#outbox.hold(to, message)
         this.#schedule()
       },
-      throttle: (piece) => {
+      sendOld: (piece, isThrottled) => {
         const group = this.#groups.get(id)
+        if (group === undefined) return
+        const { transport } = this.#ports
         // The group may be removed while the piece waits.
-        const send = (): void => void (this.#groups.get(id) === group && piece.send())
-        if (group !== undefined) this.throttle.add({ ...piece, group: id, send })
+        const sendNow = (): void => void (this.#started && this.#groups.get(id) === group && piece.send())
+        const send = (): void => (transport.whenDrained === undefined ? sendNow() : transport.whenDrained(piece.to, piece.bytes, sendNow))
+        if (isThrottled) this.throttle.add({ ...piece, group: id, send })
+        else send()
       },
       sendSnapshot: (to, conf) => {
         const group = this.#groups.get(id)

@@ -31,6 +31,8 @@ export interface SnapshotGroup {
   readonly machine: StateMachine
   /** The offer that goes with a snapshot of the state at `index`; undefined when this replica is no longer the leader. */
   offer(to: NodeId, index: LogIndex): SnapshotOffer | undefined
+  /** Accounts for the next chunk. False if the transfer has become useless: the term has ended, or the peer has left or caught up. */
+  continueSnapshot(offer: SnapshotOffer, bytes: number): boolean
   /** Reports the index that the peer installed, or undefined after a failure. */
   snapshotDone(to: NodeId, index: LogIndex | undefined): void
   /** Whether this replica needs the snapshot. */
@@ -201,11 +203,8 @@ export class SnapshotExchange {
       if (offer === undefined) return undefined
       const header: SnapshotHeader = { group: group.id, offer: { ...offer, formatVersion: snapshot.formatVersion } }
       this.#logger.log('info', 'sending a snapshot', { group: group.id, to, index: snapshot.index })
-      await this.#transport.sendSnapshot(
-        to,
-        encodeSnapshotHeader(header),
-        isThrottled ? this.#throttled(snapshot.chunks, request) : snapshot.chunks,
-      )
+      const chunks = this.#whileUseful(snapshot.chunks, group, offer)
+      await this.#transport.sendSnapshot(to, encodeSnapshotHeader(header), isThrottled ? this.#throttled(chunks, request) : chunks)
       if (isThrottled) this.#served.set(group, (this.#served.get(group) ?? new Set<NodeId>()).add(to))
       return snapshot.index
     } catch (error) {
@@ -213,6 +212,14 @@ export class SnapshotExchange {
       return undefined
     } finally {
       await snapshot?.close()
+    }
+  }
+
+  /** An abandoned transfer would keep the next leader's snapshot waiting. */
+  async *#whileUseful(chunks: AsyncIterable<Buffer>, group: SnapshotGroup, offer: SnapshotOffer): AsyncGenerator<Buffer, void> {
+    for await (const chunk of chunks) {
+      if (!this.#isRunning(group) || !group.continueSnapshot(offer, chunk.length)) throw new Error('the snapshot is no longer needed')
+      yield chunk
     }
   }
 

@@ -26,6 +26,7 @@ test("R40 a replica that already has a snapshot's state tells the leader, which 
     id: 1,
     machine: new RecordingMachine(),
     offer: () => undefined,
+    continueSnapshot: () => true,
     snapshotDone: () => {},
     wouldInstall: () => false,
     offered: async (offer) => void answered.push(offer),
@@ -49,6 +50,7 @@ test('a snapshot that arrives after its replica was replaced is discarded, and n
     id: 1,
     machine: Object.assign(new RecordingMachine(), { snapshot: async () => assert.fail(String(calls.push('snapshot'))) }),
     offer: () => OFFER,
+    continueSnapshot: () => true,
     snapshotDone: () => {},
     wouldInstall: () => true,
     offered: async () => void calls.push('offered'),
@@ -98,6 +100,7 @@ function openSender() {
         snapshot: async () => ({ index: 39, formatVersion: 1, chunks: chunks(), close: async () => {} }),
       }),
       offer: () => OFFER,
+      continueSnapshot: () => true,
       snapshotDone: (to) => void done.push(`${id} to ${to}`),
       wouldInstall: () => false,
       offered: async () => {},
@@ -111,7 +114,7 @@ function openSender() {
       await new Promise(setImmediate)
     }
   }
-  return { pace: throttle, done, send, pass }
+  return { pace: throttle, done, send, pass, groups }
 }
 
 test("a learner's first snapshot is throttled, but its second and those for voters and broker nodes are not", async () => {
@@ -146,4 +149,17 @@ test('a throttled snapshot ends when the node stops', async () => {
   pace.stop()
   await pass(0)
   assert.deepEqual(done, ['0 to 4'])
+})
+
+test('a snapshot that is no longer needed is cancelled at its next chunk', async () => {
+  const { send, pass, groups } = openSender()
+  const outcomes: unknown[] = []
+  let chunks = 0
+  Object.assign(groups[0] as SnapshotGroup, {
+    continueSnapshot: () => ++chunks < 3,
+    snapshotDone: (_: number, index: unknown) => outcomes.push(index),
+  })
+  send(0, 2)
+  await pass(0)
+  assert.deepEqual([chunks, outcomes], [3, [undefined]])
 })

@@ -18,6 +18,7 @@ async function setUp(ids: readonly number[], voters: readonly number[], refusing
     const group = {
       id,
       isLeader: true,
+      catchUpBytes: 0,
       status: () => ({ id, conf: { voters: cluster.voters, outgoing: [] }, absent: cluster.absent }),
       transferLeadership: async (to: number) => {
         tried.push(id)
@@ -41,7 +42,7 @@ async function setUp(ids: readonly number[], voters: readonly number[], refusing
       await settle()
     }
   }
-  return { moves, tried, cluster, pass, spread }
+  return { moves, tried, cluster, pass, spread, groups }
 }
 
 test('after a minute a leader transfers groups to their preferred leaders, one at a time', async () => {
@@ -113,4 +114,14 @@ test('nothing is handed over after the stop', async () => {
   await spread.stop()
   await pass(30)
   assert.deepEqual(moves, [])
+})
+
+test('a leader keeps a group whose snapshot another leader would have to repeat', async () => {
+  const { moves, pass, groups } = await setUp([31], [1, 2, 3])
+  for (const group of groups) group.catchUpBytes = 1
+  await pass(100)
+  assert.deepEqual(moves, [])
+  for (const group of groups) group.catchUpBytes = 0
+  await pass(2)
+  assert.deepEqual(moves, ['31 to 2'])
 })
