@@ -10,7 +10,7 @@ import type { LocalReplica } from './append-lanes.ts'
 import { WRITE_STREAM } from './append-stream.ts'
 import { type AppendReply, decodeRequest, encodeReplies } from './append-wire.ts'
 import { decodeFences, FENCE_CALL } from './fences.ts'
-import { PAGE_STREAM, servePages } from './page-streams.ts'
+import { PAGE_STREAM, serveOtherPages, servePages } from './page-streams.ts'
 import { type LogReads, type LogSearches, serveReads, serveSearches } from './remote-reads.ts'
 
 export const RETAINED_CALL = 'retainedUpTo'
@@ -57,7 +57,7 @@ export const createLogService = (logs: LedLogs, others: OtherHandlers): RpcServi
   serverStream: new Map(),
   duplex: new Map<string, DuplexHandler>([
     [WRITE_STREAM, (stream, peer) => new PeerWriter(stream, peer, logs)],
-    ...(logs.reads === undefined ? [] : [[PAGE_STREAM, servePages(logs.reads)] as const]),
+    ...(logs.reads === undefined ? [] : [[PAGE_STREAM, servePages(logs.reads)] as const, ...serveOtherPages(serveReads(logs.reads))]),
     ...others.duplex,
   ]),
 })

@@ -14,7 +14,9 @@ const REOPEN_BACKOFF = { initialMs: FEED_TICK_MS, maxMs: 1_000 }
 const SILENT_TICKS = 10
 /** An engine answers a barrier within two seconds, with or without a leader. */
 const BARRIER_TICKS = 50
-/** A frame of this size may have held up the heartbeats behind it. */
+/** More input than this in one tick shows that records are arriving. Heartbeats and barriers wait behind them. */
+const BUSY_BYTES = 512
+/** Where the transport hides incomplete frames: a frame of this size may have held up the heartbeats behind it. */
 const LARGE_FRAME_BYTES = 1024 * 1024
 /** Bounds the work that one frame causes in an event loop turn. */
 const FRAME_FILTERS_MAX = 1_000
@@ -41,6 +43,8 @@ export class FeedConnection implements DuplexListener {
   #lastBarrier = 0
   #ticks = 0
   #heardAt = 0
+  #busyAt = 0
+  #receivedBytes = 0
   #reopenAt = 0
   /** Multiplies the timeouts on a link that has proved slow. */
   #timeoutFactor = 1
@@ -69,9 +73,12 @@ export class FeedConnection implements DuplexListener {
 
   tick(): void {
     this.#ticks++
+    const receivedBytes = this.#stream?.receivedBytes ?? 0
+    if (receivedBytes - this.#receivedBytes > BUSY_BYTES) this.#heardAt = this.#busyAt = this.#ticks
+    this.#receivedBytes = receivedBytes
     const [oldest] = this.#barriers.values()
     const isSilent = this.#ticks - this.#heardAt > SILENT_TICKS * this.#timeoutFactor
-    const isStuck = oldest !== undefined && this.#ticks - oldest.sentAt > BARRIER_TICKS * this.#timeoutFactor
+    const isStuck = oldest !== undefined && this.#ticks - Math.max(oldest.sentAt, this.#busyAt) > BARRIER_TICKS * this.#timeoutFactor
     if (this.isUp && (isSilent || isStuck)) this.#goDown('silent')
   }
 
