@@ -68,13 +68,13 @@ export function composeBackups(
   const collector = new GroupCollector(
     exportPorts,
     exporter,
-    backupGroups(config, meta, () => peersOf(cluster), barrier),
+    backupGroups(config, meta, () => peersOf(ports, cluster), barrier),
   )
   const marks = new SeriesMarks(
     ports,
     nodes,
     (archive) => archiving.seriesMark(archive),
-    () => [...peersOf(cluster).keys()],
+    () => [...peersOf(ports, cluster).keys()],
   )
   // A node that waits for a quorum has not read the metadata yet.
   const hasFormat10 = (): boolean => meta.supportsFormat10 || (cluster?.guard?.peers.clusterVersion ?? 0) >= FORMAT_10_SINCE
@@ -147,7 +147,9 @@ function localArchives(
 }
 
 /** The other nodes that store data. Before placement this node replicates every group, and older nodes cannot export theirs. */
-function peersOf(cluster: BackupCluster | undefined): ReadonlyMap<number, RemoteGroupSource> {
+function peersOf({ clock }: Ports, cluster: BackupCluster | undefined): ReadonlyMap<number, RemoteGroupSource> {
   if (cluster?.groupRoutes.isPlaced !== true) return new Map()
-  return new Map(cluster.others().flatMap((node) => (isBrokerNode(node) ? [] : [[node, new RemoteGroupSource(cluster.client, node)]])))
+  return new Map(
+    cluster.others().flatMap((node) => (isBrokerNode(node) ? [] : [[node, new RemoteGroupSource(cluster.client, clock, node)]])),
+  )
 }

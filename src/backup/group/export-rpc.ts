@@ -4,10 +4,14 @@
 //
 //   leaders := nothing -> JSON of LedGroups          open  := tables only u8 | count u16 | group u32 * -> id
 //   read    := id -> page, empty at the end          close := id -> nothing
+//   readAt  := offset u64 | bytes at most u32 | id -> bytes, empty at the end. Can be repeated (D-2884)
 //   hold    := held -> group u32 *                   openHeld := held -> id          release := cut -> nothing
 //   held    := length u8 | cut | group u32 *
+
+import { sleep } from '#base/async/sleep'
 import { ByteReader } from '#base/binary/byte-reader'
 import { ByteWriter } from '#base/binary/byte-writer'
+import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,8 +19,8 @@ import type { Ports } from '#base/port/ports'
 import type { RpcClient, RpcServer, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { GroupId, NodeId } from '#raft'
 import { type BackupRecord, BackupWriter, GROUPS_MAGIC, readBackup } from '../backup-format.ts'
-import { BackupStream } from '../backup-stream.ts'
 import { type GroupContent, type GroupSource, HOLD_CATCH_UP_MS, type LedGroups } from './group-exporter.ts'
+import { OpenExport } from './open-export.ts'
 
 const SERVICE = 'GroupExport'
 const PAGE_BYTES = 1024 * 1024
@@ -24,13 +28,22 @@ const PAGE_BYTES = 1024 * 1024
 const EXPORTS_MAX = 16
 const QUERY_MS = 3_000
 const READ_MS = 30_000
+/** How long a read is repeated after its first failure. */
+const RESUME_MS = 20_000
+const RETRY_MS = 250
+/** Reads shrink to take at most this long, because other calls and the keepalives of the connection wait behind them. */
+const READ_TARGET_MS = 1_000
+const READ_BYTES_MIN = 16 * 1024
+const READ_AT_HEADER_BYTES = 12
+/** Begins the ids of a host that serves `readAt`. Those of 0.2.0 are hexadecimal. */
+const RESUMABLE = 'r'
 const EMPTY = Buffer.alloc(0)
 
 export class ExportService implements Component {
   readonly name = 'group exports'
   readonly #ports: Pick<Ports, 'clock' | 'random'>
   readonly #source: GroupSource
-  readonly #exports = new Map<string, BackupStream>()
+  readonly #exports = new Map<string, OpenExport>()
   #isRunning = false
 
   constructor(ports: Pick<Ports, 'clock' | 'random'>, server: RpcServer, source: GroupSource) {
@@ -42,7 +55,8 @@ export class ExportService implements Component {
       ['hold', async (request) => encodeGroups(await this.#runningSource().hold(...decodeHeld(request)))],
       ['openHeld', async (request) => this.#open(this.#runningSource().heldRecords(...decodeHeld(request)))],
       ['release', (cut) => source.release(cut.toString()).then(() => EMPTY)],
-      ['read', (id) => this.#read(id.toString())],
+      ['read', async (id) => await this.#exportOf(id).read()],
+      ['readAt', (request) => this.#readAt(request)],
       ['close', (id) => this.#close(id.toString())],
     ])
     server.register(SERVICE, { unary, serverStream: new Map() })
@@ -54,7 +68,7 @@ export class ExportService implements Component {
 
   async stop(): Promise<void> {
     this.#isRunning = false
-    await Promise.all([...this.#exports.values()].map((stream) => stream.return()))
+    await Promise.all([...this.#exports.keys()].map((id) => this.#close(id)))
   }
 
   #runningSource(): GroupSource {
@@ -66,28 +80,38 @@ export class ExportService implements Component {
     if (this.#exports.size >= EXPORTS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the node already serves ${EXPORTS_MAX} backups and snapshots`)
     const pages = paged(encoded(records))
-    const id = this.#ports.random.bytes(8).toString('hex')
-    this.#exports.set(id, new BackupStream(this.#ports.clock, pages, async () => void this.#exports.delete(id)))
+    const id = RESUMABLE + this.#ports.random.bytes(8).toString('hex')
+    this.#exports.set(id, new OpenExport(this.#ports.clock, pages, () => void this.#close(id)))
     return Buffer.from(id)
   }
 
-  async #read(id: string): Promise<Buffer> {
-    const stream = this.#exports.get(id)
-    if (stream === undefined) throw new PlatformError(ERROR_CODES.notReady, 'the node was stopped, or the reader was idle for a minute')
-    return (await stream.next()).value ?? EMPTY
+  #exportOf(id: Buffer): OpenExport {
+    const open = this.#exports.get(id.toString())
+    if (open === undefined) throw new PlatformError(ERROR_CODES.notReady, 'the node was stopped, or the reader was idle for a minute')
+    return open
+  }
+
+  async #readAt(request: Buffer): Promise<Buffer> {
+    if (request.length < READ_AT_HEADER_BYTES) throw malformed()
+    const bytes = await this.#exportOf(request.subarray(READ_AT_HEADER_BYTES)).read(readUint64(request, 0))
+    return bytes.subarray(0, request.readUInt32BE(8))
   }
 
   async #close(id: string): Promise<Buffer> {
-    await this.#exports.get(id)?.return()
+    const open = this.#exports.get(id)
+    this.#exports.delete(id)
+    await open?.close()
     return EMPTY
   }
 }
 
 export class RemoteGroupSource implements GroupSource {
   readonly #client: Pick<RpcClient, 'unary'>
+  readonly #clock: Ports['clock']
   readonly #node: NodeId
 
-  constructor(client: Pick<RpcClient, 'unary'>, node: NodeId) {
+  constructor(client: Pick<RpcClient, 'unary'>, clock: Ports['clock'], node: NodeId) {
+    this.#clock = clock
     this.#client = client
     this.#node = node
   }
@@ -115,6 +139,7 @@ export class RemoteGroupSource implements GroupSource {
   async *#pages(method: 'open' | 'openHeld', request: Buffer): AsyncGenerator<Buffer, void> {
     const id = await this.#call(method, request, QUERY_MS)
     try {
+      if (id.toString().startsWith(RESUMABLE)) return yield* this.#resumablePages(id)
       for (let page = await this.#call('read', id, READ_MS); page.length > 0; page = await this.#call('read', id, READ_MS)) yield page
     } finally {
       // An export that cannot be closed expires.
@@ -124,9 +149,42 @@ export class RemoteGroupSource implements GroupSource {
     }
   }
 
+  async *#resumablePages(id: Buffer): AsyncGenerator<Buffer, void> {
+    let bytesMax = PAGE_BYTES / 4
+    let failedAtMs: number | undefined
+    for (let offset = 0; ; ) {
+      const startedMs = this.#clock.monotonic()
+      const page = await this.#call('readAt', encodeReadAt(offset, bytesMax, id), READ_MS).catch(async (error: unknown) => {
+        failedAtMs ??= this.#clock.monotonic()
+        if (!isLostCall(error) || this.#clock.monotonic() - failedAtMs >= RESUME_MS) throw error
+        await sleep(this.#clock, RETRY_MS)
+      })
+      const tookMs = this.#clock.monotonic() - startedMs
+      if (page === undefined || tookMs > READ_TARGET_MS) bytesMax = Math.max(READ_BYTES_MIN, bytesMax / 2)
+      else if (tookMs < READ_TARGET_MS / 2) bytesMax = Math.min(PAGE_BYTES, 2 * bytesMax)
+      if (page === undefined) continue
+      if (page.length === 0) return
+      failedAtMs = undefined
+      offset += page.length
+      yield page
+    }
+  }
+
   #call(method: string, request: Buffer, deadlineMs: number): Promise<Buffer> {
     return this.#client.unary(this.#node, `${SERVICE}/${method}`, request, deadlineMs)
   }
+}
+
+/** A host that refuses connections has exited, and its exports are gone. */
+const isLostCall = (error: unknown): boolean =>
+  isPlatformError(error) &&
+  (error.code === ERROR_CODES.outcomeUnknown || (error.code === ERROR_CODES.unreachable && error.detail['isRefused'] !== true))
+
+function encodeReadAt(offset: number, bytesMax: number, id: Buffer): Buffer {
+  const request = Buffer.concat([Buffer.alloc(READ_AT_HEADER_BYTES), id])
+  writeUint64(request, offset, 0)
+  request.writeUInt32BE(bytesMax, 8)
+  return request
 }
 
 function encodeOpenRequest(groups: readonly GroupId[], content: GroupContent): Buffer {

@@ -23,6 +23,10 @@ const RECORDS = 3
 class Host {
   groups: readonly number[]
   isDown = false
+  /** Larger replies are lost. */
+  replyBytesMax = Number.POSITIVE_INFINITY
+  /** Hides from the reader that the host can repeat a read. */
+  isOld = false
   produced = 0
   openExports = 0
   /** Part of every key, as a stand-in for the content. */
@@ -116,9 +120,13 @@ async function startCluster(barrier?: Barrier) {
     await new ExportService({ clock: hostClock, random: new SimRandom(1) }, { register: (_, one) => services.push(one) }, host).start()
     const unary = async (_: number, call: string, request: Buffer): Promise<Buffer> => {
       if (host.isDown) throw new PlatformError(ERROR_CODES.unreachable, 'connection refused')
-      return await must(services[0]?.unary.get(call.replace(/.*\//, '')), 'the method exists')(request, { nodeId: 1, bootEpoch: 1 })
+      const isOpening = call.endsWith('/open')
+      const sent = host.isOld && /read$|close$/.test(call) ? Buffer.from(`r${request}`) : request
+      const reply = await must(services[0]?.unary.get(call.replace(/.*\//, '')), 'the method exists')(sent, { nodeId: 1, bootEpoch: 1 })
+      if (reply.length > host.replyBytesMax) throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the connection broke')
+      return host.isOld && isOpening ? reply.subarray(1) : reply
     }
-    peers.set(host.node, new RemoteGroupSource({ unary }, host.node))
+    peers.set(host.node, new RemoteGroupSource({ unary }, new SkippingClock(), host.node))
   }
   const catalogue = [LOG]
   const local = new Host(1, [ROOT])
@@ -193,6 +201,13 @@ test('a host that is cut off within a group fails the backup, and later releases
   hostClock.pass(60_000)
   await new Promise(setImmediate)
   assert.equal(first.openExports, 0)
+})
+
+test('a read whose reply is lost is repeated with a smaller size, and a host of 0.2.0 is read page by page', async () => {
+  const { collect, meta, first } = await startCluster()
+  first.replyBytesMax = 100_000
+  meta.isOld = true
+  assert.deepEqual(await collect(), ['2@2', '3@2', '1@1', '4@3', '5@3'])
 })
 
 test('a host reads at most one page ahead, and stops when the reader leaves', async () => {
