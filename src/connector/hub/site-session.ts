@@ -10,6 +10,7 @@ import type { BrokerIdentity } from '#contract/record/session'
 import type { FrameOf } from '../link/frames.ts'
 import type { LinkConnection } from '../link/link-connection.ts'
 import type { LinkState } from '../link/link-state.ts'
+import type { PartialBatches } from '../link/partial-batches.ts'
 import type { SupervisorDeps } from '../run/connector-supervisor.ts'
 import { hasEndedHold, reportGivenUp, withLinkRoutes } from '../run/hold/edited-progress.ts'
 import { LinkEnd } from '../run/link-end.ts'
@@ -33,6 +34,7 @@ export interface SiteConnection {
 
 export interface SessionDeps extends SupervisorDeps {
   readonly scan: SharedScan
+  readonly partialBatches: PartialBatches
   readonly bufferBytes: () => number
 }
 
@@ -65,6 +67,7 @@ export class SiteSession {
       progress.link as LinkState,
       {
         ...{ name: connectorNameOf(peer.site), routes, batchMs, incomingRoutes: up.length, scope: peer.scope, before: progress.totals },
+        kept: deps.partialBatches.of(peer.site),
         redact: (text) => text,
         mayRead: ({ topic, headers }) => peer.mayRead(topic, headers),
         storeFor: (priority) => this.#watches.get(priority)?.store ?? services.store,

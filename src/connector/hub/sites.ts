@@ -13,6 +13,7 @@ import type { ClusterTable } from '#contract/client/cluster/cluster-table'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { FrameOf } from '../link/frames.ts'
 import { LinkConnection } from '../link/link-connection.ts'
+import { PartialBatches } from '../link/partial-batches.ts'
 import { lossProblems } from '../run/connector-health.ts'
 import type { ConnectorHost, Connectors } from '../run/connectors.ts'
 import type { Selection } from '../run/hold/filter-change.ts'
@@ -64,6 +65,7 @@ export class Sites implements Component {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #scan: SharedScan
+  readonly #partialBatches: PartialBatches
   readonly #self: number
   readonly #nodes: ClusterQueryClient<SiteRequests>
   /** By site: the connection that is being admitted or served. `done` resolves once the site is released. */
@@ -78,6 +80,7 @@ export class Sites implements Component {
     this.#clock = clock
     this.#logger = logger.scope('connector')
     this.#scan = new SharedScan(clock, host.store)
+    this.#partialBatches = new PartialBatches(clock)
     this.#self = nodes.self
     this.#nodes = nodes.share<SiteRequests>('sites', { release: (site, run) => this.#release(site, run) })
     this.entries = host.tables.table('sites', readSiteEntry)
@@ -195,7 +198,7 @@ export class Sites implements Component {
       await this.entries.put(site, entry)
     }
     const bufferBytes = (): number => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / this.#claims.size)
-    const session = await SiteSession.claim({ ...deps, scan: this.#scan, bufferBytes }, peer, found)
+    const session = await SiteSession.claim({ ...deps, scan: this.#scan, partialBatches: this.#partialBatches, bufferBytes }, peer, found)
     if (session === undefined) return connection.refuse('the site has just connected to another node', true)
     Object.assign(this.#claims.get(site) ?? {}, { session })
     this.#logger.log('info', 'a site has connected', { site, address })

@@ -80,6 +80,11 @@ export class BatchBuilder {
     return this.#size >= FULL_BYTES || this.count >= MESSAGES_MAX
   }
 
+  /** A large payload travels alone, so that it can resume whatever precedes it on the next connection. */
+  takes(payload: Buffer): boolean {
+    return !this.isFull && (this.count === 0 || payload.length < FULL_BYTES)
+  }
+
   /** Throws a RecordError if no batch can carry the message. */
   add({ input, topic, payload, properties, qos, retain, isInitial, timeMs, lifetimeMs }: LinkMessage): void {
     const { correlationData } = properties
@@ -125,6 +130,8 @@ export class BatchBuilder {
     return index
   }
 }
+
+export const payloadsStart = (content: Buffer): number => 4 + content.readUInt32BE(0)
 
 /** A message whose properties MQTT would not allow is a RecordError. Throws invalid if the batch is malformed. */
 export function decodeBatch(content: Buffer): readonly (LinkMessage | RecordError)[] {

@@ -3,8 +3,9 @@
 // compresses too. Unlike a deflate stream, that keeps only a few KiB per route.
 //
 //   batch := inflatedLength u32 | raw deflate, up to 16 KiB, with the end of the earlier small batches as its dictionary
-//          | inflatedLength u32 | gzip
+//          | inflatedLength u32 | gzip, in which large payloads are a member of their own
 import type { Compression } from '#base/port/compression'
+import type { Hashing } from '#base/port/hashing'
 import { violation } from './frames.ts'
 
 export const BATCH_BYTES_MAX = 32 * 1024 * 1024
@@ -19,6 +20,13 @@ export function inflatedLength(batch: Buffer): number {
   return length
 }
 
+/** A compressed batch. */
+export interface OutgoingBatch {
+  readonly head: Buffer
+  /** The rest, if it is worth resuming. Unlike the head, which has remaining lifetimes, it is the same whenever the batch is built. */
+  readonly payloads?: { readonly bytes: Buffer; readonly digest: string }
+}
+
 /** One side of a route. The receiver must inflate every batch that was deflated, in order. */
 export class BatchCompression {
   readonly #compression: Compression
@@ -29,12 +37,21 @@ export class BatchCompression {
   }
 
   async deflate(content: Buffer): Promise<Buffer> {
-    const length = Buffer.allocUnsafe(4)
-    length.writeUInt32BE(content.length)
+    const length = lengthOf(content)
     if (content.length > SMALL_BYTES_MAX) return Buffer.concat([length, await this.#compression.gzipAsync(content)])
     const compressed = this.#compression.deflateRaw(content, this.#dictionary)
     this.#remember(content)
     return Buffer.concat([length, compressed])
+  }
+
+  /** Like `deflate`, for content whose payloads begin at `at`. */
+  async deflateResumable(content: Buffer, at: number, hashing: Pick<Hashing, 'hash'>): Promise<OutgoingBatch> {
+    if (content.length - at <= SMALL_BYTES_MAX) return { head: await this.deflate(content) }
+    const [head, bytes] = await Promise.all([
+      this.#compression.gzipAsync(content.subarray(0, at)),
+      this.#compression.gzipAsync(content.subarray(at)),
+    ])
+    return { head: Buffer.concat([lengthOf(content), head]), payloads: { bytes, digest: hashing.hash('sha256', bytes).toString('base64') } }
   }
 
   /** Rejects with invalid or tooLarge. */
@@ -52,4 +69,10 @@ export class BatchCompression {
   #remember(content: Buffer): void {
     this.#dictionary = Buffer.concat([this.#dictionary, content]).subarray(-DICTIONARY_BYTES)
   }
+}
+
+function lengthOf(content: Buffer): Buffer {
+  const length = Buffer.allocUnsafe(4)
+  length.writeUInt32BE(content.length)
+  return length
 }

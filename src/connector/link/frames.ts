@@ -25,6 +25,7 @@ const HEAD_BYTES = 5
 const COUNT = z.number().int().min(0)
 const NAME = z.string().regex(/^[\w.-]{1,64}$/)
 const ROUTE = COUNT.max(ROUTES_MAX - 1)
+const DIGEST = z.string().max(64)
 const REASON = z.string().max(4 * REASON_LENGTH_MAX)
 
 /** A sender's resume offsets, by route id and log. */
@@ -58,7 +59,14 @@ const CONTROL_FRAME = z.discriminatedUnion('type', [
     firstGeneration: COUNT.optional(),
     /** What this side has saved about the other. */
     peer: z.object({ ...IDENTITY, checkpoint: CHECKPOINT }).optional(),
+    /** How many bytes this side has of the payloads of unacknowledged batches. Absent in 0.2.0, which must not be sent `resume`. */
+    partial: z
+      .array(z.tuple([DIGEST, COUNT]))
+      .max(ROUTES_MAX)
+      .optional(),
   }),
+  /** Precedes a batch whose payloads begin at byte `at`. Their first `skipped` bytes are left out. */
+  z.object({ type: z.literal('resume'), route: ROUTE, digest: DIGEST, at: COUNT, skipped: COUNT }),
   z.object({ type: z.literal('status'), sequence: COUNT, report: REPORT.optional(), checkpoint: CHECKPOINT.optional() }),
   z.object({
     type: z.literal('ack'),

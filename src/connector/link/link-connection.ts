@@ -4,7 +4,7 @@
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { MarkedScope } from '../sink/sink.ts'
-import { BATCH_BYTES_MAX } from './batch-compression.ts'
+import { BATCH_BYTES_MAX, type OutgoingBatch } from './batch-compression.ts'
 import {
   type ControlFrame,
   encodeControl,
@@ -16,6 +16,7 @@ import {
   violation,
 } from './frames.ts'
 import { Outbox } from './outbox.ts'
+import type { KeptPayloads } from './partial-batches.ts'
 
 const TICK_MS = 5_000
 /** A ping is sent after this many ticks without output. */
@@ -52,6 +53,16 @@ export interface ConnectionEnd {
   readonly isPermanent: boolean
 }
 
+/** A batch that is arriving, or awaits `acknowledge`. */
+interface IncomingBatch {
+  parts: Buffer[]
+  isComplete: boolean
+  /** `skipped` belongs at byte `at` of the parts. */
+  resume?: { readonly digest: string; readonly at: number; skipped: Buffer }
+}
+
+const NO_BYTES: Buffer = Buffer.alloc(0)
+
 export class LinkConnection {
   /** When input last arrived, in ms since 1970; 0 for never. */
   contactMs = 0
@@ -60,10 +71,13 @@ export class LinkConnection {
   readonly #outbox: Outbox
   readonly #parser = new FrameParser()
   readonly #queue: Received[] = []
-  /** By route: the parts of a batch that is arriving, or null while the batch awaits `acknowledge`. */
-  readonly #incoming = new Map<number, Buffer[] | null>()
+  /** By route. */
+  readonly #incoming = new Map<number, IncomingBatch>()
   readonly #unacknowledged = new Map<number, (ack: Ack | undefined) => void>()
   readonly #probes = new Set<(isAlive: boolean) => void>()
+  #kept: KeptPayloads | undefined
+  /** The other side's partial batches. Undefined if it cannot resume. */
+  #keptByPeer: Map<string, number> | undefined
   #partialBytes = 0
   #wakeReader: (() => void) | undefined
   #timer: Timer
@@ -120,12 +134,18 @@ export class LinkConnection {
     if (this.#end === undefined) this.#outbox.control(encodeControl(frame))
   }
 
+  /** Sends this side's state, and offers to resume batches. Those that this connection leaves unacknowledged go to `kept`. */
+  greet(state: FrameOf<'state'>, kept: KeptPayloads): void {
+    this.#kept = kept
+    this.send({ ...state, partial: kept.list() })
+  }
+
   /** Resolves with undefined if the connection ends first. A route has one transfer at a time. */
-  transfer(route: number, priority: number, batch: Buffer): Promise<Ack | undefined> {
+  transfer(route: number, priority: number, batch: OutgoingBatch): Promise<Ack | undefined> {
     if (this.#end !== undefined) return Promise.resolve(undefined)
     return new Promise((resolve) => {
       this.#unacknowledged.set(route, resolve)
-      this.#outbox.transfer(route, priority, batch)
+      this.#outbox.transfer(route, priority, this.#announce(route, batch))
     })
   }
 
@@ -162,6 +182,8 @@ export class LinkConnection {
     this.#outbox.close()
     this.#wire.close()
     this.#queue.length = 0
+    for (const { parts, resume } of this.#incoming.values())
+      if (resume !== undefined) this.#kept?.keep(resume.digest, Buffer.concat([resume.skipped, Buffer.concat(parts).subarray(resume.at)]))
     this.#incoming.clear()
     for (const settle of this.#unacknowledged.values()) settle(undefined)
     for (const settle of this.#probes) settle(false)
@@ -190,11 +212,13 @@ export class LinkConnection {
     if (frame.type === 'ping') return
     if (!this.#isAdmitted && (frame.type !== 'hello' || this.#hasGreeted)) throw violation(`${frame.type} before it was admitted`)
     this.#hasGreeted = true
+    if (frame.type === 'state') this.#keptByPeer = frame.partial && new Map(frame.partial)
     if (frame.type === 'probe') this.send({ type: 'pong' })
     else if (frame.type === 'pong') for (const settle of this.#probes) settle(true)
     else if (frame.type === 'refuse') this.close(`the other side closed the link: ${frame.reason}`, !frame.isRetriable)
     else if (frame.type === 'ack') this.#settle(frame)
     else if (frame.type === 'part') this.#assemble(frame)
+    else if (frame.type === 'resume') this.#resume(frame)
     else this.#enqueue(frame as Received)
   }
 
@@ -205,18 +229,37 @@ export class LinkConnection {
     settle(ack)
   }
 
+  /** Returns the bytes that the other side lacks. */
+  #announce(route: number, { head, payloads }: OutgoingBatch): Buffer {
+    if (payloads === undefined) return head
+    const { digest, bytes } = payloads
+    const skipped = Math.min(this.#keptByPeer?.get(digest) ?? 0, bytes.length)
+    if (this.#keptByPeer !== undefined) this.send({ type: 'resume', route, digest, at: head.length, skipped })
+    this.#keptByPeer?.delete(digest)
+    return Buffer.concat([head, bytes.subarray(skipped)])
+  }
+
+  #resume({ route, digest, at, skipped }: FrameOf<'resume'>): void {
+    if (this.#incoming.has(route)) throw tooEarly()
+    const kept = this.#kept?.take(digest) ?? NO_BYTES
+    // Other links may have displaced it since the greeting. The next connection starts over.
+    if (kept.length < skipped) throw violation('the rest of a batch whose beginning is no longer kept')
+    this.#partialBytes += skipped
+    this.#incoming.set(route, { parts: [], isComplete: false, resume: { digest, at, skipped: kept.subarray(0, skipped) } })
+  }
+
   #assemble({ route, isLast, bytes }: PartFrame): void {
-    const parts = this.#incoming.has(route) ? this.#incoming.get(route) : []
-    if (parts === null || parts === undefined) throw violation('a batch before the previous one was acknowledged')
+    const batch = this.#incoming.get(route) ?? { parts: [], isComplete: false }
+    if (batch.isComplete) throw tooEarly()
     this.#partialBytes += bytes.length
     if (this.#partialBytes > PARTIAL_BYTES_MAX) throw violation(`more than ${PARTIAL_BYTES_MAX} bytes of incomplete batches`)
     // A copy, so that a small part does not pin a large read buffer.
-    parts.push(Buffer.from(bytes))
-    this.#incoming.set(route, isLast ? null : parts)
+    batch.parts.push(Buffer.from(bytes))
+    this.#incoming.set(route, batch)
     if (!isLast) return
-    const batch = Buffer.concat(parts)
-    this.#partialBytes -= batch.length
-    this.#enqueue({ type: 'batch', route, bytes: batch })
+    const whole = complete(batch)
+    this.#partialBytes -= whole.length
+    this.#enqueue({ type: 'batch', route, bytes: whole })
   }
 
   #enqueue(frame: Received): void {
@@ -230,4 +273,19 @@ export class LinkConnection {
     if (++this.#silentTicks >= SILENT_TICKS) this.close('the other side has stopped responding')
     else if (++this.#quietTicks >= PING_TICKS) this.send({ type: 'ping' })
   }
+}
+
+const tooEarly = (): Error => violation('a batch before the previous one was acknowledged')
+
+/** Joins all bytes of the batch into its only part. */
+function complete(batch: IncomingBatch): Buffer {
+  const { resume } = batch
+  let whole = Buffer.concat(batch.parts)
+  if (resume !== undefined && resume.skipped.length > 0) {
+    whole = Buffer.concat([whole.subarray(0, resume.at), resume.skipped, whole.subarray(resume.at)])
+    resume.skipped = NO_BYTES
+  }
+  batch.parts = [whole]
+  batch.isComplete = true
+  return whole
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One side of a link. The edge and the hub differ only in how they get a connection and save the state.
+
 import { groupBy } from '#base/collection/group-by'
 import { isPlatformError } from '#base/error'
 import { expiryTime, type Timer } from '#base/port/clock'
@@ -9,6 +10,7 @@ import { type Checkpoint, type FrameOf, type SenderReport, violation } from '../
 import { Inbox, type InboxDeps } from '../link/inbox.ts'
 import type { LinkConnection, ReceivedBatch } from '../link/link-connection.ts'
 import { greetingOf, type LinkState, type RouteState, resumed } from '../link/link-state.ts'
+import type { KeptPayloads } from '../link/partial-batches.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { ReadStore } from './log-reader.ts'
 import { addTotals, NO_TOTALS, type Totals } from './progress-store.ts'
@@ -25,6 +27,8 @@ export interface LinkEndOptions extends Omit<SenderOptions, 'session' | 'progres
   readonly incomingRoutes: number
   /** Admits the received messages. */
   readonly scope: MarkedScope
+  /** Outlasts the connections. */
+  readonly kept: KeptPayloads
   /** The totals of earlier runs. */
   readonly before: Totals
   /** The logs as the routes of one priority see them. */
@@ -76,7 +80,7 @@ export class LinkEnd implements LinkProgress {
   /** Resolves when the connection has ended. Origins include `site`, because a hub has separate offsets for each. */
   async serve(connection: LinkConnection, site: string): Promise<void> {
     const own = { ...greetingOf(this.#services.frame.cluster, this.#state), sequence: this.#savedSequence }
-    connection.send(own)
+    connection.greet(own, this.#options.kept)
     const other = await connection.expect('state')
     if (other === undefined) return
     this.#changing = this.#changing.then(() => this.#resume(own, other))

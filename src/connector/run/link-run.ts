@@ -9,6 +9,7 @@ import type { Offsets } from '../link/cursor.ts'
 import { type ConnectionEnd, LinkConnection } from '../link/link-connection.ts'
 import type { LinkState } from '../link/link-state.ts'
 import type { LinkSettings } from '../link/link-type.ts'
+import { PartialBatches } from '../link/partial-batches.ts'
 import { connectionOutcome } from '../sink/server.ts'
 import { ConnectorStatus } from './connector-status.ts'
 import { LinkEnd } from './link-end.ts'
@@ -41,9 +42,10 @@ export class LinkRun implements Run {
     this.#waits = new RetryWaits(clock, random.stream('connectors'))
     this.#runId = random.stream('connectors').bytes(8).toString('hex')
     const { up: routes, down, batch_time: batchMs = 0 } = this.#settings
+    const kept = new PartialBatches(clock).of(name)
     this.link = new LinkEnd(
       state,
-      { name, routes, batchMs, redact, before, incomingRoutes: down.length, scope: services.scopes.connector },
+      { name, routes, batchMs, redact, before, kept, incomingRoutes: down.length, scope: services.scopes.connector },
       services,
     )
   }

@@ -10,7 +10,7 @@ import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { LOST_LOG, type RetainedValue } from '#contract/client/meta-client'
 import type { SinkDefinition } from '../definition/definition.ts'
-import { BatchBuilder } from '../link/batch-codec.ts'
+import { BatchBuilder, payloadsStart } from '../link/batch-codec.ts'
 import { BatchCompression } from '../link/batch-compression.ts'
 import { type Offsets, PassedRecords, passedBeyond } from '../link/cursor.ts'
 import type { LinkConnection } from '../link/link-connection.ts'
@@ -151,7 +151,8 @@ export class RouteSender implements Sink {
     let count = 0
     const retry = (reason: string): WriteOutcome => ({ kind: 'retry', reason, ...(count > 0 && { taken: { count, refused } }) })
     while (count < records.length) {
-      if (this.#isStopped) return { kind: 'stopped' }
+      // A hub stops its senders with each connection. The acknowledged batches must reach the offsets, or they would be sent again.
+      if (this.#isStopped) return count === 0 ? { kind: 'stopped' } : retry('the connection has ended')
       const session = this.#options.session()
       const round = session && (await this.#transfer(session, records, count))
       if (session === undefined) await this.#sleeper.sleep(UNTIL_WOKEN_MS)
@@ -203,7 +204,7 @@ export class RouteSender implements Sink {
     const refused: Refusal[] = []
     const sent: number[] = []
     let end = start
-    for (; end < records.length && !builder.isFull; end++) {
+    for (; end < records.length && builder.takes((records[end] as SinkRecord).payload); end++) {
       try {
         if (this.#add(builder, records[end] as SinkRecord, peer)) sent.push(end)
       } catch (error) {
@@ -212,7 +213,10 @@ export class RouteSender implements Sink {
       }
     }
     const priority = this.#options.routes[this.#index]?.priority ?? 0
-    const ack = sent.length === 0 ? {} : await connection.transfer(this.#index, priority, await compression.deflate(builder.build()))
+    if (sent.length === 0) return { end, refused }
+    const content = builder.build()
+    const batch = await compression.deflateResumable(content, payloadsStart(content), ports.hashing)
+    const ack = await connection.transfer(this.#index, priority, batch)
     if (ack === undefined || ack.retry !== undefined) return ack?.retry
     for (const [at, reason] of new Map(ack.refused)) if (at < sent.length) refused.push({ index: sent[at] as number, reason })
     return { end, refused }
