@@ -13,6 +13,7 @@ import { LinkSimulation } from './link/link-simulation.ts'
 import { HandoverSimulation, OperationSimulation, RestoreSimulation } from './operation/operation-simulation.ts'
 import { PartitionSimulation } from './partition/partition-simulation.ts'
 import { QueueSimulation } from './queue/queue-simulation.ts'
+import { BandwidthSimulation } from './replica/bandwidth-simulation.ts'
 import { ReturnSimulation } from './replica/return-simulation.ts'
 import { StallSimulation } from './replica/stall-simulation.ts'
 import { RetentionSimulation } from './retention/retention-simulation.ts'
@@ -47,6 +48,7 @@ export const SIMULATIONS = {
   retention: { share: 12, run: seedRunner(RetentionSimulation) },
   stalls: { share: 12, run: seedRunner(StallSimulation) },
   returns: { share: 12, run: seedRunner(ReturnSimulation) },
+  bandwidth: { share: 12, run: seedRunner(BandwidthSimulation) },
   queues: { share: 12, run: seedRunner(QueueSimulation) },
   kafka: { share: 12, run: seedRunner(KafkaSimulation) },
   shared: { share: 12, run: seedRunner(SharedKafkaSimulation) },

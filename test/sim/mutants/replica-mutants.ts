@@ -81,4 +81,15 @@ const RETURNS: readonly Injected[] = [
 export const REPLICA_MUTANTS: readonly Mutant[] = [
   ...STALLS.map((injected): Mutant => ({ ...injected, hunt: 'stalls', expected: ['handover'], seedsMax: 20 })),
   ...RETURNS.map((injected): Mutant => ({ ...injected, hunt: 'returns', expected: ['leftover', 'ended itself'], seedsMax: 40 })),
+  {
+    name: 'log-outruns-every-snapshot',
+    rule: 'R42',
+    file: 'src/raft/group/driver.js',
+    from: 'this.#holds.begin(to, index);',
+    to: '',
+    hunt: 'bandwidth',
+    expected: ['liveness'],
+    seedFirst: 1,
+    seedsMax: 10,
+  },
 ]

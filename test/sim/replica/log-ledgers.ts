@@ -21,13 +21,13 @@ export interface LogLedger {
   allowPurge?(): void
 }
 
-export function createLedgers(): readonly LogLedger[] {
+export function createLedgers(stripeRecordBytes = RECORD_BYTES): readonly LogLedger[] {
   const stripes = (['rocksdb', 'segment'] as const).map((storage): LogLedger => {
     const ledger = new PartitionLedger({ topic: storage, topicId: '', index: 0 })
     const allowPurge = (): void => {
       ledger.trimmed = ledger.end
     }
-    return { ...recordLedger(ledger, RECORD_BYTES, async (engine) => engine.defaultTenant.logOf(storage, storage)), allowPurge }
+    return { ...recordLedger(ledger, stripeRecordBytes, async (engine) => engine.defaultTenant.logOf(storage, storage)), allowPurge }
   })
   const partitions = Array.from({ length: PARTITIONS }, (_, index) => {
     const ledger = new PartitionLedger({ topic: 'partitioned', topicId: 'a'.repeat(32), index })

@@ -46,10 +46,11 @@ export class ReplicaCluster {
   readonly probe: SimProbe
   readonly nodes: BrokerCluster
   readonly run: WorkloadRun
-  readonly #ledgers = createLedgers()
+  readonly #ledgers: readonly LogLedger[]
   #calls = new Calls(this)
 
-  constructor(world: World, configuration: BrokerConfiguration) {
+  constructor(world: World, configuration: BrokerConfiguration, stripeRecordBytes?: number) {
+    this.#ledgers = createLedgers(stripeRecordBytes)
     this.world = world
     this.log = new LogCollector(world)
     this.probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
@@ -78,6 +79,11 @@ export class ReplicaCluster {
       { everyMs, atOnce: 8 },
       async (program) => void (await random.pick(this.#ledgers).produce(program)),
     )
+  }
+
+  /** The produces that have no outcome yet. */
+  get pendingCalls(): readonly string[] {
+    return this.#calls.waiting
   }
 
   stopTraffic(): void {

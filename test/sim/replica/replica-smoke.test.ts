@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { BandwidthSimulation } from './bandwidth-simulation.ts'
 import { ReturnSimulation } from './return-simulation.ts'
 import { StallSimulation } from './stall-simulation.ts'
 
@@ -25,3 +27,7 @@ it('replicas of every kind leave and return while nodes die, and no state outliv
 
 it('a node deletes a replica that moved away while it was down', () =>
   assert.doesNotReject(new ReturnSimulation({ seed: 607974071 }).run()))
+
+it('a node behind a slow line catches up under load while unready, and all backlogs drain after an overload', async () => {
+  assert.ok((await new BandwidthSimulation({ seed: 1 }).run()).has('bandwidth.far-behind'))
+})

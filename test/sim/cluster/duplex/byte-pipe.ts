@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // One direction of a TCP-like connection between processes: ordered, arbitrarily delayed, and retransmitted until the link works.
+
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { World } from '../../world/world.ts'
+import type { Bandwidth } from '../network/bandwidth.ts'
 
 /** The underlying network. */
 export interface PipeDependencies {
   readonly world: World
+  readonly bandwidth?: Bandwidth | undefined
   delayMs(from: Incarnation, to: Incarnation): number
   passes(from: Incarnation, to: Incarnation): boolean
 }
@@ -25,10 +28,21 @@ export class BytePipe {
     this.#to = to
   }
 
+  get isLimited(): boolean {
+    return this.#dependencies.bandwidth?.isLimited(this.#to.node) === true
+  }
+
+  /** How long limited bandwidth may now delay a round trip. */
+  get backlogMs(): number {
+    const { bandwidth } = this.#dependencies
+    return bandwidth === undefined ? 0 : bandwidth.backlogMs(this.#to.node) + bandwidth.backlogMs(this.#from.node)
+  }
+
   /** `arrive` runs in the process at the other end. */
-  send(arrive: () => void): void {
-    const { world } = this.#dependencies
-    this.#lastUs = Math.max(world.nowUs + Math.ceil(this.#dependencies.delayMs(this.#from, this.#to) * 1000), this.#lastUs + 1)
+  send(arrive: () => void, bytes = 0): void {
+    const { world, bandwidth } = this.#dependencies
+    const delayMs = this.#dependencies.delayMs(this.#from, this.#to) + (bandwidth?.transmit(this.#to.node, bytes) ?? 0)
+    this.#lastUs = Math.max(world.nowUs + Math.ceil(delayMs * 1000), this.#lastUs + 1)
     this.#underWay.push(arrive)
     this.#carry((this.#lastUs - world.nowUs) / 1000)
   }

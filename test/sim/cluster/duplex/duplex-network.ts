@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Opens bidirectional streams between simulated processes, and breaks them when a process ends.
+
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
@@ -7,11 +8,13 @@ import type { DuplexListener, RpcDuplex, RpcPeer, RpcService } from '#contract/c
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
+import type { Bandwidth } from '../network/bandwidth.ts'
 import { BytePipe, type PipeDependencies } from './byte-pipe.ts'
 import { DuplexSide } from './duplex-side.ts'
 
 /** The fault state of the links between nodes. */
 export interface Links {
+  readonly bandwidth?: Bandwidth
   passes(from: NodeId, to: NodeId): boolean
   extraDelayMs(from: NodeId, to: NodeId): number
 }
@@ -94,6 +97,10 @@ export class DuplexNetwork implements PipeDependencies {
       // A power loss sends no reset, so the peer has to time out.
       for (const side of connection) if (!side.incarnation.alive && !side.isClosed && this.#random.chance(0.5)) side.hangUp()
     }
+  }
+
+  get bandwidth(): Bandwidth | undefined {
+    return this.#links.bandwidth
   }
 
   delayMs(from: Incarnation, to: Incarnation): number {

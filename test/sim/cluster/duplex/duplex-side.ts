@@ -138,6 +138,7 @@ export class DuplexSide implements RpcDuplex {
     const { world, splits } = this.#options
     const other = this.#other
     if (other === undefined) this.#early.push(arrival)
+    else if (this.#pipe?.isLimited === true) this.#pipe.send(() => other.#arrive(arrival), Buffer.isBuffer(arrival) ? arrival.length : 0)
     else if (this.#packedInEvent === world.events && !splits()) this.#pack.push(arrival)
     else {
       const pack = [arrival]
@@ -221,12 +222,12 @@ export class DuplexSide implements RpcDuplex {
     this.#options.world.schedule('network', this.incarnation, 0, () => this.break('the connection broke'))
   }
 
-  /** Any response from the peer's process counts, even if its listener is paused. */
+  /** Any response from the peer's process counts, even if its listener is paused. In production, so do the bytes ahead of it. */
   #ping(): void {
     const { world } = this.#options
     const other = this.#other
     if (this.#isClosed || other === undefined) return
-    const late = world.schedule('timer', this.incarnation, PONG_MS, () => this.break('no answer to a ping'))
+    const late = world.schedule('timer', this.incarnation, PONG_MS + (this.#pipe?.backlogMs ?? 0), () => this.break('no answer to a ping'))
     this.#pipe?.send(() => {
       other.#pipe?.send(() => {
         late.run = undefined

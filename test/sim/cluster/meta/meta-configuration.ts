@@ -40,7 +40,7 @@ const UNCOMMITTED_BYTES_MIN = 1 << 17
 const ELECTION_TICKS_MIN = 10
 /** The ratio of the slowest sync to the mean. A slow sync must not trigger an election (R16). */
 const SYNC_TAIL = 10
-/** With few messages in flight, each must hold several of the largest entries, or replication falls behind the brokers. */
+/** With one message in flight, each must hold several of the largest entries, or replication falls behind the brokers. */
 const MESSAGE_BYTES_MIN = 1 << 16
 /** The minimum write batch on slow disks. With one sync per entry they would fall behind until every call times out. */
 const WRITE_BYTES_MIN = 1 << 16
@@ -65,11 +65,15 @@ export function drawMetaConfiguration(random: SimRandom): MetaConfiguration {
 /** Adjusts the settings so that the cluster can keep up with the workload. */
 function withEnoughThroughput({ host: drawn, machine }: ClusterConfiguration): HostSettings {
   const host = { ...drawn, uncommittedBytesMax: Math.max(drawn.uncommittedBytesMax, UNCOMMITTED_BYTES_MIN) }
-  if (drawn.inflightMessagesMax <= (isSlow(machine) ? 2 : 1) || drawn.inflightBytesMax < MESSAGE_BYTES_MIN)
+  if (drawn.inflightMessagesMax === 1 || drawn.inflightBytesMax < MESSAGE_BYTES_MIN)
     host.messageBytesMax = Math.max(drawn.messageBytesMax, MESSAGE_BYTES_MIN)
   if (isSlow(machine)) host.writeBytesMax = Math.max(drawn.writeBytesMax, WRITE_BYTES_MIN)
   return host
 }
+
+/** Whether the brokers may propose more than the cluster can commit: two small messages per slow sync. */
+export const isOverloaded = ({ host, machine }: MetaConfiguration): boolean =>
+  isSlow(machine) && host.inflightMessagesMax === 2 && host.messageBytesMax < MESSAGE_BYTES_MIN
 
 function drawRpc(random: SimRandom, faulty: boolean): RpcConditions {
   const loss = faulty ? random.pick([0, 0.005, 0.03]) : 0

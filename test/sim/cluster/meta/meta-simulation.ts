@@ -19,7 +19,7 @@ import { NodeTime } from '../node-time.ts'
 import { reduced } from '../reduced.ts'
 import { KvActor, KvRecord } from './kv-actor.ts'
 import { MetaCluster } from './meta-cluster.ts'
-import { calmRpc, drawMetaConfiguration, type MetaConfiguration } from './meta-configuration.ts'
+import { calmRpc, drawMetaConfiguration, isOverloaded, type MetaConfiguration } from './meta-configuration.ts'
 import { MetaOperator } from './meta-operator.ts'
 import { checkSessions } from './session/session-checker.ts'
 import { SessionWorkload } from './session/session-workload.ts'
@@ -84,6 +84,7 @@ export class MetaSimulation {
     const operator = new MetaOperator(this.#cluster, world.random.stream('operator'), periods)
     await world.runFor(this.#faultsForMs)
     injected.stop()
+    if (isOverloaded(configuration)) this.#sessions.endOverload()
     operator.settle()
     this.#cluster.peers.conditions = calm(peers)
     this.#cluster.rpc.conditions = calmRpc(rpc)

@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // One direction of one class of traffic between two nodes: a connection that keeps the order of what it carries, and loses a suffix of it when it
 // breaks (M3).
+
 import type { NodeId, TrafficClass } from '#base/port/peer-transport'
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
+import type { Bandwidth } from './bandwidth.ts'
 import type { PeerConditions } from './conditions.ts'
 
 /** What a link needs from its network. */
 export interface LinkDependencies {
   readonly world: World
   readonly random: SimRandom
+  readonly bandwidth: Bandwidth
   currentConditions(): PeerConditions
   /** Whether bytes get through in this direction now. */
   passes(from: NodeId, to: NodeId): boolean
@@ -96,7 +99,8 @@ export class PeerLink {
     const { delayMsMin, delayMsMean, tailRatio, tailMs } = this.#network.currentConditions()
     const late = random.chance(tailRatio) ? random.fraction() * tailMs : 0
     const delayMs = delayMsMin + random.delayMs(delayMsMean) + late + this.#network.extraDelayMs(this.#from, this.#to)
-    const atUs = Math.max(world.nowUs + Math.ceil(delayMs * 1000), this.#lastUs + 1)
+    const queuedMs = this.#network.bandwidth.transmit(this.#to, frame.length)
+    const atUs = Math.max(world.nowUs + Math.ceil((delayMs + queuedMs) * 1000), this.#lastUs + 1)
     this.#lastUs = atUs
     this.#underWay.push(frame)
     const connection = this.#connection

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The network between the nodes of a cluster: the PeerTransport port of each process, and fault injection on their links.
+
 import { asOneBuffer } from '#base/binary/gathered'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
+import { Bandwidth } from './bandwidth.ts'
 import type { PeerConditions } from './conditions.ts'
 import { type LinkDependencies, PeerLink } from './peer-link.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
@@ -23,6 +25,7 @@ interface Endpoint {
 export class PeerNetwork implements LinkDependencies {
   readonly world: World
   readonly random: SimRandom
+  readonly bandwidth: Bandwidth
   #conditions: PeerConditions
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #links = new Map<number, PeerLink>()
@@ -38,6 +41,7 @@ export class PeerNetwork implements LinkDependencies {
   constructor(world: World, random: SimRandom, conditions: PeerConditions) {
     this.world = world
     this.random = random
+    this.bandwidth = new Bandwidth(world)
     this.#conditions = conditions
   }
 
@@ -54,6 +58,11 @@ export class PeerNetwork implements LinkDependencies {
       send: (to, traffic, frame) => {
         if (!incarnation.alive || stopped || !isKnown(to)) return
         this.#link(incarnation.node, to, traffic).send(incarnation, asOneBuffer(frame))
+      },
+      whenDrained: (to, _bytes, send) => {
+        const backlogMs = this.bandwidth.backlogMs(to)
+        if (backlogMs === 0) send()
+        else this.world.schedule('network', incarnation, backlogMs, send)
       },
       sendSnapshot: (to, header, chunks) => incarnation.guard(this.#sendSnapshot(incarnation, to, header, chunks)),
       setPeers: (named) => {

@@ -1,16 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // A snapshot on its way to another node: slow, and it may break in the middle, arrive twice, or arrive without its sender being told (R38, R40).
+
 import type { NodeId, TransportHandler } from '#base/port/peer-transport'
 import { type Incarnation, never } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
+import type { Bandwidth } from './bandwidth.ts'
 import type { SnapshotConditions } from './conditions.ts'
 
 export interface StreamDependencies {
   readonly world: World
   readonly random: SimRandom
+  readonly bandwidth: Bandwidth
   passes(from: NodeId, to: NodeId): boolean
 }
+
+/** A limited line takes a chunk in slices, between which other connections get their share. */
+const SLICE_BYTES = 16 * 1024
 
 export class SnapshotStream {
   readonly from: NodeId
@@ -50,6 +56,7 @@ export class SnapshotStream {
     const taken = this.#handOver(handler, header, inbox)
     try {
       for await (const chunk of chunks) {
+        if (this.#network.bandwidth.isLimited(this.to)) await this.#transmit(chunk.length)
         await this.#pass(this.#receiver)
         received.push(Buffer.from(chunk))
         inbox.push(chunk)
@@ -63,6 +70,14 @@ export class SnapshotStream {
     await this.#orBroken(taken)
     this.#repeat(handler, header, received)
     if (this.#network.random.chance(this.#conditions.denyRatio)) throw new Error('the answer to a snapshot was lost')
+  }
+
+  async #transmit(bytes: number): Promise<void> {
+    const { world, bandwidth } = this.#network
+    for (let left = bytes; left > 0; left -= SLICE_BYTES) {
+      const delayMs = bandwidth.transmit(this.to, Math.min(left, SLICE_BYTES))
+      await this.#orBroken(new Promise<void>((resolve) => void world.schedule('network', this.#receiver, delayMs, resolve)))
+    }
   }
 
   /** Simulates one network hop, and continues in `incarnation`. */

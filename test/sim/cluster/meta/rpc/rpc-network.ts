@@ -122,7 +122,7 @@ export class RpcNetwork implements StreamDependencies {
       this.later(Math.max(0, deadlineMs), unknown)
       if (this.random.chance(this.conditions.breakRatio)) this.later(this.delayMs(), unknown)
       if (this.random.chance(this.conditions.lossRatio)) return
-      this.later(this.#delayMs() + this.#links.extraDelayMs(peer.nodeId, to), () => {
+      this.later(this.#delayMs() + this.#linkDelayMs(peer.nodeId, to, request.length), () => {
         const endpoint = this.#endpointAt(to)
         if (!this.#links.passes(peer.nodeId, to)) return
         if (endpoint === undefined) return this.later(this.delayMs(), () => fail(ERROR_CODES.unreachable, `node ${to} is not there`))
@@ -143,10 +143,10 @@ export class RpcNetwork implements StreamDependencies {
     resolve: (answer: Buffer) => void,
     reject: (error: PlatformError) => void,
   ): void {
-    const answer = (act: () => void): void => {
+    const answer = (act: () => void, bytes = 0): void => {
       const { node } = endpoint.incarnation
       if (this.random.chance(this.conditions.lossRatio) || !this.#links.passes(node, peer.nodeId)) return
-      this.later(this.delayMs() + this.#links.extraDelayMs(node, peer.nodeId), () => settle(act))
+      this.later(this.delayMs() + this.#linkDelayMs(node, peer.nodeId, bytes), () => settle(act))
     }
     const handler = endpoint.services.get(serviceOf(call))?.unary.get(methodOf(call))
     if (handler === undefined) {
@@ -154,7 +154,7 @@ export class RpcNetwork implements StreamDependencies {
       return
     }
     handler(request, peer).then(
-      (message) => answer(() => resolve(message)),
+      (message) => answer(() => resolve(message), message.length),
       (error: unknown) => {
         // Only the code and message are sent. Any error other than a PlatformError is a bug in the service.
         if (isPlatformError(error)) answer(() => reject(new PlatformError(error.code, error.message)))
@@ -177,6 +177,10 @@ export class RpcNetwork implements StreamDependencies {
       this.later(this.delayMs(), call.broken)
     }
     for (const stream of this.#streams) if (stream.incarnation?.alive === false) stream.break()
+  }
+
+  #linkDelayMs(from: NodeId, to: NodeId, bytes: number): number {
+    return this.#links.extraDelayMs(from, to) + (this.#links.bandwidth?.transmit(to, bytes) ?? 0)
   }
 
   #delayMs(): number {
