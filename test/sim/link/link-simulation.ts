@@ -2,6 +2,7 @@
 // A cluster that runs a rule and links to itself, so that every fault hits the edge, the hub and the logs with the origin marks. In
 // half of the runs the stripes are split too.
 
+import { groupBy } from '#base/collection/group-by'
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
@@ -263,20 +264,20 @@ export class LinkSimulation {
   }
 }
 
-/** A split's child has a higher id than its parent, so this is each topic's order. */
+/** Replay offsets give each topic's order across its logs. */
 async function readAll(engine: MessagingEngine, filters: readonly string[]): Promise<Stored> {
-  const stored = new Map<string, string[]>()
+  const records: { topic: string; payload: string; offset: number }[] = []
   const logs = engine.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : id))
   await engine.partitions.catchUp(logs)
   for (const log of logs)
     for (let from = 0, atEnd = false; !atEnd; ) {
       const page = await engine.read({ log, from, filters, bytesMax: 1 << 20 })
       for (const reader = new PageReader(page.batches); reader.next(from); ) {
-        const payloads = stored.get(reader.topic) ?? []
-        payloads.push(reader.batch.bytes.toString('utf8', reader.record.payloadStart, reader.record.end))
-        stored.set(reader.topic, payloads)
+        const payload = reader.batch.bytes.toString('utf8', reader.record.payloadStart, reader.record.end)
+        records.push({ topic: reader.topic, payload, offset: engine.lineage.boundaries.offsetOf(log, reader.record.position) })
       }
       ;({ next: from, atEnd } = page)
     }
-  return stored
+  const byTopic = groupBy(records.sort((a, b) => a.offset - b.offset), ({ topic }) => topic)
+  return new Map(Array.from(byTopic, ([topic, ofTopic]) => [topic, ofTopic.map(({ payload }) => payload)]))
 }
