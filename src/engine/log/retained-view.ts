@@ -132,6 +132,11 @@ export class RetainedView {
     return this.#leading ? (this.#pending[0]?.base ?? end) : this.#watermark
   }
 
+  /** A replay may still have to read the records from here on. Only a leader replays. */
+  get neededFrom(): Position {
+    return (this.#leading ? this.#pending[0]?.base : undefined) ?? Number.POSITIVE_INFINITY
+  }
+
   /** Calls `settled` once the retained values of all records before `position` are in meta; at once when that is known. */
   whenSettled(position: Position, settled: Settled): void {
     if (!this.#leading || this.#stopped) settled('abandoned')

@@ -56,7 +56,7 @@ export interface ReadableLog {
   readonly neededFrom: number
   /** By topic, the position before which its records are deleted, but possibly still stored. */
   readonly pendingDeletions: ReadonlyMap<string, Position>
-  readonly retainedUpTo: Position
+  readonly retained: { readonly neededFrom: Position }
   /** Throws notReady when records from this position on must be read from another node. */
   requireLocal(from: Position): void
   readonly tail: Tail
@@ -499,11 +499,11 @@ class RecentChunks {
   }
 }
 
-/** Hides what the next retention round removes: a replica that is new, or was down, has the records of deleted topics until then. */
+/** Hides what the next retention round removes: most replicas have the records of deleted topics until then. */
 export function withoutDeleted(log: ReadableLog, batches: RecordBatch[]): RecordBatch[] {
   if (log.pendingDeletions.size === 0) return batches
   return batches.flatMap((batch) => {
-    const keptFrom = batch.topics.map((topic) => Math.min(log.pendingDeletions.get(topic) ?? 0, log.retainedUpTo))
+    const keptFrom = batch.topics.map((topic) => Math.min(log.pendingDeletions.get(topic) ?? 0, log.retained.neededFrom))
     return filterBatch(batch, ({ topic, position }) => position >= (keptFrom[topic] ?? 0)) ?? []
   })
 }
