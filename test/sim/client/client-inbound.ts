@@ -10,6 +10,7 @@ type Phase = 'received' | 'recorded'
 
 interface Unfinished {
   readonly id: number
+  readonly topic: string
   readonly payload: string
   /** Retransmissions are ordered within a lane. */
   readonly lane: string
@@ -21,6 +22,8 @@ interface Unfinished {
 }
 
 export class ClientInbound {
+  /** The server may be unable to repeat the messages of this topic. It must still release their QoS 2 packet ids. */
+  deletedTopic: string | undefined
   readonly #client: string
   readonly #receiveMaximum: number
   /** Incomplete flows in the server's send order, kept across connections. QoS 1 entries are only for the checks. */
@@ -71,7 +74,8 @@ export class ClientInbound {
     if (packet.dup && !this.#present) this.#violated('a new session repeats nothing [MQTT-3.3.1-1]', id)
     if (packet.dup && this.#freshSeen.has(lane))
       this.#violated('nothing is repeated but after a reconnect, old before new [MQTT-4.4.0-1]', id)
-    const known = this.#unfinished.get(id)
+    const earlier = this.#unfinished.get(id)
+    const known = earlier?.qos === 1 && earlier.payload !== payload && this.#mayBeGone(earlier) ? undefined : earlier
     if (known?.connection === this.#connection)
       this.#violated('a packet id has one use at a time (Q6), and there is no resend on a timer (Q7)', id)
     const repeats = known !== undefined && known.payload === payload
@@ -82,7 +86,16 @@ export class ClientInbound {
     if (repeats && known.retain !== packet.retain)
       this.#violated(`a message sent with RETAIN ${known.retain} is repeated with the same`, id)
     this.#checkOrder(packet, known, lane)
-    const entry: Unfinished = known ?? { id, payload, lane, qos, retain: packet.retain, phase: 'received', connection: this.#connection }
+    const entry: Unfinished = known ?? {
+      id,
+      topic,
+      payload,
+      lane,
+      qos,
+      retain: packet.retain,
+      phase: 'received',
+      connection: this.#connection,
+    }
     entry.connection = this.#connection
     this.#unfinished.delete(id)
     this.#unfinished.set(id, entry)
@@ -94,7 +107,7 @@ export class ClientInbound {
   /** Handles a PUBREL. Returns the message's payload, unless its flow was complete. */
   release(id: number): string | undefined {
     const entry = this.#unfinished.get(id)
-    if (entry?.phase === 'received') this.#violated('PUBREL comes after PUBREC', id)
+    if (entry?.phase === 'received' && !this.#mayBeGone(entry)) this.#violated('PUBREL comes after PUBREC', id)
     if (this.#releasedHere.has(id)) this.#violated('PUBREL is not repeated on one connection', id)
     if (entry === undefined && !this.#present) this.#violated('PUBREL of an id that was never used', id)
     this.#releasedHere.add(id)
@@ -147,9 +160,14 @@ export class ClientInbound {
     return { cmd: 'pubcomp', messageId: id }
   }
 
+  #mayBeGone({ topic, connection }: Unfinished): boolean {
+    return topic === this.deletedTopic && connection !== this.#connection
+  }
+
   #checkOrder(packet: IPublishPacket, known: Unfinished | undefined, lane: string): void {
     const id = packet.messageId ?? 0
-    const next = (): Unfinished | undefined => this.#expected.find((entry) => entry.lane === lane)
+    const next = (): Unfinished | undefined =>
+      this.#expected.find((entry) => entry.lane === lane && (entry === known || !this.#mayBeGone(entry)))
     if (known?.phase === 'received') {
       if (next() !== known) this.#violated('repeated messages come in their original order [MQTT-4.6.0-1]', id)
       this.#expected.splice(this.#expected.indexOf(known), 1)

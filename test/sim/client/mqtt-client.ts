@@ -397,6 +397,10 @@ export class MqttClient {
     this.#acknowledgeLater()
   }
 
+  onDeletion(topic: string): void {
+    this.#inbound.deletedTopic = topic
+  }
+
   #recorded(id: number, reasonCode = 0): void {
     const failed = reasonCode >= 0x80
     const message = this.#outbound.recorded(id, failed)

@@ -2,8 +2,8 @@
 // A cluster that runs a rule and links to itself, so that every fault hits the edge, the hub and the logs with the origin marks. In
 // half of the runs the stripes are split too.
 
-import { groupBy } from '#base/collection/group-by'
 import { must } from '#base/assert'
+import { groupBy } from '#base/collection/group-by'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
 import { PageReader } from '#contract/client/page-reader'
@@ -278,6 +278,9 @@ async function readAll(engine: MessagingEngine, filters: readonly string[]): Pro
       }
       ;({ next: from, atEnd } = page)
     }
-  const byTopic = groupBy(records.sort((a, b) => a.offset - b.offset), ({ topic }) => topic)
+  const byTopic = groupBy(
+    records.sort((a, b) => a.offset - b.offset),
+    ({ topic }) => topic,
+  )
   return new Map(Array.from(byTopic, ([topic, ofTopic]) => [topic, ofTopic.map(({ payload }) => payload)]))
 }

@@ -29,6 +29,7 @@ interface ResendOwner extends CursorSource {
   filters(): readonly string[]
   offsetOf(log: LogId, position: Position): number
   finish(packetId: number): void
+  sendCommitted(packet: Buffer): void
   resume(): void
   failed(error: unknown): void
 }
@@ -138,9 +139,16 @@ export class SessionResends implements ResendOutlet {
     return link.sendRecord(batch, cursor, qos, packetId, true, retain, identifiers, offset)
   }
 
+  /** A client that has received a QoS 2 message holds its packet id until PUBREL, and would discard the next message with that id. */
   abandon({ packetId }: Unsent): void {
-    this.#session.finish(packetId)
-    this.#session.context.saver.mark(this.#session)
+    const session = this.#session
+    if (session.outbound.qos(packetId) !== 2) {
+      session.finish(packetId)
+      session.context.saver.mark(session)
+    } else if (!session.outbound.isReleased(packetId)) {
+      session.outbound.markReleased(packetId)
+      session.sendCommitted(session.link.encodeAck(PACKET.pubrel, packetId, REASON.success))
+    }
   }
 
   resent(): void {

@@ -108,7 +108,10 @@ export class BrokerSimulation {
       operations &&
       new Operator(this.#cluster, operations, {
         topics: Array.from({ length: workload.topics }, (_, at) => topicOf(at)),
-        onDeletion: (deletion) => this.#oracle.onDeletion(deletion),
+        onDeletion: (deletion) => {
+          for (const client of this.#clientPool.clients) client.onDeletion(deletion.topic)
+          this.#oracle.onDeletion(deletion)
+        },
         onRestore: (point) => {
           for (const client of this.#clientPool.clients) client.onRestore(point)
           this.#oracle.onRestore(point)
