@@ -135,7 +135,8 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
     chain = crc32c(header, chain)
     const bytes = record.subarray(1)
     if (kind === 'failure') throw new PlatformError(ERROR_CODES.dataDamaged, `the node could not finish the backup: ${bytes}`)
-    const isGuard = kind === 'pairs' && at === MAGIC.length
+    // The stream of a group export has no head, and begins with real pairs.
+    const isGuard = kind === 'pairs' && at === MAGIC.length && magic.equals(MAGIC)
     if (!isGuard) yield { kind, bytes }
   }
 }
