@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies a tenant's `delivery_byte_rate` to the admin routes that return messages.
 import type { ApiRoute } from '#contract/http/route'
-import type { ClientScope } from '../client/client-scope.ts'
+import type { ClientScope } from './client-scope.ts'
 
 /** Stands for a number, a boolean or null. */
 const SCALAR_BYTES = 4
