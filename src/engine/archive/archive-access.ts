@@ -121,7 +121,7 @@ export class ArchiveAccess {
         this.#corruptPacks.set(pack.name, corrupt)
         this.#logger.log('error', 'a pack is missing or corrupt', { archive: series.archive, pack: pack.name, reason })
       }
-      throw new PlatformError(ERROR_CODES.dataDamaged, describeCorruption(corrupt), { cause: error })
+      throw new PlatformError(ERROR_CODES.dataDamaged, describeCorruption(corrupt), { cause: error, detail: { archive: series.archive } })
     }
   }
 

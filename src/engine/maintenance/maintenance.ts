@@ -175,7 +175,8 @@ export class Maintenance {
       (error: unknown) => {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) return
         if (reader !== undefined) this.#blocked.record(reader, log, from)
-        this.scrubber.examine(log, from)
+        // Every retry of a missing pack would scan the whole local log.
+        if (error.detail['archive'] === undefined) this.scrubber.examine(log, from)
       },
     )
   }

@@ -115,7 +115,8 @@ export class LogReader implements LogReads {
         ))
     } catch (error) {
       if (machine?.isAbandoned === true) return []
-      if (isPlatformError(error, ERROR_CODES.dataDamaged)) this.#maintenance.scrubber.examine(log, positions[0] ?? 0)
+      if (isPlatformError(error, ERROR_CODES.dataDamaged) && error.detail['archive'] === undefined)
+        this.#maintenance.scrubber.examine(log, positions[0] ?? 0)
       throw error
     }
   }

@@ -87,13 +87,13 @@ async function checkOutcome(context: TestContext, directory: string, { settings,
     return assertRefusal(server, 'refused', await server.exited)
   }
   try {
-    await assertBacklog(server, publishers)
+    await unlessStalled(server, assertBacklog(server, publishers))
     await assertRetained(server)
     return { kind: 'served', words: '' }
   } catch (error) {
     const words = (error as Error).message.split('\n')[0] ?? ''
     if (error instanceof assert.AssertionError) return { kind: 'WRONG', words }
-    // A closed connection is acceptable only if the process exits or reports the corruption. Otherwise a client would reconnect forever.
+    // A stalled or closed connection is acceptable only if the process exits or reports the corruption.
     const reaction = await reactionOf(server)
     if (reaction === 'quarantines') return { kind: 'quarantined', words: '' }
     if (reaction === 'none') return { kind: 'WRONG', words: `goes on without serving: ${words}; ${lastLine(server)}` }
@@ -101,6 +101,13 @@ async function checkOutcome(context: TestContext, directory: string, { settings,
   } finally {
     await server.kill()
   }
+}
+
+/** Rejects once the node reports a reader that waits at corrupt records. Such a reader stays connected. */
+async function unlessStalled(server: ServerProcess, reading: Promise<void>): Promise<void> {
+  while (await Promise.race([reading, pause(100, true)]))
+    if ((await fetchText(server, '/health/ready')).text.includes('readers wait for corrupt records'))
+      throw new Error('the reader is stalled')
 }
 
 /** Whether the node exits, or stays ready and reports corrupt records. It scans for them once a reader has hit one. */

@@ -4,6 +4,8 @@
 
 import { must } from '#base/assert'
 import { slicesOf } from '#base/collection/slices'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { isSystemFilter } from '#broker'
 import type { LogId } from '#contract/client/engine-client'
 import type { Subscription } from '#contract/record/session'
@@ -176,7 +178,7 @@ async function prepareUpTo(
     // In a cluster each registration waits for other nodes, so plain filters run concurrently. Shared subscriptions may be refused and
     // replays read the logs, so those run serially.
     if ((isShared(filter) || replay !== undefined) && (await grant) === undefined) {
-      reasonCodes.push(REASON.quotaExceeded)
+      reasonCodes.push(isShared(filter) ? REASON.quotaExceeded : REASON.unspecifiedError)
       continue
     }
     // Its failure is thrown below.
@@ -248,7 +250,7 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedR
   return REASON.success
 }
 
-/** Undefined when there are too many shared groups. */
+/** Undefined when there are too many shared groups, or a replay's start lies in corrupt data. */
 async function register(
   session: SessionCore,
   concerned: MatchingLogs,
@@ -268,7 +270,15 @@ async function register(
   const replaying = session.replays.get(filter)
   if (replay !== undefined || replaying !== undefined) {
     // Without a new start position the replay continues, since clients resubscribe on every connect.
-    const begins = replay === undefined ? undefined : await replayStarts(context.store, context.durableLogs, filter, replay, began)
+    let begins: Subscription['since'] | undefined
+    try {
+      if (replay !== undefined) begins = await replayStarts(context.store, context.durableLogs, filter, replay, began)
+    } catch (error) {
+      if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
+      context.store.deregister(filter)
+      context.refusals.refused(session.access.principal, 'a replay is refused: the messages at its start time are missing or corrupt')
+      return undefined
+    }
     const since = begins ?? replaying?.since ?? began
     const subscription = { filter, qos, noLocal, retainAsPublished, identifier, since, replay: true }
     const isExclusive = exclusive || replaying?.exclusive === true

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resends an earlier connection's in-flight messages, with their packet ids, in order and before any new message [MQTT-4.4.0-1]
-// [MQTT-4.6.0-1]. The messages of a log whose only host or external store is down are postponed, and hold back only that log and
-// those that have taken its topics over, which keeps the order of each topic (D-2042).
+// [MQTT-4.6.0-1]. The messages of a log that is corrupt, or whose only host or external store is down, are postponed. They hold back only
+// that log and those that have taken its topics over, which keeps the order of each topic (D-2042).
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { unreadAncestor } from '#contract/client/stripe-lineage'
@@ -33,7 +33,7 @@ export interface ResendOutlet {
 /** Messages fetched from the logs at a time. */
 const GROUP_MAX = 64
 
-type Store = Pick<RetryingReads, 'fetch' | 'isUnavailable' | 'isExternal' | 'lineage'>
+type Store = Pick<RetryingReads, 'fetch' | 'isUnavailable' | 'mayStayUnreadable' | 'lineage'>
 
 export class Resender {
   readonly #store: Store
@@ -88,7 +88,7 @@ export class Resender {
         if (this.#closed) return
         const failed = new Set(group.flatMap(({ log, released }) => (released || fetched.has(log) ? [] : log)))
         if (failed.size > 0) {
-          this.#postpone((log) => failed.has(log) && this.#store.isExternal(log))
+          this.#postpone((log) => failed.has(log) && this.#store.mayStayUnreadable(log))
           continue
         }
         this.#unsent = this.#unsent.slice(group.length)

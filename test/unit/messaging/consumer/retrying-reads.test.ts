@@ -29,6 +29,16 @@ test('a retriable read failure returns the start position after a backoff', asyn
   assert.deepEqual(results, [{ batches: [], next: 7, atEnd: false, from: 7 }, undefined])
 })
 
-test('a corruption error is propagated', async () => {
-  await assert.rejects(failing(ERROR_CODES.dataDamaged, new ManualClock()).read(REQUEST), { code: ERROR_CODES.dataDamaged })
+test('corruption makes only the readers of its log wait', async () => {
+  const clock = new ManualClock()
+  const reads = failing(ERROR_CODES.dataDamaged, clock)
+  const results = Promise.all([reads.read(REQUEST), reads.fetch(0, [7])])
+  await settled()
+  await clock.pass(1_000)
+  assert.deepEqual(await results, [{ batches: [], next: 7, atEnd: false, from: 7 }, undefined])
+  assert.deepEqual([reads.mayStayUnreadable(0), reads.mayStayUnreadable(1)], [true, false])
+})
+
+test('other errors are propagated', async () => {
+  await assert.rejects(failing(ERROR_CODES.stopping, new ManualClock()).read(REQUEST), { code: ERROR_CODES.stopping })
 })
