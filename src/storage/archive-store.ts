@@ -1,22 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-// The store of one archive, of any type. It opens the backend lazily, applies deadlines, retries transient failures and formats
+// The store of one archive, of any type. It opens the backend lazily, applies timeouts, retries transient failures and formats
 // errors.
 
 import { sleep } from '#base/async/sleep'
-import { untilAborted } from '#base/async/until-aborted'
 import { type ArchiveRow, CONNECTION_KEYS } from '#base/config/check/archive-check'
 import { isSame } from '#base/config/reload'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
+import type { ByteRange, PackStore, PutOptions, StoredObject } from '#contract/client/pack-store'
 import { resolveLocation, withoutSecrets } from './archive-location.ts'
-import { type ArchiveLocation, type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, unreachable } from './backend.ts'
+import {
+  type ArchiveLocation,
+  type ArchivePorts,
+  type Backend,
+  bytesOf,
+  isObjectName,
+  misconfigured,
+  type Transfer,
+  unreachable,
+} from './backend.ts'
 import { openBackend } from './open-backend.ts'
+import { ResumableRead } from './resumable-read.ts'
+import { type CallOptions, StoreCalls } from './store-calls.ts'
 
-/** The configured `timeout` applies per this many bytes. */
-const BYTES_PER_TIMEOUT = 4 * 1024 * 1024
-const CALLS_MAX = 1024
 /** Objects deleted per backend call. */
 const REMOVED_MAX = 64
 /**
@@ -24,6 +31,8 @@ const REMOVED_MAX = 64
  * caller.
  */
 const RETRY_DELAYS_MS = [50, 400]
+
+type Work<T> = (backend: Backend, transfer: Transfer) => Promise<T>
 
 interface OpenBackend {
   readonly location: ArchiveLocation
@@ -35,22 +44,23 @@ interface OpenBackend {
 export class ArchiveStore implements PackStore {
   readonly #ports: ArchivePorts
   readonly #dataPath: string
-  readonly #calls = new Set<AbortController>()
+  readonly #calls: StoreCalls
   #row: ArchiveRow
   #opened: OpenBackend | undefined
   /** Cleared to make the next call reread the secrets. */
   #location: Promise<ArchiveLocation> | undefined
-  #isClosed = false
   #warning: string | undefined
 
   constructor(ports: ArchivePorts, dataPath: string, row: ArchiveRow) {
     this.#ports = ports
     this.#dataPath = dataPath
     this.#row = row
+    this.#calls = new StoreCalls(ports.clock, () => this.#row.timeout ?? ARCHIVE_DEFAULTS.timeout)
   }
 
-  get warning(): string | undefined {
-    return this.#warning
+  get warnings(): readonly string[] {
+    const { slowness } = this.#calls
+    return [this.#warning, slowness && `archive '${this.#row.name}' is slow: ${slowness}`].filter((text) => text !== undefined)
   }
 
   /** Applies new settings, and rereads their secrets on the next call. */
@@ -61,14 +71,13 @@ export class ArchiveStore implements PackStore {
 
   /** Rejects in-flight and future calls. */
   close(): void {
-    this.#isClosed = true
-    for (const call of this.#calls) call.abort(unreachable('it was closed'))
+    this.#calls.close()
     this.#replace(undefined)
   }
 
-  async put(name: string, parts: readonly Buffer[]): Promise<void> {
+  async put(name: string, parts: readonly Buffer[], options?: PutOptions): Promise<void> {
     this.#requireValidName(name)
-    await this.#call(`write ${name}`, bytesOf(parts), (backend, signal) => backend.put(name, parts, signal))
+    await this.#call(`write ${name}`, { ...options, bytes: bytesOf(parts) }, (backend, transfer) => backend.put(name, parts, transfer))
   }
 
   async read(name: string, ranges: readonly ByteRange[]): Promise<readonly Buffer[]> {
@@ -76,7 +85,13 @@ export class ArchiveStore implements PackStore {
     const wanted = ranges.filter(({ length }) => length > 0)
     // An empty read must still check that the object exists.
     const requested = wanted.length > 0 ? wanted : [{ offset: 0, length: 1 }]
-    const buffers = await this.#call(`read ${name}`, bytesOf(requested), (backend, signal) => backend.read(name, requested, signal))
+    const read = new ResumableRead(name, requested)
+    const buffers = await this.#call(
+      `read ${name}`,
+      { bytes: bytesOf(requested) },
+      (backend, transfer) => read.attempt(backend, transfer),
+      () => read.keptBytes,
+    )
     if (buffers === undefined) throw this.#failure(ERROR_CODES.notFound, `there is no object ${name}`)
     let next = 0
     return ranges.map(({ offset, length }) => {
@@ -87,14 +102,14 @@ export class ArchiveStore implements PackStore {
   }
 
   list(prefix: string, after = ''): Promise<readonly StoredObject[]> {
-    return this.#call(`list ${prefix}*`, 0, (backend, signal) => backend.list(prefix, after, signal))
+    return this.#call(`list ${prefix}*`, {}, (backend, transfer) => backend.list(prefix, after, transfer))
   }
 
   async remove(names: readonly string[]): Promise<void> {
     for (const name of names) this.#requireValidName(name)
     for (let from = 0; from < names.length; from += REMOVED_MAX) {
       const some = names.slice(from, from + REMOVED_MAX)
-      await this.#call(`remove ${some[0]}`, 0, (backend, signal) => backend.remove(some, signal))
+      await this.#call(`remove ${some[0]}`, {}, (backend, transfer) => backend.remove(some, transfer))
     }
   }
 
@@ -103,49 +118,51 @@ export class ArchiveStore implements PackStore {
     if (!isObjectName(name)) throw this.#failure(ERROR_CODES.invalid, `${JSON.stringify(name)} is not a valid object name`)
   }
 
-  /** Enforces the deadline even if the backend ignores the signal. */
-  async #call<T>(operation: string, bytes: number, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
-    const call = new AbortController()
-    const { signal } = call
-    const timeoutMs = (this.#row.timeout ?? ARCHIVE_DEFAULTS.timeout) * Math.max(1, Math.ceil(bytes / BYTES_PER_TIMEOUT))
-    const timer = this.#ports.clock.after(timeoutMs, () => call.abort(unreachable(`no answer within ${timeoutMs} ms`)))
+  async #call<T>(operation: string, options: CallOptions, work: Work<T>, keptBytes = () => 0): Promise<T> {
     try {
-      if (this.#isClosed) throw unreachable('it was closed')
-      if (this.#calls.size >= CALLS_MAX) throw unreachable(`${CALLS_MAX} calls wait for it already`)
-      this.#calls.add(call)
-      return await untilAborted(signal, this.#withRetries(signal, work))
+      return await this.#calls.run(options, (transfer) => this.#withRetries(transfer, work, keptBytes))
     } catch (error) {
       const code = isPlatformError(error, ERROR_CODES.configInvalid) ? ERROR_CODES.configInvalid : ERROR_CODES.unreachable
-      // A credential file may have been rotated.
+      // The operator may correct a credential file before the next call.
       if (code === ERROR_CODES.configInvalid) this.#location = undefined
       throw this.#failure(code, `cannot ${operation}: ${messageOf(error)}`)
-    } finally {
-      timer.cancel()
-      this.#calls.delete(call)
     }
   }
 
-  async #withRetries<T>(signal: AbortSignal, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+  /** An attempt that raises `keptBytes` restarts the count. */
+  async #withRetries<T>(transfer: Transfer, work: Work<T>, keptBytes: () => number): Promise<T> {
     const { clock, random } = this.#ports
-    for (const pauseMs of RETRY_DELAYS_MS) {
+    for (let failures = 0; ; failures++) {
+      const location = await this.#resolve()
+      const keptBefore = keptBytes()
       try {
-        return await this.#attempt(signal, work)
+        return await this.#attempt(location, transfer, work)
       } catch (error) {
-        if (signal.aborted || isPlatformError(error, ERROR_CODES.configInvalid)) throw error
+        if (keptBytes() > keptBefore) failures = 0
+        const pauseMs = RETRY_DELAYS_MS[failures]
+        if (transfer.signal.aborted || pauseMs === undefined) throw error
+        if (!isPlatformError(error, ERROR_CODES.configInvalid)) await sleep(clock, random.range(pauseMs / 2, pauseMs))
+        else if (!(await this.#haveSecretsChanged(location))) throw error
       }
-      await sleep(clock, random.range(pauseMs / 2, pauseMs))
     }
-    return await this.#attempt(signal, work)
   }
 
-  async #attempt<T>(signal: AbortSignal, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+  #resolve(): Promise<ArchiveLocation> {
     this.#location ??= resolveLocation(this.#ports, this.#dataPath, this.#row)
-    const location = await this.#location
-    signal.throwIfAborted()
+    return this.#location
+  }
+
+  async #haveSecretsChanged(refused: ArchiveLocation): Promise<boolean> {
+    this.#location = undefined
+    return !isSame(identityOf(refused), identityOf(await this.#resolve()))
+  }
+
+  async #attempt<T>(location: ArchiveLocation, transfer: Transfer, work: Work<T>): Promise<T> {
+    transfer.signal.throwIfAborted()
     const opened = this.#open(location)
     opened.users++
     try {
-      return await work(opened.backend, signal)
+      return await work(opened.backend, transfer)
     } catch (error) {
       // No `cause`, because client library errors may contain credentials.
       throw (isPermanent(error) ? misconfigured : unreachable)(withoutSecrets(messageOf(error), location))

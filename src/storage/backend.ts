@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The interface of an archive type. Deadlines, retries and secret redaction are handled by archive-store.ts.
+// The interface of an archive type. Timeouts, retries and secret redaction are handled by archive-store.ts.
 import type { ArchiveRow } from '#base/config/check/archive-check'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,14 +13,20 @@ export interface ArchivePorts extends Pick<Ports, 'clock' | 'random' | 'hashing'
   readonly disk?: Disk
 }
 
+export interface Transfer {
+  readonly signal: AbortSignal
+  /** Restarts the call's timeout. */
+  readonly progressed: () => void
+}
+
 /** Like `PackStore`, with abort signals. Errors count as transient unless created by `misconfigured`. */
 export interface Backend {
-  put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void>
+  put(name: string, parts: readonly Buffer[], transfer: Transfer): Promise<void>
   /** Undefined when there is no such object. A buffer is shorter than its range where the object ends. There is at least one range, and none is empty. */
-  read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined>
+  read(name: string, ranges: readonly ByteRange[], transfer: Transfer): Promise<readonly Buffer[] | undefined>
   /** `after` is '' for the first page. */
-  list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]>
-  remove(names: readonly string[], signal: AbortSignal): Promise<void>
+  list(prefix: string, after: string, transfer: Transfer): Promise<readonly StoredObject[]>
+  remove(names: readonly string[], transfer: Transfer): Promise<void>
   /** Called after the last call has finished. */
   close(): void
 }

@@ -40,14 +40,18 @@ const PIECES_MAX = 32
 /** Returns one buffer per range. `read` gets about one chunk of pieces per call, and returns short buffers for missing data. */
 export async function readInPieces(
   ranges: readonly ByteRange[],
+  progressed: () => void,
   read: (pieces: readonly Piece[]) => Promise<readonly Buffer[]>,
 ): Promise<readonly Buffer[]> {
   const piecesByRange = ranges.map(piecesOf)
   const found: Buffer[] = []
   let batch: Piece[] = []
+  // The wait for a connection is over.
+  progressed()
   for (const piece of piecesByRange.flat()) {
     if (batch.length === PIECES_MAX || bytesOf(batch) >= CHUNK_BYTES) {
       found.push(...(await read(batch)))
+      progressed()
       batch = []
     }
     batch.push(piece)

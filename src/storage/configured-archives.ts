@@ -74,9 +74,9 @@ export class ConfiguredArchives implements Archives, Component {
     return conflict === undefined ? undefined : `${conflict.path} = "${topic.archive}": expected ${conflict.expected}`
   }
 
-  /** Servers that may lose what they have acknowledged. */
+  /** Servers that are slow, or may lose what they have acknowledged. */
   warnings(): readonly string[] {
-    return [...this.#entries.values()].flatMap(({ archive }) => archive.store.warning ?? [])
+    return [...this.#entries.values()].flatMap(({ archive }) => archive.store.warnings)
   }
 }
 

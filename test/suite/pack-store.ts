@@ -156,6 +156,15 @@ export async function networkSuite(
     await assertHolds(direct, 'net/cut', bytes)
   })
 
+  await context.test('a write reports its progress, and can be cancelled midway', async (part) => {
+    const upload = new AbortController()
+    let steps = 0
+    const options = { signal: upload.signal, onProgress: () => ++steps === 2 && upload.abort() }
+    await failure(openStore(part, table).put('net/cancelled', [bytes], options), 'unreachable', /cancelled/)
+    await until(() => proxy.openConnections === 0)
+    assert.deepEqual(await direct.list('net/cancelled'), [])
+  })
+
   await context.test('a write whose reply is lost is aborted at shutdown, and can be retried', async (part) => {
     const archives = openArchives(part, { ...table, timeout: '1h' })
     proxy.inject({ kind: 'swallow', after: finalBytes })

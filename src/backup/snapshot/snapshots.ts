@@ -190,7 +190,7 @@ export class Snapshots implements Component {
       createdAtMs: Math.floor(clock.realtime()),
       stamp: random.bytes(4).toString('hex'),
     }
-    const last = await putSnapshot(store, name, this.#chunks(formatRfc3339(name.createdAtMs)))
+    const last = await putSnapshot(store, name, this.#chunks(formatRfc3339(name.createdAtMs)), progress.failure?.count)
     progress.known = { last }
     progress.mark = mark
     progress.gapMs = Math.max(GAP_MS_MIN, GAP_DURATION_FACTOR * (clock.monotonic() - startedMs))

@@ -27,6 +27,8 @@ export interface StoredSnapshot extends SnapshotName {
 
 /** Target size of a part, exceeded by at most one record. */
 export const PART_BYTES = 4 * 1024 * 1024
+const PART_HALVINGS_MAX = 4
+const PART_ATTEMPTS_MAX = 3
 const NAME = /^(.+\/snapshots\/(\d{10})-(\d{13})-([0-9a-f]+))\/\d{6}\.(?:part|end)$/
 
 const digits = (value: number, count: number): string => String(value).padStart(count, '0')
@@ -55,25 +57,43 @@ export async function listSnapshots(store: PackStore, owner: string): Promise<re
   }))
 }
 
-/** A failure of `chunks` or the store may leave some parts behind. */
-export async function putSnapshot(store: PackStore, name: SnapshotName, chunks: AsyncIterable<Buffer>): Promise<StoredSnapshot> {
+/** A failure of `chunks` or the store may leave some parts behind. Each of the `failures` before this attempt halves the parts. */
+export async function putSnapshot(
+  store: PackStore,
+  name: SnapshotName,
+  chunks: AsyncIterable<Buffer>,
+  failures = 0,
+): Promise<StoredSnapshot> {
   const parts: StoredObject[] = []
+  const partBytes = PART_BYTES >> Math.min(failures, PART_HALVINGS_MAX)
   let buffered: Buffer[] = []
   let bytes = 0
   const put = async (isLast: boolean): Promise<void> => {
     const part = { name: partName(name, parts.length, isLast), bytes }
-    await store.put(part.name, buffered)
+    await putPart(store, part.name, buffered)
     parts.push(part)
     buffered = []
     bytes = 0
   }
   for await (const chunk of chunks) {
-    if (bytes >= PART_BYTES) await put(false)
+    if (bytes >= partBytes) await put(false)
     buffered.push(chunk)
     bytes += chunk.length
   }
   await put(true)
   return { ...name, parts, isComplete: true }
+}
+
+/** An upload that breaks off is repeated, so that the parts before it are not written in vain. */
+async function putPart(store: PackStore, name: string, buffers: readonly Buffer[]): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    let steps = 0
+    try {
+      return await store.put(name, buffers, { onProgress: () => steps++ })
+    } catch (error) {
+      if (steps === 0 || attempt === PART_ATTEMPTS_MAX || !isPlatformError(error, ERROR_CODES.unreachable)) throw error
+    }
+  }
 }
 
 /** Yields unverified bytes. Throws dataDamaged for a missing part, or the store's error. */

@@ -19,9 +19,14 @@ export interface FileStat {
  */
 export interface ExternalDirectory {
   /** Creates a file, whose bytes are durable when it resolves. */
-  write(path: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void>
+  write(path: string, parts: readonly Buffer[], signal: AbortSignal, progressed?: () => void): Promise<void>
   /** A buffer is shorter than its range only at the end of the file. */
-  read(path: string, ranges: readonly { readonly offset: number; readonly length: number }[], signal: AbortSignal): Promise<Buffer[]>
+  read(
+    path: string,
+    ranges: readonly { readonly offset: number; readonly length: number }[],
+    signal: AbortSignal,
+    progressed?: () => void,
+  ): Promise<Buffer[]>
   /** Undefined if the path does not exist. */
   stat(path: string, signal: AbortSignal): Promise<FileStat | undefined>
   /** Files and directories, in any order. None when there is no such directory. */
@@ -45,6 +50,8 @@ export interface WebRequest {
   readonly body: readonly Buffer[]
   /** A longer response body is truncated. */
   readonly answerBytesMax: number
+  /** Called whenever the socket has taken more of the body, or more of the response has arrived. */
+  readonly progressed?: (() => void) | undefined
 }
 
 export interface WebResponse {

@@ -134,7 +134,8 @@ export class Delivery {
   async #send(batch: readonly StoredRecord[], backlog: Backlog): Promise<void> {
     let records = batch
     let isolation: Isolation | undefined
-    for (let attempt = 0; await this.#admitted(records); attempt++) {
+    for (let attempt = 0; records.length <= (this.#deps.sink.recordsMax ?? records.length); attempt++) {
+      if (!(await this.#admitted(records))) return
       const outcome = await this.#write(records, this.#writtenAhead)
       switch (outcome.kind) {
         case 'stopped':
@@ -162,6 +163,7 @@ export class Delivery {
           break
       }
     }
+    await this.#bisect(records, backlog)
   }
 
   /** Handles one failure of a suspect record. True when the record is a dead letter now, false when it is to be tried again. */

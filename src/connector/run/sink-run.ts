@@ -21,6 +21,7 @@ import type { MarkedScope, Sink } from '../sink/sink.ts'
 import { fillTemplate, textOf } from '../sink/template.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
 import type { SourceServices } from '../source/source.ts'
+import { openAdaptive } from './adaptive-sink.ts'
 import { ConnectorStatus, type LastError } from './connector-status.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { DeadLetters } from './dead-letters.ts'
@@ -134,7 +135,7 @@ export class SinkRun implements Run, ReaderOwner {
     const { clock } = ports
     this.#definition = definition
     this.#services = services
-    const sink = definition.sink.open(definition.settings, {
+    const sink = openAdaptive(definition.sink, definition.settings, {
       name,
       cluster: frame.cluster,
       clock,

@@ -103,6 +103,8 @@ export type WriteOutcome =
 
 /** A client of one destination. */
 export interface Sink {
+  /** The runtime divides a larger batch. At least 1, and may change after any write. */
+  readonly recordsMax?: number
   /**
    * Checks the connection before the first record, so that configuration errors show at once. May create what `write` would create.
    * Retried until it succeeds or a write starts. Omit it when only a write can tell.
@@ -192,6 +194,8 @@ export interface SinkType<Settings = unknown> {
   readonly isLocal?: boolean
   /** The destination orders messages across topics, so without a `key` all records share one lane. */
   readonly keepsLogOrder?: boolean
+  /** The destination recognises a repeat only of the same batch, so a batch that has timed out is not divided. */
+  readonly deduplicatesBatches?: boolean
   /** The defaults of release 0.2.0 that have changed since. Its connectors keep them. */
   readonly earlierDefaults?: Readonly<Record<string, unknown>>
   batch(settings: Settings): BatchSize

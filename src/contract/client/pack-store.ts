@@ -12,14 +12,21 @@ export interface StoredObject {
   readonly bytes: number
 }
 
+export interface PutOptions {
+  /** Cancels the upload. */
+  readonly signal?: AbortSignal
+  /** Called whenever more bytes have left, possibly only into a buffer. */
+  readonly onProgress?: () => void
+}
+
 /**
  * An object store. Names have up to 255 characters of `a-z 0-9 . _ -` in '/'-separated parts and are never reused for other content.
- * Calls are time-limited and reject only with PlatformError: `unreachable` if transient, `configInvalid` if an operator must fix
- * credentials, permissions or the bucket. Messages name the archive and contain no secrets.
+ * Calls time out without progress, and reject only with PlatformError: `unreachable` if transient, `configInvalid` if an operator must
+ * fix credentials, permissions or the bucket. Messages name the archive and contain no secrets.
  */
 export interface PackStore {
   /** Atomic and idempotent. On success the object is durable and readable. After a rejection it may exist or appear later. */
-  put(name: string, parts: readonly Buffer[]): Promise<void>
+  put(name: string, parts: readonly Buffer[], options?: PutOptions): Promise<void>
   /** One buffer for each range, of exactly its length. Rejects with notFound when there is no such object, and with dataDamaged when it ends before a range does. */
   read(name: string, ranges: readonly ByteRange[]): Promise<readonly Buffer[]>
   /** One page of objects with `prefix` after `after`, in byte order; empty only at the end. May lag behind `put` and `remove`. */

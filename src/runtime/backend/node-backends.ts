@@ -12,6 +12,7 @@ import { connectSql } from '../sql/connect-sql.ts'
 import { NodeDirectory } from './node-directory.ts'
 import { NodeWebClient } from './node-web-client.ts'
 import { connectRedis } from './redis-connection.ts'
+import { slicesOf } from './slices.ts'
 
 /** A call to a hung mount blocks a libuv thread, of which there may be only four. All archive directories share this many. */
 const THREADS_TOTAL = 3
@@ -38,15 +39,12 @@ export class NodeBackends implements Backends {
   async digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer> {
     const hash = createHash(algorithm)
     let inTurn = 0
-    for (const part of parts) {
-      for (let from = 0; from < part.length; from += TURN_BYTES) {
-        const slice = part.subarray(from, from + TURN_BYTES)
-        hash.update(slice)
-        inTurn += slice.length
-        if (inTurn < TURN_BYTES) continue
-        inTurn = 0
-        await setImmediate()
-      }
+    for (const slice of slicesOf(parts, TURN_BYTES)) {
+      hash.update(slice)
+      inTurn += slice.length
+      if (inTurn < TURN_BYTES) continue
+      inTurn = 0
+      await setImmediate()
     }
     return hash.digest()
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // An external directory, such as a NAS mount. Each method holds one thread slot and makes its system calls sequentially.
+
 import { constants, promises as files } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Semaphore } from '#base/async/semaphore'
@@ -7,10 +8,12 @@ import { isPlatformError } from '#base/error'
 import type { DirectoryEntry, ExternalDirectory, FileStat } from '#base/port/backends'
 import { fileError } from '../file/file-error.ts'
 import { NodeFile } from '../file/node-file.ts'
+import { slicesOf } from './slices.ts'
 
 /** The nodes of a cluster may run as different users of one group; the umask decides. */
 const FILE_MODE = 0o660
 const DIRECTORY_MODE = 0o770
+const SLICE_BYTES = 1024 * 1024
 const ABSENT = ['ENOENT', 'ENOTDIR']
 /** Returned by file systems that cannot fsync a directory, such as SMB and some FUSE drivers. */
 const UNSUPPORTED = ['EINVAL', 'ENOTSUP']
@@ -24,20 +27,34 @@ export class NodeDirectory implements ExternalDirectory {
     this.#threads = threads
   }
 
-  write(path: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+  write(path: string, parts: readonly Buffer[], signal: AbortSignal, progressed?: () => void): Promise<void> {
     return this.#call('write', path, signal, (full) =>
       withFile(full, 'wx', async (file) => {
-        await file.write(0, parts)
+        let offset = 0
+        for (const slice of slicesOf(parts, SLICE_BYTES)) {
+          await file.write(offset, [slice])
+          offset += slice.length
+          progressed?.()
+          signal.throwIfAborted()
+        }
         await file.sync()
       }),
     )
   }
 
-  read(path: string, ranges: Parameters<ExternalDirectory['read']>[1], signal: AbortSignal): Promise<Buffer[]> {
+  read(path: string, ranges: Parameters<ExternalDirectory['read']>[1], signal: AbortSignal, progressed?: () => void): Promise<Buffer[]> {
     return this.#call('read', path, signal, (full) =>
       withFile(full, 'r', async (file) => {
         const buffers: Buffer[] = []
-        for (const { offset, length } of ranges) buffers.push(await file.read(offset, length))
+        for (const { offset, length } of ranges) {
+          const slices: Buffer[] = []
+          for (let from = 0; from < length; from += SLICE_BYTES) {
+            signal.throwIfAborted()
+            slices.push(await file.read(offset + from, Math.min(SLICE_BYTES, length - from)))
+            progressed?.()
+          }
+          buffers.push(slices.length === 1 ? (slices[0] as Buffer) : Buffer.concat(slices))
+        }
         return buffers
       }),
     )

@@ -4,7 +4,7 @@ import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ExternalDirectory } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
-import { type ArchiveLocation, type Backend, type BackendDeps, misconfigured } from '../backend.ts'
+import { type ArchiveLocation, type Backend, type BackendDeps, misconfigured, type Transfer } from '../backend.ts'
 import { Listing } from './listing.ts'
 import { MountGuard } from './mount-guard.ts'
 
@@ -30,22 +30,22 @@ export class DirectoryBackend implements Backend {
     this.#listing = new Listing(this.#directory)
   }
 
-  put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
-    return this.#put(name, parts, signal).catch(rethrowClassified)
+  put(name: string, parts: readonly Buffer[], transfer: Transfer): Promise<void> {
+    return this.#put(name, parts, transfer).catch(rethrowClassified)
   }
 
-  read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
-    return this.#read(name, ranges, signal)
-      .then((buffers) => buffers ?? this.#whileMounted(signal, () => this.#read(name, ranges, signal)))
+  read(name: string, ranges: readonly ByteRange[], transfer: Transfer): Promise<readonly Buffer[] | undefined> {
+    return this.#read(name, ranges, transfer)
+      .then((buffers) => buffers ?? this.#whileMounted(transfer.signal, () => this.#read(name, ranges, transfer)))
       .catch(rethrowClassified)
   }
 
-  list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+  list(prefix: string, after: string, { signal }: Transfer): Promise<readonly StoredObject[]> {
     return this.#whileMounted(signal, () => this.#listing.page(prefix, after, signal)).catch(rethrowClassified)
   }
 
-  remove(names: readonly string[], signal: AbortSignal): Promise<void> {
-    return this.#remove(names, signal).catch(rethrowClassified)
+  remove(names: readonly string[], transfer: Transfer): Promise<void> {
+    return this.#remove(names, transfer).catch(rethrowClassified)
   }
 
   close(): void {}
@@ -58,9 +58,9 @@ export class DirectoryBackend implements Backend {
     return result
   }
 
-  async #read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
+  async #read(name: string, ranges: readonly ByteRange[], { signal, progressed }: Transfer): Promise<readonly Buffer[] | undefined> {
     try {
-      const buffers = await this.#directory.read(name, ranges, signal)
+      const buffers = await this.#directory.read(name, ranges, signal, progressed)
       await this.#root.recordSeen()
       return buffers
     } catch (error) {
@@ -69,7 +69,7 @@ export class DirectoryBackend implements Backend {
     }
   }
 
-  async #put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+  async #put(name: string, parts: readonly Buffer[], { signal, progressed }: Transfer): Promise<void> {
     const directory = this.#directory
     await this.#root.prepareWrite(signal)
     await directory.makeDirectory(INCOMING, signal)
@@ -77,7 +77,7 @@ export class DirectoryBackend implements Backend {
     const temporary = `${INCOMING}/${this.#deps.random.bytes(12).toString('hex')}`
     const parents = parentsOf(name)
     try {
-      await directory.write(temporary, parts, signal)
+      await directory.write(temporary, parts, signal, progressed)
       for (const parent of parents) await directory.makeDirectory(parent, signal)
       await directory.rename(temporary, name, signal)
     } catch (error) {
@@ -90,9 +90,12 @@ export class DirectoryBackend implements Backend {
   }
 
   /** Not synced: an object that is back after a power loss is an orphan like any other. */
-  async #remove(names: readonly string[], signal: AbortSignal): Promise<void> {
+  async #remove(names: readonly string[], { signal, progressed }: Transfer): Promise<void> {
     await this.#root.requireMounted(signal)
-    for (const name of names) await this.#directory.remove(name, signal)
+    for (const name of names) {
+      await this.#directory.remove(name, signal)
+      progressed()
+    }
     for (const parents of new Map(names.map(parentsOf).map((all) => [all.at(-1), all])).values())
       for (const parent of parents.toReversed()) if (!(await this.#directory.removeDirectory(parent, signal))) break
   }

@@ -17,6 +17,7 @@ import {
   bytesOf,
   misconfigured,
   PAGE_OBJECTS,
+  type Transfer,
   unreachable,
 } from '../backend.ts'
 import { chunkCount, chunksOf, readInPieces } from '../chunks.ts'
@@ -55,13 +56,17 @@ export class RedisBackend implements Backend {
     this.#connections = new ConnectionPool(deps.clock, (lifetime) => deps.backends.redis(databaseAddress(location), lifetime))
   }
 
-  put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+  put(name: string, parts: readonly Buffer[], { signal, progressed }: Transfer): Promise<void> {
     return this.#use(signal, async (redis) => {
       const info = await readInfo(redis)
       requireDurable(info)
       await redis.send(['MULTI'])
+      progressed()
       let chunk = 0
-      for (const content of chunksOf(parts)) await redis.send(['SET', this.#keyOf(name, chunk++), content])
+      for (const content of chunksOf(parts)) {
+        await redis.send(['SET', this.#keyOf(name, chunk++), content])
+        progressed()
+      }
       await redis.send(['HSET', this.#sizes, name, String(bytesOf(parts))])
       await redis.send(['ZADD', this.#names, '0', name])
       const refusal = ((await redis.send(['EXEC'])) as readonly unknown[]).find((response) => response instanceof Error)
@@ -70,10 +75,10 @@ export class RedisBackend implements Backend {
     })
   }
 
-  read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
+  read(name: string, ranges: readonly ByteRange[], { signal, progressed }: Transfer): Promise<readonly Buffer[] | undefined> {
     return this.#use(signal, async (redis) => {
       const readAll = (): Promise<readonly Buffer[]> =>
-        readInPieces(ranges, (pieces) => {
+        readInPieces(ranges, progressed, (pieces) => {
           const commands = pieces.map(({ chunk, offset, length }) => [
             'GETRANGE',
             this.#keyOf(name, chunk),
@@ -91,7 +96,7 @@ export class RedisBackend implements Backend {
     })
   }
 
-  list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+  list(prefix: string, after: string, { signal }: Transfer): Promise<readonly StoredObject[]> {
     const from = after < prefix ? `[${prefix}` : `(${after}`
     return this.#use(signal, async (redis) => {
       const command = ['ZRANGEBYLEX', this.#names, from, `(${prefix}${BEYOND_NAMES}`, 'LIMIT', '0', `${PAGE_OBJECTS}`]
@@ -102,7 +107,7 @@ export class RedisBackend implements Backend {
     })
   }
 
-  remove(names: readonly string[], signal: AbortSignal): Promise<void> {
+  remove(names: readonly string[], { signal }: Transfer): Promise<void> {
     return this.#use(signal, async (redis) => {
       const sizes = await this.#sizesOf(redis, names)
       const commands = names.flatMap((name, at) => {

@@ -9,7 +9,7 @@ import type { FileReader } from '#base/port/file-reader'
 import { amazonEndpoint, isAmazonHost } from '#base/s3-credentials'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
 import { redactor } from '#base/secret/redaction'
-import type { ArchiveLocation, BackendDeps } from '../backend.ts'
+import type { ArchiveLocation, BackendDeps, Transfer } from '../backend.ts'
 import { codeOf, s3ErrorOf } from './s3-error.ts'
 import { type WebIdentity, WebIdentityCredentials } from './web-identity.ts'
 
@@ -71,8 +71,8 @@ export class Bucket {
   }
 
   /** Rejects with configInvalid when an operator has to act. */
-  async put(key: string, contentType: string, body: readonly Buffer[], signal: AbortSignal): Promise<void> {
-    const response = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType }, body }, signal)
+  async put(key: string, contentType: string, body: readonly Buffer[], transfer: Transfer): Promise<void> {
+    const response = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType }, body }, transfer)
     // S3 acknowledges with an ETag and no body. A web page may have an ETag too.
     if (response.status !== 200 || response.headers['etag'] === undefined || response.body.toString().trim() !== '')
       throw this.errorOf(response)
@@ -81,7 +81,7 @@ export class Bucket {
   /** Resolves for any HTTP status. Uploads carry two digests, because some servers ignore the SHA-256 and Object Lock requires the MD5. */
   async send(
     { method, key, query = {}, headers = {}, body = [], answerBytesMax = 0 }: BucketRequest,
-    signal: AbortSignal,
+    { signal, progressed }: Transfer,
   ): Promise<WebResponse> {
     const { backends, hashing, clock } = this.#ports
     const path = key === '' ? '' : `/${key.split('/').map(escapeForS3).join('/')}`
@@ -93,7 +93,10 @@ export class Bucket {
     const md5 = method === 'PUT' ? { 'content-md5': (await backends.digest('md5', body)).toString('base64') } : {}
     const send = (credentials: S3Key): Promise<WebResponse> => {
       const signed = signS3(hashing, clock.realtime(), credentials, { method, url, headers: { ...headers, ...md5 }, sha256 })
-      return this.#client.send({ method, url, headers: signed, body, answerBytesMax: Math.max(answerBytesMax, RESPONSE_BYTES) }, signal)
+      return this.#client.send(
+        { method, url, headers: signed, body, progressed, answerBytesMax: Math.max(answerBytesMax, RESPONSE_BYTES) },
+        signal,
+      )
     }
     return await this.#slots.run(() => this.#withCredentials(send, signal), { signal })
   }
@@ -105,7 +108,7 @@ export class Bucket {
     const key = await untilAborted(signal, credentials.key())
     const response = await send(key)
     if (response.status < 400) return response
-    if (mayRetry && (response.status === 403 || /Token/.test(codeOf(response)))) {
+    if (mayRetry && ([401, 403].includes(response.status) || /Token/.test(codeOf(response)))) {
       credentials.discard(key)
       return await this.#withCredentials(send, signal, false)
     }

@@ -4,7 +4,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { WebResponse } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
-import { type ArchiveLocation, type Backend, type BackendDeps, isObjectName, PAGE_OBJECTS, unreachable } from '../backend.ts'
+import { type ArchiveLocation, type Backend, type BackendDeps, isObjectName, PAGE_OBJECTS, type Transfer, unreachable } from '../backend.ts'
 import { archiveAddress, Bucket } from './bucket.ts'
 import { codeOf, elementOf } from './s3-error.ts'
 
@@ -21,20 +21,20 @@ export class S3Backend implements Backend {
     this.#prefix = location.prefix?.replace(/\/?$/, '/') ?? ''
   }
 
-  async put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+  async put(name: string, parts: readonly Buffer[], transfer: Transfer): Promise<void> {
     await this.#bucket
-      .put(this.#prefix + name, 'application/octet-stream', parts, signal)
-      .catch((error: unknown) => this.#diagnoseReset(error, name, signal))
+      .put(this.#prefix + name, 'application/octet-stream', parts, transfer)
+      .catch((error: unknown) => this.#diagnoseReset(error, name, transfer))
   }
 
-  async read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
+  async read(name: string, ranges: readonly ByteRange[], transfer: Transfer): Promise<readonly Buffer[] | undefined> {
     const end = ranges.reduce((last, { offset, length }) => Math.max(last, offset + length), 0)
     /** Set if the server ignores the Range header. */
     let whole: Buffer | undefined
     const buffers = await mapConcurrently(ranges, async ({ offset, length }) => {
       if (whole === undefined) {
         const headers = { range: `bytes=${offset}-${offset + length - 1}` }
-        const response = await this.#bucket.send({ method: 'GET', key: this.#prefix + name, headers, answerBytesMax: end }, signal)
+        const response = await this.#bucket.send({ method: 'GET', key: this.#prefix + name, headers, answerBytesMax: end }, transfer)
         if (response.status !== 200 || response.headers['etag'] === undefined) return this.#rangeIn(response, { offset, length })
         whole = response.body
       }
@@ -44,12 +44,12 @@ export class S3Backend implements Backend {
     return buffers.every((buffer) => buffer !== undefined) ? buffers : undefined
   }
 
-  async list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+  async list(prefix: string, after: string, transfer: Transfer): Promise<readonly StoredObject[]> {
     const query = { 'list-type': '2', 'max-keys': `${PAGE_OBJECTS}`, prefix: this.#prefix + prefix }
     let from: Readonly<Record<string, string>> = after < prefix || after === '' ? {} : { 'start-after': this.#prefix + after }
     // A page may be empty or hold only foreign objects without being the last.
     for (;;) {
-      const response = await this.#bucket.send({ method: 'GET', key: '', query: { ...query, ...from } }, signal)
+      const response = await this.#bucket.send({ method: 'GET', key: '', query: { ...query, ...from } }, transfer)
       const xml = response.body.toString()
       if (response.status !== 200 || !xml.includes('</ListBucketResult>')) throw this.#bucket.errorOf(response)
       const objects = this.#objectsIn(xml).filter(({ name }) => name.startsWith(prefix) && name > after)
@@ -61,10 +61,11 @@ export class S3Backend implements Backend {
   }
 
   /** Deletes individually, because Google Cloud Storage has no bulk delete. */
-  async remove(names: readonly string[], signal: AbortSignal): Promise<void> {
+  async remove(names: readonly string[], transfer: Transfer): Promise<void> {
     await mapConcurrently(names, async (name) => {
-      const response = await this.#bucket.send({ method: 'DELETE', key: this.#prefix + name }, signal)
+      const response = await this.#bucket.send({ method: 'DELETE', key: this.#prefix + name }, transfer)
       if (response.status >= 300 && codeOf(response) !== 'NoSuchKey') throw this.#bucket.errorOf(response)
+      transfer.progressed()
     })
   }
 
@@ -94,9 +95,9 @@ export class S3Backend implements Backend {
   }
 
   /** A server that refuses an upload may reset the connection before its response is read. A small request reveals the reason. */
-  async #diagnoseReset(error: unknown, name: string, signal: AbortSignal): Promise<never> {
+  async #diagnoseReset(error: unknown, name: string, transfer: Transfer): Promise<never> {
     if (!['EPIPE', 'ECONNRESET'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
-    const refusal = await this.list(name, '', signal).catch((reason: unknown) => reason)
+    const refusal = await this.list(name, '', transfer).catch((reason: unknown) => reason)
     throw isPlatformError(refusal, ERROR_CODES.configInvalid) ? refusal : error
   }
 }

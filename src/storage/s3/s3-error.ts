@@ -29,20 +29,28 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ['InvalidAccessKeyId', 'the server does not know access_key'],
   ['SignatureDoesNotMatch', 'secret_key does not match access_key, or a proxy changes the request'],
   ['ExpiredToken', 'session_token has expired'],
+  ['Unauthorized', 'the server does not accept access_key and secret_key'],
+  ['InvalidTokenId', 'session_token does not match access_key'],
   ['InvalidToken', 'session_token does not match access_key'],
   ['AccessDenied', 'the key needs the permission PutObject, and for an archive also GetObject, DeleteObject and ListBucket'],
   ['InvalidObjectState', 'the object was moved to a storage class that must be restored before reading, such as Glacier'],
 ])
 
-/** Corruption or a timeout in transit, a conflicting request, or a full bucket. */
-const TRANSIENT_CODES = /^(BadDigest|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|OperationAborted|.*QuotaExceeded)$/
+/** Corruption, a delay or a disconnect in transit, or a conflicting request. Servers send most of these with status 400. */
+const TRANSIENT_CODES =
+  /^(BadDigest|CrcMismatch|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|ExpiredRequest|ClientDisconnect|ConnectionClosedByRequester|OperationAborted|InternalError)$/
+/** A timeout, a conflict, and a proxy's status for a broken connection. */
+const TRANSIENT_STATUSES: readonly number[] = [408, 409, 499]
+const THROTTLING_CODES = /SlowDown|Throttl|RequestLimitExceeded|TooManyRequests/
+const FULL_CODES = /(QuotaExceeded|StorageFull)$/
 
 export function s3ErrorOf(response: WebResponse, context: RequestContext): PlatformError {
   const { status, headers } = response
   const xml = response.body.toString()
   const code = codeOf(response)
   const detail = detailOf(response)
-  if (status === 429 || code === 'SlowDown') return unreachable(`the server asks for fewer requests ${detail}`)
+  if (status === 429 || THROTTLING_CODES.test(code)) return unreachable(`the server asks for fewer requests ${detail}`)
+  if (status === 507 || FULL_CODES.test(code)) return unreachable(`the bucket or its server is full ${detail}`)
   if (status >= 500) return unreachable(`the server is ${status === 503 ? 'overloaded or out of service' : 'failing'} ${detail}`)
   const region = String(headers['x-amz-bucket-region'] ?? elementOf(xml, 'Region') ?? '')
   if (region !== '' && region !== context.region && (status < 400 || /^AuthorizationHeaderMalformed$|Region|Location/.test(code)))
@@ -60,7 +68,7 @@ export function s3ErrorOf(response: WebResponse, context: RequestContext): Platf
     const times = `it is ${formatRfc3339(context.nowMs)} here, and ${elementOf(xml, 'ServerTime') ?? headers['date']} there`
     return misconfigured(`the clocks of this node and of the server differ too much: ${times} ${detail}`)
   }
-  if (status === 408 || status === 409 || TRANSIENT_CODES.test(code))
+  if (TRANSIENT_STATUSES.includes(status) || TRANSIENT_CODES.test(code))
     return unreachable(`the server did not take the request this time ${detail}`)
   if (code === 'NoSuchBucket') return misconfigured(`there is no bucket ${context.bucket}: create it ${detail}`)
   if (code === '') return misconfigured(`this is not an S3 response: check url and addressing ${detail}`)

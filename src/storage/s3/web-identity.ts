@@ -117,7 +117,7 @@ export class WebIdentityCredentials {
 
 function stsErrorOf(response: WebResponse): PlatformError {
   const [code, detail] = [codeOf(response), detailOf(response)]
-  if (response.status >= 500 || response.status === 429 || TRANSIENT_CODES.test(code))
+  if (response.status >= 500 || [408, 429].includes(response.status) || TRANSIENT_CODES.test(code))
     return unreachable(`STS issued no credentials ${detail}`)
   if (code === '') return misconfigured(`this is not an STS response: check sts_url ${detail}`)
   return misconfigured(`STS rejects the web identity: check the token, role_arn and the role's trust policy ${detail}`)

@@ -14,6 +14,7 @@ import {
   bytesOf,
   misconfigured,
   PAGE_OBJECTS,
+  type Transfer,
   unreachable,
 } from '../backend.ts'
 import { chunksOf, type Piece, readInPieces } from '../chunks.ts'
@@ -38,35 +39,35 @@ export class SqlBackend implements Backend {
     this.#connections = new ConnectionPool(deps.clock, (lifetime) => dialect.connect(deps.backends, databaseAddress(location), lifetime))
   }
 
-  put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
+  put(name: string, parts: readonly Buffer[], { signal, progressed }: Transfer): Promise<void> {
     return this.#use(signal, async (connection) => {
       const risk = await this.#dialect.inspect(connection)
       const powerLoss = risk && `the server has ${risk}, so a power loss there can lose packs that the nodes no longer have`
       this.#deps.warn([powerLoss, await this.#replicaWarning(connection)])
       try {
-        await this.#insert(connection, name, parts)
+        await this.#insert(connection, name, parts, progressed)
       } catch (error) {
         if (this.#dialect.kindOf(error) !== 'no-table') throw error
         for (const statement of ['rollback', ...this.#dialect.create(this.#table)]) await connection.query(statement)
-        await this.#insert(connection, name, parts)
+        await this.#insert(connection, name, parts, progressed)
       }
     })
   }
 
-  read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
+  read(name: string, ranges: readonly ByteRange[], { signal, progressed }: Transfer): Promise<readonly Buffer[] | undefined> {
     return this.#use(signal, async (connection) => {
-      const buffers = await readInPieces(ranges, (pieces) => this.#select(connection, name, pieces))
+      const buffers = await readInPieces(ranges, progressed, (pieces) => this.#select(connection, name, pieces))
       if (bytesOf(buffers) === bytesOf(ranges)) return buffers
       const rows = await this.#query(connection, `select chunk from ${this.#table} where name = ? limit 1`, [name])
       // The object may have been written after the first read.
-      if (rows.length > 0) return await readInPieces(ranges, (pieces) => this.#select(connection, name, pieces))
+      if (rows.length > 0) return await readInPieces(ranges, progressed, (pieces) => this.#select(connection, name, pieces))
       const [{ replica } = {}] = await connection.query(this.#dialect.replicaQuery)
       if (Number(replica) === 1) throw unreachable('the server is a read-only replica, which may not have it yet')
       return undefined
     })
   }
 
-  list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+  list(prefix: string, after: string, { signal }: Transfer): Promise<readonly StoredObject[]> {
     const statement = `select name, object_bytes from ${this.#table} where name >= ? and name < ? and name > ? and chunk = 0 order by name limit ${PAGE_OBJECTS}`
     return this.#use(signal, async (connection) => {
       const rows = await this.#query(connection, statement, [prefix, prefix + BEYOND_NAMES, after])
@@ -74,7 +75,7 @@ export class SqlBackend implements Backend {
     })
   }
 
-  async remove(names: readonly string[], signal: AbortSignal): Promise<void> {
+  async remove(names: readonly string[], { signal }: Transfer): Promise<void> {
     const statement = `delete from ${this.#table} where name in (${names.map(() => '?').join(', ')})`
     await this.#use(signal, (connection) => this.#query(connection, statement, names))
   }
@@ -95,11 +96,15 @@ export class SqlBackend implements Backend {
     return warning
   }
 
-  async #insert(connection: SqlConnection, name: string, parts: readonly Buffer[]): Promise<void> {
+  async #insert(connection: SqlConnection, name: string, parts: readonly Buffer[], progressed: () => void): Promise<void> {
     const [statement, bytes] = [this.#dialect.upsert(this.#table), bytesOf(parts)]
     for (const begin of this.#dialect.begin) await connection.query(begin)
+    progressed()
     let chunk = 0
-    for (const content of chunksOf(parts)) await connection.query(statement, [name, chunk++, bytes, content])
+    for (const content of chunksOf(parts)) {
+      await connection.query(statement, [name, chunk++, bytes, content])
+      progressed()
+    }
     await connection.query('commit')
   }
 

@@ -53,6 +53,22 @@ test('secrets are read by the first call, and again after the server has refused
   await store.remove(['a'])
 })
 
+test('a call that is refused with a revoked key is repeated with its replacement', async (context) => {
+  const token = join(temporaryDirectory(context), 'token')
+  const tokens = { valid: '', sent: [] as unknown[] }
+  const backends = backendsThat(async ({ headers }) => {
+    tokens.sent.push(headers['x-amz-security-token'])
+    return tokens.sent.at(-1) === tokens.valid ? 204 : 403
+  })
+  const store = openStore(context, { ...S3, session_token: `\${file:${token}}` }, { backends, environment: { KEY: 'AKIA1' } })
+  for (const valid of ['old', 'new']) {
+    tokens.valid = valid
+    writeFileSync(token, valid)
+    await store.remove(['a'])
+  }
+  assert.deepEqual(tokens.sent, ['old', 'old', 'new'])
+})
+
 test('client library errors are reported without the password, or a cause that contains it', async (context) => {
   const backends = Object.assign(new NodeBackends(), {
     redis: ({ url }: { readonly url: string }) => Promise.reject(new Error(`no way to ${url}`)),

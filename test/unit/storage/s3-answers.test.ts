@@ -87,6 +87,12 @@ test('each refusal names its cause, and none passes for a missing object', async
     [answer(429), 'unreachable', /fewer requests/],
     [answer(503), 'unreachable', /overloaded/],
     [error(400, 'BadDigest'), 'unreachable', /BadDigest/],
+    [error(400, 'ClientDisconnect'), 'unreachable', /this time/],
+    [error(400, 'CrcMismatch'), 'unreachable', /this time/],
+    [error(400, 'KMS.ThrottlingException'), 'unreachable', /fewer requests/],
+    [error(400, 'XMinioAdminBucketQuotaExceeded'), 'unreachable', /is full/],
+    [error(507, 'XMinioStorageFull'), 'unreachable', /is full/],
+    [error(401, 'Unauthorized'), 'configInvalid', /access_key/],
     [error(301, 'PermanentRedirect', '', { 'x-amz-bucket-region': 'us-west-2' }), 'configInvalid', /set region = "us-west-2"/],
     [error(400, 'AuthorizationHeaderMalformed', '<Region>us-west-2</Region>'), 'configInvalid', /set region = "us-west-2"/],
     [error(307, 'TemporaryRedirect', '<Endpoint>other.example</Endpoint>'), 'unreachable', /redirects to other.example/],
@@ -116,6 +122,17 @@ test('a server that ignores ranges is not queried once per range, and a wrong ra
   await failure(store.read('a', [{ offset: 9, length: 2 }]), 'dataDamaged')
   const wrong = scripted(context, [answer(206, '01', { 'content-range': 'bytes 0-1/10' })])
   await failure(wrong.store.read('a', [{ offset: 4, length: 2 }]), 'unreachable', /another range/)
+})
+
+test('a large read resumes after each interruption', async (context) => {
+  const piece = 256 * 1024
+  const texts = [...'abcde'].map((letter) => letter.repeat(piece))
+  const answers = texts.flatMap((text, at) => [
+    answer(500),
+    answer(206, text, { 'content-range': `bytes ${at * piece}-${(at + 1) * piece - 1}/*` }),
+  ])
+  const { store } = scripted(context, answers)
+  assert.ok((await store.read('a', [{ offset: 0, length: 5 * piece }])).join() === texts.join(''))
 })
 
 test('listing continues through pages without archive objects', async (context) => {

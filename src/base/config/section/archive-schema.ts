@@ -160,7 +160,7 @@ export const ARCHIVES = tables(
         example: '30s',
         min: '100ms',
         max: '1h',
-        text: 'Request timeout per 4 MiB transferred. Requests that time out are retried later. Default: 30s.',
+        text: 'How long a request may make no progress, per 4 MiB of its size. Requests that time out are retried later. Default: 30s.',
       }),
     ),
     packBytes: optional(

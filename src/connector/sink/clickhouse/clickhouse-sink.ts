@@ -137,6 +137,7 @@ export const CLICKHOUSE_SINK = sinkType({
   schema: SCHEMA,
   secrets: [],
   // Each insert makes a part, which the server has to merge.
+  deduplicatesBatches: true,
   batch: () => ({ records: 5000, waitMs: 2000 }),
   open,
   preview: (_, record) => previewRow(record),

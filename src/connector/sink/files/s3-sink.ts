@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes each batch as an object to an S3-compatible bucket.
+
 import { z } from 'zod'
+import { ProgressTimeout } from '#base/async/progress-timeout'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { checkS3Credentials } from '#base/s3-credentials'
@@ -43,7 +45,7 @@ const SCHEMA = z.strictObject({
   region: z.string().min(1).optional().describe('Region of the bucket. By default taken from an AWS URL, otherwise us-east-1.'),
   format: FORMAT,
   ca: CA_CERTIFICATE,
-  timeout: DURATION.default(60_000).describe('Upload timeout, after which the batch is retried.'),
+  timeout: DURATION.default(60_000).describe('An upload that makes no progress for this long is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
@@ -66,9 +68,12 @@ class S3Sink implements Sink {
     const content = await fileContent(records, format)
     const contentType = format === 'parquet' ? 'application/vnd.apache.parquet' : 'application/x-ndjson'
     const upload = new AbortController()
-    const timer = clock.after(timeout, () => upload.abort())
+    const timer = new ProgressTimeout(clock, timeout, () => upload.abort())
     try {
-      await this.#bucket.put(fileName(records, format), contentType, [content], upload.signal)
+      await this.#bucket.put(fileName(records, format), contentType, [content], {
+        signal: upload.signal,
+        progressed: () => timer.progressed(),
+      })
       return { kind: 'done' }
     } catch (error) {
       if (upload.signal.aborted) return { kind: 'retry', reason: `no answer within ${timeout} ms` }
@@ -104,6 +109,7 @@ export const S3_SINK = sinkType({
   }),
   // An operator may paste the token itself in place of its file's name.
   secrets: ['secret_key', 'session_token', 'web_identity_token_file'],
+  deduplicatesBatches: true,
   batch: () => FILE_BATCH,
   open: (settings, services) => new S3Sink(settings, services),
   defects: (settings) => [

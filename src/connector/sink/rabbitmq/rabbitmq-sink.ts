@@ -4,6 +4,7 @@
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
 import { z } from 'zod'
 import { urlEndpoint } from '#base/allowed-hosts'
+import { waitAtMost } from '#base/async/deadline'
 import { loadOptional } from '#base/optional-package'
 import { type Encoded, encodeEach } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
@@ -12,6 +13,8 @@ import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE } from '../template.ts'
 import { propertiesOf, shortString } from './properties.ts'
+
+const CLOSE_MS_MAX = 1_000
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['amqp', 'amqps'], 'amqp://user:password@host:5672').describe(
@@ -39,6 +42,8 @@ interface Message {
 
 interface Connection {
   readonly model: ChannelModel
+  /** Closes the connection without waiting for unsent messages, which would compete with their retry. */
+  readonly abandon: () => Promise<void>
   /** Each write has a channel to itself: the server rejects a message by closing its channel, which must not fail other writes. */
   readonly idle: Publisher[]
   /** The resource alarm for which the server has stopped reading. */
@@ -83,7 +88,7 @@ class RabbitmqSink implements Sink {
       // Every new connection would leave another copy of the batch with a blocked server.
       if (connection?.blockedBy !== undefined) return throttled(connection.blockedBy)
       forget()
-      void opening.then(({ model }) => model.close()).catch(() => undefined)
+      void opening.then(({ abandon }) => abandon()).catch(() => undefined)
       return outcomeOf(error)
     }
   }
@@ -145,12 +150,15 @@ const messageOf = (settings: Settings, record: SinkRecord): Message => ({
 
 async function openConnection(
   { url, queue, exchange, ca, timeout }: Settings,
-  { dialer }: SinkServices,
+  { clock, dialer }: SinkServices,
   lost: () => void,
 ): Promise<Connection> {
   const { connect } = await loadOptional('amqplib', () => import('amqplib'))
-  const model = await connect(url, { timeout, ...(ca !== undefined && { ca: [ca] }), ...dialer?.options(urlEndpoint(new URL(url))) })
-  const connection: Connection = { model, idle: [], blockedBy: undefined }
+  const socket = new AbortController()
+  const options = { timeout, signal: socket.signal, ...(ca !== undefined && { ca: [ca] }), ...dialer?.options(urlEndpoint(new URL(url))) }
+  const model = await connect(url, options)
+  const abandon = (): Promise<void> => waitAtMost(clock, CLOSE_MS_MAX, model.close()).then(() => socket.abort())
+  const connection: Connection = { model, abandon, idle: [], blockedBy: undefined }
   model.on('error', lost).on('close', lost)
   model.on('blocked', (reason: string) => {
     connection.blockedBy = reason

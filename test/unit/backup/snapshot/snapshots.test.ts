@@ -205,3 +205,18 @@ test('a snapshot of a newer release is refused, not replaced by an older one', a
   await putSnapshot(bucket.store, name, Readable.from([Buffer.from('RobustMQ backup 4\n')]))
   await assert.rejects(bucket.choose(), /made by a newer version/)
 })
+
+test('a part that breaks off is repeated, and the parts shrink after a failed snapshot', async () => {
+  const bucket = new Bucket()
+  const sizes: number[] = []
+  bucket.store.putBytesMax = 3 << 20
+  bucket.store.transmit = async (bytes, { onProgress }) => {
+    sizes.push(bytes >> 20)
+    onProgress?.()
+  }
+  const node = await bucket.node('a')
+  node.values = Array.from({ length: 5 }, () => Buffer.alloc(1 << 20))
+  await bucket.pass()
+  await bucket.pass(MINUTE_MS)
+  assert.deepEqual([sizes, await bucket.numbers('a')], [[4, 4, 4, 2, 2, 1], [1]])
+})

@@ -2,7 +2,7 @@
 // An in-memory archive that counts requests and simulates realistic failures.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
+import type { ByteRange, PackStore, PutOptions, StoredObject } from '#contract/client/pack-store'
 
 type Call = 'put' | 'read' | 'list' | 'remove'
 
@@ -23,6 +23,10 @@ export class MemoryStore implements PackStore {
   putsToDelay = 0
   /** Each call waits for this first: a slow archive. */
   delay: ((call: Call) => Promise<void>) | undefined
+  /** Each put then waits for this, and fails with it. */
+  transmit: ((bytes: number, options: PutOptions) => Promise<void>) | undefined
+  /** A larger put is refused; 0 is a full store. */
+  putBytesMax = Number.POSITIVE_INFINITY
   /** Objects in one answer of `list`. */
   listedMax = 1000
   #late: (() => void)[] = []
@@ -52,9 +56,11 @@ export class MemoryStore implements PackStore {
     for (const deliver of this.#late.splice(0)) deliver()
   }
 
-  async put(name: string, parts: readonly Buffer[]): Promise<void> {
+  async put(name: string, parts: readonly Buffer[], options: PutOptions = {}): Promise<void> {
     const bytes = Buffer.concat(parts)
     await this.#arrive('put')
+    if (this.transmit !== undefined) await this.transmit(bytes.length, options)
+    if (bytes.length > this.putBytesMax) throw unreachable('does not take an object of this size')
     if (this.putsToDelay > 0) {
       this.putsToDelay--
       this.#late.push(() => this.objects.set(name, bytes))
