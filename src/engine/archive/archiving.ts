@@ -27,6 +27,7 @@ import { type ArchiveReport, type LogTotals, oldestIn, registerArchiveGauges, re
 import { Eraser } from './erase/eraser.ts'
 import { PackRewriter } from './erase/pack-rewriter.ts'
 import { IntakeLifecycle } from './intake/intake-lifecycle.ts'
+import { type MarkedStores, MarkerKeeper } from './intake/marker-keeper.ts'
 import { PackPayloads, type PayloadSource } from './intake/pack-payloads.ts'
 import { holdsBytes, LocalCopies } from './local-copies.ts'
 import { Adoption, type LogCatalogue } from './lost/adoption.ts'
@@ -73,6 +74,7 @@ export interface ArchivingDeps {
   readonly unpacker: Unpacker
   readonly metricsOf: (machine: StripeMachine) => StripeMetrics
   readonly payloads: PayloadSource
+  readonly stores: MarkedStores
   readonly cleanupOf: ArchiveContext['cleanupOf']
   readonly policyOf: ArchiveContext['policyOf']
   /** Asks the catalogue which logs were removed. */
@@ -100,6 +102,7 @@ export class Archiving {
   readonly #packing: PackScheduler
   readonly #copies: LocalCopies
   readonly #payloads: PackPayloads
+  readonly #markers: MarkerKeeper
   readonly #intake: IntakeLifecycle
   /** In-flight jobs by name. */
   readonly #jobs = new Map<string, Promise<void>>()
@@ -148,6 +151,7 @@ export class Archiving {
     this.#series = new SeriesReconciler(context, this.#sweeper)
     this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper), options.supportsFormat10)
     this.#payloads = new PackPayloads(context, deps.payloads)
+    this.#markers = new MarkerKeeper(context, deps.stores)
     const packer = new Packer(context, this.#sweeper, this.#payloads)
     this.#packing = new PackScheduler(context, packer, deps.onCorruption)
     this.#copies = new LocalCopies(context, deps.metricsOf)
@@ -231,6 +235,7 @@ export class Archiving {
       ...conflicts,
       ...access.warnings(),
       ...this.#payloads.warnings(),
+      ...this.#markers.warnings(),
       ...this.#series.warnings(),
       ...this.#adoption.warnings(),
     ]
@@ -358,6 +363,7 @@ export class Archiving {
     for (const archive of archives.all()) {
       this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))
       this.#startJob(`heartbeat ${archive.name}`, () => this.writer.poll(archive, this.#intake.isCoordinator))
+      this.#startJob(`marker ${archive.name}`, () => this.#markers.poll(archive.name))
       this.#startJob(`erase ${archive.name}`, () => this.#eraser.run(archive))
       this.#startJob(`sweep ${archive.name}`, () => this.#sweeper.run(archive))
     }

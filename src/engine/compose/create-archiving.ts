@@ -48,6 +48,7 @@ export function createArchiving(
       createSuccessor: (lost) => createSuccessor(deps.logs(), lost),
     },
     unpacker,
+    stores,
     payloads: { resolve: (batches) => payloads.resolve(batches), verify: (archive) => stores.verified(archive) },
     policyOf: (log) => partitions.policyOf(log),
     onCorruption: (log, from) => scrubber.examine(log, from),

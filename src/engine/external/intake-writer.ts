@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gathers the payloads that this broker receives for one archive, of all logs, into intake objects. An object is uploaded when it has
-// `flush_bytes`, or `flush_interval` after it was begun.
+// `flush_bytes`, or `flush_interval` after it was begun. A slow store gets it as several smaller objects.
+
 import { BACKPRESSURE_BYTES } from '#base/async/write-budget'
 import type { Timer } from '#base/port/clock'
+import type { LogId } from '#contract/client/engine-client'
 import type { LogIntake } from '#contract/client/log-intake'
 import { externalPayloadsOf, type IntakeObject, withPointers } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { IntakeMetrics } from './intake-metrics.ts'
 import { type IntakePorts, Upload, type UploadDeps, type UploadResult } from './upload.ts'
+import { type UploadEnd, UploadWindow } from './upload-window.ts'
 
 export interface WriterDeps extends UploadDeps {
   /** Receives each stored object, before its pointers are appended. */
@@ -15,6 +18,9 @@ export interface WriterDeps extends UploadDeps {
 }
 
 export interface WaitingBatch {
+  readonly log: LogId
+  /** When the producer stops waiting for the outcome. */
+  readonly deadlineMs: number
   /** Set once nobody waits for the batch, whose payloads then need no upload. */
   readonly isRejected: boolean
   uploaded(withPointers: RecordBatch): void
@@ -26,10 +32,28 @@ interface Member {
   readonly waiting: WaitingBatch
   readonly payloads: readonly Buffer[]
   readonly payloadBytes: number
+  /** Where the payloads start in their object. */
+  offset: number
 }
 
-/** More would only divide a slow store's bandwidth, until every upload misses its deadline. */
+/** Batches that are due for upload. */
+interface Sealed {
+  readonly members: Member[]
+  /** Monotonic. */
+  readonly atMs: number
+}
+
+interface Flight {
+  readonly upload: Upload
+  readonly sealedMs: number
+  /** Includes every batch that still needs the upload. Empty for a probe. */
+  readonly wanted: WaitingBatch[]
+  readonly leaveWindow: (end: UploadEnd) => void
+}
+
 const UPLOADS_MAX = 4
+/** A store counts as too slow while a batch has been due for this long. */
+const SLOW_MS = 5_000
 /** Publishers that do not pause at the budget are rejected here. */
 const BYTES_MAX = 2 * BACKPRESSURE_BYTES
 const PROBE_INTERVAL_MS = 1_000
@@ -47,9 +71,12 @@ export class IntakeWriter implements LogIntake {
   readonly #archive: string
   #open: Member[] = []
   #openBytes = 0
-  /** Full objects that wait for a free upload slot. */
-  readonly #sealed: (readonly Member[])[] = []
-  readonly #uploads = new Set<Upload>()
+  readonly #sealed: Sealed[] = []
+  /** The oldest first. */
+  readonly #flights = new Set<Flight>()
+  readonly #window: UploadWindow
+  /** The last upload succeeded. */
+  #isWorking = false
   #submitters: (() => void)[] = []
   #flushTimer: Timer | undefined
   /** The flush interval has passed. The open object keeps growing until an upload slot is free. */
@@ -63,6 +90,7 @@ export class IntakeWriter implements LogIntake {
     this.#deps = deps
     this.#metrics = metrics
     this.#archive = archive
+    this.#window = new UploadWindow(ports.clock)
   }
 
   get isFull(): boolean {
@@ -71,6 +99,15 @@ export class IntakeWriter implements LogIntake {
 
   get isOverLimit(): boolean {
     return this.bytes >= BYTES_MAX
+  }
+
+  /** Undefined while the store keeps up, or has failed. */
+  get slowness(): string | undefined {
+    const [oldest] = this.#flights
+    const waitedMs = oldest === undefined ? 0 : this.#ports.clock.monotonic() - oldest.sealedMs
+    if (waitedMs < SLOW_MS || this.failure !== undefined) return undefined
+    const backlog = `${Math.ceil(this.bytes / 1024)} KiB have waited up to ${Math.round(waitedMs / 1000)} s for their upload`
+    return `archive '${this.#archive}' is too slow for its external topics: ${backlog}`
   }
 
   /** Notes that a publisher wants this archive. */
@@ -93,7 +130,7 @@ export class IntakeWriter implements LogIntake {
       return
     }
     const payloadBytes = payloads.reduce((sum, { length }) => sum + length, 0)
-    this.#open.push({ batch, waiting, payloads, payloadBytes })
+    this.#open.push({ batch, waiting, payloads, payloadBytes, offset: 0 })
     this.#openBytes += payloadBytes
     if (this.#openBytes < (this.#deps.stores.find(this.#archive)?.flushBytes ?? 0)) this.#startInterval()
     else {
@@ -116,11 +153,22 @@ export class IntakeWriter implements LogIntake {
     this.#startUploads()
   }
 
+  /** Cancels the uploads whose batches have all been rejected. */
+  cancelUnwanted(): void {
+    for (const flight of this.#flights) {
+      const { wanted } = flight
+      if (wanted.length === 0) continue
+      while (wanted.at(-1)?.isRejected === true) wanted.pop()
+      if (wanted.length === 0) this.#end(flight, 'cancelled')
+    }
+    this.#startUploads()
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#flushTimer?.cancel()
     this.#probeTimer?.cancel()
-    for (const upload of this.#uploads) upload.cancel()
+    for (const { upload } of this.#flights) upload.cancel()
   }
 
   #startInterval(): void {
@@ -132,7 +180,7 @@ export class IntakeWriter implements LogIntake {
   }
 
   #seal(): void {
-    if (this.#open.length > 0) this.#sealed.push(this.#open)
+    if (this.#open.length > 0) this.#sealed.push({ members: this.#open, atMs: this.#ports.clock.monotonic() })
     this.#open = []
     this.#openBytes = 0
     // The interval keeps running for the batches that publishers still hold open.
@@ -143,45 +191,74 @@ export class IntakeWriter implements LogIntake {
   }
 
   #startUploads(): void {
-    while (this.#uploads.size < UPLOADS_MAX) {
-      const members = this.#sealed.shift()?.filter(({ waiting }) => !waiting.isRejected)
-      if (members === undefined) {
+    while (this.#flights.size < UPLOADS_MAX && this.#window.isOpen && !this.#isStopped) {
+      const sealed = this.#sealed[0]
+      if (sealed === undefined) {
         if (this.#isDue) this.flush()
         return
       }
-      if (members.length > 0) this.#upload(members, Buffer.concat(members.flatMap(({ payloads }) => payloads)))
+      const members = this.#takeObject(sealed)
+      if (sealed.members.length === 0) this.#sealed.shift()
+      if (members.length > 0) this.#upload(members, layOut(members), sealed.atMs)
     }
   }
 
-  #upload(members: readonly Member[], bytes: Buffer): void {
-    const upload = new Upload(this.#ports, this.#deps, this.#metrics, this.#archive, bytes, (result: UploadResult) => {
-      this.#uploads.delete(upload)
+  /** Takes what the window allows for one object. Fails the batches whose producers would give up during the upload. */
+  #takeObject({ members, atMs }: Sealed): readonly Member[] {
+    const nowMs = this.#ports.clock.monotonic()
+    const { objectBytesMax, lastUploadMs } = this.#window
+    let [count, bytes] = [0, 0]
+    for (const { waiting, payloadBytes } of members) {
+      if (bytes > 0 && bytes + payloadBytes > objectBytesMax) break
+      count++
+      // A batch that has hardly waited is always tried, or one slow upload would refuse all that follow.
+      const neededMs = Math.min(2 * lastUploadMs, 3 * (nowMs - atMs))
+      if (!waiting.isRejected && waiting.deadlineMs - nowMs < neededMs) waiting.failed()
+      if (!waiting.isRejected) bytes += payloadBytes
+    }
+    return members.splice(0, count).filter(({ waiting }) => !waiting.isRejected)
+  }
+
+  #upload(members: readonly Member[], bytes: Buffer, sealedMs: number): void {
+    const request = { archive: this.#archive, bytes, drainMs: this.#window.drainMs(bytes.length), wasWorking: this.#isWorking }
+    const upload = new Upload(this.#ports, this.#deps, this.#metrics, request, (result: UploadResult) => {
+      this.#end(flight, result.kind)
+      this.#isWorking = result.kind === 'stored'
       if (result.kind === 'stored') this.#stored(members, result.object, bytes)
       else this.#failed(members, result.reason)
       this.#startUploads()
     })
-    this.#uploads.add(upload)
+    const flight: Flight = {
+      upload,
+      sealedMs,
+      wanted: members.map(({ waiting }) => waiting),
+      leaveWindow: this.#window.begin(bytes.length),
+    }
+    this.#flights.add(flight)
+  }
+
+  #end(flight: Flight, end: UploadEnd): void {
+    flight.upload.cancel()
+    flight.leaveWindow(end)
+    this.#flights.delete(flight)
   }
 
   #stored(members: readonly Member[], object: IntakeObject, bytes: Buffer): void {
     if (this.failure !== undefined) this.#ports.logger.log('info', 'an external store accepts uploads again', { archive: this.#archive })
     this.failure = undefined
     if (members.length > 0) this.#deps.remember(object, bytes)
-    let offset = 0
-    for (const { batch, waiting, payloadBytes } of members) {
-      if (!waiting.isRejected) waiting.uploaded(withPointers(batch, object, offset))
-      offset += payloadBytes
-    }
+    for (const { batch, waiting, offset } of members) if (!waiting.isRejected) waiting.uploaded(withPointers(batch, object, offset))
   }
 
-  /** Also fails the batches whose upload has not begun, so that no publisher waits out one deadline after another. */
+  /** Also fails the batches whose upload has not begun, so that no publisher waits out one timeout after another. */
   #failed(members: readonly Member[], reason: string): void {
     const archive = this.#archive
     if (this.failure === undefined) this.#ports.logger.log('warn', 'an external store does not accept uploads', { archive, reason })
     this.failure = `the external topics of archive '${archive}' accept no messages: ${reason}`
     this.collect()
     this.#seal()
-    for (const { waiting } of [members, ...this.#sealed.splice(0)].flat()) if (!waiting.isRejected) waiting.failed()
+    const queued = this.#sealed.splice(0).flatMap((sealed) => sealed.members)
+    for (const { waiting } of [...members, ...queued]) if (!waiting.isRejected) waiting.failed()
     this.#probeTimer ??= this.#ports.clock.after(PROBE_INTERVAL_MS, this.#probe)
   }
 
@@ -189,6 +266,20 @@ export class IntakeWriter implements LogIntake {
   readonly #probe = (): void => {
     this.#probeTimer = undefined
     if (this.#ports.clock.monotonic() - this.#usedMs > FAILURE_TTL_MS) this.failure = undefined
-    if (this.failure !== undefined && this.#uploads.size === 0) this.#upload([], PROBE)
+    if (this.failure === undefined) return
+    if (this.#flights.size === 0) this.#upload([], PROBE, this.#ports.clock.monotonic())
+    // The uploads in flight may be cancelled before they have an outcome.
+    else this.#probeTimer = this.#ports.clock.after(PROBE_INTERVAL_MS, this.#probe)
   }
+}
+
+/** Joins the payloads and sets their offsets. They are sorted by log, so that logs which are packed together read one range. */
+function layOut(members: readonly Member[]): Buffer {
+  const sorted = members.toSorted((a, b) => a.waiting.log - b.waiting.log)
+  let offset = 0
+  for (const member of sorted) {
+    member.offset = offset
+    offset += member.payloadBytes
+  }
+  return Buffer.concat(sorted.flatMap(({ payloads }) => payloads))
 }

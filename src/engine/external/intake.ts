@@ -27,10 +27,7 @@ export interface IntakeDeps extends WriterDeps {
 type QueueKey = LogId | string
 
 interface Entry extends WaitingBatch {
-  readonly log: LogId
   readonly done: AppendDone
-  /** When the producer stops waiting for the outcome. */
-  readonly deadlineMs: number
   /** The batch to append, once its payloads are stored. */
   ready: RecordBatch | undefined
   isRejected: boolean
@@ -115,6 +112,11 @@ export class Intake {
     return [...this.#writers.values()].flatMap(({ failure }) => failure ?? [])
   }
 
+  /** One sentence for each archive that does not keep up with its publishers. */
+  warnings(): readonly string[] {
+    return [...this.#writers.values()].flatMap(({ slowness }) => slowness ?? [])
+  }
+
   #writerOf(description: Omit<LogDescription, 'id'> | undefined): IntakeWriter | undefined {
     const archive = description === undefined || description.storage === 'memory' ? undefined : this.#deps.topics.archiveOfLog(description)
     if (archive === undefined) return undefined
@@ -145,6 +147,7 @@ export class Intake {
         if (writer !== undefined) writer.bytes -= bytes
         settleSequences?.()
         done(outcome)
+        if (entry.isRejected) writer?.cancelUnwanted()
         if (--this.#unanswered === 0) this.#onDrained?.()
       },
       uploaded: (withPointers) => {

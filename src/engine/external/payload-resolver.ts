@@ -156,7 +156,8 @@ export class PayloadResolver implements Payloads {
     const extents = await lane.reader.read(run.name, run.pointers).catch((error: unknown) => {
       throw this.#translate(lane, error)
     })
-    run.payloads = this.#payloadsIn(extents, run)
+    // Copied, or a call would hold the gaps between the ranges of all its objects until the last one has arrived.
+    run.payloads = this.#payloadsIn(extents, run)?.map((payload) => Buffer.from(payload))
     if (run.payloads !== undefined) return
     const archive = this.#stores.withId(run.archive).name
     throw new PlatformError(ERROR_CODES.dataDamaged, `archive '${archive}': a payload in ${run.name} does not match its CRC`)

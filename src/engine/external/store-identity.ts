@@ -8,7 +8,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Random } from '#base/port/random'
 import type { KvClient } from '#contract/client/kv-client'
-import type { Archive } from '#contract/client/pack-store'
+import type { Archive, PackStore } from '#contract/client/pack-store'
 import type { ArchiveOwner } from '../archive/archive-owner.ts'
 
 const NAME_BYTES = 10
@@ -22,23 +22,59 @@ export interface IdentityDeps {
   readonly random: Random
 }
 
-/** Rejects with configInvalid if the store is not the one that the cluster uses under this name. `own` is this node's candidate marker. */
-export async function verifyIdentity({ kv, owner }: IdentityDeps, { name: archive, store }: Archive, own: string): Promise<void> {
+/** Names some objects that the logs refer to, and that were written to the archive by a node which had found its marker. */
+export type Witnesses = (archive: string) => Promise<readonly string[]>
+
+export interface Marker {
+  readonly name: string
+  readonly cluster: string
+}
+
+const keyOf = (cluster: string, archive: string): Buffer => Buffer.from(`external-store/${cluster}/${archive}`)
+
+export const putMarker = (store: PackStore, { name, cluster }: Marker): Promise<void> =>
+  store.put(name, [Buffer.from(`The cluster ${cluster} keeps external topics here. Do not delete this object.\n`)])
+
+/** Reads the local replica. The value never changes, so only its absence needs a quorum. */
+export async function knownMarker({ kv, owner }: IdentityDeps, archive: string): Promise<Marker | undefined> {
   const cluster = await owner.get()
-  const key = Buffer.from(`external-store/${cluster}/${archive}`)
-  // The value never changes, so only its absence needs a quorum.
-  let item = (await kv.get(key, { consistency: 'stale' })).item ?? (await kv.get(key)).item
+  const { item } = await kv.get(keyOf(cluster, archive), { consistency: 'stale' })
+  return item && { name: item.value.toString(), cluster }
+}
+
+/** Proposes this node's candidate `own`, unless the archive has a marker. Undefined if the candidate has become the marker. */
+export async function proposeMarker(
+  { kv, owner }: IdentityDeps,
+  { name: archive, store }: Archive,
+  own: string,
+): Promise<Marker | undefined> {
+  const cluster = await owner.get()
+  const key = keyOf(cluster, archive)
+  let { item } = await kv.get(key)
   if (item === undefined) {
-    await store.put(own, [Buffer.from(`The cluster ${cluster} keeps external topics here. Do not delete this object.\n`)])
+    await putMarker(store, { name: own, cluster })
     const reply = await kv.compareAndSet(key, 0, Buffer.from(own))
     item = reply.kind === 'conflict' ? reply.item : undefined
-    if (item === undefined || item.value.toString() === own) return
+    if (item === undefined || item.value.toString() === own) return undefined
     await store.remove([own])
   }
-  const marker = item.value.toString()
-  await store.read(marker, [{ offset: 0, length: 1 }]).catch((error: unknown) => {
+  return { name: item.value.toString(), cluster }
+}
+
+/** Rejects with configInvalid if the store has neither the marker nor a witness. Resolves with whether the marker is there. */
+export async function requireSameStore({ name: archive, store }: Archive, marker: Marker, witnesses: Witnesses): Promise<boolean> {
+  if (await hasObject(store, marker.name)) return true
+  for (const name of await witnesses(archive)) if (await hasObject(store, name)) return false
+  const problem = `archive '${archive}' of this node is not the store that the cluster uses under that name, or was emptied`
+  throw new PlatformError(ERROR_CODES.configInvalid, `${problem}: it lacks the object ${marker.name}`)
+}
+
+async function hasObject(store: PackStore, name: string): Promise<boolean> {
+  try {
+    await store.read(name, [{ offset: 0, length: 1 }])
+    return true
+  } catch (error) {
     if (!isPlatformError(error, ERROR_CODES.notFound)) throw error
-    const problem = `archive '${archive}' of this node is not the store that the cluster uses under that name, or was emptied`
-    throw new PlatformError(ERROR_CODES.configInvalid, `${problem}: it lacks the object ${marker}`)
-  })
+    return false
+  }
 }

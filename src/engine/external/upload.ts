@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The upload of one intake object. Publishers wait for it, so it has a short deadline, and a slow attempt gets a second one beside it.
+// The upload of one intake object. Publishers wait for it, so it soon fails without progress, and a silent attempt gets a second beside it.
 // All attempts write the same bytes under the same name, so it does not matter which of them reach the store.
+import { ProgressTimeout } from '#base/async/progress-timeout'
 import { errorOf, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import { archiveIdOf, type IntakeObject, intakeNameOf } from '#contract/record/external-record'
 import type { ExternalStores } from './external-stores.ts'
@@ -19,93 +19,118 @@ export interface UploadDeps {
 
 export type UploadResult = { readonly kind: 'stored'; readonly object: IntakeObject } | { readonly kind: 'failed'; readonly reason: string }
 
-export const UPLOAD_DEADLINE_MS = 10_000
+export interface UploadRequest {
+  readonly archive: string
+  readonly bytes: Buffer
+  /** Extends the timeouts by the time in which buffers may hide the progress. */
+  readonly drainMs: number
+  /** The previous upload succeeded, so even an error that needs an operator may be passing, as during the rotation of a key. */
+  readonly wasWorking: boolean
+}
+
+/** An upload fails after this long without progress, or with nothing but errors. */
+const GIVE_UP_MS = 10_000
+const HEDGE_MS = 2_000
 const RETRY_MS = 500
-/** An attempt is slow after two seconds, plus one for each MiB. */
-const slowAfterMs = (bytes: number): number => 2_000 + Math.floor(bytes / 1024)
 
 export class Upload {
   readonly #ports: IntakePorts
   readonly #deps: UploadDeps
   readonly #metrics: IntakeMetrics
-  readonly #archive: string
-  readonly #bytes: Buffer
+  readonly #request: UploadRequest
   readonly #startMs: number
-  readonly #deadline: Timer
+  readonly #timeout: ProgressTimeout
+  /** The attempts in flight: the oldest, and at most one hedge. */
+  #attempts: readonly AbortController[] = []
   /** Undefined once the upload has ended. */
   #done: ((result: UploadResult) => void) | undefined
-  #nextAttempt: Timer | undefined
+  #nextAttempt: ProgressTimeout | undefined
   #object: IntakeObject | undefined
-  #reason = `no answer within ${UPLOAD_DEADLINE_MS / 1000} s`
+  #firstErrorMs: number | undefined
+  #reason: string
 
   /** Starts the upload. `done` is called once, and never before the constructor returns. */
-  constructor(
-    ports: IntakePorts,
-    deps: UploadDeps,
-    metrics: IntakeMetrics,
-    archive: string,
-    bytes: Buffer,
-    done: (result: UploadResult) => void,
-  ) {
+  constructor(ports: IntakePorts, deps: UploadDeps, metrics: IntakeMetrics, request: UploadRequest, done: (result: UploadResult) => void) {
+    const idleMs = GIVE_UP_MS + request.drainMs
     this.#ports = ports
     this.#deps = deps
     this.#metrics = metrics
-    this.#archive = archive
-    this.#bytes = bytes
+    this.#request = request
     this.#done = done
     this.#startMs = ports.clock.monotonic()
-    this.#deadline = ports.clock.after(UPLOAD_DEADLINE_MS, () => this.#fail())
+    this.#reason = `no answer within ${Math.round(idleMs / 1000)} s`
+    this.#timeout = new ProgressTimeout(ports.clock, idleMs, () => this.#fail())
     this.#attempt()
   }
 
   /** `done` is not called. The object may still reach the store. */
   cancel(): void {
     this.#done = undefined
-    this.#deadline.cancel()
+    this.#timeout.cancel()
     this.#nextAttempt?.cancel()
+    for (const attempt of this.#attempts) attempt.abort()
   }
 
   #attempt(): void {
-    this.#attemptAfter(slowAfterMs(this.#bytes.length))
-    this.#put()
+    const attempt = new AbortController()
+    this.#attempts[1]?.abort()
+    this.#attempts = [...this.#attempts.slice(0, 1), attempt]
+    this.#attemptAfter(HEDGE_MS + this.#request.drainMs)
+    this.#put(attempt)
       .then(
         (object) => this.#succeed(object),
-        (error: unknown) => this.#attemptFailed(error),
+        (error: unknown) => this.#attemptFailed(attempt, error),
       )
       .catch((error: unknown) => this.#ports.crash(errorOf(error)))
   }
 
-  #attemptAfter(delayMs: number): void {
+  #attemptAfter(idleMs: number): void {
     this.#nextAttempt?.cancel()
-    this.#nextAttempt = this.#ports.clock.after(delayMs, () => {
+    this.#nextAttempt = new ProgressTimeout(this.#ports.clock, idleMs, () => {
       this.#ports.probe.reached('engine.external.upload-retried')
       this.#attempt()
     })
   }
 
-  async #put(): Promise<IntakeObject | undefined> {
+  async #put(attempt: AbortController): Promise<IntakeObject | undefined> {
     const { stores, newObject } = this.#deps
-    const { store } = await stores.verified(this.#archive)
-    const name = this.#object ?? (await newObject())
-    if (this.#done === undefined) return undefined
-    this.#object ??= { ...name, archive: archiveIdOf(this.#archive) }
-    this.#metrics.puts.add(1)
-    await store.put(intakeNameOf(this.#object), [this.#bytes])
-    return this.#object
+    const { archive, bytes } = this.#request
+    const options = { signal: attempt.signal, onProgress: () => this.#progressed(attempt) }
+    try {
+      const { store } = await stores.verified(archive)
+      const name = this.#object ?? (await newObject())
+      if (attempt.signal.aborted) return undefined
+      this.#object ??= { ...name, archive: archiveIdOf(archive) }
+      this.#metrics.puts.add(1)
+      await store.put(intakeNameOf(this.#object), [bytes], options)
+      return this.#object
+    } finally {
+      this.#attempts = this.#attempts.filter((other) => other !== attempt)
+    }
+  }
+
+  /** A hedge does not extend the timeout, because every new connection to a hung store takes some bytes. */
+  #progressed(attempt: AbortController): void {
+    this.#nextAttempt?.progressed()
+    if (attempt === this.#attempts[0]) this.#timeout.progressed()
   }
 
   #succeed(object: IntakeObject | undefined): void {
     if (this.#done === undefined || object === undefined) return
-    this.#metrics.uploadedBytes.add(this.#bytes.length)
+    this.#metrics.uploadedBytes.add(this.#request.bytes.length)
     this.#metrics.uploadSeconds.observe((this.#ports.clock.monotonic() - this.#startMs) / 1000)
     this.#end({ kind: 'stored', object })
   }
 
-  #attemptFailed(error: unknown): void {
+  #attemptFailed(attempt: AbortController, error: unknown): void {
     if (!isPlatformError(error)) throw error
-    if (this.#done === undefined) return
+    if (this.#done === undefined || attempt.signal.aborted) return
     this.#reason = error.message
-    if (error.code === ERROR_CODES.configInvalid) this.#fail()
+    if (this.#attempts.length > 0) return
+    const nowMs = this.#ports.clock.monotonic()
+    this.#firstErrorMs ??= nowMs
+    const isFinal = error.code === ERROR_CODES.configInvalid && !this.#request.wasWorking
+    if (isFinal || nowMs - this.#firstErrorMs >= GIVE_UP_MS) this.#fail()
     else this.#attemptAfter(RETRY_MS)
   }
 

@@ -91,8 +91,8 @@ const INJECTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-pack-is-proposed-although-its-put-has-failed',
     file: 'src/engine/archive/write/packer.js',
-    from: 'store.put(name, parts)',
-    to: 'store.put(name, parts).catch(() => {})',
+    from: 'store.put(name, parts, options)',
+    to: 'store.put(name, parts, options).catch(() => {})',
     expected: ['objects', 'report'],
     seedFirst: 30,
   },

@@ -89,8 +89,8 @@ const INJECTED: readonly ExternalMutant[] = [
   {
     name: 'external-pointer-is-appended-although-its-put-has-failed',
     file: 'src/engine/external/upload.js',
-    from: '[this.#bytes]);',
-    to: '[this.#bytes]).catch(() => {});',
+    from: '[bytes], options);',
+    to: '[bytes], options).catch(() => {});',
     expected: ['pointer'],
     seedFirst: 9,
   },

@@ -32,6 +32,8 @@ interface Pass {
   /** The scan for deletions comes first. */
   readonly scans: Scan[]
   readonly stopped: () => boolean
+  /** Why a rewrite has failed. The pass then only drops whole packs, which frees a full store without a write. */
+  failure?: Error
 }
 
 interface Scan extends ErasureScan {
@@ -88,10 +90,11 @@ export class Eraser {
     const scans = known.filter(({ ageMs, basis }) => ageMs === undefined || basis === ageBasis).map((scan) => ({ ...scan }))
     const stopped = (): boolean =>
       isStopping() || !stripe.leading || machine.isAbandoned || machine.archive.get(series.id) !== series || this.#ageBasis !== ageBasis
-    const pass = { stripe, series, mayRewrite, scans, stopped }
+    const pass: Pass = { stripe, series, mayRewrite, scans, stopped }
     try {
       await this.#eraseDeleted(pass)
       if (expiresByAge(this.#context, machine.log)) await this.#eraseExpired(pass, ageBasis)
+      if (pass.failure !== undefined) throw pass.failure
     } finally {
       if (!mayRewrite) this.#unsaved.set(series, scans)
       else if (!stopped() && JSON.stringify(scans) !== JSON.stringify(known))
@@ -159,7 +162,7 @@ export class Eraser {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
         isComplete = false
       }
-      if (isComplete) scan.to = pack.to
+      if (isComplete && pass.failure === undefined) scan.to = pack.to
     }
   }
 
@@ -168,7 +171,11 @@ export class Eraser {
     const topics = await this.#topicsOf(pass, pack, EVERYTHING)
     const hiddenBefore = hiddenIn(this.#context, stripe.machine, series.archive)({ topics, appendTimeMs: pack.newestMs })
     if (hiddenBefore?.every((position) => position >= pack.to)) await this.#rewriter.drop(stripe, series, pack)
-    else if (mayRewrite) await this.#rewriter.rewrite(stripe, series, pack)
+    else if (mayRewrite && pass.failure === undefined)
+      await this.#rewriter.rewrite(stripe, series, pack).catch((error: unknown) => {
+        if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
+        pass.failure = error
+      })
   }
 
   #topicsOf({ stripe, series }: Pass, pack: Pack, filters: FilterSet): Promise<readonly string[]> {

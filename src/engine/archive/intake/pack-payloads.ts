@@ -51,7 +51,10 @@ export class PackPayloads {
 
   /** Rejects with notReady while the log's last loss is recent, or if the pack would be the only copy in a store that others lack. */
   async resolverFor(machine: StripeMachine, archive: string): Promise<PageResolver> {
-    if (isExternal(this.#context, machine.log)) await this.#context.access.use(archive, 'writing', () => this.#payloads.verify(archive))
+    // Only a failure is recorded: a store that is verified may still refuse writes.
+    await this.verifyStore(machine.log, archive).catch((error: unknown) =>
+      this.#context.access.use(archive, 'writing', () => Promise.reject(error)),
+    )
     const loss = this.#lossOf(machine.log)
     if (loss !== undefined && this.#context.clock.monotonic() - loss.atMs < RETRY_MS) throw blockedBy(loss)
     const inherited = new InheritedPayloads(this.#context, machine.log)

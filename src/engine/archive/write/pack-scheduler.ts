@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Schedules packs for the logs that this node leads. Archives are written independently, so a hung one blocks no other.
 
-import { Semaphore } from '#base/async/semaphore'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
@@ -11,10 +10,9 @@ import type { Series } from '../../log/archived/series.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import { type ArchiveContext, externalRetentionOf, isExternal } from '../archive-context.ts'
 import { Backlog } from './backlog.ts'
+import { PackWaves } from './pack-waves.ts'
 import type { Packer } from './packer.ts'
 
-/** Concurrent packs per archive. Each needs twice its size in memory. */
-const PACKS_AT_ONCE = 2
 /** Lower bound on the pack age when a short `keep_local` or low disk space reduces it. */
 const AGE_MS_MIN = 5_000
 /** Upper bound on the pack age of external records, whose intake objects stay until they are packed. */
@@ -47,7 +45,7 @@ export class PackScheduler {
   readonly #onCorruption: (log: LogId, position: Position) => void
   readonly #works = new Map<Series, Work>()
   /** By archive. */
-  readonly #slots = new Map<string, Semaphore>()
+  readonly #waves = new Map<string, PackWaves>()
   readonly #inFlight = new Set<Promise<void>>()
 
   /** `onCorruption` reports unreadable local records. */
@@ -185,10 +183,10 @@ export class PackScheduler {
     if (clearTo > from && shouldAdvance) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
     if (first === undefined) return false
     if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < this.#packAgeMs(work, archive)) return false
-    const slots = this.#slots.get(archive.name) ?? new Semaphore(PACKS_AT_ONCE)
-    this.#slots.set(archive.name, slots)
-    return await slots.run(async () =>
-      series.progress.end === from ? await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes) : true,
-    )
+    const waves = this.#waves.get(archive.name) ?? new PackWaves()
+    this.#waves.set(archive.name, waves)
+    const pack = async (): Promise<boolean> =>
+      series.progress.end !== from || (await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes))
+    return await (first.position < stripe.machine.tables.intake.end ? waves.together(backlog.bytes, pack) : waves.alone(pack))
   }
 }

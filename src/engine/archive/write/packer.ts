@@ -1,13 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds one pack, uploads it and proposes it to the log's Raft group. The object is not part of the log until the group accepts it.
+//
+// A pack that keeps failing is given up, and the next is built afresh and smaller. It may then cross a link that keeps breaking, or fit
+// into a nearly full store. It also omits what has expired meanwhile, so a full store is freed without a write (D-2872).
 
 import { backoffMs } from '#base/async/backoff'
+import { Semaphore } from '#base/async/semaphore'
 import { sleep } from '#base/async/sleep'
 import { ageOf } from '#base/clock-correction'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
-import type { LogId, Position } from '#contract/client/engine-client'
+import type { Position } from '#contract/client/engine-client'
+import type { Archive } from '#contract/client/pack-store'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
 import type { Series } from '../../log/archived/series.ts'
@@ -32,11 +37,35 @@ const NEVER = Number.POSITIVE_INFINITY
 const RETRY_BACKOFF = { initialMs: 500, maxMs: 15_000 }
 /** How often a retry delay checks for cancellation. */
 const STEP_MS = 250
+const ATTEMPTS_MAX = 6
+const UPLOADS_AT_ONCE = 2
+/** How the size limit of packs follows failures and successes. */
+const RESIZING = { bytesMin: 256 * 1024, onFailure: 0.25, onSuccess: 1.25 } as const
+
+/** The uploads to one archive. */
+interface Lane {
+  readonly slots: Semaphore
+  bytesMax: number
+  /** The number of packs that were given up. */
+  failures: number
+}
+
+interface Draft {
+  readonly stripe: Stripe
+  readonly series: Series
+  /** The positions by which the series grows. */
+  readonly range: Range
+  /** Not empty, until they are encoded. */
+  readonly batches: RecordBatch[]
+  readonly isWanted: () => boolean
+}
 
 export class Packer {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
   readonly #payloads: PackPayloads
+  /** By archive. */
+  readonly #lanes = new Map<string, Lane>()
   /** Totals of accepted packs since the node started. */
   readonly written = { packs: 0, bytes: 0 }
 
@@ -47,27 +76,48 @@ export class Packer {
   }
 
   /**
-   * Packs about `bytesMax` from `range`, retrying while the archive fails. The series must select nothing between its end and the
+   * Packs about `bytesMax` from `range`, with a few retries. The series must select nothing between its end and the
    * range. Resolves with whether the series grew. Rejects if local records are unreadable or the group is unavailable.
    */
   async pack(stripe: Stripe, series: Series, range: Range, bytesMax: number): Promise<boolean> {
-    const { clock, random, probe, owner, isStopping } = this.#context
+    const { isStopping } = this.#context
     const { machine } = stripe
-    const { end: from, packedTo } = series.progress
+    const from = series.progress.end
     const isWanted = (): boolean =>
       stripe.leading && !machine.isAbandoned && !isStopping() && series.progress.isOpen && series.progress.end === from
-    const { batches, to } = await machine.replacement.read(() => this.#gather(machine, series, range, bytesMax, isWanted))
+    const lane = this.#lanes.get(series.archive) ?? {
+      slots: new Semaphore(UPLOADS_AT_ONCE),
+      bytesMax: Number.POSITIVE_INFINITY,
+      failures: 0,
+    }
+    this.#lanes.set(series.archive, lane)
+    const { failures } = lane
+    const limit = Math.min(bytesMax, Math.ceil(lane.bytesMax))
+    const { batches, to } = await machine.replacement.read(() => this.#gather(machine, series, range, limit, isWanted))
     if (!isWanted()) return false
-    const extension = { kind: 'extend', series: series.id, from, to } as const
-    if (batches[0] === undefined) return await stripe.changeArchive(extension)
-    const location = { log: machine.log, series: series.id, from: firstRecordOf(batches[0]).position, to }
+    if (batches.length === 0) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to })
+    const draft = { stripe, series, range: { from, to }, batches, isWanted }
+    // The packs that have queued behind a failed one do not each wait out the retries.
+    return await lane.slots.run(async () => isWanted() && (await this.#store(draft, lane, lane.failures === failures ? ATTEMPTS_MAX : 1)))
+  }
+
+  async #store(draft: Draft, lane: Lane, attempts: number): Promise<boolean> {
+    const { clock, random, probe, owner } = this.#context
+    const { stripe, series, range, batches, isWanted } = draft
+    const { packedTo } = series.progress
+    const location = { log: stripe.machine.log, series: series.id, from: firstRecordOf(batches[0] as RecordBatch).position, to: range.to }
     const name = formatPackName({ ...location, owner: await owner(), stamp: newStamp(random) })
     const { parts, facts } = await writePack(clock, { ...location, selection: series.selection.rules, after: packedTo }, batches.splice(0))
-    const pack: Pack = { name, from: location.from, to, ...facts }
+    const pack: Pack = { name, from: location.from, to: range.to, ...facts }
     let isAccepted = false
     try {
-      isAccepted =
-        (await this.#put(machine.log, series.archive, name, parts, isWanted)) && (await stripe.changeArchive({ ...extension, pack }))
+      if (await this.#put(draft, name, parts, attempts)) {
+        lane.bytesMax *= RESIZING.onSuccess
+        isAccepted = await stripe.changeArchive({ kind: 'extend', series: series.id, ...range, pack })
+      } else if (isWanted()) {
+        lane.failures++
+        lane.bytesMax = Math.max(RESIZING.bytesMin, pack.bytes * RESIZING.onFailure)
+      }
     } finally {
       if (!isAccepted) this.#sweeper.addCandidate(series.archive, name)
     }
@@ -77,20 +127,30 @@ export class Packer {
     return isAccepted
   }
 
-  /** Retries with the same name and bytes, so that lost responses leave a single object. False if cancelled. */
-  async #put(log: LogId, archive: string, name: string, parts: readonly Buffer[], isWanted: () => boolean): Promise<boolean> {
+  /** Retries with the same name and bytes, so that lost responses leave a single object. False if cancelled or given up. */
+  async #put({ stripe, series: { archive }, isWanted }: Draft, name: string, parts: readonly Buffer[], attempts: number): Promise<boolean> {
     const { access, clock, random } = this.#context
+    const upload = new AbortController()
+    const options = { signal: upload.signal, onProgress: () => isWanted() || upload.abort() }
+    const put = async ({ store }: Archive): Promise<boolean> => {
+      // A reload may have changed the archive's location since the last attempt.
+      await this.#payloads.verifyStore(stripe.machine.log, archive)
+      try {
+        await store.put(name, parts, options)
+        return true
+      } catch (error) {
+        // A cancellation is no failure of the archive.
+        if (upload.signal.aborted) return false
+        throw error
+      }
+    }
     for (let retry = 0; isWanted(); retry++) {
       try {
-        await access.use(archive, 'writing', async ({ store }) => {
-          // A reload may have changed the archive's location since the last attempt.
-          await this.#payloads.verifyStore(log, archive)
-          await store.put(name, parts)
-        })
-        return true
+        return await access.use(archive, 'writing', put)
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
       }
+      if (retry + 1 === attempts) break
       for (let leftMs = backoffMs(RETRY_BACKOFF, retry, random); leftMs > 0 && isWanted(); leftMs -= STEP_MS) await sleep(clock, STEP_MS)
     }
     return false

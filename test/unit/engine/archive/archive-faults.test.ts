@@ -157,3 +157,12 @@ test('the group accepts a pack only where its series ends, and replayed entries 
   )
   assert.deepEqual([table.get(0)?.progress.packs, table.unarchivedFrom], [2, 0])
 })
+
+test('packs shrink until they cross a link that breaks during large uploads', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  one.relocateCold(one.cold, { packBytes: 16 << 20 })
+  one.cold.putBytesMax = 700_000
+  for (let left = 20; left > 0; left--) await one.node.write(SEGMENT, [{ topic: 'plant/1', payload: 'x'.repeat(50_000) }])
+  await one.pass(60 * SECOND)
+  assert.deepEqual([one.archives.report()[0]?.records, one.archives.warnings()], [20, []])
+})

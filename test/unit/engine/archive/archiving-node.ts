@@ -56,8 +56,8 @@ export class ArchivingNode {
   }
 
   /** Like a reload that gives the archive 'cold' another location. */
-  relocateCold(store: MemoryStore): void {
-    this.#all = this.#all.map((archive) => (archive.name === 'cold' ? { ...archive, store } : archive))
+  relocateCold(store: MemoryStore, settings: Partial<Archive> = {}): void {
+    this.#all = this.#all.map((archive) => (archive.name === 'cold' ? { ...archive, ...settings, store } : archive))
   }
 
   /** Restarts as after a kill: no work of the previous process continues. */

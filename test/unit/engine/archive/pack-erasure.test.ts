@@ -131,3 +131,15 @@ test('a fetch omits a deleted topic whose local records await the next retention
   await one.during(one.engine.defaultTenant.topics.deleteTopic('plant/1'))
   assert.deepEqual(recordsOf(await one.during(one.engine.defaultTenant.fetch(SEGMENT, [0, 1]))), one.expected(SEGMENT, 'plant/2'))
 })
+
+test('a full store loses the packs that need no rewrite, and the others once it takes writes', async () => {
+  const one = await packed()
+  await one.write(SEGMENT, ['plant/1'], 30)
+  await one.pass(20 * SECOND)
+  one.cold.putBytesMax = 0
+  await erase(one, 'plant/1')
+  assert.equal(storedOf(one, 'plant/1'), 20)
+  one.cold.putBytesMax = Number.POSITIVE_INFINITY
+  await one.pass(BOUND_MS)
+  assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [0, 20])
+})

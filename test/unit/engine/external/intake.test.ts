@@ -3,8 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { type AppendOutcome, type LogDescription, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
-import type { Archive } from '#contract/client/pack-store'
+import type { Archive, PutOptions } from '#contract/client/pack-store'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { archiveIdOf, externalPayloadsOf, intakeNameOf, pointersIn } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -194,6 +196,77 @@ test('a stopping node uploads what it has', async () => {
   append(STRIPE, 'late')
   await pass(0)
   assert.deepEqual([outcomes, clock.timerCount], [['last appended', 'late stopping'], 0])
+})
+
+/** The lake's uploads share `bytesPerSecond`. With `isBuffered`, they report no progress. */
+function slowRig(bytesPerSecond: number, isBuffered: boolean) {
+  const parts = rig()
+  const puts = new Set<PutOptions & { left: number; readonly resolve: () => void }>()
+  const link = { bytes: 0 }
+  parts.lake.transmit = (left, options) => new Promise((resolve) => puts.add({ ...options, left, resolve }))
+  const run = async (seconds: number): Promise<void> => {
+    for (let ms = 0; ms < seconds * 1000; ms += FLUSH_MS) {
+      for (const put of puts) if (put.signal?.aborted === true || put.left === 0) puts.delete(put)
+      for (const put of puts) {
+        const bytes = Math.min(put.left, Math.ceil((bytesPerSecond * FLUSH_MS) / 1000 / puts.size))
+        link.bytes += bytes
+        put.left -= bytes
+        if (!isBuffered) put.onProgress?.()
+        if (put.left === 0) put.resolve()
+      }
+      await parts.pass(FLUSH_MS)
+    }
+  }
+  return { ...parts, link, run }
+}
+
+test('a slow link stores a backlog at its speed, with a warning', async () => {
+  for (const [rate, isBuffered, batchBytes] of [
+    [MIB, true, MIB],
+    [MIB / 4, true, MIB / 16],
+    [MIB / 64, false, MIB / 2],
+  ] as const) {
+    const { intake, link, appended, append, run } = slowRig(rate, isBuffered)
+    const count = (64 * rate) / batchBytes
+    for (let at = 0; at < count; at++) append(STRIPE, 'x'.repeat(batchBytes))
+    await run(20)
+    assert.match(intake.warnings().join(), /archive 'lake' is too slow/)
+    await run(52)
+    assert.deepEqual([appended.length, link.bytes, intake.warnings()], [count, 64 * rate, []], `at ${rate} bytes a second`)
+  }
+})
+
+test('a batch that its producer would not wait for is refused before it takes bandwidth', async () => {
+  const { link, appended, outcomes, append, run } = slowRig(MIB / 4, false)
+  for (let at = 0; at < 16; at++) append(STRIPE, 'x'.repeat(MIB), 30_000)
+  await run(30)
+  assert.ok(appended.length >= 5)
+  assert.deepEqual([outcomes.length, link.bytes], [16, appended.length * MIB])
+})
+
+test('an upload that nobody waits for is cancelled', async () => {
+  const { intake, link, append, run } = slowRig(MIB / 8, false)
+  append(STRIPE, 'x'.repeat(MIB))
+  await run(2)
+  intake.abandon()
+  await run(10)
+  assert.ok(link.bytes <= MIB / 4)
+})
+
+test('a working store that rejects the key is retried, but not for ever', async () => {
+  const { lake, outcomes, append, pass } = rig(1)
+  for (const refusedMs of [0, 9_000, 11_000]) {
+    if (refusedMs > 0)
+      lake.transmit = async (_, { onProgress }) => {
+        onProgress?.()
+        throw new PlatformError(ERROR_CODES.configInvalid, 'unknown key')
+      }
+    append(STRIPE, `${refusedMs}`)
+    await pass(refusedMs)
+    lake.transmit = undefined
+    await pass(1_000)
+  }
+  assert.deepEqual(outcomes, ['0 appended', '9000 appended', '11000 busy'])
 })
 
 function clientRig() {
