@@ -64,6 +64,6 @@ export interface RaftGroup {
   bootstrap(voters: readonly NodeId[]): void
   /** Only on the leader. Resolves when the change is committed and in effect. Rejects with notLeader, conflict, invalid or outcomeUnknown. */
   changeMembers(change: ConfChange): Promise<void>
-  /** Only on the leader. Resolves when this replica no longer leads. Rejects with notLeader, invalid or outcomeUnknown. */
+  /** Only on the leader. Resolves when this replica no longer leads. Rejects with notLeader, notReady, invalid or outcomeUnknown. */
   transferLeadership(to: NodeId): Promise<void>
 }

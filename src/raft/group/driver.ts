@@ -212,7 +212,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const core = this.#core
     if (core === undefined) throw this.#requests.unavailable()
     if (core.role === 'leader' && this.#isSlower(to))
-      throw groupError(this.id, ERROR_CODES.invalid, `cannot be led by node ${to}: its disk is slow or full, or it is catching up`)
+      throw groupError(this.id, ERROR_CODES.notReady, `cannot be led by node ${to}: its disk is slow or full, or it is catching up`)
     await transferTo(to, core, this.id, this.#conditions, this.#onProgress)
   }
 
