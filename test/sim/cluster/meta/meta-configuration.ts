@@ -71,7 +71,7 @@ function withEnoughThroughput({ host: drawn, machine }: ClusterConfiguration): H
   return host
 }
 
-/** Whether the brokers may propose more than the cluster can commit: two small messages per slow sync. */
+/** Whether the clients may propose more than the cluster can commit: two small messages per slow sync. */
 export const isOverloaded = ({ host, machine }: MetaConfiguration): boolean =>
   isSlow(machine) && host.inflightMessagesMax === 2 && host.messageBytesMax < MESSAGE_BYTES_MIN
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One run of a metadata cluster: under faults, then with a minority down, then healed (T9). Calls must be linearizable, watches must agree
 // on one history that has each write once, sessions must have one owner at a time, and replicas must be equal.
+
 import { must } from '#base/assert'
 import type { KvClient } from '#contract/client/kv-client'
 import { ClusterKvClient, RpcKvClient } from '#meta'
@@ -17,6 +18,7 @@ import type { Reduction } from '../minimize.ts'
 import { calm } from '../network/conditions.ts'
 import { NodeTime } from '../node-time.ts'
 import { reduced } from '../reduced.ts'
+import { ClientLoad } from './client-load.ts'
 import { KvActor, KvRecord } from './kv-actor.ts'
 import { MetaCluster } from './meta-cluster.ts'
 import { calmRpc, drawMetaConfiguration, isOverloaded, type MetaConfiguration } from './meta-configuration.ts'
@@ -57,6 +59,7 @@ export class MetaSimulation {
   readonly #probe: SimProbe
   readonly #cluster: MetaCluster
   readonly #sessions: SessionWorkload
+  readonly #load: ClientLoad
   readonly #record: KvRecord
   readonly #watchChecker = new WatchChecker()
   readonly #actors: KvActor[] = []
@@ -69,7 +72,8 @@ export class MetaSimulation {
     this.#faultsForMs = Math.min(faultsForMs, this.configuration.workload.durationMs)
     this.log = new LogCollector(this.world)
     this.#probe = new SimProbe(this.world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
-    this.#sessions = new SessionWorkload(this.world, this.world.random.stream('sessions'), this.configuration.sessions)
+    this.#load = new ClientLoad(this.configuration)
+    this.#sessions = new SessionWorkload(this.world, this.world.random.stream('sessions'), this.#load.sessions)
     this.#cluster = new MetaCluster(this.world, this.configuration, this.log, this.#probe, this.#sessions)
     this.#record = new KvRecord(this.configuration.workload.keys)
   }
@@ -84,13 +88,17 @@ export class MetaSimulation {
     const operator = new MetaOperator(this.#cluster, world.random.stream('operator'), periods)
     await world.runFor(this.#faultsForMs)
     injected.stop()
-    if (isOverloaded(configuration)) this.#sessions.endOverload()
+    if (isOverloaded(configuration)) this.#load.stopWrites()
     operator.settle()
     this.#cluster.peers.conditions = calm(peers)
     this.#cluster.rpc.conditions = calmRpc(rpc)
     this.#cluster.heal()
     await this.#until('the membership is settled', () => operator.settled && this.#cluster.members().every(({ serving }) => serving))
     operator.stop()
+    if (isOverloaded(configuration)) {
+      await this.#until('the backlog drains', () => this.#cluster.agreed())
+      this.#load.resumeWrites()
+    }
     if (configuration.voters > 2 && Object.keys(faults).length > 0) await this.#checkQuorumServes(world.random.stream('frozen'))
     await this.#served()
     for (const actor of this.#actors) actor.stop()
@@ -149,8 +157,8 @@ export class MetaSimulation {
   }
 
   #createClients(): void {
-    const { world, configuration } = this
-    const { workload } = configuration
+    const { world } = this
+    const { workload } = this.#load
     const random = world.random.stream('clients')
     for (let at = 1; at <= workload.clients; at++) {
       const own = random.stream(`client ${at}`)

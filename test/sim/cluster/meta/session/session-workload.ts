@@ -10,15 +10,11 @@ import type { SessionBehaviour } from '../meta-configuration.ts'
 import { clientOf, SessionBroker } from './session-broker.ts'
 import { SessionLedger } from './session-ledger.ts'
 
-/** The mean intervals at which the slowest cluster keeps up with five brokers. */
-const SUSTAINABLE = { visitMs: 5_000, pauseMs: 1_000 }
-
 export class SessionWorkload {
   readonly ledger = new SessionLedger()
   readonly #world: World
   readonly #random: SimRandom
-  /** Shared with the brokers. */
-  readonly #behaviour: { -readonly [Key in keyof SessionBehaviour]: number }
+  readonly #behaviour: SessionBehaviour
   /** The brokers of running processes. */
   readonly #brokers = new Map<number, SessionBroker>()
   #resting = false
@@ -26,7 +22,7 @@ export class SessionWorkload {
   constructor(world: World, random: SimRandom, behaviour: SessionBehaviour) {
     this.#world = world
     this.#random = random
-    this.#behaviour = { ...behaviour }
+    this.#behaviour = behaviour
   }
 
   /** Creates the broker of a starting process. */
@@ -41,11 +37,6 @@ export class SessionWorkload {
   /** How often each client was taken over. */
   visits(): readonly number[] {
     return this.#clients().map((clientId) => this.ledger.answeredOf(clientId))
-  }
-
-  /** Brokers do not wait for replies, so a backlog can drain only if they slow down. */
-  endOverload(): void {
-    Object.assign(this.#behaviour, SUSTAINABLE)
   }
 
   rest(): void {
