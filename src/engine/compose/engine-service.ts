@@ -316,6 +316,7 @@ export class EngineService implements Component {
       ...this.#maintenance.warnings(),
       ...(this.#diskSpace?.warnings() ?? []),
       ...(this.archives?.warnings() ?? []),
+      ...this.#intake.warnings(),
       ...this.payloads.warnings(),
       ...this.#reader.warnings(),
       ...this.queueLogs.warnings(),
