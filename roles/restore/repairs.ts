@@ -4,7 +4,7 @@
 // Every meta node of a restore into split roles must compute the same metadata, so for that part no repair may use the time or chance.
 import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
 import { rewindRetainedMark } from '#engine'
-import { skipProducerIds, skipSessionEpochs } from '#meta'
+import { skipDelayedIds, skipProducerIds, skipSessionEpochs } from '#meta'
 import { storedMetaGroups } from '../wiring/backup-groups.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import type { RestoreFacts, RestoreTarget } from './input.ts'
@@ -33,6 +33,12 @@ const SKIP_PRODUCER_IDS: Repair = {
 const SKIP_SESSION_EPOCHS: Repair = {
   isNeeded: ({ hasPacketIds, history }) => hasPacketIds || history !== undefined,
   apply: async ({ kv, config }) => await skipSessionEpochs(kv, GROUP.metadata, await storedMetaGroups(kv, config, 'data')),
+}
+
+const SKIP_DELAYED_IDS: Repair = {
+  isNeeded: ({ logsMayLead, hasPacketIds }) => logsMayLead && hasPacketIds,
+  apply: async ({ kv, config }) =>
+    await skipDelayedIds(kv, GROUP.metadata, (await storedMetaGroups(kv, config, 'data')).slice(0, config.meta.dataGroups)),
 }
 
 const RETIRE_PACKET_IDS: Repair = { isNeeded: ({ hasPacketIds }) => hasPacketIds, apply: retirePacketIds }
@@ -79,6 +85,7 @@ const BEGIN_LEADER_EPOCH: Repair = {
 export const REPAIRS: readonly Repair[] = [
   SKIP_PRODUCER_IDS,
   SKIP_SESSION_EPOCHS,
+  SKIP_DELAYED_IDS,
   RETIRE_PACKET_IDS,
   CLAMP_CURSORS,
   DISTRUST_LINK_CHECKPOINTS,

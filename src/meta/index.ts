@@ -43,6 +43,7 @@ export {
   RestoredMeta,
   RestoredTable,
   receiptsOfMetaGroup,
+  skipDelayedIds,
   skipProducerIds,
   skipSessionEpochs,
   tenantOfItem,

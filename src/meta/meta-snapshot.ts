@@ -28,6 +28,9 @@ import { keyPrefixOf, tenantOfKey } from './codec/tenant-codec.ts'
 /** Key of the next unassigned Kafka producer id. */
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
 
+/** Per data group. With 256 groups, that is half of the range in which the sequences of delayed messages wrap around. */
+const DELAYED_IDS_SKIPPED = 2 ** 22
+
 const APPLIED_TABLE = new GroupKeys(0).applied[GROUP_PREFIX_BYTES]
 const RECEIPT_TABLE = new GroupKeys(0).delayedReceipts().gte[GROUP_PREFIX_BYTES]
 const CATALOGUE_TABLE = new GroupKeys(0).catalogueLogs().gte[GROUP_PREFIX_BYTES]
@@ -70,13 +73,26 @@ export async function skipSessionEpochs(kv: Kv, root: number, dataGroups: readon
  */
 export async function skipProducerIds(kv: Kv, root: number, count: number): Promise<void> {
   const keys = new GroupKeys(root)
-  const tenants = new Set<TenantId>()
-  for await (const page of pagesIn(kv, keys.all())) for (const pair of page) tenants.add(tenantOfItem(pair))
-  for (const tenant of tenants) {
+  for (const tenant of await tenantsIn(kv, root)) {
     const key = keys.kvPair(Buffer.concat([keyPrefixOf(tenant), PRODUCER_IDS]))
     const item = decodePair((await kv.get(key)) ?? restoredPair(key, uint64Bytes(0)).value)
     await kv.write([{ key, value: encodePair({ ...item, value: uint64Bytes(readUint64(item.value, 0) + count) }) }], { sync: false })
   }
+}
+
+/** A delayed message's id is its sequence in the logs, and a newer copy of a log would discard a new message with a reassigned id. */
+export async function skipDelayedIds(kv: Kv, root: number, initialDataGroups: readonly number[]): Promise<void> {
+  for (const tenant of await tenantsIn(kv, root))
+    for (const group of initialDataGroups) {
+      const key = new GroupKeys(group).delayedCounter(tenant)
+      await kv.write([{ key, value: encodeCount(decodeCount(await kv.get(key)) + DELAYED_IDS_SKIPPED) }], { sync: false })
+    }
+}
+
+async function tenantsIn(kv: Kv, root: number): Promise<ReadonlySet<TenantId>> {
+  const tenants = new Set<TenantId>()
+  for await (const page of pagesIn(kv, new GroupKeys(root).all())) for (const pair of page) tenants.add(tenantOfItem(pair))
+  return tenants
 }
 
 /** Rewrites a snapshot's pairs for a node that is the only member of a new cluster. */
