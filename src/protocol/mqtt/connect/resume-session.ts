@@ -17,11 +17,10 @@ import { withoutFeed } from '../retained/retained-feed.ts'
 import type { Link } from '../session/link.ts'
 import { releaseInLog } from '../session/publish-acks.ts'
 import { SessionCore } from '../session/session-core.ts'
+import { outboundWindowOf } from '../session/session-resends.ts'
 import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
 import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
 import { releaseExclusive } from '../subscribe/unsubscribe.ts'
-import { OutboundWindow } from '../window/outbound-window.ts'
-import { RESTORED_PACKET_ID_MAX } from '../window/packet-id-sweep.ts'
 
 /** After a restore, a session holds its unreleased messages up to this size, to compare them with resent ones. */
 const RETIRED_BYTES_MAX = 4 * 1024 * 1024
@@ -41,7 +40,7 @@ export async function resumeSession(
   const own = allowed.filter(({ filter }) => !isShared(filter))
   const isFirstAfterRestore = previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED
   const mayHoldUnknownIds = opened.predatesRestore === true && subscriptions.some(({ qos }) => qos === 2)
-  const outbound = new OutboundWindow(windowLimit, mayHoldUnknownIds ? RESTORED_PACKET_ID_MAX : PACKET_ID_MAX)
+  const outbound = outboundWindowOf(windowLimit, mayHoldUnknownIds)
   const session = new SessionCore(context, link, opened.session, scope, outbound)
   const concerned = new MatchingLogs(context.store)
   try {

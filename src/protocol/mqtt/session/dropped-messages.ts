@@ -27,13 +27,12 @@ export function reportTooLarge({ context, clientId }: AffectedSession): void {
 }
 
 const REMOVED = 'records were removed by retention before the session read them'
-const warnedSessions = new WeakSet<AffectedSession>()
 
 /** Messages were removed from between those that the session reads. Every page may report some, so only the first is logged. */
-export function reportRemoved(session: AffectedSession, lost: Loss): void {
+export function reportRemoved(session: AffectedSession & { hasLoggedRemoval: boolean }, lost: Loss): void {
   countRemoved(session, lost)
-  if (!warnedSessions.has(session)) session.context.logger.log('warn', REMOVED, { client: session.clientId })
-  warnedSessions.add(session)
+  if (!session.hasLoggedRemoval) session.context.logger.log('warn', REMOVED, { client: session.clientId })
+  session.hasLoggedRemoval = true
 }
 
 function countRemoved({ context, clientId }: AffectedSession, { records, isExact }: Loss): void {

@@ -72,6 +72,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   readonly inbound = new InboundWindow()
   readonly releases = new InboundReleases()
   readonly outbound: OutboundWindow
+  hasLoggedRemoval = false
   readonly subscriptions: SessionSubscriptions = new SessionSubscriptions(this)
   readonly shared: SharedSubscriptions = new SharedSubscriptions(this)
   readonly replays = new SessionReplays(this)

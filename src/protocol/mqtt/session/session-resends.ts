@@ -4,12 +4,12 @@
 import type { Access } from '#broker'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { Cursor } from '#contract/record/session'
+import { type Cursor, PACKET_ID_MAX } from '#contract/record/session'
 import type { CursorSource, Target } from '#messaging'
 import { PACKET, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
-import type { OutboundWindow } from '../window/outbound-window.ts'
-import { PacketIdSweep } from '../window/packet-id-sweep.ts'
+import { OutboundWindow } from '../window/outbound-window.ts'
+import { PacketIdSweep, RESTORED_PACKET_ID_MAX } from '../window/packet-id-sweep.ts'
 import { Resender, type ResendOutlet, type Unsent } from '../window/resender.ts'
 import type { Link } from './link.ts'
 import type { SessionCursors } from './session-cursors.ts'
@@ -36,6 +36,10 @@ interface ResendOwner extends CursorSource {
 
 const NO_IDENTIFIERS: readonly number[] = Object.freeze([])
 const NO_OFFSET = -1
+
+/** A client that may hold packet ids which a restored session does not know gets only those that the sweep releases. */
+export const outboundWindowOf = (limit: number, mayHoldUnknownIds: boolean): OutboundWindow =>
+  new OutboundWindow(limit, mayHoldUnknownIds ? RESTORED_PACKET_ID_MAX : PACKET_ID_MAX)
 
 export class SessionResends implements ResendOutlet {
   readonly #session: ResendOwner
