@@ -103,7 +103,7 @@ export function composeBackups(
     collector: () => (isStarted && cluster?.groupRoutes.isPlaced ? collector : undefined),
     barrier: () => (isStarted ? barrier : undefined),
     clusterId: () => cluster?.guard?.peers.lineage.clusterId,
-    splits,
+    splits: engine.backupHolds.around(splits),
     hasFormat10,
   }
   return {

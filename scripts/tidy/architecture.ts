@@ -132,6 +132,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
       ['maintenance/'],
       ['read/'],
       ['split/'],
+      ['handover/'],
       ['engine-options.ts'],
       ['partition/'],
       ['hosting/', 'tenant/'],

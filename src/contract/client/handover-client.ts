@@ -36,8 +36,9 @@ export interface Boundary extends SealedLogs {
 export interface HandoverClient {
   /** Checks that the logs could be sealed now, so that topics are not paused in vain. */
   requireLeaders(move: TopicMove): Promise<void>
-  /** This node's fences. Throws while one of its failed appends may yet reach a source. */
-  fences(move: TopicMove): readonly WriterFence[]
+  /** Why this node cannot take part now, as a predicate: 'is making a backup'. */
+  obstacle(move: TopicMove): string | undefined
+  fences(): readonly WriterFence[]
   /**
    * Holds the topics' readers back from the targets, and resolves once this node's earlier appends have outcomes. The caller routes the
    * topics to PAUSED_LOG in the same turn. Pauses add up until `resume`.

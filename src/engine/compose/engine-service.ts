@@ -196,6 +196,10 @@ export class EngineService implements Component {
     this.#registerGauges((storage) => shares[storage].budget.bytes)
   }
 
+  get backupHolds(): TenantViews['backupHolds'] {
+    return this.#views.backupHolds
+  }
+
   /** The local replicas. Before `start` these are the unreplicated stripes, whose groups the caller creates. */
   machines(): readonly EngineMachine[] {
     return this.#table.all.map(({ machine }) => ({ id: machine.log, storage: machine.storage, model: 'shared', machine }))

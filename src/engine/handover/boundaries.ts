@@ -51,6 +51,10 @@ export class Boundaries implements HandoverBoundaries {
     this.#logs = logs
   }
 
+  get isPaused(): boolean {
+    return this.#paused.length > 0
+  }
+
   get hasSources(): boolean {
     return this.#cuts.some(({ boundary }) => boundary.sources.length > 0)
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements HandoverClient for one tenant's view of the logs.
+
 import { Semaphore } from '#base/async/semaphore'
 import { BoundedMap } from '#base/collection/bounded-map'
 import { PlatformError } from '#base/error'
@@ -16,6 +17,7 @@ import type { TenantScope } from '../catalogue/tenant-scope.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { Intake } from '../external/intake.ts'
 import type { StripeSplits } from '../split/stripe-splits.ts'
+import type { BackupHolds } from './backup-holds.ts'
 import { Boundaries } from './boundaries.ts'
 import { HandoverAppends } from './handover-appends.ts'
 import type { HandoverQueries } from './handover-queries.ts'
@@ -39,6 +41,7 @@ export interface HandoverDeps {
   readonly cluster: EngineCluster | undefined
   readonly splits: StripeSplits
   readonly intake: Intake
+  readonly backupHolds: BackupHolds
   readonly handoverQueries: HandoverQueries
 }
 
@@ -81,10 +84,14 @@ export class TenantHandover implements HandoverClient {
     if (silent !== undefined) throw notYet(`log ${silent} has no leader`)
   }
 
-  fences(move: TopicMove): readonly WriterFence[] {
+  obstacle(move: TopicMove): string | undefined {
+    if (this.#deps.backupHolds.isHeld) return 'is making a backup'
     const sinceMs = this.#deps.ports.clock.monotonic() - STRAY_APPEND_MS
     const stray = this.#view.logs().find((log) => (this.#strays.get(log) ?? sinceMs) > sinceMs && move.isSource(log))
-    if (stray !== undefined) throw notYet(`an append to log ${stray.id} has just failed`)
+    return stray && `has just failed to append to log ${stray.id}`
+  }
+
+  fences(): readonly WriterFence[] {
     return this.#deps.cluster?.fences ?? []
   }
 

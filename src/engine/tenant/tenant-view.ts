@@ -47,6 +47,7 @@ import type { EnginePorts } from '../engine-options.ts'
 import type { ExternalTopics } from '../external/external-topics.ts'
 import type { Intake } from '../external/intake.ts'
 import type { PayloadResolver } from '../external/payload-resolver.ts'
+import type { BackupHolds } from '../handover/backup-holds.ts'
 import type { HandoverQueries } from '../handover/handover-queries.ts'
 import { TenantHandover } from '../handover/tenant-handover.ts'
 import { PendingStarts } from '../interest/pending-starts.ts'
@@ -85,6 +86,7 @@ export interface NodeLogs extends NodePartitions {
   readonly unpacker: Unpacker
   readonly intake: Intake
   readonly externalTopics: ExternalTopics
+  readonly backupHolds: BackupHolds
   readonly handoverQueries: HandoverQueries
   readonly topicQueries: TopicQueries
   readonly removeTopic: LogQuery<[topic: string], boolean>

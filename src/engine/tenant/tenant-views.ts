@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The open views of a node, at most one per tenant, and the in-memory log that lives as long as each.
+
 import { assert } from '#base/assert'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 import type { LogTable } from '../catalogue/log-table.ts'
+import { BackupHolds } from '../handover/backup-holds.ts'
 import { MemoryProposer } from '../log/memory-proposer.ts'
 import type { Stripe } from '../log/stripe.ts'
 import { memoryLogOf } from '../log/tenant-name.ts'
@@ -12,6 +14,7 @@ import { type NodeLogs, TenantView } from './tenant-view.ts'
 
 export class TenantViews {
   readonly default: TenantView
+  readonly backupHolds: BackupHolds
   readonly #node: NodeLogs
   readonly #table: LogTable
   readonly #createMemoryLog: (description: LogDescription) => Stripe
@@ -19,11 +22,12 @@ export class TenantViews {
   /** The queue clients of closed views, until their leases have ended. */
   readonly #closingQueues = new Set<QueueService>()
 
-  constructor(node: NodeLogs, createMemoryLog: (description: LogDescription) => Stripe) {
-    this.#node = node
+  constructor(node: Omit<NodeLogs, 'backupHolds'>, createMemoryLog: (description: LogDescription) => Stripe) {
+    this.backupHolds = new BackupHolds(node.ports.clock, () => [...this.all()].some(({ handover }) => handover.boundaries.isPaused))
+    this.#node = { ...node, backupHolds: this.backupHolds }
     this.#table = node.table
     this.#createMemoryLog = createMemoryLog
-    this.default = new TenantView(DEFAULT_TENANT, node)
+    this.default = new TenantView(DEFAULT_TENANT, this.#node)
     this.#views.set(DEFAULT_TENANT, this.default)
   }
 

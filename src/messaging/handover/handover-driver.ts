@@ -39,8 +39,8 @@ export interface DriverDeps {
 type Local = () => { readonly routes: LocalRoutes; readonly wanted: Placements }
 
 type Queries = {
-  /** Whether the node's settings send the moved topics to the same destinations. */
-  agrees(move: MoveDescription, destinations: string): Promise<boolean>
+  /** Why the node cannot take part now, if it cannot. Its settings must send the moved topics to the same destinations. */
+  objection(move: MoveDescription, destinations: string): Promise<string | undefined>
   drain(attempt: number): Promise<readonly WriterFence[]>
 }
 
@@ -55,11 +55,12 @@ export class HandoverDriver {
     this.#deps = deps
     this.#table = table
     this.#nodes = deps.nodes.share<Queries>('handovers', {
-      agrees: async (description, destinations) => {
+      objection: async (description, destinations) => {
         const { wanted } = local()
         const move = new TopicMove(description)
-        handover.fences(move)
-        return destinationsOf(move, wanted) === destinations || !deps.isBroker
+        return deps.isBroker && destinationsOf(move, wanted) !== destinations
+          ? 'has other storage settings for them'
+          : handover.obstacle(move)
       },
       drain: async (attempt) => {
         const { routes } = local()
@@ -68,7 +69,9 @@ export class HandoverDriver {
         const { pause } = routes
         if (pause?.attempt !== attempt) throw notYet('the attempt was abandoned')
         await pause.drained
-        return handover.fences(pause.move)
+        const obstacle = handover.obstacle(pause.move)
+        if (obstacle !== undefined) throw notYet(`node ${deps.nodes.self} ${obstacle}`)
+        return handover.fences()
       },
     })
   }
@@ -104,13 +107,13 @@ export class HandoverDriver {
     const { engine, nodes } = this.#deps
     if (!this.#serving().includes(nodes.self)) throw notYet('this node does not serve yet')
     const [{ answers, missing }] = await Promise.all([
-      this.#nodes.all('agrees', [move.description, destinationsOf(move, wanted)]),
+      this.#nodes.all('objection', [move.description, destinationsOf(move, wanted)]),
       engine.handover.requireLeaders(move),
     ])
     const silent = this.#serving().find((node) => missing.includes(node))
     if (silent !== undefined) throw notYet(`node ${silent} is not ready`)
-    const differing = answers.find(({ value }) => !value)
-    if (differing !== undefined) throw notYet(`node ${differing.node} has other storage settings for them`)
+    const objecting = answers.find(({ value }) => value !== undefined)
+    if (objecting !== undefined) throw notYet(`node ${objecting.node} ${objecting.value}`)
     return answers.map(({ node }) => node)
   }
 
