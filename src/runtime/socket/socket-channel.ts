@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net'
 import { must } from '#base/assert'
 import type { Channel, ChannelHandler, ClientCertificate, Transport } from '#base/port/network'
-import { unwatchPaused, watchPaused } from './paused-sockets.ts'
+import { PauseProbe } from './pause-probe.ts'
 import { destroySocket, remoteOf } from './socket.ts'
 import { pauseSocket, readShared, sharedReader } from './socket-input.ts'
 import { SocketOutput } from './socket-output.ts'
@@ -29,6 +29,7 @@ export class SocketChannel implements Channel {
   /** Output was queued, and `onDrain` has not been called yet. */
   #needsDrain = false
   #grace: NodeJS.Timeout | undefined
+  #probe: PauseProbe | undefined
 
   private constructor(socket: Socket, transport: Transport, certificate: ClientCertificate | undefined) {
     this.#socket = socket
@@ -96,11 +97,12 @@ export class SocketChannel implements Channel {
   pause(): void {
     if (this.#ending) return
     pauseSocket(this.#socket)
-    watchPaused(this.#socket)
+    if (!this.#socket.destroyed) this.#probe ??= new PauseProbe(this.#socket)
   }
 
   resume(): void {
-    unwatchPaused(this.#socket)
+    this.#probe?.stop()
+    this.#probe = undefined
     this.#socket.resume()
   }
 
@@ -147,7 +149,7 @@ export class SocketChannel implements Channel {
 
   static closed(channel: SocketChannel): void {
     clearTimeout(channel.#grace)
-    unwatchPaused(channel.#socket)
+    channel.#probe?.stop()
     channel.#output.discard()
     handlerOf(channel.#handler).onClose(channel.#error)
   }
