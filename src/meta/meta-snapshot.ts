@@ -29,7 +29,7 @@ import { keyPrefixOf, tenantOfKey } from './codec/tenant-codec.ts'
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
 
 /** Per data group. With 256 groups, that is half of the range in which the sequences of delayed messages wrap around. */
-const DELAYED_IDS_SKIPPED = 2 ** 22
+export const DELAYED_IDS_SKIPPED = 2 ** 22
 
 const APPLIED_TABLE = new GroupKeys(0).applied[GROUP_PREFIX_BYTES]
 const RECEIPT_TABLE = new GroupKeys(0).delayedReceipts().gte[GROUP_PREFIX_BYTES]

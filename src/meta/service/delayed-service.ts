@@ -10,6 +10,7 @@ import type { TenantId } from '#contract/record/tenant'
 import { decodeDelayedBody, decodeDelayedHead } from '../codec/delayed-codec.ts'
 import { checkName, compareSuffix, delayedKeyOf, EPOCH_ITEM, keyAfter, rangeOf, receiptOf } from '../codec/key.ts'
 import { forgetDelayed, inTenant, putDelayed, putDelayedOnce, releaseDelayed, takeDelayed } from '../command/delayed-command.ts'
+import { DELAYED_IDS_SKIPPED } from '../meta-snapshot.ts'
 import { scanRange } from '../scan.ts'
 import type { IndexedGroup } from './duty/indexed-group.ts'
 import type { GroupClient } from './group-client.ts'
@@ -31,7 +32,8 @@ export class DelayedService implements DelayedClient {
   count(): number {
     return this.#indexes.reduce((count, group, ordinal) => {
       const { delayed, delayedTotal } = group.summaryOf(this.#tenant)
-      return count + delayed.count + Math.max(0, (this.#totals[ordinal] ?? 0) - delayedTotal)
+      // The ids that a restore has skipped are no messages.
+      return count + delayed.count + (Math.max(0, (this.#totals[ordinal] ?? 0) - delayedTotal) % DELAYED_IDS_SKIPPED)
     }, 0)
   }
 
