@@ -14,6 +14,7 @@ const withoutRepair = (repair: string): Replacement => ({
 const REPAIRS: readonly (readonly [repair: string, expected: readonly string[], seedFirst: number])[] = [
   ['SKIP_PRODUCER_IDS', ['producer id'], 10],
   ['SKIP_SESSION_EPOCHS', [' got client-n', 'copy n of'], 45],
+  ['SKIP_DELAYED_IDS', LOST_MESSAGE, 12],
   ['RETIRE_PACKET_IDS', LOST_MESSAGE, 576],
   ['CLAMP_CURSORS', ['cursor'], 6],
   ['DISTRUST_LINK_CHECKPOINTS', ['exact', 'complete'], 17],

@@ -249,7 +249,8 @@ export class QueueClients {
     await client.call({ ...CONSUME, queue: 'expiring' })
     // The first credit follows consume-ok, and a queue waits only briefly for it. A round trip to the leader shows that it has arrived.
     const declare = { ...DURABLE, queue: 'expiring', passive: true }
-    await client.call(declare)
+    // A predecessor whose node has died stays subscribed for a while, and takes its share of the messages.
+    while (((await client.call(declare)) as Method<'queue.declare-ok'>).consumerCount > 1) await this.#pause(BURST.everyMs)
     const marks: { readonly at: number; readonly ms: number }[] = []
     for (; client.isOpen && !this.#isStopped; await this.#pause(BURST.everyMs))
       marks.push({ at: this.#ledger.now(), ms: this.#world.nowMs })

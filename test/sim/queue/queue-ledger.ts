@@ -52,7 +52,7 @@ export interface Published extends Content {
   topic?: string
   /** Set by a restore that does not certainly include the message, until it is delivered again. */
   restored?: 'unknown' | 'erased' | undefined
-  /** A survivor may have the message both in its queue and as a dead letter, or may forward it again. */
+  /** A survivor may have the message both in its queue and as a dead letter, or may forward it again. A collected backup may do the first. */
   mayRepeat?: boolean
 }
 
@@ -153,9 +153,10 @@ export class QueueLedger {
         delivery.isRedelivered ||= !isKept(delivery.receivedAt)
         if (isUndone(delivery.end?.at ?? NEVER)) delivery.end = undefined
       }
-      message.mayRepeat = point.kind === 'survivor' && this.#mayBeMoving(message)
+      const mayBeLost = point.kind === 'survivor' && this.#mayBeMoving(message)
+      message.mayRepeat = mayBeLost || (point.kind === 'collected' && message.queue !== 'topic' && this.#mayBeMoving(message))
       if (isUndone(message.sentAt)) message.restored = 'erased'
-      else if (!isKept(message.confirmedAt) || message.mayRepeat) message.restored = 'unknown'
+      else if (!isKept(message.confirmedAt) || mayBeLost) message.restored = 'unknown'
     }
   }
 
