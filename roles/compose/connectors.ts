@@ -66,5 +66,5 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
   const changes = connectorChanges(connectors, (name, table) => service.set(name, table))
-  return { connectors, sites, changes, routes: [...connectorRoutes(service), ...connectorTypeRoutes(), ...linkRoutes(links)] }
+  return { connectors, sites, changes, routes: [() => connectorRoutes(service), connectorTypeRoutes, () => linkRoutes(links)] }
 }

@@ -8,7 +8,7 @@ import type { Ports } from '#base/port/ports'
 import type { Broker, ClusterDeps, Destinations, ProtocolFactory, TenantTable } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
-import type { ApiRoute } from '#contract/http/route'
+import { type ApiRoute, buildRoutes } from '#contract/http/route'
 import { type EngineService, storageRoutes } from '#engine'
 import type { ConfigFacts } from '#messaging'
 import { configEffects } from '#messaging'
@@ -72,7 +72,7 @@ export function composeMessaging(
   return {
     ...stack,
     components: [...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
-    routes: [...stack.routes, ...storageRoutes(nodes, engine), ...others.routes],
+    routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes],
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
       ...broker.shared.observers.systemValues.stats,

@@ -9,7 +9,7 @@ import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { Ingest } from '#contract/http/ingest'
 import type { ManagementApi } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
-import type { ApiRoute } from '#contract/http/route'
+import type { RouteSource } from '#contract/http/route'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engine'
 import type { ConfigFacts, TopicSettings } from '#messaging'
@@ -35,7 +35,7 @@ export interface Stack {
   /** The settings that decide how messages are stored. They start before the engine. */
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
-  readonly routes: readonly ApiRoute[]
+  readonly routes: readonly RouteSource[]
   readonly ingest: Ingest
   readonly registry: readonly RegistryRoute[]
   readonly management: ManagementApi | undefined
@@ -65,7 +65,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
     topics: topics.settings,
     settings: [broker.shared.messaging.views, topics.rollout, topics.settings, connectors.definitions, sites.definitions],
     components: [topics.handovers, ...broker.components, holds, connectors, sites, searches, topics.changes],
-    routes: [...broker.routes, ...topicRoutes(stored), ...topics.routes, ...routes],
+    routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,
     ingest: connectors.ingest,

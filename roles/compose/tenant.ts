@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes the instance that serves one tenant in this process. Everything that the stack gets here is confined to the tenant, and is
 // released when the instance stops.
+
 import { Alarms } from '#base/alarms'
+import { idleCache } from '#base/async/idle-cache'
 import type { Config } from '#base/config/schema'
 import { tenantConfig } from '#base/config/tenant-config'
 import { PlatformError } from '#base/error'
@@ -19,13 +21,16 @@ import {
 import type { AuditFeed, AuditRecorder } from '#contract/client/audit'
 import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
-import { routeName } from '#contract/http/route'
+import { buildRoutes, routeName } from '#contract/http/route'
 import type { EngineService } from '#engine'
 import type { MetaService } from '#meta'
-import { AllNodes, type TenantRoutes, type TenantRpc, withNodeSelector } from '#server'
+import { AllNodes, type TenantRoutes, type TenantRpc } from '#server'
 import { Node } from '../node.ts'
 import { tenantPorts } from '../wiring/tenant-ports.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
+
+/** The schemas of the admin routes are a large part of an instance's heap. */
+const ROUTES_IDLE_MS = 5_000
 
 /** What the node shares with its tenants. */
 export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'audit'> {
@@ -66,8 +71,10 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED })
   host.watchers.set(id, () => stack.topics.onTenantChanged())
   const components = [...stack.settings, ...stack.components]
-  const metered = stack.routes.map((route) => withMeteredReads(route, stack.broker.shared.scopes.http))
-  const routes = withNodeSelector(metered, nodes, ports.clock)
+  const routes = idleCache(ports.clock, ROUTES_IDLE_MS, () => {
+    const { http } = stack.broker.shared.scopes
+    return new Map(buildRoutes(stack.routes).map((route) => [routeName(route), withMeteredReads(route, http)]))
+  })
   const lifecycle = new Node(host.ports.clock, ports.logger)
   let stopping: Promise<void> | undefined
   const stop = async (): Promise<void> => {
@@ -83,7 +90,9 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     stack,
     quota,
     alarms,
-    routes: new Map(routes.map((route) => [routeName(route), route])),
+    get routes() {
+      return routes()
+    },
     start: async () => void (await lifecycle.start(components)),
     stop: () => (stopping ??= stop()),
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),

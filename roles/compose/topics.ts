@@ -101,10 +101,10 @@ export function composeTopics(
     handovers,
     changes,
     routes: [
-      ...topicSettingsRoutes(editor, estimator),
-      ...handoverRoutes(handovers),
-      explainRoute(settings, changes, factsOf),
-      ...changeRoutes(changes, estimator),
+      () => topicSettingsRoutes(editor, estimator),
+      () => handoverRoutes(handovers),
+      () => explainRoute(settings, changes, factsOf),
+      () => changeRoutes(changes, estimator),
     ],
   }
 }

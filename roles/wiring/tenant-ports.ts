@@ -67,11 +67,19 @@ const loggerOf = (logger: Logger, tenant: string): Logger => ({
   scope: (name) => loggerOf(logger.scope(name), tenant),
 })
 
+/** Longer delays end on a grid, so that the periodic tasks of many tenants share their wake-ups of the event loop. */
+const GRID = { fromMs: 250, stepMs: 50 } as const
+
+const alignedDelayMs = (clock: Clock, delayMs: number): number =>
+  delayMs < GRID.fromMs || !Number.isFinite(delayMs)
+    ? delayMs
+    : delayMs + Math.ceil(GRID.stepMs - ((clock.monotonic() + delayMs) % GRID.stepMs))
+
 const closableClock = (clock: Clock, isClosed: () => boolean): Clock => ({
   monotonic: () => clock.monotonic(),
   realtime: () => clock.realtime(),
   after: (delayMs, fire) =>
-    clock.after(delayMs, () => {
+    clock.after(alignedDelayMs(clock, delayMs), () => {
       if (!isClosed()) fire()
     }),
   endOfJob: (fire) => clock.endOfJob(fire),

@@ -11,7 +11,7 @@ import { defaultTenantConfig } from '#base/config/tenant-config'
 import type { TopicRow } from '#base/config/topic-table'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
-import type { ApiRoute } from '#contract/http/route'
+import type { RouteSource } from '#contract/http/route'
 import type { TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
@@ -46,7 +46,7 @@ export class Broker implements Component {
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
   /** The admin routes of the broker and of all protocols. */
-  readonly routes: readonly ApiRoute[]
+  readonly routes: readonly RouteSource[]
   /** Set while this node accepts links from edges. */
   linkServer: LinkServer | undefined
   /** The readers of messages other than the protocols' clients. */

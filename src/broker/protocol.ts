@@ -15,7 +15,7 @@ import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ManagementApi } from '#contract/http/management'
-import type { ApiRoute } from '#contract/http/route'
+import type { RouteSource } from '#contract/http/route'
 import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { View } from '#messaging'
@@ -59,7 +59,7 @@ export interface Protocol {
   readonly name: string
   /** Started in order before the listeners open, and stopped in reverse after the last connection has closed. */
   readonly components: readonly Component[]
-  readonly routes: readonly ApiRoute[]
+  readonly routes: readonly RouteSource[]
   /** The HTTP API of the protocol's original broker. Undefined when this process does not serve it. */
   readonly management?: ManagementApi | undefined
   /** Undefined when this process accepts no clients of the protocol. */

@@ -3,7 +3,7 @@
 
 import { LoopShare } from '#base/async/loop-share'
 import type { ReaderSource } from '#contract/client/message-readers'
-import type { ApiRoute } from '#contract/http/route'
+import type { RouteSource } from '#contract/http/route'
 import { TENANT } from '#contract/record/session'
 import { banRoutes } from '../admin/bans-admin.ts'
 import { clientRoutes } from '../admin/clients-admin.ts'
@@ -53,7 +53,7 @@ export function brokerRoutes(
   protocols: readonly Protocol[],
   otherReaders: readonly ReaderSource[],
   connections: ConnectionDirectory,
-): readonly ApiRoute[] {
+): readonly RouteSource[] {
   const { ports, nodes, topics, searches, meta, shared, managedSecurity: managed, config } = services
   const { clock } = ports
   const names = protocols.map(({ name }) => name)
@@ -65,24 +65,25 @@ export function brokerRoutes(
   const readers = [sharedReaders(nodes, shares), ...protocols.flatMap(({ readers }) => readers ?? [])]
   const file = () => securitySettings(config(), shared.scopes.security.claims.own)
   const previews = new AccessPreviews({ users: services.users, managed, security: shared.scopes.security, file })
+  const tree = new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })
   return [
     ...statsRoutes(new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))),
-    ...connectionRoutes(connections, [...names, LINK_PROTOCOL]),
+    () => connectionRoutes(connections, [...names, LINK_PROTOCOL]),
     sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))),
-    topicMetricsRoute(allTraffic),
-    topicTreeRoute(new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })),
+    () => topicMetricsRoute(allTraffic),
+    () => topicTreeRoute(tree),
     eventsRoute(nodes, events, clock),
-    ...messageRoutes(messages, searches, clock),
-    messageStatusRoute(store, clock, () => [...readers, ...otherReaders]),
-    seriesRoute(searches, clock),
-    ...retainedRoutes(meta, messages, clock),
-    ...delayedRoutes(delayed, meta.duties.clock),
-    ...moveRoutes(shared.moves),
-    ...schemaRoutes(schemas, guards, new LoopShare(clock)),
-    ...userRoutes(services.users, previews, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
-    ...ruleRoutes(managed, shared.scopes.security, file, previews),
-    ...anonymousRoutes(managed, previews),
-    ...banRoutes(managed, shared.scopes.security, clock),
+    () => messageRoutes(messages, searches, clock),
+    () => messageStatusRoute(store, clock, () => [...readers, ...otherReaders]),
+    () => seriesRoute(searches, clock),
+    () => retainedRoutes(meta, messages, clock),
+    () => delayedRoutes(delayed, meta.duties.clock),
+    () => moveRoutes(shared.moves),
+    () => schemaRoutes(schemas, guards, new LoopShare(clock)),
+    () => userRoutes(services.users, previews, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
+    () => ruleRoutes(managed, shared.scopes.security, file, previews),
+    () => anonymousRoutes(managed, previews),
+    () => banRoutes(managed, shared.scopes.security, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>
       sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, readers, sessionProtocol: name }) : [],
     ),
@@ -96,7 +97,7 @@ interface AllProtocols extends Pick<ClientDiagnosisDeps, 'connections' | 'inspec
 }
 
 /** The routes for sessions and their clients, and for diagnosis and traces, which extend to the other protocols. */
-function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: AllProtocols): readonly ApiRoute[] {
+function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: AllProtocols): readonly RouteSource[] {
   const { nodes, topics, meta, shared, managedSecurity: managed } = services
   const { clock } = services.ports
   const { store } = shared.messaging
@@ -119,11 +120,12 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
   const subscriptions = new SubscriptionList(TENANT, nodes, deps.reader, clients)
   all.readers.push(sessionReaders(subscriptions, deps.reader))
   const hasSession = async (clientId: string) => (await meta.findSession({ tenant: TENANT, clientId })) !== undefined
+  const diagnosis = new ClientDiagnosis({ ...all, clock, sessionCheck: check, hasSession })
   return [
-    ...clientRoutes(allClients, new LoopShare(clock)),
-    ...sessionRoutes(sessions, clock),
-    diagnosisRoute(new ClientDiagnosis({ ...all, clock, sessionCheck: check, hasSession }), all.names),
-    subscriptionRoute(subscriptions),
+    () => clientRoutes(allClients, new LoopShare(clock)),
+    () => sessionRoutes(sessions, clock),
+    () => diagnosisRoute(diagnosis, all.names),
+    () => subscriptionRoute(subscriptions),
     slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.observers.slowSubscriptions, deps.sessions))),
     traceRoute(nodes, shared.observers.traces, deps.traced, clock, all.names),
   ]

@@ -113,6 +113,12 @@ export interface ApiRoute extends Description {
   handle(request: RawRequest): Promise<unknown>
 }
 
+/** A function is called again whenever an idle tenant needs its routes, so it must register nothing and keep no state (D-2895). */
+export type RouteSource = ApiRoute | (() => ApiRoute | readonly ApiRoute[])
+
+export const buildRoutes = (sources: readonly RouteSource[]): readonly ApiRoute[] =>
+  sources.flatMap((source) => (typeof source === 'function' ? source() : source))
+
 /** 'GET /clients/{clientId}' */
 export const routeName = ({ method, path }: Pick<ApiRoute, 'method' | 'path'>): string => `${method.toUpperCase()} ${path}`
 

@@ -116,9 +116,9 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     routes: [
       ...kafkaTopicRoutes(topicDeps),
       ...kafkaViewRoutes(topicDeps),
-      kafkaProduceRoute(context, topics, produce),
-      ...kafkaGroupRoutes(groups.directory),
-      ...kafkaTransactionRoutes(transactions.cluster),
+      () => kafkaProduceRoute(context, topics, produce),
+      () => kafkaGroupRoutes(groups.directory),
+      () => kafkaTransactionRoutes(transactions.cluster),
       ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),
     ],
     frontend: servesKafka(context) ? createFrontend(context, brokers, audited, quotas, topics) : undefined,

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds AMQP's admin routes and queue metrics.
+
 import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import type { Protocol } from '#broker'
+import type { RouteSource } from '#contract/http/route'
 import { AmqpInspector } from './amqp-inspector.ts'
 import { bindingRoutes } from './bindings-admin.ts'
 import { Brokers } from './brokers.ts'
@@ -48,11 +50,16 @@ export function composeAdmin(
 ): Required<Pick<Protocol, 'components' | 'routes' | 'inspector'>> & { readonly services: AdminServices } {
   const deps: AdminDeps = { ...context, share: new LoopShare(context.ports.clock), imports: new Semaphore(1) }
   const rates = new QueueRates(deps.ports.clock, deps.nodes)
+  const sourcesOf = (create: (typeof ROUTES)[number]): readonly RouteSource[] => {
+    const build = () => [create(deps)].flat().map((one) => guarded(deps, one))
+    // These two register queries, which other nodes may call at any time.
+    return create === queueRoutes || create === consumerRoute ? build() : [build]
+  }
   return {
     services: { ...deps, rates, brokers: new Brokers(deps) },
     components: [new QueueMetrics(deps, rates)],
     inspector: new AmqpInspector(deps),
     // An import creates its virtual host.
-    routes: [...ROUTES.flatMap((create) => create(deps)).map((one) => guarded(deps, one)), importRoute(deps)],
+    routes: [...ROUTES.flatMap(sourcesOf), () => importRoute(deps)],
   }
 }

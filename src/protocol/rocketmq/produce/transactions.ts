@@ -20,6 +20,8 @@ import { expiryOf, type HalfMessage, HalfStore, type StoredTransaction, transact
 type Decision = 'committed' | 'aborted'
 
 const SWEEP_INTERVAL_MS = 1_000
+/** A tenant without producers or known transactions on this broker skips this many sweeps after each one. */
+const IDLE_SKIPS = 9
 const SWEEP_CONCURRENCY = 8
 /** How long the deciding broker has to finish a transaction before another one does. */
 const FINISH_TIMEOUT_MS = 15_000
@@ -38,6 +40,7 @@ export class Transactions implements Component {
   #open = { count: 0, bytes: 0 }
   /** Sizes of the half messages that are being written, by id. A sweep may not list them yet. */
   readonly #creating = new Map<string, number>()
+  #skipsLeft = 0
 
   constructor(context: RocketmqContext, writer: TopicWriter, telemetry: Telemetry) {
     const { ports, meta } = context
@@ -128,7 +131,10 @@ export class Transactions implements Component {
   }
 
   async #sweep(): Promise<void> {
+    const isIdle = this.#context.shared.quota !== undefined && this.#open.count === 0 && [...this.#telemetry.producers].length === 0
+    if (isIdle && this.#skipsLeft-- > 0) return
     const all = await this.#store.list()
+    this.#skipsLeft = IDLE_SKIPS
     const sizes = new Map(this.#creating)
     for (const { id, bytes } of all) sizes.set(id, bytes)
     this.#open = { count: sizes.size, bytes: [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0) }
