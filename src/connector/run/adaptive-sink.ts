@@ -16,9 +16,9 @@ const BYTES_PER_MS_MIN = 2
 const EXTENSION_TTL_MS = 600_000
 const CLOSE_MS_MAX = 5_000
 
-/** A sink without a `timeout` setting is local, and is opened as it is. */
+/** A sink without a `timeout` setting is opened as it is: it is local, or a link, which measures its own progress. */
 export function openAdaptive(type: SinkType, settings: unknown, services: SinkServices): Sink {
-  const { timeout } = settings as { readonly timeout?: number }
+  const { timeout } = (settings ?? {}) as { readonly timeout?: number }
   if (timeout === undefined) return type.open(settings, services)
   const open = (timeoutMs: number): Sink => type.open({ ...(settings as object), timeout: timeoutMs }, services)
   return new AdaptiveSink(services, { open, timeoutMs: timeout, mayShrink: type.deduplicatesBatches !== true })
