@@ -68,7 +68,7 @@ async function acquire(table: Record<string, unknown>, progress: object | undefi
 test('a changed filter keeps the backlog of a log that was created during a pause', async () => {
   const logs = [{ id: 1 }, { id: 2 }, { id: 3, topic: 'more' }].map((log) => ({ ...log, storage: 'segment' }))
   const confirm = async (asked: number[]) => new Map(asked.map((log) => [log, { kind: 'current', first: 0, end: 9 }]))
-  const store = { logs: () => logs, extent: () => ({ first: 0, end: 9 }), confirm }
+  const store = { logs: () => logs, logsOf: () => logs, extent: () => ({ first: 0, end: 9 }), confirm }
   const places = await acquire({ ...TABLE, filter: ['in', 'more'] }, { filters: ['in'], places: [[1, 5]] }, { store })
   assert.deepEqual(places, { 1: 5, 2: 0, 3: 9 })
 })

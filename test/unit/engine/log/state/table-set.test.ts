@@ -32,7 +32,7 @@ const CORRUPT = { code: ERROR_CODES.dataDamaged }
 
 /** A minimal queue: the positions of the batches that are not acknowledged yet. */
 class QueueTable implements ReplicatedTable<Position, Position> {
-  static readonly keyKind: string = '|'
+  static readonly keyKind: string = '}'
   static readonly commandKinds = [ACKNOWLEDGE]
   static readonly restore = 'withRecords'
   readonly range: KvRange
@@ -135,7 +135,7 @@ test('a table cannot take a key kind or a command kind that is in use', () => {
     return standaloneStripe({ storage: 'rocksdb', tableTypes: { ...TABLE_TYPES, queue } })
   }
   for (const keyKind of ['s', 'm']) assert.throws(() => plug(keyKind, ACKNOWLEDGE), /each key kind has one owner/)
-  for (const commandKind of [1, 4]) assert.throws(() => plug('|', commandKind), /each command kind has one owner/)
+  for (const commandKind of [1, 4]) assert.throws(() => plug('}', commandKind), /each command kind has one owner/)
 })
 
 test('a key has the restore policy of its table', () => {
