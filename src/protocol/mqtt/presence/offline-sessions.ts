@@ -35,6 +35,8 @@ interface Disconnect {
 const RETRY_MS = 1_000
 /** How long a will message may delay its client's next connection. */
 const WILL_WAIT_MS = 3_000
+/** How long the sessions of an earlier incarnation may delay the start of a standalone node. */
+const START_WAIT_MS = 10_000
 const DONE = Object.freeze({ kind: 'done' })
 /** The head start of the broker that closed or opened a session, before another node runs what is due. */
 const HEAD_START_MS = 10_000
@@ -95,8 +97,8 @@ export class OfflineSessions {
   async start(identity: BrokerIdentity): Promise<void> {
     this.#identity = identity
     const started = this.#duties.start()
-    // In a cluster, a will message's log may be unavailable until this node has started.
-    if (this.#cluster === undefined) await started
+    // A will message's log may be unavailable until this node has started: in a cluster, or during a split that it must finish.
+    if (this.#cluster === undefined) await Promise.race([started, waitAtMost(this.#clock, START_WAIT_MS, started)])
   }
 
   async stop(): Promise<void> {

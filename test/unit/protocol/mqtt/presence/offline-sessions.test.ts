@@ -36,10 +36,11 @@ interface Options {
   readonly earlier?: MetaNode
   readonly wallMs?: number
   readonly inCluster?: boolean
+  readonly starts?: boolean
 }
 
 /** Records operations on will messages and sessions in the order in which they start. */
-async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = {}) {
+async function setUp({ earlier, wallMs = NOW_MS, inCluster = false, starts = true }: Options = {}) {
   const node = earlier ?? (await createMetaNode())
   const scenario: string[] = []
   const clock = new ManualClock()
@@ -84,7 +85,7 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
     SILENT,
     inCluster ? { isFenced: () => false } : undefined,
   )
-  await offline.start(A)
+  if (starts) await offline.start(A)
   const open = async (will: Will | undefined, expirySeconds = EXPIRY_NEVER): Promise<Session> =>
     (await meta.openSession(opening('c', { will, expirySeconds }))).session
   /** Connects and disconnects the client, which starts any work that is due immediately. */
@@ -279,4 +280,17 @@ test('Q13 in a cluster DISCONNECT removes the will message immediately, since th
   assert.deepEqual(scenario, [])
   offline.dropWill(await open(willOf()))
   assert.deepEqual(scenario, ['take'])
+})
+
+test('a standalone node starts while the log of a will message is unavailable, and publishes it later', async () => {
+  const { scenario, offline, open, pass, commit } = await setUp({ starts: false })
+  await open(willOf())
+  const onStarted = mock.fn()
+  void offline.start({ ...A, bootEpoch: A.bootEpoch + 1 }).then(onStarted)
+  await pass(0)
+  assert.equal(onStarted.mock.callCount(), 0)
+  await pass(10_000)
+  assert.equal(onStarted.mock.callCount(), 1)
+  await commit()
+  assert.deepEqual(scenario, ['append', 'take', 'release'])
 })
