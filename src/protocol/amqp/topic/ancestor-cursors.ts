@@ -71,7 +71,7 @@ export class AncestorCursors {
       if (!(await this.#refresh(uid).catch(ignoreFailure))) await sleep(this.#deps.clock, LAGGING_POLL_MS)
   }
 
-  /** Of one target, or of the shared cursor. */
+  /** An undefined `uid` selects the shared cursor. */
   #barrierOf(uid: number | undefined): Barrier | undefined {
     const { lineage, topics, isForwarded } = this.#deps
     const position = (log: LogId): Position => {

@@ -125,8 +125,8 @@ test('a jump of the time expires no backlog during the hold', async () => {
     ...{ logger: { log() {} }, frame: { cluster: 'c' }, scopes: {}, counters: {}, bufferBytes: () => 1024 },
   }
   const lifetimes: number[] = []
-  const transfer = async (_route: number, _priority: number, batch: Buffer) => {
-    for (const message of decodeBatch(batch.subarray(4))) lifetimes.push((message as LinkMessage).lifetimeMs)
+  const transfer = async (_route: number, _priority: number, { head }: { head: Buffer }) => {
+    for (const message of decodeBatch(head.subarray(4))) lifetimes.push((message as LinkMessage).lifetimeMs)
     return {}
   }
   const session = () => ({ connection: { transfer }, peer: 'hub' })

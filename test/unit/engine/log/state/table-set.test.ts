@@ -125,7 +125,7 @@ test('the decoders of a table validate forwarded commands and snapshot rows', as
   machine.validateProposal(acknowledge(1))
   assert.throws(() => machine.validateProposal(encodeControl(ACKNOWLEDGE, Buffer.of(1))), CORRUPT)
   assert.throws(() => standaloneStripe({ storage: 'rocksdb' }).machine.validateProposal(acknowledge(1)), /unknown control record kind 200/)
-  const chunks = encodePairs(Readable.from([[{ key: Buffer.from('|abc'), value: Buffer.alloc(0) }]]))
+  const chunks = encodePairs(Readable.from([[{ key: Buffer.from('}abc'), value: Buffer.alloc(0) }]]))
   await assert.rejects(buffer(machine.validateSnapshot({ index: 1, formatVersion: 1, chunks })), /integer has 3 bytes/)
 })
 
