@@ -38,7 +38,8 @@ it('topics are routed, limited for offline sessions and replicated as released',
   const answersOf = (router: ShardRouter, counts: ReplicaCounts) => {
     router.forceDurable('reader', ['b/#'])
     const routes = TOPICS.map((topic) => [
-      router.policyOf(topic),
+      // Release 0.2.0 has no ordering keys.
+      { isOrdered: false, ...router.policyOf(topic) },
       router.offlineLimit(topic),
       router.schemaOf(topic),
       router.maxQosOf(`${topic}/#`),
