@@ -39,7 +39,7 @@ it('topics are routed, limited for offline sessions and replicated as released',
     router.forceDurable('reader', ['b/#'])
     const routes = TOPICS.map((topic) => [
       // Release 0.2.0 has no ordering keys.
-      { isOrdered: false, ...router.policyOf(topic) },
+      { isOrdered: false, ...(router.policyOf(topic) as object) },
       router.offlineLimit(topic),
       router.schemaOf(topic),
       router.maxQosOf(`${topic}/#`),

@@ -63,7 +63,7 @@ describe('the reference of configuration keys', () => {
   it('has [[topic]] examples that load together', () => {
     const rows = sections.find(({ header }) => header === '[[topic]]')?.rows ?? []
     // The archive keys conflict with memory storage and with max_bytes, and order_by with the independent model.
-    const lines = rows.filter(({ name }) => !['archive', 'keep_local', 'order_by'].includes(name)).map(({ line }) => line)
+    const lines = rows.filter(({ name }) => name !== 'archive' && name !== 'keep_local' && name !== 'order_by').map(({ line }) => line)
     const ordered = rows.filter(({ name }) => name === 'filter' || name === 'order_by').map(({ line }) => line)
     assert.deepEqual(load(['[[topic]]', ...ordered].join('\n')).config.topic[0]?.orderBy, [2, 4])
     const placement = {
