@@ -8,6 +8,10 @@ import { PREVIOUS_RELEASE } from '#contract/client/cluster/finalization'
 
 /** 'list[].name' is a key of the tables in a list. A test compares these paths with the schema of that release. */
 export const ADDED_KEYS: readonly string[] = [
+  'archive[].bucketKey',
+  'archive[].encryption',
+  'archive[].kmsKeyId',
+  'archive[].nodeRole',
   'cluster.finalize_after',
   'engine.retention.change_hold',
   'security.kafka_acl_scope',

@@ -50,13 +50,14 @@ function confinedPorts({ sources, backends }: Ports, hosts: () => readonly strin
 }
 
 const refuse = (): never => {
-  throw new PlatformError(ERROR_CODES.notPermitted, "a tenant cannot use the cluster's archives")
+  throw new PlatformError(ERROR_CODES.notPermitted, "a tenant cannot use the cluster's archives or the node's role")
 }
 
 /** What the S3 sink needs. */
 const confinedBackends = (backends: Backends, dialer: Dialer): Backends => ({
   web: (authority) => backends.web(authority, dialer),
   digest: (algorithm, parts) => backends.digest(algorithm, parts),
+  nodeRole: refuse,
   sql: refuse,
   redis: refuse,
   directory: refuse,

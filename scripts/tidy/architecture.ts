@@ -310,6 +310,8 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   amqplib: ['src/connector/sink/rabbitmq/'],
   mongodb: ['src/connector/sink/mongodb/'],
   'hyparquet-writer': ['src/connector/sink/files/'],
+  '@aws-sdk/credential-provider-http': ['src/runtime/backend/aws-role.ts'],
+  '@smithy/credential-provider-imds': ['src/runtime/backend/aws-role.ts'],
   ldapts: ['src/runtime/source/'],
   '@node-rs/bcrypt': ['src/runtime/node-hashing.ts'],
   '@node-rs/argon2': ['src/runtime/node-hashing.ts'],

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Validates the credential settings that S3 archives and the S3 sink share: an access key, or a web identity.
+// Validates the credential settings that S3 archives and the S3 sink share: an access key, a web identity, or the node's role.
 import type { Conflict } from './config/config-error.ts'
+
+/** Where the node's own role comes from: EC2's instance metadata, or the agent of EKS Pod Identity or ECS. */
+export const ROLE_SOURCES = ['instance', 'container'] as const
+export type RoleSource = (typeof ROLE_SOURCES)[number]
 
 const KEY_SETTINGS = ['access_key', 'secret_key', 'session_token'] as const
 const ROLE_SETTINGS = ['role_arn', 'sts_url'] as const
 
-type CredentialSetting = (typeof KEY_SETTINGS | typeof ROLE_SETTINGS)[number] | 'web_identity_token_file'
+type CredentialSetting = (typeof KEY_SETTINGS | typeof ROLE_SETTINGS)[number] | 'web_identity_token_file' | 'node_role'
 
 export const isAmazonHost = (host: string): boolean => /\.amazonaws\.com(\.cn)?$/.test(host)
 
@@ -17,9 +21,11 @@ export function checkS3Credentials(isSet: (key: CredentialSetting) => boolean, u
   const missing = (keys: readonly CredentialSetting[], expected: string) =>
     keys.filter((key) => !isSet(key)).map((path) => ({ path, expected }))
   const unwanted = (keys: readonly CredentialSetting[], expected: string) => keys.filter(isSet).map((path) => ({ path, expected }))
+  if (isSet('node_role'))
+    return unwanted([...KEY_SETTINGS, ...ROLE_SETTINGS, 'web_identity_token_file'], 'no value together with node_role')
   if (!isSet('web_identity_token_file')) {
     return [
-      ...missing(['access_key', 'secret_key'], 'a value, which type = "s3" needs unless web_identity_token_file is set'),
+      ...missing(['access_key', 'secret_key'], 'a value, which type = "s3" needs unless node_role or web_identity_token_file is set'),
       ...unwanted(ROLE_SETTINGS, 'web_identity_token_file as well'),
     ]
   }

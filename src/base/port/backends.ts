@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // I/O for archive backends: directories, HTTP servers and databases. Aborted calls end as soon as the system allows.
+import type { RoleSource } from '../s3-credentials.ts'
 import type { Dialer } from './dialer.ts'
 
 export interface DirectoryEntry {
@@ -100,6 +101,13 @@ export interface RedisConnection extends DatabaseConnection {
   send(command: readonly (string | Buffer)[]): Promise<unknown>
 }
 
+export interface TemporaryKey {
+  readonly accessKey: string
+  readonly secretKey: string
+  readonly sessionToken: string
+  readonly expiresAtMs: number
+}
+
 /** A database connection lasts until `lifetime` is aborted. Drivers load on first use; a missing one rejects with platformUnsupported. */
 export interface Backends {
   /** PostgreSQL, MySQL or MariaDB, by the scheme of the URL. */
@@ -107,6 +115,8 @@ export interface Backends {
   redis(address: DatabaseAddress, lifetime: AbortSignal): Promise<RedisConnection>
   /** `authority` is a CA certificate in PEM; undefined uses the Node.js defaults. */
   web(authority: string | undefined, dialer?: Dialer): WebClient
+  /** Fetches credentials of the node's IAM role, without caching. Rejects with a PlatformError only if an operator has to act. */
+  nodeRole(source: RoleSource): Promise<TemporaryKey>
   /** Hashes input of any size without blocking the event loop. */
   digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer>
   /** Performs no I/O. */

@@ -33,6 +33,7 @@ export function checkConfinement(table: Table, allowed: AllowedHosts): void {
     ...(table['web_identity_token_file'] === undefined
       ? []
       : ["web_identity_token_file: a tenant's connector cannot read the node's files"]),
+    ...(table['node_role'] === undefined ? [] : ["node_role: a tenant's connector cannot use the node's role"]),
     ...(stringsIn(table['filter']).includes(AUDIT_FILTER) ? ["filter: a tenant's connector cannot export the cluster's audit log"] : []),
     ...Object.keys(table)
       .filter((key) => stringsIn(table[key]).some(hasReference))

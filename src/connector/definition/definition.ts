@@ -21,6 +21,7 @@ import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { checkConfinement } from './confinement.ts'
 import { compileExpressions, type Expressions } from './expressions.ts'
+import { roleRefusal } from './role-grant.ts'
 import { resolveTable, type SecretStores, stringsIn } from './secrets.ts'
 import { formatSettingError, settingErrorsIn } from './setting-error.ts'
 import { templateDefects } from './template-defects.ts'
@@ -162,6 +163,8 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   const { success, data, error } = schema.safeParse(resolved)
   if (!success)
     throw new PlatformError(ERROR_CODES.configInvalid, redact(settingErrorsIn(error, schema, resolved).map(formatSettingError).join('; ')))
+  const refusal = roleRefusal(data, places.environment)
+  if (refusal !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, redact(refusal))
   const own = kind.schema.shape
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
   const { filter = [], decode, each, where, set = {} } = data as Partial<z.output<typeof SINK_SCHEMA>>

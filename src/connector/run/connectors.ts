@@ -14,6 +14,7 @@ import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import { PREVIOUS_RELEASE } from '#contract/client/cluster/finalization'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -216,6 +217,13 @@ export class Connectors implements Component {
   /** Shown at once, whereas alarms wait. */
   warnings(): readonly string[] {
     return [...this.#problems(configurationProblems), ...this.#problems(lagProblems)]
+  }
+
+  rollbackRisks(): readonly string[] {
+    return [...this.#known].flatMap(([name, { table }]) => {
+      const added = sinkTypeOf(String(table['type']))?.addedSettings?.filter((key) => table[key] !== undefined) ?? []
+      return added.length === 0 ? [] : `${PREVIOUS_RELEASE} rejects the connector '${name}' while it has ${added.join(', ')}`
+    })
   }
 
   reportAlarms(alarms: Alarms): void {

@@ -198,6 +198,8 @@ export interface SinkType<Settings = unknown> {
   readonly deduplicatesBatches?: boolean
   /** The defaults of release 0.2.0 that have changed since. Its connectors keep them. */
   readonly earlierDefaults?: Readonly<Record<string, unknown>>
+  /** The settings that release 0.2.0 rejects. */
+  readonly addedSettings?: readonly string[]
   batch(settings: Settings): BatchSize
   /** Connects to nothing: `reach` and the first write do. */
   open(settings: Settings, services: SinkServices): Sink

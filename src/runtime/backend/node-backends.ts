@@ -9,6 +9,7 @@ import { Semaphore } from '#base/async/semaphore'
 import type { Backends, DatabaseAddress, ExternalDirectory, SqlConnection, WebClient } from '#base/port/backends'
 import type { Dialer } from '#base/port/dialer'
 import { connectSql } from '../sql/connect-sql.ts'
+import { fetchNodeRole } from './aws-role.ts'
 import { NodeDirectory } from './node-directory.ts'
 import { NodeWebClient } from './node-web-client.ts'
 import { connectRedis } from './redis-connection.ts'
@@ -27,6 +28,7 @@ export class NodeBackends implements Backends {
   readonly #directories = new Map<string, ExternalDirectory>()
 
   readonly redis = connectRedis
+  readonly nodeRole = fetchNodeRole
 
   sql(address: DatabaseAddress, lifetime: AbortSignal): Promise<SqlConnection> {
     return connectSql(address, lifetime, { isWriter: true, createSocket: () => new Socket() })

@@ -7,11 +7,14 @@ import type { PlatformError } from '#base/error'
 import type { WebClient, WebResponse } from '#base/port/backends'
 import type { FileReader } from '#base/port/file-reader'
 import { amazonEndpoint, isAmazonHost } from '#base/s3-credentials'
+import { ENCRYPTION_HEADER, encryptionHeaders, type S3Encryption } from '#base/s3-encryption'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
 import { redactor } from '#base/secret/redaction'
-import type { ArchiveLocation, BackendDeps, Transfer } from '../backend.ts'
+import { type ArchiveLocation, type BackendDeps, misconfigured, type Transfer } from '../backend.ts'
+import { keyOfNodeRole, type NodeRole } from './node-role.ts'
 import { codeOf, s3ErrorOf } from './s3-error.ts'
-import { type WebIdentity, WebIdentityCredentials } from './web-identity.ts'
+import { TemporaryCredentials } from './temporary-credentials.ts'
+import { assumeRole, type WebIdentity } from './web-identity.ts'
 
 export interface BucketRequest {
   readonly method: 'GET' | 'PUT' | 'DELETE'
@@ -32,7 +35,8 @@ export interface BucketAddress {
   readonly name: string
   /** Base URL of object keys, without a trailing '/'. */
   readonly url: string
-  readonly key: S3Key | WebIdentity
+  readonly key: S3Key | WebIdentity | NodeRole
+  readonly encryption: S3Encryption
   /** CA certificates in PEM; undefined for the Node.js defaults. */
   readonly authority: string | undefined
 }
@@ -53,29 +57,39 @@ export function archiveAddress(location: ArchiveLocation, files: FileReader): Bu
     webIdentityTokenFile === undefined
       ? { accessKey, secretKey, sessionToken, region }
       : { readToken: () => files.read(webIdentityTokenFile), roleArn, stsUrl, region }
-  return { name: bucket, url, key, authority }
+  const role = location.nodeRole && { source: location.nodeRole, region }
+  return { name: bucket, url, key: role ?? key, encryption: location, authority }
+}
+
+function credentialsOf(ports: BucketPorts, client: WebClient, key: BucketAddress['key']): S3Key | TemporaryCredentials {
+  if ('accessKey' in key) return key
+  return new TemporaryCredentials(ports.clock, () => ('source' in key ? keyOfNodeRole(ports, key) : assumeRole(ports.clock, client, key)))
 }
 
 export class Bucket {
   readonly #ports: BucketPorts
   readonly #address: BucketAddress
   readonly #client: WebClient
-  readonly #credentials: S3Key | WebIdentityCredentials
+  readonly #credentials: S3Key | TemporaryCredentials
   readonly #slots = new Semaphore(REQUESTS_MAX)
 
   constructor(ports: BucketPorts, address: BucketAddress) {
     this.#ports = ports
     this.#address = address
     this.#client = ports.backends.web(address.authority)
-    this.#credentials = 'readToken' in address.key ? new WebIdentityCredentials(ports.clock, this.#client, address.key) : address.key
+    this.#credentials = credentialsOf(ports, this.#client, address.key)
   }
 
   /** Rejects with configInvalid when an operator has to act. */
   async put(key: string, contentType: string, body: readonly Buffer[], transfer: Transfer): Promise<void> {
-    const response = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType }, body }, transfer)
-    // S3 acknowledges with an ETag and no body. A web page may have an ETag too.
+    const encryption = encryptionHeaders(this.#address.encryption)
+    const response = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType, ...encryption }, body }, transfer)
+    // S3 acknowledges with an ETag and no body. A web page may have an ETag too. With SSE-KMS it is not the MD5, so it is not compared.
     if (response.status !== 200 || response.headers['etag'] === undefined || response.body.toString().trim() !== '')
       throw this.errorOf(response)
+    const wanted = encryption[ENCRYPTION_HEADER]
+    if (wanted !== undefined && response.headers[ENCRYPTION_HEADER] !== wanted)
+      throw misconfigured(`the server has stored ${key} without confirming ${wanted} encryption: enable it there, or unset encryption`)
   }
 
   /** Resolves for any HTTP status. Uploads carry two digests, because some servers ignore the SHA-256 and Object Lock requires the MD5. */
@@ -104,9 +118,9 @@ export class Bucket {
   /** Temporary credentials may be revoked before they expire, so a rejected request is repeated once with new ones. */
   async #withCredentials(send: (key: S3Key) => Promise<WebResponse>, signal: AbortSignal, mayRetry = true): Promise<WebResponse> {
     const credentials = this.#credentials
-    if (!(credentials instanceof WebIdentityCredentials)) return await send(credentials)
+    if (!(credentials instanceof TemporaryCredentials)) return await send(credentials)
     const key = await untilAborted(signal, credentials.key())
-    const response = await send(key)
+    const response = await send({ ...key, region: this.#address.key.region })
     if (response.status < 400) return response
     if (mayRetry && ([401, 403].includes(response.status) || /Token/.test(codeOf(response)))) {
       credentials.discard(key)

@@ -38,7 +38,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
 
 /** Corruption, a delay or a disconnect in transit, or a conflicting request. Servers send most of these with status 400. */
 const TRANSIENT_CODES =
-  /^(BadDigest|CrcMismatch|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|ExpiredRequest|ClientDisconnect|ConnectionClosedByRequester|OperationAborted|InternalError)$/
+  /^(BadDigest|CrcMismatch|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|ExpiredRequest|ClientDisconnect|ConnectionClosedByRequester|OperationAborted|InternalError|KMS\.(KMSInternal|DependencyTimeout|KeyUnavailable)Exception)$/
 /** A timeout, a conflict, and a proxy's status for a broken connection. */
 const TRANSIENT_STATUSES: readonly number[] = [408, 409, 499]
 const THROTTLING_CODES = /SlowDown|Throttl|RequestLimitExceeded|TooManyRequests/
@@ -72,5 +72,7 @@ export function s3ErrorOf(response: WebResponse, context: RequestContext): Platf
     return unreachable(`the server did not take the request this time ${detail}`)
   if (code === 'NoSuchBucket') return misconfigured(`there is no bucket ${context.bucket}: create it ${detail}`)
   if (code === '') return misconfigured(`this is not an S3 response: check url and addressing ${detail}`)
+  if (code.startsWith('KMS.') || (code === 'AccessDenied' && /\bkms:/.test(xml)))
+    return misconfigured(`the KMS key must be enabled, in the bucket's region, and allow kms:GenerateDataKey and kms:Decrypt ${detail}`)
   return misconfigured(`${ADVICE.get(code) ?? 'the server refuses'} ${detail}`)
 }

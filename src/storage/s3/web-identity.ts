@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Exchanges an OIDC token for temporary S3 credentials (STS AssumeRoleWithWebIdentity), and renews them before they expire.
+// Exchanges an OIDC token for temporary S3 credentials (STS AssumeRoleWithWebIdentity).
 import { messageOf, type PlatformError } from '#base/error'
-import type { WebClient, WebResponse } from '#base/port/backends'
+import type { TemporaryKey, WebClient, WebResponse } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
 import { amazonEndpoint } from '#base/s3-credentials'
-import type { S3Key } from '#base/s3-signature'
 import { redactor } from '#base/secret/redaction'
 import { secretOfFile } from '#base/secret/reference'
 import { parseRfc3339 } from '#base/text/rfc3339'
@@ -21,97 +20,47 @@ export interface WebIdentity {
   readonly stsUrl: string | undefined
 }
 
-interface Session {
-  readonly key: S3Key
-  readonly expiresAtMs: number
-  renewAtMs: number
-}
-
 const TIMEOUT_MS = 10_000
-const RENEWAL_RETRY_MS = 10_000
-/** Credentials are not used this close to their expiry. */
-const EXPIRY_MARGIN_MS = 60_000
 const RESPONSE_BYTES_MAX = 256 * 1024
 /** STS sends these with status 400. The platform replaces an expired token by itself. */
 const TRANSIENT_CODES = /^(IDPCommunicationError|Throttling|RequestLimitExceeded|ExpiredToken)/
 
-export class WebIdentityCredentials {
-  readonly #clock: Clock
-  readonly #client: WebClient
-  readonly #identity: WebIdentity
-  #session: Session | undefined
-  #exchange: Promise<S3Key> | undefined
+export async function assumeRole(clock: Clock, client: WebClient, identity: WebIdentity): Promise<TemporaryKey> {
+  const token = await identity
+    .readToken()
+    .then(secretOfFile, (error) => Promise.reject(misconfigured(`web_identity_token_file: ${messageOf(error)}`)))
+  if (token === '') throw misconfigured('web_identity_token_file is empty')
+  const response = await post(clock, client, identity, token)
+  const xml = response.body.toString()
+  const field = (name: string): string => elementOf(xml, name)?.trim() ?? ''
+  const key = { accessKey: field('AccessKeyId'), secretKey: field('SecretAccessKey'), sessionToken: field('SessionToken') }
+  const expiresAtMs = parseRfc3339(field('Expiration'))
+  if (response.status !== 200 || expiresAtMs === undefined || Object.values(key).includes(''))
+    throw stsErrorOf({ ...response, body: Buffer.from(redactor([token])(xml)) })
+  return { ...key, expiresAtMs }
+}
 
-  constructor(clock: Clock, client: WebClient, identity: WebIdentity) {
-    this.#clock = clock
-    this.#client = client
-    this.#identity = identity
-  }
-
-  /** Credentials are renewed in the background after half their lifetime, so a short STS outage delays no request. */
-  async key(): Promise<S3Key> {
-    const session = this.#session
-    const nowMs = this.#clock.realtime()
-    if (session === undefined || nowMs >= session.expiresAtMs - EXPIRY_MARGIN_MS) return await this.#renew()
-    if (nowMs >= session.renewAtMs) {
-      session.renewAtMs = nowMs + RENEWAL_RETRY_MS
-      // A persistent failure reaches the caller once the session has expired.
-      this.#renew().catch(() => undefined)
-    }
-    return session.key
-  }
-
-  /** Forgets a key that S3 has rejected. */
-  discard(key: S3Key): void {
-    if (this.#session?.key === key) this.#session = undefined
-  }
-
-  #renew(): Promise<S3Key> {
-    this.#exchange ??= this.#assumeRole().finally(() => {
-      this.#exchange = undefined
-    })
-    return this.#exchange
-  }
-
-  async #assumeRole(): Promise<S3Key> {
-    const { readToken, region } = this.#identity
-    const token = await readToken().then(secretOfFile, (error) =>
-      Promise.reject(misconfigured(`web_identity_token_file: ${messageOf(error)}`)),
-    )
-    if (token === '') throw misconfigured('web_identity_token_file is empty')
-    const response = await this.#post(token)
-    const xml = response.body.toString()
-    const field = (name: string): string => elementOf(xml, name)?.trim() ?? ''
-    const key = { accessKey: field('AccessKeyId'), secretKey: field('SecretAccessKey'), sessionToken: field('SessionToken'), region }
-    const expiresAtMs = parseRfc3339(field('Expiration'))
-    if (response.status !== 200 || expiresAtMs === undefined || Object.values(key).includes(''))
-      throw stsErrorOf({ ...response, body: Buffer.from(redactor([token])(xml)) })
-    this.#session = { key, expiresAtMs, renewAtMs: (this.#clock.realtime() + expiresAtMs) / 2 }
-    return key
-  }
-
-  /** The request is unsigned: the token authenticates it. */
-  async #post(token: string): Promise<WebResponse> {
-    const { roleArn, region, stsUrl = amazonEndpoint('sts', region) } = this.#identity
-    const url = new URL(stsUrl)
-    const form = new URLSearchParams({
-      Action: 'AssumeRoleWithWebIdentity',
-      Version: '2011-06-15',
-      RoleSessionName: 'robustmq',
-      WebIdentityToken: token,
-      ...(roleArn !== undefined && { RoleArn: roleArn }),
-    })
-    const body = Buffer.from(form.toString())
-    const headers = { 'content-type': 'application/x-www-form-urlencoded', 'content-length': String(body.length) }
-    const call = new AbortController()
-    const timer = this.#clock.after(TIMEOUT_MS, () => call.abort())
-    try {
-      return await this.#client.send({ method: 'POST', url, headers, body: [body], answerBytesMax: RESPONSE_BYTES_MAX }, call.signal)
-    } catch (error) {
-      throw unreachable(`STS at ${url.origin}: ${call.signal.aborted ? `no answer within ${TIMEOUT_MS} ms` : messageOf(error)}`)
-    } finally {
-      timer.cancel()
-    }
+/** The request is unsigned: the token authenticates it. */
+async function post(clock: Clock, client: WebClient, identity: WebIdentity, token: string): Promise<WebResponse> {
+  const { roleArn, region, stsUrl = amazonEndpoint('sts', region) } = identity
+  const url = new URL(stsUrl)
+  const form = new URLSearchParams({
+    Action: 'AssumeRoleWithWebIdentity',
+    Version: '2011-06-15',
+    RoleSessionName: 'robustmq',
+    WebIdentityToken: token,
+    ...(roleArn !== undefined && { RoleArn: roleArn }),
+  })
+  const body = Buffer.from(form.toString())
+  const headers = { 'content-type': 'application/x-www-form-urlencoded', 'content-length': String(body.length) }
+  const call = new AbortController()
+  const timer = clock.after(TIMEOUT_MS, () => call.abort())
+  try {
+    return await client.send({ method: 'POST', url, headers, body: [body], answerBytesMax: RESPONSE_BYTES_MAX }, call.signal)
+  } catch (error) {
+    throw unreachable(`STS at ${url.origin}: ${call.signal.aborted ? `no answer within ${TIMEOUT_MS} ms` : messageOf(error)}`)
+  } finally {
+    timer.cancel()
   }
 }
 

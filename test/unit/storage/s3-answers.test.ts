@@ -166,3 +166,25 @@ test('a server with a private certificate is trusted only through the ca setting
   await failure(openStore(context, table).list(''), 'configInvalid', /certificate/)
   assert.deepEqual(await openStore(context, { ...table, ca: authority.cert }).list(''), [])
 })
+
+test('uploads ask for encryption in signed headers, and reads do not', async (context) => {
+  const sse = 'x-amz-server-side-encryption'
+  const table = { encryption: 'SSE-KMS', kms_key_id: 'alias/plant', bucket_key: false }
+  const answers = [answer(200, '', { etag: '"no-md5"', [sse]: 'aws:kms' }), answer(206, 'x', { 'content-range': 'bytes 0-0/1' })]
+  const { requests, store } = scripted(context, answers, table)
+  await store.put('a', [Buffer.from('x')])
+  await store.read('a', FIRST)
+  assert.deepEqual(
+    requests.map(({ headers }) => Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith(sse)))),
+    [{ [sse]: 'aws:kms', [`${sse}-aws-kms-key-id`]: 'alias/plant', [`${sse}-bucket-key-enabled`]: 'false' }, {}],
+  )
+  assert.match(requests[0]?.headers['authorization'] ?? '', /encryption;.*kms-key-id;.*bucket-key-enabled,/)
+})
+
+test('encryption that is incomplete, ignored or denied is an error', async (context) => {
+  const put = (response: WebResponse) => scripted(context, [response], { encryption: 'sse-s3' }).store.put('a', [Buffer.from('x')])
+  await failure(put(answer(200, '', { etag: '"1"' })), 'configInvalid', /stored a without confirming AES256/)
+  await failure(put(error(400, 'KMS.DisabledException')), 'configInvalid', /KMS key must be enabled/)
+  await failure(put(error(403, 'AccessDenied', '<Message>may not kms:Decrypt</Message>')), 'configInvalid', /kms:GenerateDataKey/)
+  assert.throws(() => scripted(context, [], { kms_key_id: 'alias/plant' }), /kms_key_id.*sse-kms/s)
+})

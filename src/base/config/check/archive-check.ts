@@ -2,6 +2,7 @@
 // Validates [[archive]] tables and the topics that refer to them.
 import { isLinkLocal } from '../../ip-network.ts'
 import { checkS3Credentials } from '../../s3-credentials.ts'
+import { checkS3Encryption } from '../../s3-encryption.ts'
 import { hasReference } from '../../secret/reference.ts'
 import { hostUrls } from '../../text/host-urls.ts'
 import type { Conflict } from '../config-error.ts'
@@ -37,6 +38,10 @@ const TYPES: Readonly<Record<ArchiveType, TypeRules>> = {
       'webIdentityTokenFile',
       'roleArn',
       'stsUrl',
+      'nodeRole',
+      'encryption',
+      'kmsKeyId',
+      'bucketKey',
     ],
     schemes: ['https', 'http'],
   },
@@ -116,7 +121,7 @@ function checkKeys(row: ArchiveRow): readonly Conflict[] {
   const lacksEndpoint = row.type === 's3' && row.url === undefined && row.region === undefined
   return [
     ...missing.map((key) => ({ path: snakeCase(key), expected: `a value, which type = "${row.type}" needs` })),
-    ...(row.type === 's3' ? checkS3Credentials((key) => given.includes(key), row.url) : []),
+    ...(row.type === 's3' ? [...checkS3Credentials((key) => given.includes(key), row.url), ...checkS3Encryption(row)] : []),
     ...foreign.map((key) => ({ path: snakeCase(key), expected: `no such key here: ${takes}` })),
     ...(lacksEndpoint ? [{ path: 'url', expected: 'the address of the server, or for Amazon a region' }] : []),
   ]

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [[archive]], and the [[topic]] keys that refer to an archive.
 
-import { type Column, choice, duration, optional, size, tables, text } from '../key.ts'
+import { ROLE_SOURCES } from '../../s3-credentials.ts'
+import { ENCRYPTION_MODES, KMS_KEY_ID } from '../../s3-encryption.ts'
+import { boolean, type Column, choice, duration, optional, size, tables, text } from '../key.ts'
 import { secret } from '../secret-key.ts'
 import { canonicalName } from '../text/normalize.ts'
 import { DIRECTORY, FILE } from '../text/path-and-host.ts'
@@ -138,6 +140,33 @@ export const ARCHIVES = tables(
       'https://sts.eu-central-1.amazonaws.com',
       's3: STS endpoint for web_identity_token_file. Default for an AWS bucket: the endpoint of its region.',
       { isPublicUrl: true },
+    ),
+    nodeRole: optional(
+      choice({
+        example: 'container',
+        values: ROLE_SOURCES,
+        text: 's3: use the IAM role of the EC2 "instance", or of the "container" with EKS Pod Identity or ECS. Replaces access_key and secret_key.',
+      }),
+    ),
+    encryption: optional(
+      choice({
+        example: 'sse-kms',
+        values: ENCRYPTION_MODES,
+        text: "s3: server-side encryption of new objects. Default: the bucket's setting.",
+      }),
+    ),
+    kmsKeyId: optional(
+      text({
+        example: 'alias/robustmq',
+        ...KMS_KEY_ID,
+        text: 's3: the key for "sse-kms". Default on AWS: the managed key aws/s3.',
+      }),
+    ),
+    bucketKey: optional(
+      boolean({
+        example: true,
+        text: 's3: whether "sse-kms" uses an S3 Bucket Key, which saves requests to KMS. Default: the setting of the bucket.',
+      }),
     ),
     password: credential('${env:ARCHIVE_PASSWORD}', 'Databases: password of the user in url. Needs no percent-encoding here.'),
     table: optional(

@@ -5,7 +5,8 @@ import { z } from 'zod'
 import { ProgressTimeout } from '#base/async/progress-timeout'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { checkS3Credentials } from '#base/s3-credentials'
+import { checkS3Credentials, ROLE_SOURCES } from '#base/s3-credentials'
+import { checkS3Encryption, ENCRYPTION_MODES, KMS_KEY_ID, type S3Encryption } from '#base/s3-encryption'
 import { regionOfHost } from '#base/s3-signature'
 import { Bucket, type BucketAddress } from '#storage'
 import { recordJson } from '../record-json.ts'
@@ -24,7 +25,7 @@ const SCHEMA = z.strictObject({
     .string()
     .min(1)
     .optional()
-    .describe('Access key id. Required without web_identity_token_file.')
+    .describe('Access key id. Required without node_role or web_identity_token_file.')
     .meta({ examples: ['AKIAEXAMPLE'] }),
   secret_key: z
     .string()
@@ -43,6 +44,13 @@ const SCHEMA = z.strictObject({
     .optional()
     .describe('STS endpoint. Default for an AWS bucket: the endpoint of its region.'),
   region: z.string().min(1).optional().describe('Region of the bucket. By default taken from an AWS URL, otherwise us-east-1.'),
+  node_role: z
+    .enum(ROLE_SOURCES)
+    .optional()
+    .describe("Use the node's IAM role. The variable CONNECTOR_ROLE_URLS of the nodes must list url."),
+  encryption: z.enum(ENCRYPTION_MODES).optional().describe("Server-side encryption. Default: the bucket's setting."),
+  kms_key_id: z.string().regex(KMS_KEY_ID.pattern, `expected ${KMS_KEY_ID.expected}`).optional().describe('The key for sse-kms.'),
+  bucket_key: z.boolean().optional().describe("Whether sse-kms uses an S3 Bucket Key. Default: the bucket's setting."),
   format: FORMAT,
   ca: CA_CERTIFICATE,
   timeout: DURATION.default(60_000).describe('An upload that makes no progress for this long is retried.'),
@@ -97,18 +105,27 @@ function addressOf(settings: Settings, { disk }: SinkServices): BucketAddress {
     tokenFile === undefined
       ? { accessKey: access_key, secretKey: secret_key, sessionToken: session_token, region }
       : { readToken: () => readSecretFile(disk, tokenFile), roleArn: role_arn, stsUrl: sts_url, region }
-  return { name: base, url: base, key, authority: ca }
+  const role = settings.node_role && { source: settings.node_role, region }
+  return { name: base, url: base, key: role ?? key, encryption: encryptionOf(settings), authority: ca }
 }
+
+const encryptionOf = ({ encryption, kms_key_id, bucket_key }: Settings): S3Encryption => ({
+  encryption,
+  kmsKeyId: kms_key_id,
+  bucketKey: bucket_key,
+})
 
 export const S3_SINK = sinkType({
   type: 's3',
   summary: 'Writes messages into files in an S3 bucket, as JSON Lines or Parquet.',
   schema: SCHEMA.superRefine((settings, check) => {
-    for (const { path, expected } of checkS3Credentials((key) => settings[key] !== undefined, settings.url))
+    const credentials = checkS3Credentials((key) => settings[key] !== undefined, settings.url)
+    for (const { path, expected } of [...credentials, ...checkS3Encryption(encryptionOf(settings))])
       check.addIssue({ code: 'custom', path: [path], message: `expected ${expected}` })
   }),
   // An operator may paste the token itself in place of its file's name.
   secrets: ['secret_key', 'session_token', 'web_identity_token_file'],
+  addedSettings: ['node_role', 'encryption', 'kms_key_id', 'bucket_key'],
   deduplicatesBatches: true,
   batch: () => FILE_BATCH,
   open: (settings, services) => new S3Sink(settings, services),
