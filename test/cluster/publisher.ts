@@ -18,6 +18,8 @@ export interface PublisherOptions {
 }
 
 const WINDOW_DEFAULT = 200
+/** A reader that waits this long for a message closes its connection, which fails the test. */
+const SILENCE_MS_MAX = 120_000
 const FILLING_BYTES = 1024 * 1024
 
 /** Deterministic, incompressible padding: the key stream of a cipher. */
@@ -162,18 +164,19 @@ export async function readAll(
   assert.equal(connack.returnCode, 0, 'the subscriber is let in')
   assert.ok(connack.sessionPresent, 'the subscriber’s session has survived')
   const received: IPublishPacket[] = []
+  client.onPacket = (answer) => {
+    if (answer.cmd !== 'pubrel') return false
+    client.send({ cmd: 'pubcomp', messageId: answer.messageId as number })
+    return true
+  }
+  const silence = setTimeout(() => client.destroy(), SILENCE_MS_MAX).unref()
   while (!done(received)) {
     const packet = await client.next('publish')
+    silence.refresh()
     received.push(packet)
     client.send({ cmd: packet.qos === 2 ? 'pubrec' : 'puback', messageId: packet.messageId as number })
-    if (packet.qos === 2) {
-      client.onPacket = (answer) => {
-        if (answer.cmd !== 'pubrel') return false
-        client.send({ cmd: 'pubcomp', messageId: answer.messageId as number })
-        return true
-      }
-    }
   }
+  clearTimeout(silence)
   const rest = (await client.drain()).filter((packet) => packet.cmd === 'publish')
   client.destroy()
   return [...received, ...rest]

@@ -28,7 +28,7 @@ const STORAGE_VARIANTS = (['rocksdb', 'segment'] as const).flatMap((storage) =>
 interface KillLoop {
   readonly qos: 1 | 2
   readonly settings: readonly string[]
-  /** Settings for the incarnations under load only. The final one must not delete messages while they are being read. */
+  /** Settings for the incarnations under load only. Later ones must not delete a publisher's last message, which the reader waits for. */
   readonly loadSettings?: readonly string[]
   /** A condition that each incarnation must reach before it is killed, besides the message count. */
   readonly until?: (server: ServerProcess) => Promise<unknown>
@@ -40,8 +40,9 @@ async function publishAndKill(
   { qos, settings, loadSettings = [], until }: KillLoop,
 ): Promise<{ readonly server: ServerProcess; readonly publishers: readonly Publisher[] }> {
   const directory = temporaryDirectory(context)
-  const start = (): Promise<ServerProcess> => ServerProcess.start({ directory, settings: [...settings, ...loadSettings], context })
-  let server = await start()
+  const start = (added: readonly string[] = []): Promise<ServerProcess> =>
+    ServerProcess.start({ directory, settings: [...settings, ...added], context })
+  let server = await start(loadSettings)
   await subscribeAndLeave(server.port, 'reader', qos)
   let target = KILL_AFTER
   let reached = (): void => undefined
@@ -63,12 +64,12 @@ async function publishAndKill(
     await server.kill()
     for (const publisher of publishers) publisher.destroy()
     target = count + KILL_AFTER
-    server = await start()
+    server = await start(round < ROUNDS - 1 ? loadSettings : [])
   }
   // The publishers reconnect and complete their in-flight messages, so that every message has a known outcome.
   for (const publisher of publishers) await publisher.finish(server.port)
   await server.kill()
-  return { server: await ServerProcess.start({ directory, settings, context }), publishers }
+  return { server: await start(), publishers }
 }
 
 for (const { storage, where, settings } of STORAGE_VARIANTS) {
