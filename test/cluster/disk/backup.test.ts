@@ -66,7 +66,7 @@ test('a backup under load has every acknowledged message, and an incomplete back
   const files = temporaryDirectory(context)
   const options = { settings: [SMALL_FILES, `admin.password=${PASSWORD}`], config: topicTables(), context }
   const old = await ServerProcess.start({ ...options, directory: temporaryDirectory(context) })
-  const states = storedStates()
+  const states = storedStates('restored')
   for (const state of states) await state.write(old.port)
   await done(ctl(old, 'rules', 'set', 'first', 'allow', 'all', 'a/#'))
   await subscribeAndLeave(old.port, 'reader of load', 1)

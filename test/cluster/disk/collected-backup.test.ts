@@ -74,7 +74,7 @@ async function stop(publisher: Publisher): Promise<void> {
 class Fixture {
   readonly load = new Publisher('p1', { qos: 1, window: 2, payloadBytes: 4000 })
   /** Without the delayed messages and wills, which would come due during the backup. */
-  readonly states = storedStates().slice(0, -2)
+  readonly states = storedStates('restored').slice(0, -2)
   readonly cluster: MetaCluster
   readonly broker: ServerProcess
   readonly api: ConnectorApi

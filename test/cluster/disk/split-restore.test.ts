@@ -128,7 +128,7 @@ function statesOf(context: TestContext): readonly StoredState<Broker>[] {
     read: (broker: Broker) => state.read(portOf(broker)),
   })
   return [
-    ...storedStates()
+    ...storedStates('restored')
       .slice(0, -2)
       .map(at(({ process }) => process.port)),
     ...kafkaStates(context).map(at(({ kafka }) => kafka)),

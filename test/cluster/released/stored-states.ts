@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The MQTT state that an earlier release stores and the current one must read.
+
 import assert from 'node:assert/strict'
+import { RESTORED_PACKET_ID_MAX } from '../../../src/protocol/mqtt/window/packet-id-sweep.ts'
 import { Client } from '../../conformance/harness/client.ts'
 import { type Publish, propertyOf } from '../../conformance/harness/decode.ts'
 import { type ConnectFields, encodeAck, encodePublish, OPTION, type Properties } from '../../conformance/harness/wire.ts'
@@ -33,16 +35,19 @@ export const topicTables = (ofPersistent = ''): string =>
   ).join('')
 
 /** The states in write order. Those with timers come last. */
-export const storedStates = (): readonly StoredState[] => [
-  backlog(),
-  inFlightToSubscriber(),
-  inFlightFromPublisher(),
-  subscriptionOptions(),
-  retainedMessages(),
-  sharedGroup(),
-  delayedMessages(),
-  delayedWills(),
-]
+export function storedStates(origin: 'reopened' | 'restored' = 'reopened'): readonly StoredState[] {
+  const resume = origin === 'restored' ? restoredSession : sameSession
+  return [
+    backlog(resume),
+    inFlightToSubscriber(resume),
+    inFlightFromPublisher(resume),
+    subscriptionOptions(),
+    retainedMessages(),
+    sharedGroup(),
+    delayedMessages(resume),
+    delayedWills(resume),
+  ]
+}
 
 // ---- clients
 
@@ -60,6 +65,21 @@ async function sameSession(port: number, clientId: string): Promise<Client> {
   assert.equal((await client.connect({ ...PERSISTENT_SESSION, clientId })).sessionPresent, true, `the session of ${clientId}`)
   return client
 }
+
+/** The first connection of a restored QoS 2 subscriber starts with a PUBREL for each free packet id, which the client must answer. */
+async function restoredSession(port: number, clientId: string): Promise<Client> {
+  const client = await sameSession(port, clientId)
+  for (let last = 0; last < RESTORED_PACKET_ID_MAX; ) {
+    const { packetId } = await client.next('pubrel')
+    assert.ok(packetId > last, `PUBREL ${packetId} after ${last}`)
+    client.send(encodeAck('pubcomp', packetId))
+    last = packetId
+  }
+  return client
+}
+
+/** Resumes a session that has a QoS 2 subscription. */
+type Resume = typeof sameSession
 
 async function transientClient(port: number): Promise<Client> {
   const client = await Client.open(port)
@@ -98,7 +118,7 @@ const namesOf = (messages: readonly Publish[]): readonly string[] => messages.ma
 export const BACKLOG_COUNT = 40
 const BACKLOG_BYTES = 32 * 1024
 
-function backlog(): StoredState {
+function backlog(resume: Resume): StoredState {
   const payloadOf = (at: number): string => `${at}.`.padEnd(BACKLOG_BYTES, 'backlog ')
   const properties = (at: number): Properties => [
     ['contentType', 'text/plain'],
@@ -115,7 +135,7 @@ function backlog(): StoredState {
       })
     },
     async read(port) {
-      const client = await sameSession(port, 'reader')
+      const client = await resume(port, 'reader')
       await publishToEach(port, async (publisher, place) => {
         await publisher.publish(`${place}/backlog`, 'today', { qos: 1 })
       })
@@ -137,7 +157,7 @@ function backlog(): StoredState {
   }
 }
 
-function inFlightToSubscriber(): StoredState {
+function inFlightToSubscriber(resume: Resume): StoredState {
   const unacknowledged: string[] = []
   const unfinished: number[] = []
   const idOf = ({ topic, packetId }: Publish): string => `${topic} ${packetId}`
@@ -169,7 +189,7 @@ function inFlightToSubscriber(): StoredState {
       await sameSession(port, 'busy')
     },
     async read(port) {
-      const client = await sameSession(port, 'busy')
+      const client = await resume(port, 'busy')
       const again: Publish[] = []
       while (again.length < unacknowledged.length) again.push(await client.take('publish'))
       assert.deepEqual(again.map(idOf).toSorted(), unacknowledged.toSorted())
@@ -183,7 +203,7 @@ function inFlightToSubscriber(): StoredState {
   }
 }
 
-function inFlightFromPublisher(): StoredState {
+function inFlightFromPublisher(resume: Resume): StoredState {
   return {
     what: 'a QoS 2 message whose publisher missed the acknowledgement, delivered once',
     async write(port) {
@@ -195,11 +215,11 @@ function inFlightFromPublisher(): StoredState {
       }
     },
     async read(port) {
-      const sender = await sameSession(port, 'sender')
+      const sender = await resume(port, 'sender')
       for (const [at, place] of STORAGE_VARIANTS.entries()) {
         await sender.publish(`${place}/once`, '', { qos: 2, packetId: 100 + at, dup: true })
       }
-      const counter = await sameSession(port, 'counter')
+      const counter = await resume(port, 'counter')
       // Each topic needs its own end marker: logs are not ordered relative to each other, and archived ones are slower.
       const marker = await transientClient(port)
       for (const topic of topicsOf(PERSISTENT, 'once')) await marker.publish(topic, 'end', { qos: 1 })
@@ -294,7 +314,7 @@ function sharedGroup(): StoredState {
 /** Long enough for the old program to exit, and no longer, because the test waits for it. */
 const DUE_SECONDS = 5
 
-function delayedMessages(): StoredState {
+function delayedMessages(resume: Resume): StoredState {
   return {
     what: 'delayed messages that come due later',
     async write(port) {
@@ -304,7 +324,7 @@ function delayedMessages(): StoredState {
       })
     },
     async read(port) {
-      const client = await sameSession(port, 'patient')
+      const client = await resume(port, 'patient')
       const messages = await receiveUntilEach(client, topicsOf(PERSISTENT, 'later'), 'due')
       assert.equal(messages.filter(isPersistent).length, PERSISTENT.length)
       await client.disconnect()
@@ -312,7 +332,7 @@ function delayedMessages(): StoredState {
   }
 }
 
-function delayedWills(): StoredState {
+function delayedWills(resume: Resume): StoredState {
   return {
     what: 'wills that come due later',
     async write(port) {
@@ -329,7 +349,7 @@ function delayedWills(): StoredState {
       }
     },
     async read(port) {
-      const client = await sameSession(port, 'heir')
+      const client = await resume(port, 'heir')
       const messages = await receiveUntilEach(client, topicsOf(PERSISTENT, 'will'), 'gone')
       assert.equal(messages.filter(isPersistent).length, PERSISTENT.length)
       await client.disconnect()
