@@ -14,6 +14,7 @@ export const ADDED_KEYS: readonly string[] = [
   'archive[].nodeRole',
   'cluster.finalize_after',
   'engine.retention.change_hold',
+  'kafka.listener',
   'security.kafka_acl_scope',
   'security.password_storage',
   'security.protect_kafka_topics',

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq --check`: validates the files that a configuration refers to. It only reads, so it is safe beside a running node.
-import { adminTlsOf, type KeyPairFiles, listenersOf, type TlsSettings } from '#base/config/listener'
+import { allListenersOf } from '#base/config/check/listener-check'
+import { adminTlsOf, type KeyPairFiles, type TlsSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,7 +13,7 @@ import { acceptIdentity, IDENTITY_FILE } from '../cluster/identity.ts'
 
 /** Returns one message per error. */
 export async function checkFiles(files: FileReader, config: Config): Promise<readonly string[]> {
-  const listeners = config.roles.includes('broker') ? listenersOf(config) : []
+  const listeners = config.roles.includes('broker') ? allListenersOf(config) : []
   const certificates = [...listeners, { tls: adminTlsOf(config) }].flatMap(({ tls }) =>
     tls === undefined ? [] : [() => checkCertificates(files, tls)],
   )

@@ -82,13 +82,14 @@ function checkTenants({ tenant, tenantClaim, tenants }: AuthenticationSettings['
 }
 
 /** Every name in a `sources` list must refer to a configured source. */
-export function checkOrders({ authentication, listener }: Config): readonly Conflict[] {
+export function checkOrders({ authentication, listener, kafka }: Config): readonly Conflict[] {
   const known = [BUILT_IN_USERS, ...namesOf(authentication)]
   const check = (path: string, order: readonly string[] = []): readonly Conflict[] =>
     order.every((name) => known.includes(name)) ? [] : [{ path, expected: `names of configured sources: ${known.join(', ')}` }]
   return [
     ...check('authentication.sources', authentication.sources),
     ...listener.flatMap(({ sources }, index) => check(`${rowPath('listener', index)}.sources`, sources)),
+    ...kafka.listener.flatMap(({ sources }, index) => check(`${rowPath('kafka.listener', index)}.sources`, sources)),
   ]
 }
 

@@ -6,7 +6,7 @@ import { type Config, rowPath } from './schema.ts'
 
 /** A listener's authentication overrides. Undefined members fall back to the node's settings. */
 export interface ListenerAdmission {
-  /** The name of a [[listener]], to which users and ACL rules can be restricted. */
+  /** The name of a [[listener]] or [[kafka.listener]], to which users and ACL rules can be restricted. */
   readonly name?: string
   /** The tenant of all its clients. */
   readonly tenant?: string | undefined
@@ -25,6 +25,14 @@ export const DEFAULT_ADMISSION: ListenerAdmission = Object.freeze({
   authenticators: undefined,
   sources: undefined,
 })
+
+export const allowsAuthenticator = ({ authenticators }: ListenerAdmission, name: 'password' | 'scram' | 'certificate'): boolean =>
+  authenticators?.includes(name) ?? true
+
+/** A [[listener]] or [[kafka.listener]] table. */
+export type ListenerRow = Omit<Config['listener'][number], 'transport'>
+
+export const listenerRowsOf = ({ listener, kafka }: Config): readonly ListenerRow[] => [...listener, ...kafka.listener]
 
 export interface ListenerSettings {
   /** The [mqtt] listeners are named after their transport. */
@@ -74,18 +82,19 @@ export const isWebSocket = (transport: Transport): boolean => transport === 'ws'
 
 export const listenersOf = (config: Config): readonly ListenerSettings[] => [...simpleListeners(config), ...additionalListeners(config)]
 
-export const isKafkaOn = ({ kafka }: Config): boolean => kafka.port !== 0 || kafka.tlsPort !== 0
+export const isKafkaOn = ({ kafka }: Config): boolean => kafka.port !== 0 || kafka.tlsPort !== 0 || kafka.listener.length > 0
 
 /** The protocols whose section configures one plain and one TLS listener, with the same keys. */
 export const LISTENER_SECTIONS = ['kafka', 'amqp', 'rocketmq'] as const
 
 type ListenerSection = (typeof LISTENER_SECTIONS)[number]
 
-const TLS_SCHEMES: Readonly<Record<ListenerSection, string>> = { kafka: 'kafka+tls', amqp: 'amqps', rocketmq: 'rocketmq+tls' }
+export const TLS_SCHEMES: Readonly<Record<ListenerSection, string>> = { kafka: 'kafka+tls', amqp: 'amqps', rocketmq: 'rocketmq+tls' }
 
-export function sectionListenersOf(config: Config, name: ListenerSection): readonly ListenerSettings[] {
-  const { [name]: section, mqtt, tls, security } = config
-  const common = {
+/** What the listeners of a section have in common. */
+export function sectionDefaultsOf(config: Config, name: ListenerSection): Omit<ListenerSettings, 'name' | 'transport' | 'port' | 'tls'> {
+  const { [name]: section, mqtt } = config
+  return {
     host: section.bind,
     path: '',
     origins: [],
@@ -94,8 +103,13 @@ export function sectionListenersOf(config: Config, name: ListenerSection): reado
     maxMessageRate: 0,
     maxByteRate: 0,
     hostPath: section.bind === mqtt.bind ? 'mqtt.bind' : `${name}.bind`,
-    ...proxyOf(security, name, section.proxyProtocol, false),
   }
+}
+
+/** The listeners of a section's `port` and `tls_port`. Kafka can have more; see `kafkaListenersOf`. */
+export function sectionListenersOf(config: Config, name: ListenerSection): readonly ListenerSettings[] {
+  const { [name]: section, tls, security } = config
+  const common = { ...sectionDefaultsOf(config, name), ...proxyOf(security, name, section.proxyProtocol, false) }
   const both: readonly ListenerSettings[] = [
     { ...common, name, scheme: name, transport: 'tcp', port: section.port, tls: undefined },
     { ...common, name: `${name}-tls`, scheme: TLS_SCHEMES[name], transport: 'tls', port: section.tlsPort, tls: tlsOf({}, tls) },
@@ -178,7 +192,7 @@ const additionalListeners = ({ mqtt, tls, listener, security }: Config): readonl
   }))
 
 /** `table`: where proxy_protocol is set for the listener. */
-function proxyOf(
+export function proxyOf(
   { trustedProxies }: Config['security'],
   table: string,
   proxyProtocol: boolean,
@@ -192,14 +206,7 @@ function proxyOf(
 export const adminTlsOf = ({ admin, tls }: Config): TlsSettings | undefined =>
   admin.tls ? tlsOf({}, { ...tls, ca: '', verifyClient: 'none' }) : undefined
 
-export const admissionOf = ({
-  name,
-  tenant,
-  allowAnonymous,
-  identity,
-  authenticators,
-  sources,
-}: Config['listener'][number]): ListenerAdmission => ({
+export const admissionOf = ({ name, tenant, allowAnonymous, identity, authenticators, sources }: ListenerRow): ListenerAdmission => ({
   name,
   ...(tenant !== undefined && { tenant }),
   allowAnonymous: (tenant ?? DEFAULT_TENANT_NAME) === DEFAULT_TENANT_NAME ? allowAnonymous : (allowAnonymous ?? false),
@@ -209,7 +216,7 @@ export const admissionOf = ({
 })
 
 /** A listener overrides the certificate and key together or not at all. */
-function tlsOf(own: Partial<Config['listener'][number]>, tls: Config['tls']): TlsSettings | undefined {
+export function tlsOf(own: Partial<ListenerRow>, tls: Config['tls']): TlsSettings | undefined {
   const pair = own.cert === undefined && own.key === undefined ? tls : own
   if (!hasPair(pair)) return undefined
   const { crl = tls.crl, verifyClient = tls.verifyClient } = own

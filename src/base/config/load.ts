@@ -123,7 +123,8 @@ function derive(settings: Map<string, Setting>): void {
 /** A section's bind address defaults to mqtt.bind, so one key exposes all protocols, as in the container image. */
 function deriveBind(settings: Map<string, Setting>, section: string): void {
   const bind = settings.get(`${section}.bind`)
-  const isOn = [`${section}.port`, `${section}.tls_port`].some((path) => settings.get(path)?.value !== 0)
+  const tables = (settings.get(`${section}.listener`)?.value ?? []) as readonly Row[]
+  const isOn = tables.length > 0 || [`${section}.port`, `${section}.tls_port`].some((path) => settings.get(path)?.value !== 0)
   if (isOn && bind?.source.kind === 'default') settings.set(`${section}.bind`, { ...bind, value: settings.get('mqtt.bind')?.value })
 }
 

@@ -9,6 +9,9 @@ import type { Config } from './schema.ts'
 const usersOf = (tenant: string, names: readonly string[]): string[] =>
   names.map(splitQualifiedName).flatMap((user) => (user?.tenant === tenant ? user.name : []))
 
+/** The anonymous clients and the certificates of a listener belong to the listener's own tenant. */
+const LOGIN_REQUIRED = { allowAnonymous: false, identity: 'none' } as const
+
 export const tenantConfig = (node: Config, tenant: string): Config => ({
   ...node,
   topic: [],
@@ -17,12 +20,17 @@ export const tenantConfig = (node: Config, tenant: string): Config => ({
   link: [],
   tenant: [],
   mqtt: { ...node.mqtt, rewrite: [], autoSubscribe: [], session: [] },
-  kafka: { ...node.kafka, clusterAdmins: usersOf(tenant, node.kafka.clusterAdmins), topic: rowsOf(node.kafka.topic, tenant) },
+  kafka: {
+    ...node.kafka,
+    listener: node.kafka.listener.map((row) => ({ ...row, ...LOGIN_REQUIRED })),
+    clusterAdmins: usersOf(tenant, node.kafka.clusterAdmins),
+    topic: rowsOf(node.kafka.topic, tenant),
+  },
   amqp: { ...node.amqp, virtualHosts: ['/'] },
   rocketmq: { ...node.rocketmq, topic: rowsOf(node.rocketmq.topic, tenant) },
   tls: { ...node.tls, identity: 'none' },
   listener: node.listener.map((row) =>
-    row.tenant === tenant ? { ...row, identity: row.identity ?? node.tls.identity } : { ...row, allowAnonymous: false, identity: 'none' },
+    row.tenant === tenant ? { ...row, identity: row.identity ?? node.tls.identity } : { ...row, ...LOGIN_REQUIRED },
   ),
   security: { ...node.security, allowAnonymous: false, users: [], acl: [] },
   authentication: sourcesOfTenant(node.authentication, tenant),

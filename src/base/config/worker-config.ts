@@ -45,7 +45,13 @@ function kafkaAddressesOf(kafka: Config['kafka'], worker: number): readonly (rea
     const address = readAdvertised(text)
     return address?.port === undefined ? text : joinAddress(address.host, shift(address.port))
   }
+  const listeners = kafka.listener.map((row) => ({
+    ...row,
+    port: shift(row.port),
+    ...(row.advertisedAddress !== undefined && { advertisedAddress: shiftAdvertised(row.advertisedAddress) }),
+  }))
   return [
+    ['kafka.listener', listeners],
     ['kafka.port', shift(kafka.port)],
     ['kafka.tls_port', shift(kafka.tlsPort)],
     ['kafka.advertised_address', shiftAdvertised(kafka.advertisedAddress)],

@@ -61,8 +61,11 @@ export class AccessPreviews {
   setAnonymous(isAllowed: boolean): readonly Effect[] {
     const { managed, security, file } = this.#deps
     if (!isAllowed) {
-      const open = file().admissions.flatMap(({ name = '', allowAnonymous }) => (allowAnonymous === true ? name : []))
-      return open.length === 0 ? [] : [noEffect(`the [[listener]] ${listNames(open)} still accepts anonymous clients`)]
+      const { admissions, kafkaAdmissions } = file()
+      return Object.entries({ listener: admissions, 'kafka.listener': kafkaAdmissions }).flatMap(([list, rows]) => {
+        const open = rows.flatMap(({ name = '', allowAnonymous }) => (allowAnonymous === true ? name : []))
+        return open.length === 0 ? [] : [noEffect(`the [[${list}]] ${listNames(open)} still accepts anonymous clients`)]
+      })
     }
     if (security.allowsAnonymous(DEFAULT_ADMISSION)) return []
     if (managed.users.entries.size > 0 || file().allowAnonymous) return ANONYMOUS_ADMITTED

@@ -16,7 +16,7 @@ export interface Principal {
   readonly userName: string | undefined
   /** IP address, without a port. */
   readonly address: string
-  /** The name of the client's [[listener]], if it uses one. */
+  /** The name of the client's [[listener]] or [[kafka.listener]], if it uses one. */
   readonly listener?: string | undefined
   /** The groups in the client's token. With 'unknown', every allow rule on groups applies, and no deny rule does. */
   readonly groups?: readonly string[] | 'unknown' | undefined

@@ -3,7 +3,7 @@
 
 import { inTurns } from '#base/async/turns'
 import { orderOf, sourcesOfTenant } from '#base/config/authentication'
-import { admissionOf, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
+import { admissionOf, allowsAuthenticator, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { isSame } from '#base/config/reload'
 import type { Config } from '#base/config/schema'
 import { BUILT_IN_USERS } from '#base/config/section/authentication-schema'
@@ -39,13 +39,15 @@ export type SecuritySettings = Config['security'] &
   ManagedAccess & {
     /** Which name of a verified client certificate is the user name of its client. */
     readonly certificateIdentity: Config['tls']['identity']
-    /** The per-listener overrides. */
+    /** The overrides of the MQTT listeners. */
     readonly admissions: readonly ListenerAdmission[]
+    /** The overrides of the Kafka listeners, whose clients leave no deferred messages. */
+    readonly kafkaAdmissions: readonly ListenerAdmission[]
     readonly authentication: Config['authentication']
   }
 
 export const securitySettings = (
-  { security, authentication, tls, listener }: Config,
+  { security, authentication, tls, listener, kafka }: Config,
   tenant = DEFAULT_TENANT_NAME,
   isUpgraded = false,
 ): SecuritySettings => ({
@@ -53,6 +55,7 @@ export const securitySettings = (
   ...(security.kafkaAclScope === 'auto' && { kafkaAclScope: isUpgraded ? 'kafka' : 'all' }),
   certificateIdentity: tls.identity,
   admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
+  kafkaAdmissions: kafka.listener.map(admissionOf),
   authentication: sourcesOfTenant(authentication, tenant),
 })
 
@@ -414,8 +417,8 @@ export class Security {
     return new AuthenticatorChain(authenticators, this.#failures)
   }
 
-  #identityOf({ identity, authenticators }: ListenerAdmission): SecuritySettings['certificateIdentity'] {
-    return authenticators?.includes('certificate') === false ? 'none' : (identity ?? this.#settings.certificateIdentity)
+  #identityOf(admission: ListenerAdmission): SecuritySettings['certificateIdentity'] {
+    return allowsAuthenticator(admission, 'certificate') ? (admission.identity ?? this.#settings.certificateIdentity) : 'none'
   }
 
   // A deferred message does not record its author's listener, so the most permissive listener applies.
@@ -424,8 +427,8 @@ export class Security {
   }
 
   get #certifiesAnywhere(): boolean {
-    const { certificateIdentity, admissions } = this.#settings
-    return certificateIdentity !== 'none' || admissions.some((admission) => this.#identityOf(admission) !== 'none')
+    const { certificateIdentity, admissions, kafkaAdmissions } = this.#settings
+    return certificateIdentity !== 'none' || [...admissions, ...kafkaAdmissions].some((admission) => this.#identityOf(admission) !== 'none')
   }
 
   #currentAccount(userName: string, source: Account['source'], isCertified: boolean): Account | undefined {

@@ -2,7 +2,7 @@
 // Builds the Kafka protocol on the broker's shared services.
 
 import { LoopShare } from '#base/async/loop-share'
-import { sectionListenersOf } from '#base/config/listener'
+import { type KafkaListener, kafkaListenersOf } from '#base/config/kafka-listener'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { clusterReaders } from '#contract/client/message-readers'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
@@ -158,35 +158,48 @@ function produceService(
   })
 }
 
+type CommonDeps = Omit<KafkaConnectionDeps, 'listener' | 'admission' | 'allowsPlaintextSecrets'>
+
+function endpointOf({ shared, config, liveness }: KafkaContext, listener: KafkaListener, common: CommonDeps): Endpoint {
+  const deps: KafkaConnectionDeps = {
+    ...common,
+    listener: listener.name,
+    admission: listener.admission,
+    allowsPlaintextSecrets: () => listener.plainWithoutTls ?? config().kafka.plainWithoutTls,
+  }
+  const accept: Endpoint['accept'] = (channel) => {
+    const connection: KafkaConnection = new KafkaConnection(deps, channel, () => shared.network.connections.remove(connection))
+    if (liveness?.isIsolated === true) deps.clock.endOfJob(() => connection.evict('failover'))
+    return connection
+  }
+  // Kafka has no registered ALPN identifier.
+  return { ...listener, alpn: [], accept }
+}
+
 function createFrontend(
-  { ports, shared, config, liveness, handOvers }: KafkaContext,
+  context: KafkaContext,
   brokers: Pick<LiveBrokers, 'announce'>,
   services: readonly Service[],
   quotas: ClientQuotas,
   topics: Topics,
 ): Frontend {
+  const { ports, shared, config, handOvers } = context
   const { clock, crash } = ports
   const { scopes } = shared
   const { security } = shared.scopes
   const { refusals } = shared.observers
   const { deadlines, connections, memoryBudget } = shared.network
-  const accept: Endpoint['accept'] = (channel) => {
-    const connection: KafkaConnection = new KafkaConnection(deps, channel, () => connections.remove(connection))
-    if (liveness?.isIsolated === true) clock.endOfJob(() => connection.evict('failover'))
-    return connection
-  }
-  // Kafka has no registered ALPN identifier.
-  const endpoints = sectionListenersOf(config(), NAME).map((settings): Endpoint => ({ ...settings, alpn: [], accept }))
+  const listeners = kafkaListenersOf(config())
   const { requestBytesMax } = config().kafka
   // The largest request must fit alongside the small ones that are always in flight.
   const requestPool = memoryBudget.createPool(1.5 * requestBytesMax)
   const responsePool = memoryBudget.createPool()
   const metrics = createConnectionMetrics(ports.metrics, {
-    connections: new Map(endpoints.map((endpoint) => [endpoint.name, () => connections.countAccepted(endpoint)])),
+    connections: new Map(listeners.map(({ name }, index) => [name, (): number => connections.countAccepted(endpoints[index] as Endpoint)])),
     requestBytes: () => requestPool.bytes,
     responseBytes: () => responsePool.bytes,
   })
-  const deps: KafkaConnectionDeps = {
+  const deps: CommonDeps = {
     clock,
     crash,
     scopes,
@@ -208,8 +221,8 @@ function createFrontend(
     },
     dispatcher: new Dispatcher(ports, services, quotas),
     clusterAdmins: () => config().kafka.clusterAdmins,
-    allowsPlaintextSecrets: () => config().kafka.plainWithoutTls,
   }
+  const endpoints: readonly Endpoint[] = listeners.map((listener) => endpointOf(context, listener, deps))
   return {
     endpoints,
     inWorkers: false,

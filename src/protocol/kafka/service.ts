@@ -44,8 +44,8 @@ export interface Caller {
   /** Undefined until the client is admitted, which only ApiVersions and the SASL requests precede. */
   readonly scope: ClientScope | undefined
   readonly permissions: KafkaPermissions
-  /** Selects which listener is advertised to the client. */
-  readonly isTls: boolean
+  /** The name of the listener that it connected to, whose addresses it gets. */
+  readonly listener: string
   /** Set by ApiVersions. */
   isLibrdkafka?: boolean
   /** The address of this node to which it has connected, without the port. */

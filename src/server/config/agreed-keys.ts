@@ -2,6 +2,7 @@
 // The configuration keys that can delete stored data, and that the nodes of a cluster therefore agree on.
 import { must } from '#base/assert'
 import type { ArchiveRow } from '#base/config/check/archive-check'
+import { isKafkaOn } from '#base/config/listener'
 import { type Config, keysOf, SCHEMA, tablesOf } from '#base/config/schema'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 
@@ -37,10 +38,8 @@ export const valueAt = (config: Config, path: string): unknown =>
 
 export const isEngine = ({ roles }: Config): boolean => roles.includes('engine')
 const isBroker = ({ roles }: Config): boolean => roles.includes('broker')
-const serves =
-  (protocol: 'kafka' | 'rocketmq') =>
-  (config: Config): boolean =>
-    isBroker(config) && (config[protocol].port > 0 || config[protocol].tlsPort > 0)
+const servesKafka = (config: Config): boolean => isBroker(config) && isKafkaOn(config)
+const servesRocketmq = (config: Config): boolean => isBroker(config) && (config.rocketmq.port > 0 || config.rocketmq.tlsPort > 0)
 
 const FLAG = { off: 1, on: 2 }
 
@@ -112,7 +111,7 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('mqtt.shared_persistent', isBroker),
   limit('mqtt_offline_message.max_age', isBroker),
   limit('mqtt_offline_message.max_messages', isBroker),
-  limit('kafka.offsets_retention', serves('kafka')),
-  limit('kafka.transactional_id_expiry', serves('kafka')),
-  limit('rocketmq.transaction_timeout', serves('rocketmq')),
+  limit('kafka.offsets_retention', servesKafka),
+  limit('kafka.transactional_id_expiry', servesKafka),
+  limit('rocketmq.transaction_timeout', servesRocketmq),
 ]

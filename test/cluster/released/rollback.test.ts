@@ -42,7 +42,9 @@ async function assertRefused(directory: string, launch = () => ServerProcess.spa
 test('every key that the previous release does not know is listed', async () => {
   const pathsOf = ({ SCHEMA, keysOf, tablesOf }: typeof schema): readonly string[] => [
     ...keysOf(SCHEMA).map(({ path }) => path),
-    ...tablesOf(SCHEMA).flatMap(({ path, tables }) => Object.keys(tables.columns).map((name) => `${path}[].${name}`)),
+    ...tablesOf(SCHEMA).flatMap(({ path, tables }) =>
+      ADDED_KEYS.includes(path) ? path : Object.keys(tables.columns).map((name) => `${path}[].${name}`),
+    ),
   ]
   const released = new Set(pathsOf(await import(new URL('../src/base/config/schema.js', pathToFileURL(PREVIOUS)).href)))
   assert.deepEqual(

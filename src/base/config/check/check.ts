@@ -6,8 +6,8 @@ import { LinearRegex } from '../../text/linear-regex.ts'
 import { hasWildcard } from '../../topic-filter.ts'
 import { checkOrders, checkSources } from '../authentication.ts'
 import type { Conflict } from '../config-error.ts'
+import { kafkaListenersOf } from '../kafka-listener.ts'
 import { type Config, rowPath } from '../schema.ts'
-import { readAdvertised } from '../text/path-and-host.ts'
 import { formatSize } from '../text/size.ts'
 import { checkArchives } from './archive-check.ts'
 import { checkCluster } from './cluster-check.ts'
@@ -55,10 +55,11 @@ const checkWorkers = ({ roles, broker }: Config): readonly Conflict[] =>
     ? []
     : [{ path: 'broker.workers', expected: '1, or "broker" among the roles: this node serves no clients' }]
 
-function checkWorkerPorts({ broker: { workers }, kafka }: Config): readonly Conflict[] {
-  const advertised = [kafka.advertisedAddress, kafka.advertisedTlsAddress].map((text) => readAdvertised(text)?.port ?? 0)
-  const stepMax = Math.floor((0xffff - Math.max(kafka.port, kafka.tlsPort, ...advertised)) / workers)
-  if (workers === 1 || kafka.workerPortStep <= stepMax) return []
+function checkWorkerPorts(config: Config): readonly Conflict[] {
+  const { workers } = config.broker
+  const ports = kafkaListenersOf(config).flatMap(({ port, advertised }) => [port, advertised.port])
+  const stepMax = Math.floor((0xffff - Math.max(0, ...ports)) / workers)
+  if (workers === 1 || config.kafka.workerPortStep <= stepMax) return []
   return [{ path: 'kafka.worker_port_step', expected: `at most ${stepMax}, so that the ports of all ${workers} workers are below 65536` }]
 }
 

@@ -1,21 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the listener keys.
-import { isLoopback } from '../../address.ts'
+import { isLoopback, joinAddress } from '../../address.ts'
 import type { Conflict } from '../config-error.ts'
+import { kafkaListenerOf, kafkaListenersOf } from '../kafka-listener.ts'
 import {
   isTls,
   isWebSocket,
   LISTENER_SECTIONS,
+  type ListenerRow,
   type ListenerSettings,
+  listenerRowsOf,
   listenersOf,
   managementListenersOf,
   sectionListenersOf,
 } from '../listener.ts'
 import { type Config, rowPath } from '../schema.ts'
+import { findDuplicates } from './duplicates.ts'
 
-const allListenersOf = (config: Config): readonly ListenerSettings[] => [
+export const allListenersOf = (config: Config): readonly ListenerSettings[] => [
   ...listenersOf(config),
-  ...LISTENER_SECTIONS.flatMap((section) => sectionListenersOf(config, section)),
+  ...kafkaListenersOf(config),
+  ...sectionListenersOf(config, 'amqp'),
+  ...sectionListenersOf(config, 'rocketmq'),
   ...managementListenersOf(config),
 ]
 
@@ -28,6 +34,8 @@ export function checkListeners(config: Config): readonly Conflict[] {
     ...checkTrustedProxies(config, allListenersOf(config)),
     ...config.listener.flatMap((row, index) => checkRow(row, further[index] as ListenerSettings, rowPath('listener', index))),
     ...checkNames(config),
+    ...checkKafkaRows(config),
+    ...checkAdvertised(config),
     ...checkSessionRules(config),
   ]
 }
@@ -64,7 +72,7 @@ function checkTls(config: Config): readonly Conflict[] {
   if (tls.cert === '' && amqp.managementTlsPort !== 0)
     return [{ path: 'amqp.management_tls_port', expected: '0, or a certificate in tls.cert and tls.key' }]
   if (tls.cert === '' && admin.tls) return [{ path: 'admin.tls', expected: 'false, or a certificate in tls.cert and tls.key' }]
-  if (tls.crl !== '' && [tls, ...config.listener].every(({ verifyClient = 'none' }) => verifyClient === 'none'))
+  if (tls.crl !== '' && [tls, ...listenerRowsOf(config)].every(({ verifyClient = 'none' }) => verifyClient === 'none'))
     return [{ path: 'tls.crl', expected: 'verify_client = "required" or "optional" as well' }]
   if (tls.verifyClient === 'none' || tls.ca !== '') return []
   return [{ path: 'tls.ca', expected: `a file, because tls.verify_client is "${tls.verifyClient}"` }]
@@ -84,9 +92,9 @@ function checkQuic({ mqtt, tls, listener }: Config): readonly Conflict[] {
 }
 
 /** Rejects keys that have no effect on the transport: the operator may be relying on them for protection. */
-function checkRow(row: Config['listener'][number], settings: ListenerSettings, path: string): readonly Conflict[] {
+function checkRow(row: ListenerRow, settings: ListenerSettings, path: string): readonly Conflict[] {
   const fail = (expected: string): readonly Conflict[] => [{ path, expected }]
-  const { transport } = row
+  const { transport } = settings
   if (!isWebSocket(transport) && (row.path !== undefined || row.origins !== undefined)) {
     return fail(`neither path nor origins, because "${transport}" is not a WebSocket transport`)
   }
@@ -101,6 +109,40 @@ function checkRow(row: Config['listener'][number], settings: ListenerSettings, p
   const { tls } = settings
   if (tls === undefined) return fail('cert and key, both here or both in [tls]')
   return tls.verifyClient !== 'none' && tls.ca === undefined ? fail(`ca, because verify_client is "${tls.verifyClient}"`) : []
+}
+
+/** Users and ACL rules refer to the tables of both protocols by name alone, so those names must differ too. */
+function checkKafkaRows(config: Config): readonly Conflict[] {
+  const names = new Set([...config.listener, ...sectionListenersOf(config, 'kafka')].map(({ name }) => name))
+  const expected = 'a name that no other Kafka listener or [[listener]] has; kafka.port and kafka.tls_port are named kafka and kafka-tls'
+  return config.kafka.listener.flatMap((row, index) => {
+    const path = rowPath('kafka.listener', index)
+    if (names.has(row.name)) return [{ path: `${path}.name`, expected }]
+    names.add(row.name)
+    if (row.transport === undefined && row.cert !== undefined)
+      return [{ path: `${path}.transport`, expected: '"tls", because cert is set' }]
+    return checkRow(row, kafkaListenerOf(config, row, path), path)
+  })
+}
+
+/** Rejects an advertised address that no listener uses, or that would send the clients of a table to another listener. */
+function checkAdvertised(config: Config): readonly Conflict[] {
+  const { listener: rows, advertisedAddress, advertisedTlsAddress } = config.kafka
+  if (rows.length === 0) return []
+  const listeners = kafkaListenersOf(config)
+  const simple = listeners.length - rows.length
+  if (simple === 0 && (advertisedAddress !== '' || advertisedTlsAddress !== '')) {
+    const path = advertisedAddress !== '' ? 'kafka.advertised_address' : 'kafka.advertised_tls_address'
+    return [{ path, expected: '"" without kafka.port and kafka.tls_port: each [[kafka.listener]] has its own advertised_address' }]
+  }
+  // Without a configured host the address is the bound one, which the port check covers.
+  const addresses = listeners.map(({ advertised: { host, port } }, index) => (host === undefined ? index : joinAddress(host, port)))
+  return findDuplicates(addresses)
+    .filter(({ index }) => index >= simple)
+    .map(({ index, first }) => ({
+      path: `${rowPath('kafka.listener', index - simple)}.advertised_address`,
+      expected: `an address of its own: the listener "${listeners[first]?.name}" advertises ${addresses[first]} already`,
+    }))
 }
 
 /** A misspelt listener would silently leave its sessions with the other storage. */

@@ -2,7 +2,8 @@
 // Detects port collisions within a node. The operating system's bind error would name neither key.
 import { joinAddress } from '../../address.ts'
 import type { Conflict } from '../config-error.ts'
-import { LISTENER_SECTIONS, listenersOf, managementListenersOf, sectionListenersOf } from '../listener.ts'
+import { kafkaListenersOf } from '../kafka-listener.ts'
+import { listenersOf, managementListenersOf, sectionListenersOf } from '../listener.ts'
 import { type Config, rowPath } from '../schema.ts'
 
 interface Binding {
@@ -27,7 +28,8 @@ export function checkPorts(config: Config, isSet: (path: string) => boolean): re
 function bindingsOf(config: Config): readonly Binding[] {
   const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker, kafka } = config
   const listeners = roles.includes('broker') ? listenersOf(config).filter(({ transport }) => transport !== 'quic') : []
-  const sections = roles.includes('broker') ? LISTENER_SECTIONS : []
+  const sections = roles.includes('broker') ? (['amqp', 'rocketmq'] as const) : []
+  const kafkaListeners = roles.includes('broker') ? kafkaListenersOf(config) : []
   const simple = listeners.length - listener.length
   const workers = broker.workers === 1 ? 0 : broker.workers
   return [
@@ -39,6 +41,7 @@ function bindingsOf(config: Config): readonly Binding[] {
       port,
       path: index < simple ? `mqtt.${transport}_port` : `${rowPath('listener', index - simple)}.port`,
     })),
+    ...kafkaListeners.map(({ host, port, portPath }) => ({ host, port, path: portPath })),
     ...sections.flatMap((section) =>
       sectionListenersOf(config, section).map(({ host, port, transport }) => ({
         host,
@@ -46,7 +49,7 @@ function bindingsOf(config: Config): readonly Binding[] {
         path: `${section}.${transport === 'tls' ? 'tls_port' : 'port'}`,
       })),
     ),
-    ...(kafka.workerPortStep === 0 ? [] : sectionListenersOf(config, 'kafka')).flatMap(({ host, port }) =>
+    ...(kafka.workerPortStep === 0 ? [] : kafkaListeners).flatMap(({ host, port }) =>
       Array.from({ length: workers }, (_, at) => ({ host, port: port + (at + 1) * kafka.workerPortStep, path: 'kafka.worker_port_step' })),
     ),
     ...(roles.includes('broker') ? managementListenersOf(config) : []).map(({ host, port, transport }) => ({

@@ -2,30 +2,36 @@
 // Validates users and ACL rules.
 import { userNameOf } from '../../text/saslprep.ts'
 import type { Conflict } from '../config-error.ts'
+import { type ListenerRow, listenerRowsOf } from '../listener.ts'
 import { type Config, rowPath } from '../schema.ts'
 import { findDuplicates } from './duplicates.ts'
 
 const USERS = 'security.users'
 const ACL = 'security.acl'
 
-export const checkSecurity = ({ security, listener }: Config): readonly Conflict[] => [
-  ...checkUsers(security),
-  ...checkRules(security),
-  ...checkListenerNames(USERS, security.users, listener),
-  ...checkListenerNames(ACL, security.acl, listener),
+export const checkSecurity = (config: Config): readonly Conflict[] => [
+  ...checkUsers(config.security),
+  ...checkRules(config.security),
+  ...checkListenerNames(USERS, config.security.users, listenerRowsOf(config)),
+  ...checkListenerNames(ACL, config.security.acl, listenerRowsOf(config)),
 ]
 
 /** A misspelled name would turn a deny rule off. */
 const checkListenerNames = (
   path: string,
   rows: readonly { readonly listeners?: readonly string[] }[],
-  known: Config['listener'],
+  known: readonly ListenerRow[],
 ): readonly Conflict[] =>
   rows.flatMap(({ listeners }, index) => {
     const unknown = listeners?.find((name) => !known.some((listener) => listener.name === name))
     return unknown === undefined
       ? []
-      : [{ path: `${rowPath(path, index)}.listeners`, expected: `names of [[listener]] tables, but none is named "${unknown}"` }]
+      : [
+          {
+            path: `${rowPath(path, index)}.listeners`,
+            expected: `names of [[listener]] or [[kafka.listener]] tables, but none is named "${unknown}"`,
+          },
+        ]
   })
 
 const checkUsers = ({ users }: Config['security']): readonly Conflict[] => [

@@ -3,11 +3,12 @@
 import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, choice, duration, integer, section, size, tables, text, texts } from '../key.ts'
 import { ADVERTISED, HOST } from '../text/path-and-host.ts'
+import { KAFKA_LISTENERS } from './listener-schema.ts'
 import { OWNING_TENANT } from './tenant-schema.ts'
 
 export const KAFKA_TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
 
-export const KAFKA = section('Kafka protocol access to the stored messages. Off until a port is set.', {
+export const KAFKA = section('Kafka protocol access to the stored messages. Off until a port or a listener is set.', {
   // Listeners.
   port: integer({ default: 0, min: 0, max: 65535, text: 'Port for Kafka clients, usually 9092; 0 turns it off.' }),
   tlsPort: integer({ default: 0, min: 0, max: 65535, text: 'Port for Kafka clients with TLS, usually 9093; 0 turns it off. Needs [tls].' }),
@@ -15,7 +16,7 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
   advertisedAddress: text({
     default: '',
     ...ADVERTISED,
-    text: 'Host or host:port advertised to clients. Needed behind NAT, as in a container. Empty: an address of this machine.',
+    text: 'Host or host:port advertised on port. Needed behind NAT, as in a container. Empty: an address of this machine.',
   }),
   advertisedTlsAddress: text({
     default: '',
@@ -26,11 +27,11 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     default: 0,
     min: 0,
     max: 32767,
-    text: 'Makes each of broker.workers a Kafka broker. Worker n adds n times this step to port, tls_port and the advertised ports, and clients must be able to reach it there. With 0, the main process serves all Kafka clients.',
+    text: 'Makes each of broker.workers a Kafka broker. Worker n adds n times this step to the port and the advertised port of every listener, and clients must be able to reach it there. With 0, the main process serves all Kafka clients.',
   }),
   proxyProtocol: boolean({
     default: false,
-    text: 'Whether both ports take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',
+    text: 'Whether the Kafka listeners take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',
   }),
   connectionsMax: integer({ default: 10_000, min: 1, max: 1_000_000, text: 'Maximum connections per Kafka listener.' }),
   plainWithoutTls: boolean({
@@ -190,6 +191,7 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     text: 'Memory limit for group members and committed offsets per coordinator node. New ones are rejected above it.',
   }),
 
+  listener: KAFKA_LISTENERS,
   topic: tables(
     'Views: Kafka topics that show the stored MQTT messages of a filter. Nothing is copied.',
     {

@@ -2,12 +2,16 @@
 // The keys of listeners and of their certificates.
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { boolean, choice, integer, optional, section, size, tables, text, texts } from '../key.ts'
-import { FILE, FILE_OR_NONE, HOST } from '../text/path-and-host.ts'
+import { ADVERTISED, FILE, FILE_OR_NONE, HOST } from '../text/path-and-host.ts'
 
 const PATH = { pattern: /^\/[\x21\x22\x24-\x3e\x40-\x7e]*$/, expected: 'a path that begins with "/", without "?" and "#"' } as const
 const ORIGIN = {
   pattern: /^([a-z][a-z0-9+.-]*:\/\/[^\s/?#A-Z]+|null|\*)$/,
   expected: 'an origin as browsers write it, such as "https://app.example", in lower case and without a path, or "*" for all',
+} as const
+const NAME = {
+  pattern: /^[a-z0-9][a-z0-9_-]{0,62}$/,
+  expected: 'up to 63 lower-case letters, digits, "-" or "_", the first a letter or digit',
 } as const
 const VERIFY_CLIENT = ['none', 'optional', 'required'] as const
 const IDENTITY = ['none', 'cn', 'dn'] as const
@@ -86,8 +90,7 @@ export const TLS = section(
 export const LISTENERS = tables('Additional MQTT listeners.', {
   name: text({
     example: 'gateway',
-    pattern: /^[a-z0-9][a-z0-9_-]{0,62}$/,
-    expected: 'up to 63 lower-case letters, digits, "-" or "_", the first a letter or digit',
+    ...NAME,
     text: 'Listener name for logs. The [mqtt] listeners are named tcp, tls, ws, wss and quic.',
   }),
   transport: choice({ example: 'wss', values: ['tcp', 'tls', 'ws', 'wss'], text: 'Transport protocol.' }),
@@ -151,4 +154,42 @@ export const LISTENERS = tables('Additional MQTT listeners.', {
       text: 'Maximum inbound bytes per second across the listener. Default: unlimited.',
     }),
   ),
+})
+
+const { key, ca, crl, verifyClient, identity, allowAnonymous, sources } = LISTENERS.columns
+
+export const KAFKA_LISTENERS = tables('Additional Kafka listeners. A client gets the addresses of the listener that it connected to.', {
+  name: text({
+    example: 'external',
+    ...NAME,
+    text: 'Listener name, the same on every node. kafka.port and kafka.tls_port are named kafka and kafka-tls.',
+  }),
+  port: integer({ example: 9094, min: 1, max: 65535, text: 'Port to listen on.' }),
+  advertisedAddress: optional(
+    text({
+      example: 'mq.example:9094',
+      ...ADVERTISED,
+      text: 'Host or host:port advertised to its clients. Default: an address of this machine.',
+    }),
+  ),
+  bind: optional(text({ example: '127.0.0.1', ...HOST, text: 'Bind address. Default: kafka.bind.' })),
+  transport: optional(choice({ example: 'tls', values: ['tcp', 'tls'], text: 'Transport protocol. Default: "tcp".' })),
+  proxyProtocol: optional(boolean({ example: false, text: 'Overrides kafka.proxy_protocol.' })),
+  connectionsMax: optional(integer({ example: 1000, min: 1, max: 1_000_000, text: 'Overrides kafka.connections_max.' })),
+  cert: optional(text({ example: 'tls/gateway.crt', ...FILE, text: 'Overrides tls.cert; requires key.' })),
+  key,
+  ca,
+  crl,
+  verifyClient,
+  identity,
+  allowAnonymous,
+  authenticators: optional(
+    texts({
+      example: ['scram'],
+      ...AUTHENTICATOR,
+      text: 'Allowed authentication methods; "password" is SASL PLAIN and OAUTHBEARER. Default: all.',
+    }),
+  ),
+  sources,
+  plainWithoutTls: optional(boolean({ example: false, text: 'Overrides kafka.plain_without_tls.' })),
 })

@@ -21,7 +21,7 @@ const NAME = {
   expected: '1 to 1024 characters without control characters',
 } as const
 
-const LISTENER = { example: ['gateway'], pattern: /./, expected: 'the name of a [[listener]]' } as const
+const LISTENER = { example: ['gateway'], pattern: /./, expected: 'the name of a [[listener]] or [[kafka.listener]]' } as const
 
 const REGEX = {
   pattern: { test: (pattern: string): boolean => LinearRegex.compile(pattern) !== undefined },

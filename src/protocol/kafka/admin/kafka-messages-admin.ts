@@ -94,7 +94,7 @@ const operatorCaller = (scope: ClientScope): Caller => ({
   address: '',
   userName: undefined,
   permissions: ALL_PERMISSIONS,
-  isTls: false,
+  listener: '',
   localHost: '',
   isClosed: false,
   whenClosed: () => () => {},

@@ -1,53 +1,70 @@
 // SPDX-License-Identifier: Apache-2.0
 // Advertised listeners. After bootstrapping, clients connect only to these addresses, so a wrong one looks like a hung node.
-import { isLoopback, isWildcard } from '#base/address'
+import { isLoopback, isWildcard, joinAddress } from '#base/address'
+import { kafkaListenersOf } from '#base/config/kafka-listener'
 import type { Config } from '#base/config/schema'
-import { readAdvertised } from '#base/config/text/path-and-host'
-import type { Caller } from '../service.ts'
-import type { BrokerAddress } from './brokers.ts'
 
-export interface Endpoint {
+interface Address {
   /** Defaults to the local address of the client's connection. */
   readonly host?: string
   readonly port: number
 }
 
-/** A node's endpoints. At least one is set. */
-export interface Endpoints {
-  readonly plain?: Endpoint
-  readonly tls?: Endpoint
+export interface AdvertisedListener extends Address {
+  readonly name: string
+  readonly isTls: boolean
 }
 
-/** This node's endpoints, as advertised by itself or by other nodes. */
-export function endpointsOf({ kafka, nodeIp }: Config, advertiser: 'self' | 'others'): Endpoints {
+/** The two listeners that release 0.2.0 knows, in the form of its heartbeats. */
+export interface LegacyEndpoints {
+  readonly plain?: Address
+  readonly tls?: Address
+}
+
+/** The listeners of kafka.port and kafka.tls_port. */
+const [PLAIN, TLS] = ['kafka', 'kafka-tls']
+
+/** This node's listeners, as advertised by itself or by other nodes. */
+export function advertisedListenersOf(config: Config, advertiser: 'self' | 'others'): readonly AdvertisedListener[] {
+  const { nodeIp } = config
   // Nodes that reach each other by loopback are on one machine.
   const ofWildcard = advertiser === 'self' || isLoopback(nodeIp) || isWildcard(nodeIp) ? undefined : nodeIp
-  const plain = readAdvertised(kafka.advertisedAddress)
-  const tls = readAdvertised(kafka.advertisedTlsAddress)
-  const host = plain?.host ?? (isWildcard(kafka.bind) ? ofWildcard : kafka.bind)
-  const endpoint = (named: string | undefined, port: number): Endpoint => (named === undefined ? { port } : { host: named, port })
-  return {
-    ...(kafka.port !== 0 && { plain: endpoint(host, plain?.port ?? kafka.port) }),
-    ...(kafka.tlsPort !== 0 && { tls: endpoint(tls?.host ?? host, tls?.port ?? kafka.tlsPort) }),
-  }
+  return kafkaListenersOf(config).map(({ name, transport, host: bind, advertised }) => {
+    const host = advertised.host ?? (isWildcard(bind) ? ofWildcard : bind)
+    return { name, isTls: transport === 'tls', ...(host !== undefined && { host }), port: advertised.port }
+  })
 }
 
-/** Picks the endpoint that matches the client's transport. Falls back to the other one, so that the target node logs the mismatch. */
-export function addressFor(
-  { isTls, localHost }: Pick<Caller, 'isTls' | 'localHost'>,
-  nodeId: number,
-  { plain, tls }: Endpoints,
-): BrokerAddress {
-  const endpoint = isTls ? (tls ?? plain) : (plain ?? tls)
-  return { nodeId, host: endpoint?.host ?? localHost, port: endpoint?.port ?? 0 }
+const named = (listeners: readonly AdvertisedListener[], wanted: string): AdvertisedListener | undefined =>
+  listeners.find(({ name }) => name === wanted)
+
+/**
+ * A broker's listener for the clients of the listener `name`. Only kafka.port and kafka.tls_port stand in for each other, which works
+ * where a proxy terminates TLS for some of the nodes.
+ */
+export function findListener(listeners: readonly AdvertisedListener[], name: string): AdvertisedListener | undefined {
+  const exact = named(listeners, name)
+  return name === PLAIN || name === TLS ? (exact ?? named(listeners, name === PLAIN ? TLS : PLAIN)) : exact
 }
+
+/** Undefined if the node has neither listener, because 0.2.0 would advertise it with port 0. */
+export function toLegacyEndpoints(listeners: readonly AdvertisedListener[]): LegacyEndpoints | undefined {
+  const [plain, tls] = [named(listeners, PLAIN), named(listeners, TLS)]
+  return (plain ?? tls) && { ...(plain && { plain }), ...(tls && { tls }) }
+}
+
+export const fromLegacyEndpoints = ({ plain, tls }: LegacyEndpoints): readonly AdvertisedListener[] => [
+  ...(plain === undefined ? [] : [{ ...plain, name: PLAIN, isTls: false }]),
+  ...(tls === undefined ? [] : [{ ...tls, name: TLS, isTls: true }]),
+]
+
+const SETTING_NAMES: ReadonlyMap<string, string> = new Map([
+  [PLAIN, 'PLAINTEXT'],
+  [TLS, 'SSL'],
+])
 
 /** In the form of Kafka's setting `advertised.listeners`, for a client that has reached this node at `localHost`. */
-export function advertisedListeners(config: Config, localHost: string): string {
-  const { plain, tls } = endpointsOf(config, 'self')
-  const listener = (name: string, endpoint: Endpoint | undefined): readonly string[] => {
-    const host = endpoint?.host ?? localHost
-    return endpoint === undefined ? [] : [`${name}://${host.includes(':') ? `[${host}]` : host}:${endpoint.port}`]
-  }
-  return [...listener('PLAINTEXT', plain), ...listener('SSL', tls)].join()
-}
+export const formatAdvertisedListeners = (config: Config, localHost: string): string =>
+  advertisedListenersOf(config, 'self')
+    .map(({ name, host = localHost, port }) => `${SETTING_NAMES.get(name) ?? name.toUpperCase()}://${joinAddress(host, port)}`)
+    .join()

@@ -21,7 +21,9 @@ export interface Brokers {
   readonly missedAtMs: number
   /** Probes the nodes. Resolves once each has replied or been dropped, or after a few seconds. */
   check(nodes: readonly number[]): Promise<void>
-  /** The live brokers' addresses as advertised to this client. */
+  /** The live brokers that have a listener of this node. Responses send its clients to no others. */
+  withListener(name: string): ListedBrokers
+  /** The addresses of the client's listener on the live brokers that have it. */
   addressesFor(caller: Caller): readonly BrokerAddress[]
   /** A live broker's zone, if it has one. */
   rackOf(node: number): string | undefined
@@ -30,6 +32,9 @@ export interface Brokers {
   /** `changed` is called after `live` has changed. */
   watch(changed: () => void): void
 }
+
+/** The brokers that one client is told about. */
+export type ListedBrokers = Pick<Brokers, 'self' | 'live' | 'rackOf' | 'pick'>
 
 /**
  * Computes a response and probes the brokers it names, recomputing it if one is dead. The Java admin client looks a broker up once and

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Failure detector for Kafka brokers. In each round a node sends a heartbeat to all others that have Kafka on; both heartbeat and
-// reply carry the sender's endpoints and zone (D-850).
+// reply carry the sender's listeners and zone (D-850).
 
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
@@ -8,37 +8,60 @@ import { isKafkaOn } from '#base/config/listener'
 import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import { rendezvousOwner } from '#base/rendezvous'
-import { isCount, isString, objectOf, optional } from '#base/text/json-shape'
+import { arrayOf, isBoolean, isCount, isString, objectOf, optional } from '#base/text/json-shape'
 import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { KafkaContext } from '../context.ts'
 import type { Caller } from '../service.ts'
-import { addressFor, type Endpoints, endpointsOf } from './advertised.ts'
-import type { BrokerAddress, Brokers } from './brokers.ts'
+import {
+  type AdvertisedListener,
+  advertisedListenersOf,
+  findListener,
+  fromLegacyEndpoints,
+  type LegacyEndpoints,
+  toLegacyEndpoints,
+} from './advertised.ts'
+import type { BrokerAddress, Brokers, ListedBrokers } from './brokers.ts'
 import { loadClusterId } from './cluster-id.ts'
 
 interface Heartbeat {
   readonly node: number
   /** Absent while the node takes no Kafka clients. */
-  readonly endpoints?: Endpoints | undefined
+  readonly listeners?: readonly AdvertisedListener[] | undefined
+  /** What release 0.2.0 sends and reads instead of `listeners`. */
+  readonly endpoints?: LegacyEndpoints | undefined
   readonly rack?: string | undefined
   /** Set by a worker: the id of its node. */
   readonly parent?: number | undefined
 }
 
-const isEndpoint = optional(objectOf({ host: optional(isString), port: (port) => isCount(port) && (port as number) <= 0xffff }))
+const ADDRESS = { host: optional(isString), port: (port: unknown) => isCount(port) && (port as number) <= 0xffff }
+const isEndpoint = optional(objectOf(ADDRESS))
 const isHeartbeat = objectOf({
   node: isCount,
   rack: optional(isString),
   parent: optional(isCount),
+  listeners: optional(arrayOf(objectOf({ ...ADDRESS, name: isString, isTls: isBoolean }))),
   endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })),
 })
 
 type HeartbeatRpc = { greet(heartbeat: Heartbeat): Promise<Heartbeat> }
 
-interface Peer extends Heartbeat {
+interface Peer extends Omit<Heartbeat, 'endpoints'> {
   /** The last round of this node in which the peer was heard. */
   readonly round: number
 }
+
+const peerOf = ({ listeners, endpoints, ...rest }: Heartbeat, round: number): Peer => ({
+  ...rest,
+  listeners: listeners ?? (endpoints && fromLegacyEndpoints(endpoints)),
+  round,
+})
+
+const describeListeners = (listeners: readonly AdvertisedListener[]): string =>
+  listeners
+    .map(({ name, isTls }) => (isTls ? `${name} with TLS` : name))
+    .sort()
+    .join(', ')
 
 const ROUND_MS = 400
 /** Interval on nodes that do not serve Kafka, which learn nearly everything from incoming heartbeats. */
@@ -60,7 +83,9 @@ export class LiveBrokers implements Brokers, Component {
   readonly self: number
   readonly #context: KafkaContext
   readonly #serves: boolean
-  readonly #own: Endpoints
+  readonly #own: readonly AdvertisedListener[]
+  /** The same listeners as other nodes advertise them. */
+  readonly #announced: readonly AdvertisedListener[]
   readonly #rack: string | undefined
   /** Undefined while Kafka is off. */
   readonly #others: ClusterQueryClient<HeartbeatRpc> | undefined
@@ -83,11 +108,12 @@ export class LiveBrokers implements Brokers, Component {
     this.self = context.nodes.self
     this.#live = [this.self]
     this.#serves = servesKafka(context)
-    this.#own = endpointsOf(context.config(), 'self')
+    this.#own = advertisedListenersOf(context.config(), 'self')
+    this.#announced = advertisedListenersOf(context.config(), 'others')
     this.#rack = context.config().zone || undefined
     const greet = async (heartbeat: Heartbeat): Promise<Heartbeat> => {
       if (!isHeartbeat(heartbeat)) return this.#heartbeat
-      if (heartbeat.node !== this.self) this.#peers.set(heartbeat.node, { ...heartbeat, round: this.#round })
+      if (heartbeat.node !== this.self) this.#peers.set(heartbeat.node, peerOf(heartbeat, this.#round))
       this.#update()
       return this.#heartbeat
     }
@@ -122,11 +148,18 @@ export class LiveBrokers implements Brokers, Component {
     await Promise.all(checks)
   }
 
-  addressesFor(caller: Caller): readonly BrokerAddress[] {
-    return this.#live.map((node) => ({
-      ...addressFor(caller, node, this.#peers.get(node)?.endpoints ?? this.#own),
-      rack: this.rackOf(node) ?? null,
-    }))
+  withListener(name: string): ListedBrokers {
+    const nodes = this.#live.filter((node) => this.#listenerOf(node, name) !== undefined)
+    if (nodes.length === this.#live.length) return this
+    const live = nodes.length > 0 ? nodes : [this.self]
+    return { self: this.self, live, rackOf: (node) => this.rackOf(node), pick: (key) => rendezvousOwner(live, key) }
+  }
+
+  addressesFor({ listener, localHost }: Pick<Caller, 'listener' | 'localHost'>): readonly BrokerAddress[] {
+    return this.withListener(listener).live.flatMap((nodeId) => {
+      const found = this.#listenerOf(nodeId, listener)
+      return found === undefined ? [] : { nodeId, host: found.host ?? localHost, port: found.port, rack: this.rackOf(nodeId) ?? null }
+    })
   }
 
   rackOf(node: number): string | undefined {
@@ -169,21 +202,28 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   warnings(): readonly string[] {
-    const kinds = ({ plain, tls }: Endpoints): string => `${plain !== undefined} ${tls !== undefined}`
-    const unlike = [...this.#peers].filter(([, { endpoints }]) => endpoints !== undefined && kinds(endpoints) !== kinds(this.#own))
-    return unlike.map(
-      ([node]) => `node ${node} differs in which of kafka.port and kafka.tls_port it opens: some clients cannot reach both nodes`,
-    )
+    if (!this.#serves) return []
+    const own = describeListeners(this.#own)
+    return [...this.#peers.values()].flatMap(({ node, parent, listeners }) => {
+      // A worker has the listeners of its node.
+      if (listeners === undefined || parent !== undefined || describeListeners(listeners) === own) return []
+      return `node ${node} has other Kafka listeners (${describeListeners(listeners)}) than this node (${own}): some clients cannot reach the groups and transactions of both`
+    })
   }
 
-  /** A node cut off from the meta service advertises no endpoints. */
+  #listenerOf(node: number, name: string): AdvertisedListener | undefined {
+    return findListener(node === this.self ? this.#own : (this.#peers.get(node)?.listeners ?? []), name)
+  }
+
+  /** A node cut off from the meta service advertises no listeners. */
   get #heartbeat(): Heartbeat {
-    const { config, liveness, parent } = this.#context
+    const { liveness, parent } = this.#context
     const takesClients = this.#isOpen && liveness?.hasMetadata !== false
     return takesClients
       ? {
           node: this.self,
-          endpoints: endpointsOf(config(), 'others'),
+          listeners: this.#announced,
+          endpoints: toLegacyEndpoints(this.#announced),
           ...(this.#rack && { rack: this.#rack }),
           ...(parent !== undefined && { parent }),
         }
@@ -209,7 +249,7 @@ export class LiveBrokers implements Brokers, Component {
     for (const { node, value } of replies?.answers ?? []) {
       if (!isHeartbeat(value)) continue
       // A heartbeat received since the round started is newer than this reply.
-      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { ...value, round })
+      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, peerOf(value, round))
     }
     if (replies?.missing.some((node) => this.#live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#update()
@@ -242,7 +282,7 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   #update(): void {
-    const others = [...this.#peers].filter(([, { endpoints }]) => endpoints !== undefined).map(([node]) => node)
+    const others = [...this.#peers].filter(([, { listeners }]) => listeners !== undefined).map(([node]) => node)
     // A node cut off from the meta service redirects its clients to the others.
     const isServing = this.#serves && this.#context.liveness?.hasMetadata !== false
     const live = (isServing || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)

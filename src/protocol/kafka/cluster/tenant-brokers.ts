@@ -2,7 +2,7 @@
 // A tenant's view of the live brokers. Every broker serves every tenant, so the heartbeats of `default` do for all of them.
 import type { Component } from '#base/component'
 import type { Caller } from '../service.ts'
-import type { BrokerAddress, Brokers } from './brokers.ts'
+import type { BrokerAddress, Brokers, ListedBrokers } from './brokers.ts'
 import type { LiveBrokers } from './live-brokers.ts'
 
 export class TenantBrokers implements Brokers, Component {
@@ -34,6 +34,10 @@ export class TenantBrokers implements Brokers, Component {
 
   check(nodes: readonly number[]): Promise<void> {
     return this.#brokers.check(nodes)
+  }
+
+  withListener(name: string): ListedBrokers {
+    return this.#brokers.withListener(name)
   }
 
   addressesFor(caller: Caller): readonly BrokerAddress[] {

@@ -29,8 +29,9 @@ import type { Dispatcher, Response, TracedCaller } from './dispatcher.ts'
 import { type ConnectionControl, RequestReceiver, type RequestReceiverDeps, SMALL_BYTES } from './request-receiver.ts'
 import { ResponseSender, type ResponseSenderDeps } from './response-sender.ts'
 
-/** Dependencies shared by all connections. */
+/** Dependencies shared by all connections of a listener. */
 export interface KafkaConnectionDeps extends SaslDeps, PermissionDeps, RequestReceiverDeps, ResponseSenderDeps {
+  readonly listener: string
   readonly dispatcher: Dispatcher
   /** Undefined in a tenant other than `default`. */
   readonly handOvers?: HandOvers | undefined
@@ -118,6 +119,10 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
     this.#sender = new ResponseSender(deps, channel, this)
     this.#acceptedMs = this.#activeMs = deps.clock.monotonic()
     this.#updateDeadline()
+  }
+
+  get listener(): string {
+    return this.#deps.listener
   }
 
   get userName(): string | undefined {
@@ -460,7 +465,7 @@ function detectWrongProtocol(size: number): string | undefined {
   const bytes = Buffer.alloc(4)
   bytes.writeInt32BE(size)
   if (bytes[0] === 0x16 && bytes[1] === 0x03)
-    return 'its client speaks TLS, and this port does not: use kafka.tls_port, or turn TLS off in the client'
+    return 'its client speaks TLS, and this port does not: use kafka.tls_port or another TLS listener, or turn TLS off in the client'
   if (resemblesProxyHeader(bytes)) return 'it sent a PROXY protocol header that this port does not expect (kafka.proxy_protocol)'
   if (HTTP_PREFIXES.includes(bytes.toString('latin1'))) return 'its client speaks HTTP, and this port is for Kafka clients'
   return bytes[0] === 0x10 && bytes[1] !== 0 ? 'its client seems to speak MQTT, and this port is for Kafka clients' : undefined

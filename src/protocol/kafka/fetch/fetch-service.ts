@@ -30,7 +30,7 @@ export interface FetchDeps extends PartitionReadDeps {
   readonly metrics: Metrics
   readonly memory: Pick<Memory, 'noteBulk'>
   readonly topics: Pick<KafkaTopics, 'logOf' | 'byId'>
-  readonly brokers: RackedBrokers
+  readonly brokers: { withListener(name: string): RackedBrokers }
   readonly partitions: Pick<PartitionClient, 'replicaSetOf'>
   readonly lookup: PartitionLookup
   readonly epochs: Pick<LeaderEpochs, 'check'>
@@ -133,8 +133,8 @@ export class FetchService {
   }
 
   /** Directs a consumer that names its zone to the right broker. Returns whether a partition is redirected. */
-  #route(fetches: readonly PartitionFetch[], { rack }: Request, { clientId }: Call): boolean {
-    const routeOf = fetchRouter(this.#deps.brokers, rack, clientId)
+  #route(fetches: readonly PartitionFetch[], { rack }: Request, { caller, clientId }: Call): boolean {
+    const routeOf = fetchRouter(this.#deps.brokers.withListener(caller.listener), rack, clientId)
     if (routeOf === undefined) return false
     for (const fetch of fetches) {
       const { log } = fetch

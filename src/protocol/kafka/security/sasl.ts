@@ -21,7 +21,8 @@ export const SASL_AUTHENTICATE = api(
 
 const NOTHING = Buffer.alloc(0)
 const HANDSHAKE_ERRORS = Object.freeze({
-  needsTls: 'its client would send a password or token without TLS; use kafka.tls_port or SCRAM, or set kafka.plain_without_tls',
+  needsTls:
+    'its client would send a password or token without TLS; use TLS or SCRAM, or set kafka.plain_without_tls or plain_without_tls of its listener',
   unsupported: 'the SASL mechanism of its client is not offered',
 })
 

@@ -19,6 +19,12 @@ type PlacementContext = Pick<KafkaContext, 'config' | 'roster' | 'placement'> & 
   readonly partitions: Pick<PartitionClient, 'replicaSetOf'>
 }
 
+/** The brokers that may be named as leaders. */
+type Candidates = Pick<Brokers, 'live' | 'pick'>
+
+const inTurn = (brokers: Candidates, topic: KnownTopic, partition: number): number =>
+  brokers.live[(brokers.live.indexOf(brokers.pick(topic.id)) + partition) % brokers.live.length] as number
+
 export class PartitionPlacements {
   readonly #context: PlacementContext
   readonly #topics: Pick<KafkaTopics, 'logOf'>
@@ -36,21 +42,24 @@ export class PartitionPlacements {
   }
 
   /** The placements of all partitions. Those that share a log have the same one, which is computed once. */
-  allOf(topic: KnownTopic, near: readonly number[] = []): (partition: number) => PartitionPlacement {
-    if (topic.shared === undefined) return (partition) => this.of(topic, partition, near)
-    const byLog = Array.from({ length: Math.min(topic.shared.logs, topic.partitionCount) }, (_, index) => this.of(topic, index, near))
+  allOf(topic: KnownTopic, near: readonly number[] = [], listed: Candidates = this.#brokers): (partition: number) => PartitionPlacement {
+    if (topic.shared === undefined) return (partition) => this.of(topic, partition, near, listed)
+    const byLog = Array.from({ length: Math.min(topic.shared.logs, topic.partitionCount) }, (_, index) =>
+      this.of(topic, index, near, listed),
+    )
     return (partition) => byLog[partition % byLog.length] as PartitionPlacement
   }
 
-  /** `near` are the brokers of the client's zone, one of which is named as the leader. */
-  of(topic: KnownTopic, index: number, near: readonly number[] = []): PartitionPlacement {
+  /** `near` are the brokers of the client's zone, one of which is named as the leader. `listed` are those with its listener. */
+  of(topic: KnownTopic, index: number, near: readonly number[] = [], listed: Candidates = this.#brokers): PartitionPlacement {
     const partition = topic.shared === undefined ? index : index % topic.shared.logs
     const { live } = this.#brokers
     const log = this.#topics.logOf(topic, partition)
     const place = log === undefined ? undefined : this.#context.partitions.replicaSetOf(log)
     const logLeader = (near.length > 0 ? nearestOf(near, place, log ?? partition) : undefined) ?? place?.leader
     const node = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#roundRobin(topic, partition)
-    const leader = this.#workerOf(node, topic, partition) ?? node
+    const preferred = this.#workerOf(node, topic, partition) ?? node
+    const leader = listed.live.includes(preferred) ? preferred : inTurn(listed, topic, partition)
     if (log === undefined || place === undefined || place.replicas.length === 0) {
       // An empty partition is in sync on every engine.
       const engines = this.#liveEngines()

@@ -2,6 +2,7 @@
 // Dependencies shared by the topic request handlers and admin routes.
 import type { Brokers } from '../cluster/brokers.ts'
 import type { KafkaContext } from '../context.ts'
+import type { Caller } from '../service.ts'
 import { PartitionPlacements } from './partition-placements.ts'
 import { GroupSettings } from './setting/group-settings.ts'
 import { SettingDescriber } from './setting/setting-describer.ts'
@@ -26,4 +27,4 @@ export const topicDepsOf = (context: KafkaContext, topics: Topics, brokers: Brok
 })
 
 /** Any broker can act as controller. All advertise the same one, so a client reads its own writes. */
-export const controllerOf = (brokers: Brokers): number => brokers.pick('controller')
+export const controllerOf = (brokers: Brokers, { listener }: Caller): number => brokers.withListener(listener).pick('controller')

@@ -2,7 +2,7 @@
 // Authenticates a client by the credentials in CONNECT, or by enhanced authentication with AUTH packets, including re-authentication
 // (MQTT 5 section 4.12). The methods are SCRAM, and OAUTHBEARER, which has a single step.
 import { hostOf } from '#base/address'
-import type { ListenerAdmission } from '#base/config/listener'
+import { allowsAuthenticator, type ListenerAdmission } from '#base/config/listener'
 import type { Channel, ClientCertificate } from '#base/port/network'
 import { looksLikeToken } from '#base/token/token'
 import {
@@ -256,8 +256,8 @@ export class Authentication {
     return this.#access === undefined ? this.#channel : undefined
   }
 
-  #accepts(authenticator: string): boolean {
-    return this.#admission.authenticators?.includes(authenticator) ?? true
+  #accepts(authenticator: 'password' | 'scram'): boolean {
+    return allowsAuthenticator(this.#admission, authenticator)
   }
 }
 

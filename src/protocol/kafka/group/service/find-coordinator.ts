@@ -46,6 +46,10 @@ async function find(
       )
     : undefined
   const address = brokers.addressesFor(caller).find(({ nodeId }) => nodeId === node)
-  if (address === undefined) return refusal(KAFKA_ERROR.coordinatorNotAvailable, 'this node does not reach the rest of the cluster')
-  return { key, ...address, error: KAFKA_ERROR.none, message: null }
+  if (address !== undefined) return { key, ...address, error: KAFKA_ERROR.none, message: null }
+  if (node === undefined || !brokers.live.includes(node))
+    return refusal(KAFKA_ERROR.coordinatorNotAvailable, 'this node does not reach the rest of the cluster')
+  // Clients retry this error without showing its message.
+  caller.refused('the coordinator of a Kafka client lacks its listener', { coordinator: node, listener: caller.listener })
+  return refusal(KAFKA_ERROR.coordinatorNotAvailable, `the coordinator, node ${node}, has no listener "${caller.listener}"`)
 }

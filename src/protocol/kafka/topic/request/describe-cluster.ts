@@ -52,7 +52,7 @@ export const describeClusterService = ({ brokers }: TopicDeps): Service =>
     // Tools contact every listed broker next (D-884).
     await brokers.check(brokers.live)
     const operations = wantsOperations ? clusterOperations(caller.permissions) : OPERATIONS_OMITTED
-    return { clusterId, controllerId: controllerOf(brokers), brokers: brokers.addressesFor(caller), operations }
+    return { clusterId, controllerId: controllerOf(brokers, caller), brokers: brokers.addressesFor(caller), operations }
   })
 
 export const describeLogDirsService = ({ context, topics, brokers, places }: TopicDeps): Service =>

@@ -5,7 +5,7 @@ import { withLiveBrokers } from '../../cluster/brokers.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableString, nullableStruct, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
-import { type KafkaPermissions, type Service, serve } from '../../service.ts'
+import { type Caller, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { checkName } from '../topic-changes.ts'
 import type { TopicDeps } from '../topic-deps.ts'
@@ -46,7 +46,8 @@ type Request = RequestOf<typeof DESCRIBE_TOPIC_PARTITIONS>
 type Response = ResponseOf<typeof DESCRIBE_TOPIC_PARTITIONS>
 
 export const describeTopicPartitionsService = (deps: TopicDeps): Service =>
-  serve(DESCRIBE_TOPIC_PARTITIONS, async (request, { caller: { permissions } }) => {
+  serve(DESCRIBE_TOPIC_PARTITIONS, async (request, { caller }) => {
+    const { permissions } = caller
     const { topics, brokers } = deps
     const { cursor } = request
     const named = [...new Set(request.topics.map(({ name }) => name))]
@@ -61,15 +62,15 @@ export const describeTopicPartitionsService = (deps: TopicDeps): Service =>
     const names = all.filter((name) => name >= (cursor?.name ?? '')).sort()
     return await withLiveBrokers(
       brokers,
-      () => pageOf(deps, request, permissions, names, missing),
+      () => pageOf(deps, request, caller, names, missing),
       (page) => page.topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader)),
     )
   })
 
 async function pageOf(
-  { context, topics, places }: TopicDeps,
+  { context, topics, places, brokers }: TopicDeps,
   { cursor, partitionsMax }: Request,
-  permissions: KafkaPermissions,
+  { permissions, listener }: Caller,
   names: readonly string[],
   missing: KafkaError,
 ): Promise<Response> {
@@ -90,10 +91,11 @@ async function pageOf(
     }
     const first = name === cursor?.name ? Math.min(cursor.index, topic.partitionCount) : 0
     const length = Math.min(left, topic.partitionCount - first)
+    const listed = brokers.withListener(listener)
     const partitions = Array.from({ length }, (_, at) => ({
       index: first + at,
       leaderEpoch: topics.epochs.current,
-      ...places.of(topic, first + at),
+      ...places.of(topic, first + at, [], listed),
     }))
     results.push({ name, id: topic.id, partitions, operations: topicOperations(permissions, topic) })
     left -= length

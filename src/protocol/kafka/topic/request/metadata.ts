@@ -204,7 +204,8 @@ function describe(
   { caller, clientId }: Call,
   topic: KnownTopic,
 ): TopicResult {
-  const placeOf = places.allOf(topic, brokersNamedBy(brokers, clientId))
+  const listed = brokers.withListener(caller.listener)
+  const placeOf = places.allOf(topic, brokersNamedBy(listed, clientId), listed)
   const leaderEpoch = topics.epochs.current
   return {
     error: KAFKA_ERROR.none,
@@ -221,7 +222,7 @@ function describe(
 const respond = ({ brokers }: TopicDeps, request: Request, { caller }: Call, topics: readonly TopicResult[]): Response => ({
   brokers: brokers.addressesFor(caller),
   clusterId: brokers.clusterId,
-  controllerId: controllerOf(brokers),
+  controllerId: controllerOf(brokers, caller),
   topics,
   clusterOperations: request.wantsClusterOperations ? clusterOperations(caller.permissions) : OPERATIONS_OMITTED,
 })

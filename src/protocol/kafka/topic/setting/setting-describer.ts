@@ -3,7 +3,7 @@
 
 import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
-import { advertisedListeners } from '../../cluster/advertised.ts'
+import { formatAdvertisedListeners } from '../../cluster/advertised.ts'
 import { SETTING_TYPE, type SettingType } from './setting-type.ts'
 import { MODEL, TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
 
@@ -79,7 +79,7 @@ export class SettingDescriber {
       node === undefined
         ? []
         : [
-            shown('advertised.listeners', string, (config) => advertisedListeners(config, node.localHost)),
+            shown('advertised.listeners', string, (config) => formatAdvertisedListeners(config, node.localHost)),
             shown('broker.id', int, () => node.id),
             ...(this.#config().zone === '' ? [] : [shown('broker.rack', string, ({ zone }) => zone)]),
             shown('node.id', int, () => node.id),

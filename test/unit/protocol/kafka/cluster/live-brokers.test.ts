@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+import { must } from '#base/assert'
 import { exposureErrors, loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { rendezvousOwner } from '#base/rendezvous'
 import { CryptoRandom } from '#runtime'
-import { addressFor, endpointsOf } from '../../../../../src/protocol/kafka/cluster/advertised.ts'
+import { advertisedListenersOf, findListener, formatAdvertisedListeners } from '../../../../../src/protocol/kafka/cluster/advertised.ts'
 import { LiveBrokers } from '../../../../../src/protocol/kafka/cluster/live-brokers.ts'
 import type { KafkaContext } from '../../../../../src/protocol/kafka/context.ts'
 import { HandClock } from '../../../hand-clock.ts'
@@ -52,7 +53,7 @@ class Nodes {
       this.#greeters.set(self, greet)
       return {
         all: (_question: string, [greeting]: readonly unknown[]) => this.#greetAll(self, greeting),
-        at: (node: number, _question: string, [greeting]: readonly unknown[]) => this.#greet(node, greeting),
+        at: (node: number, _question: string, [greeting]: readonly unknown[]) => this.greet(node, greeting),
       }
     }
     const brokers = new LiveBrokers({
@@ -80,7 +81,7 @@ class Nodes {
     }
   }
 
-  async #greet(node: number, greeting: unknown) {
+  async greet(node: number, greeting: unknown) {
     if (!this.silent.has(node)) return await this.#greeters.get(node)?.(greeting)
     await new Promise<void>((resolve) => this.clock.after(1000, resolve))
     throw new PlatformError(ERROR_CODES.unreachable, 'silent')
@@ -181,9 +182,61 @@ describe('live brokers', () => {
   })
 })
 
+describe('named listeners', () => {
+  const external = (host: string, more = {}) =>
+    `kafka.listener=${JSON.stringify([{ name: 'external', port: 9094, advertised_address: host, ...more }])}`
+  const addressesOn = (nodes: Nodes, listener: string) =>
+    nodes.brokers
+      .get(1)
+      ?.addressesFor({ listener, localHost: 'reached' })
+      .map(({ nodeId, host, port }) => `${nodeId} ${host}:${port}`)
+
+  test('a node without the listener is left out and reported, until it restarts with it', async () => {
+    const nodes = new Nodes()
+    await nodes.add(1, external('one'))
+    await nodes.add(2)
+    assert.deepEqual(addressesOn(nodes, 'external'), ['1 one:9094'])
+    assert.deepEqual(addressesOn(nodes, 'kafka'), ['1 127.0.0.1:9092', '2 127.0.0.1:9092'])
+    assert.match(String(nodes.brokers.get(1)?.warnings()), /node 2 has other Kafka listeners \(kafka\) than this node \(external, kafka\)/)
+    await nodes.add(2, external('two:443'))
+    assert.deepEqual(addressesOn(nodes, 'external'), ['1 one:9094', '2 two:443'])
+    assert.deepEqual(nodes.brokers.get(1)?.warnings(), [])
+    await nodes.add(2, external('two', { transport: 'tls', cert: 'a', key: 'b' }))
+    assert.match(String(nodes.brokers.get(1)?.warnings()), /external with TLS/)
+  })
+
+  test('a node that is cut off lists itself if no other has the listener', async () => {
+    const nodes = new Nodes()
+    await nodes.add(1, external('one'))
+    await nodes.add(2)
+    nodes.withoutMetadata.add(1)
+    await nodes.pass(400)
+    assert.deepEqual([addressesOn(nodes, 'external'), addressesOn(nodes, 'kafka')], [['1 one:9094'], ['2 127.0.0.1:9092']])
+  })
+
+  test('heartbeats of 0.2.0 are understood and answered', async () => {
+    const nodes = new Nodes()
+    const greet = async () =>
+      ((await nodes.greet(1, { node: 2, endpoints: { plain: { port: 9192 } } })) as { endpoints?: { plain: { port: number } } }).endpoints
+    await nodes.add(1, external('one'))
+    assert.equal((await greet())?.plain.port, 9092)
+    assert.deepEqual(addressesOn(nodes, 'kafka'), ['1 127.0.0.1:9092', '2 reached:9192'])
+    assert.deepEqual(addressesOn(nodes, 'external'), ['1 one:9094'])
+    await nodes.add(1, 'kafka.port=0', external('one', { name: 'kafka' }))
+    assert.equal((await greet())?.plain.port, 9094)
+    await nodes.add(1, 'kafka.port=0', external('one'))
+    assert.equal(await greet(), undefined)
+  })
+
+  test('advertised.listeners shows all of them', () => {
+    assert.equal(formatAdvertisedListeners(configOf(external('::1')), 'reached'), 'PLAINTEXT://127.0.0.1:9092,EXTERNAL://[::1]:9094')
+  })
+})
+
 describe('advertised addresses', () => {
   const TLS = ['tls.cert=a', 'tls.key=b', 'kafka.tls_port=9093']
   for (const [settings, isTls, bySelf, byOthers] of [
+    [[], true, '127.0.0.1:9092', '127.0.0.1:9092'],
     [[], false, '127.0.0.1:9092', '127.0.0.1:9092'],
     [['mqtt.bind=0.0.0.0'], false, 'reached:9092', 'reached:9092'],
     [['kafka.bind=::', 'node_ip=192.0.2.1'], false, 'reached:9092', '192.0.2.1:9092'],
@@ -194,10 +247,10 @@ describe('advertised addresses', () => {
   ] as const) {
     test(`with [${settings.join(', ')}]`, () => {
       const notified = (['self', 'others'] as const).map((notifier) =>
-        addressFor({ isTls, localHost: 'reached' }, 1, endpointsOf(configOf(...settings), notifier)),
+        must(findListener(advertisedListenersOf(configOf(...settings), notifier), isTls ? 'kafka-tls' : 'kafka'), 'it is configured'),
       )
       assert.deepEqual(
-        notified.map(({ host, port }) => `${host}:${port}`),
+        notified.map(({ host = 'reached', port }) => `${host}:${port}`),
         [bySelf, byOthers],
       )
     })

@@ -84,6 +84,7 @@ export class ConnectionRig {
       deadlines,
       scopes,
       protocol: 'kafka',
+      listener: 'kafka',
       resourceKinds: resourceKindsOf(security),
       share: new LoopShare(clock),
       requestPool: new MemoryPool(clock, 3 * MIB),

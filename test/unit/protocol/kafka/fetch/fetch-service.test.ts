@@ -56,7 +56,7 @@ function rig(filter?: string) {
       { isUnavailable: () => false },
     ),
     reader: new PartitionReader(clock, logs, NO_SHARED_PARTITIONS, new ViewBatches(clock), epochs),
-    brokers: { self: 1, live: [1, 2], rackOf: (broker) => `zone-${broker}` },
+    brokers: { withListener: () => ({ self: 1, live: [1, 2], rackOf: (broker) => `zone-${broker}` }) },
     partitions: { replicaSetOf: () => ({ leader: 1, replicas: [1, 2] }) },
     share: new LoopShare(clock),
     losses: new BrokerLossNotifier(clock, brokers, waiters),

@@ -154,6 +154,7 @@ export class GroupNode {
       missedAtMs: Number.NEGATIVE_INFINITY,
       check: async () => {},
       rackOf: () => undefined,
+      withListener: () => brokers,
       addressesFor: () => this.#live.map((nodeId) => ({ nodeId, host: 'h', port: 1 })),
       pick: () => this.#picked,
       watch: (changed) => void this.#followers.push(changed),
@@ -173,7 +174,7 @@ export class GroupNode {
     this.#services = [...groupServices(this.side), findCoordinatorService(this.side, { nodeOf: async () => self })]
     const may = (_operation: string, _type: string, name: string): boolean => !this.denied.has(name)
     const permissions = { can: may, may, mayReadCopy: () => true }
-    const connection = { address: '10.0.0.1', userName: undefined, isTls: false, localHost: 'h', isClosed: false }
+    const connection = { address: '10.0.0.1', userName: undefined, listener: 'kafka', localHost: 'h', isClosed: false }
     this.#caller = {
       ...connection,
       permissions,

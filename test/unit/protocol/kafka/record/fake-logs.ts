@@ -42,7 +42,7 @@ export class FakeCaller implements Caller {
   readonly address = '127.0.0.1'
   readonly localHost = '127.0.0.1'
   readonly userName = undefined
-  readonly isTls = false
+  readonly listener = 'kafka'
   readonly permissions: KafkaPermissions
   readonly onClosed = new Set<() => void>()
   scope: Caller['scope']
