@@ -169,7 +169,7 @@ test('a server with a private certificate is trusted only through the ca setting
 
 test('uploads ask for encryption in signed headers, and reads do not', async (context) => {
   const sse = 'x-amz-server-side-encryption'
-  const table = { encryption: 'SSE-KMS', kms_key_id: 'alias/plant', bucket_key: false }
+  const table = { encryption: 'SSE-KMS', kms_key_id: 'alias/plant', bucket_key: 'false' }
   const answers = [answer(200, '', { etag: '"no-md5"', [sse]: 'aws:kms' }), answer(206, 'x', { 'content-range': 'bytes 0-0/1' })]
   const { requests, store } = scripted(context, answers, table)
   await store.put('a', [Buffer.from('x')])
