@@ -11,6 +11,7 @@ import type { AdminRequest, HttpOutcome } from '#base/port/http'
 import { outcomeOf } from './admin-request.ts'
 import { fileError } from './file/file-error.ts'
 import { FileSystemSpace } from './file/file-system-space.ts'
+import { fsyncDirectory } from './file/sync-directory.ts'
 import { pinnedTo } from './tls/pinned-certificate.ts'
 
 /** Generous, because the node may wait for other nodes and throttles its output. */
@@ -80,7 +81,7 @@ async function save(response: IncomingMessage, name: string, verify: (name: stri
     }
     const answer = await verify(part)
     await files.rename(part, name)
-    await syncDirectory(path.dirname(path.resolve(name)))
+    await fsyncDirectory(path.dirname(path.resolve(name)))
     return answer
   } catch (error) {
     await files.rm(part, { force: true })
@@ -92,9 +93,4 @@ async function save(response: IncomingMessage, name: string, verify: (name: stri
       `the node aborted the download before ${name} was complete (${messageOf(error)}): see its log`,
     )
   }
-}
-
-async function syncDirectory(directory: string): Promise<void> {
-  const handle = await files.open(directory, 'r')
-  await handle.sync().finally(() => handle.close())
 }

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // An external directory, such as a NAS mount. Each method holds one thread slot and makes its system calls sequentially.
 
-import { constants, promises as files } from 'node:fs'
+import { promises as files } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Semaphore } from '#base/async/semaphore'
 import { isPlatformError } from '#base/error'
 import type { DirectoryEntry, ExternalDirectory, FileStat } from '#base/port/backends'
 import { fileError } from '../file/file-error.ts'
 import { NodeFile } from '../file/node-file.ts'
+import { fsyncDirectory } from '../file/sync-directory.ts'
 import { slicesOf } from './slices.ts'
 
 /** The nodes of a cluster may run as different users of one group; the umask decides. */
@@ -99,14 +100,7 @@ export class NodeDirectory implements ExternalDirectory {
   }
 
   syncDirectory(path: string, signal: AbortSignal): Promise<void> {
-    return this.#call('sync directory', path, signal, async (full) => {
-      const handle = await files.open(full, constants.O_RDONLY | constants.O_DIRECTORY)
-      try {
-        await handle.sync().catch(ignoring(UNSUPPORTED))
-      } finally {
-        await handle.close()
-      }
-    })
+    return this.#call('sync directory', path, signal, (full) => fsyncDirectory(full).catch(ignoring(UNSUPPORTED)))
   }
 
   realPath(path: string, signal: AbortSignal): Promise<string> {

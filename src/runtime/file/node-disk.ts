@@ -9,6 +9,7 @@ import { fileError } from './file-error.ts'
 import { FileSystemSpace } from './file-system-space.ts'
 import { type BlockingBudget, InlineWritePolicy } from './inline-write-policy.ts'
 import { NodeFile } from './node-file.ts'
+import { fsyncDirectory } from './sync-directory.ts'
 
 const OPEN_FLAGS = {
   create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL,
@@ -134,15 +135,6 @@ async function isDirectory(full: string): Promise<boolean> {
   throw fileError('use as a directory', full, Object.assign(new Error('a file is in the way'), { code: 'ENOTDIR' }))
 }
 
-async function syncDirectory(full: string): Promise<void> {
-  try {
-    const handle = await files.open(full, constants.O_RDONLY | constants.O_DIRECTORY)
-    try {
-      await handle.sync()
-    } finally {
-      await handle.close()
-    }
-  } catch (cause) {
-    throw fileError('sync directory', full, cause as NodeJS.ErrnoException)
-  }
+function syncDirectory(full: string): Promise<void> {
+  return fsyncDirectory(full).catch((cause) => Promise.reject(fileError('sync directory', full, cause)))
 }
