@@ -40,7 +40,7 @@ function read<Row>(
   const { rows, problems } = readTables(path, schema, [table], () => source)
   const found: ConfigError[] = [...problems]
   if (found.length === 0) {
-    const conflicts = checkSecurity({ security: { ...NOBODY, [list]: rows }, listener: [] } as unknown as Config)
+    const conflicts = checkSecurity({ security: { ...NOBODY, [list]: rows }, listener: [], kafka: { listener: [] } } as unknown as Config)
     found.push(...conflicts.map((conflict) => ({ ...conflict, value: undefined, nearest: undefined, source })))
   }
   return found.length === 0 ? { kind: 'read', row: rows[0] as Row } : { kind: 'refused', problems: found.map(keyError) }
