@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import kafkajs, { type KafkaConfig } from 'kafkajs'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { FIND_COORDINATOR } from '../../../src/protocol/kafka/group/message/member-messages.ts'
+import { SASL_HANDSHAKE } from '../../../src/protocol/kafka/security/sasl.ts'
 import { DESCRIBE_CLUSTER } from '../../../src/protocol/kafka/topic/request/describe-cluster.ts'
 import { DESCRIBE_TOPIC_PARTITIONS } from '../../../src/protocol/kafka/topic/request/describe-topic-partitions.ts'
 import { Authority, readPair, replacePair, withoutOpenssl } from '../certificates.ts'
@@ -99,6 +100,22 @@ listener = [
     await eventually(() => seenAt(scram, { ssl: { ca: readFileSync(next.cert) }, sasl: byScram('ann') }))
     assert.equal((await anonymous.call(DESCRIBE_CLUSTER, {})).brokers[0]?.port, open)
   })
+})
+
+test('a listener decides whether remote clients may send passwords without TLS', async (context) => {
+  const first = await freePortsFrom(2)
+  const rows = [
+    { name: 'inherits', port: first },
+    { name: 'strict', port: first + 1, plain_without_tls: false },
+  ]
+  const settings = ['security.allow_anonymous=false', 'kafka.proxy_protocol=true', 'kafka.plain_without_tls=true']
+  await startKafkaNode(context, { settings: [...settings, `kafka.listener=${JSON.stringify(rows)}`] })
+  const errors = rows.map(async ({ port }) => {
+    const wire = await WireClient.connect(context, port)
+    wire.socket.write(`PROXY TCP4 192.0.2.1 127.0.0.1 50000 ${port}\r\n`)
+    return (await wire.call(SASL_HANDSHAKE, { mechanism: 'PLAIN' })).error
+  })
+  assert.deepEqual(await Promise.all(errors), [KAFKA_ERROR.none, KAFKA_ERROR.unsupportedSaslMechanism])
 })
 
 test('--check reads the certificate of a listener', async (context) => {
