@@ -20,7 +20,7 @@ COPY --from=build /app/dist/src ./dist/src
 COPY --from=build /app/dist/console ./dist/console
 COPY --from=build /app/dist/program ./dist/program
 COPY --from=build /app/scripts/container-health.mjs /app/scripts/container-engine.sh ./
-COPY --from=build /app/scripts/kubernetes ./kubernetes
+COPY --from=build /app/deploy/helm/robustmq/scripts ./kubernetes
 # Cluster nodes share a volume at /secret (see docker-compose.cluster.yml). An empty volume inherits the directory's owner.
 RUN install -d -o node -g node /data /secret
 USER node

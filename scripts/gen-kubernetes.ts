@@ -16,11 +16,23 @@ const MANIFESTS = [
   ['split/engines.yaml', 'engines.yaml', 'layout=split'],
   ['split/brokers.yaml', 'brokers.yaml', 'layout=split'],
   ['split/services.yaml', 'services.yaml', 'layout=split'],
+  ['policy/updates.yaml', 'update-policy.yaml', 'layout=split'],
 ] as const
 
+/** The plain manifests work in any namespace, so their policy selects by label. A Helm release has a policy of its own. */
+const POLICY_SELECTOR = `    objectSelector:
+      matchLabels:
+        app.kubernetes.io/name: robustmq
+      matchExpressions:
+        - { key: app.kubernetes.io/managed-by, operator: NotIn, values: [Helm] }
+`
+
 function render(template: string, values: string): string {
-  const words = ['template', 'robustmq', `${DEPLOY}helm/robustmq`, '--kube-version=1.28.0', `--set=${values}`]
+  const words = ['template', 'robustmq', `${DEPLOY}helm/robustmq`, '--kube-version=1.30.0', '--namespace=default', `--set=${values}`]
   const output = execFileSync('helm', [...words, `--show-only=templates/${template}`], { encoding: 'utf8' })
+    .replaceAll('  namespace: "default"\n', '')
+    .replaceAll('robustmq.default.updates', 'robustmq-updates')
+    .replace(/ {4}namespaceSelector:\n( {6}.*\n)+/, POLICY_SELECTOR)
   // Helm versions differ in the blank lines between documents.
   const lines = output.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('# Source: '))
   return `${HEADER}${lines.slice(1).join('\n')}\n`

@@ -1,4 +1,19 @@
 # Generated from deploy/helm/robustmq by "npm run kubernetes".
+# The clients of an evicted broker need another one.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: robustmq-broker
+  labels:
+    app.kubernetes.io/name: robustmq
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: robustmq
+      app.kubernetes.io/component: broker
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
 # Brokers serve clients and have no data. Scale them freely.
 apiVersion: apps/v1
 kind: Deployment
@@ -25,12 +40,21 @@ spec:
       terminationGracePeriodSeconds: 20
       enableServiceLinks: false
       securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
         runAsNonRoot: true
         runAsUser: 1000
-        runAsGroup: 1000
         seccompProfile:
           type: RuntimeDefault
-        fsGroup: 1000
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: robustmq
+              app.kubernetes.io/component: broker
       containers:
         - name: robustmq
           image: "robustmq:0.2.0"
@@ -38,7 +62,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop:
-                - ALL
+              - ALL
           env:
             - name: ROBUSTMQ_ROLES
               value: broker

@@ -4,12 +4,17 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: robustmq
+  labels:
+    app.kubernetes.io/name: robustmq
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/name: robustmq
-      app.kubernetes.io/component: node
+    matchExpressions:
+      - key: app.kubernetes.io/component
+        operator: In
+        values: [node, engine]
 ---
 # The metadata voters. Each pod has a volume, and its ordinal as its node id.
 apiVersion: apps/v1
@@ -19,6 +24,8 @@ metadata:
   labels:
     app.kubernetes.io/name: robustmq
     app.kubernetes.io/component: node
+  annotations:
+    robustmq/chart: robustmq
 spec:
   serviceName: robustmq-nodes
   replicas: 3
@@ -43,13 +50,13 @@ spec:
       terminationGracePeriodSeconds: 20
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        seccompProfile:
-          type: RuntimeDefault
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -65,7 +72,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop:
-                - ALL
+              - ALL
           env:
             - name: ROBUSTMQ_META_ADDRS
               value: 1=robustmq-1.robustmq-nodes:1228,2=robustmq-2.robustmq-nodes:1228,3=robustmq-3.robustmq-nodes:1228
@@ -78,6 +85,16 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: MQ_POD
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: MQ_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: ROBUSTMQ_KAFKA__ADVERTISED_ADDRESS
+              value: $(MQ_POD).robustmq-nodes.$(MQ_NAMESPACE).svc
             - name: ROBUSTMQ_CLUSTER__SECRET
               valueFrom:
                 secretKeyRef:

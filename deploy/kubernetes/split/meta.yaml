@@ -4,6 +4,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: robustmq-meta
+  labels:
+    app.kubernetes.io/name: robustmq
 spec:
   maxUnavailable: 1
   selector:
@@ -19,6 +21,8 @@ metadata:
   labels:
     app.kubernetes.io/name: robustmq
     app.kubernetes.io/component: meta
+  annotations:
+    robustmq/chart: robustmq
 spec:
   serviceName: robustmq-meta
   replicas: 3
@@ -43,13 +47,13 @@ spec:
       terminationGracePeriodSeconds: 20
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        seccompProfile:
-          type: RuntimeDefault
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -65,7 +69,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop:
-                - ALL
+              - ALL
           env:
             - name: ROBUSTMQ_ROLES
               value: meta

@@ -2,7 +2,7 @@
 // The Helm chart as rendered: its objects are valid, bad values are refused, and deploy/kubernetes is its current output.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import { parse } from '@marcbachmann/cel-js'
 import type { ValidatingAdmissionPolicy } from 'kubernetes-types/admissionregistration/v1.js'
@@ -10,7 +10,9 @@ import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
 import { parseAllDocuments, parse as parseYaml } from 'yaml'
 import { type Manifest, manifestsIn, ofKind, ROOT, typeErrors, workloadsOf } from '../../unit/deploy/manifests.ts'
 import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { temporaryDirectory } from '../server-process.ts'
 import { CHART, helm, render, withoutHelm } from './helm.ts'
+import { example } from './kubernetes/helm-release.ts'
 
 const EVERYTHING = [
   ...[
@@ -31,6 +33,23 @@ const EVERYTHING = [
     'extraEnv[0].value=b',
   ],
   ...['extraVolumes[0].name=tls', 'extraVolumeMounts[0].name=tls', 'extraVolumeMounts[0].mountPath=/tls'],
+  ...[
+    'tls.secretName=a',
+    'tls.clusterSecretName=b',
+    'tls.admin=true',
+    'brokers.kind=StatefulSet',
+    'commonLabels.team=a',
+    'podLabels.tier=b',
+  ],
+  ...['externalKafka.enabled=true', 'externalKafka.type=NodePort', 'serviceAccount.create=true', 'serviceAccount.annotations.a=b'],
+  ...[
+    'priorityClassName=high',
+    'platformAssignsUser=true',
+    'podSecurityContext.runAsNonRoot=false',
+    'securityContext.readOnlyRootFilesystem=true',
+  ],
+  'affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=rack',
+  'brokers.affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=rack',
 ]
 const VARIANTS = ['combined', 'split'].flatMap((layout) => [[`layout=${layout}`], [`layout=${layout}`, ...EVERYTHING]])
 
@@ -52,7 +71,9 @@ suite('the Helm chart', { skip: withoutHelm }, () => {
     for (const values of VARIANTS) helm('lint', '--strict', '--kube-version=1.30.0', CHART, ...values.map((value) => `--set=${value}`))
     // The package of types lacks this field of the Kubernetes API.
     const isReal = (error: string): boolean => !error.includes(`'"resources"' does not exist in type 'NamedRuleWithOperations'`)
-    assert.deepEqual(typeErrors(VARIANTS.flatMap((values) => render(values))).filter(isReal), [])
+    // A null makes kubectl apply remove a field.
+    const objects = JSON.parse(JSON.stringify(VARIANTS.flatMap((values) => render(values))).replaceAll(',"rollingUpdate":null', ''))
+    assert.deepEqual(typeErrors(objects).filter(isReal), [])
   })
 
   test('has the version of the package', () => {
@@ -72,6 +93,14 @@ suite('the Helm chart', { skip: withoutHelm }, () => {
       ['scaleDown.timeout=30', /timeout/],
       ['layout=split,engines.replicas=2', /must be at least 3/],
       ['zones.enabled=true,zones.source=podLabel', /needs Kubernetes 1.35/],
+      ['tls.only=true', /need tls.secretName/],
+      ['layout=split,listeners.kafka=true,tls.secretName=a', /brokers.kind=StatefulSet/],
+      ['externalKafka.enabled=true,externalKafka.host=kafka.example.com', /each pod its own name/],
+      ['externalKafka.enabled=true,externalKafka.type=NodePort,externalKafka.port=443', /set externalKafka.nodePort/],
+      ['externalKafka.settings.port=1', /settings/],
+      ['serviceAccount.annotations.a=b', /needs serviceAccount.create/],
+      ['podLabels.app\\.kubernetes\\.io/name=a', /is a selector/],
+      ['enabled=false', /needs a parent chart/],
     ] as const
     for (const [values, cause] of refusals)
       assert.throws(
@@ -86,6 +115,51 @@ suite('the Helm chart', { skip: withoutHelm }, () => {
     const names = [...immutableFields(first).keys(), ...immutableFields(second).keys()]
     assert.equal(new Set(names).size, first.length + second.length)
     for (const { spec } of workloadsOf(first)) assert.equal(spec?.selector.matchLabels?.['app.kubernetes.io/name'], 'blue-robustmq')
+  })
+
+  test('labels and pod settings reach every workload, and no immutable field', () => {
+    const manifests = render(EVERYTHING)
+    for (const { metadata } of manifests as readonly StatefulSet[]) assert.equal(metadata?.labels?.['team'], 'a', metadata?.name)
+    assert.doesNotMatch(JSON.stringify([...immutableFields(manifests)]), /"team"|"tier"/)
+    for (const { metadata, spec } of workloadsOf(manifests)) {
+      const { priorityClassName, serviceAccountName, affinity = {}, securityContext, containers } = spec?.template.spec ?? assert.fail()
+      assert.deepEqual([priorityClassName, serviceAccountName, spec?.template.metadata?.labels?.['tier']], ['high', 'robustmq', 'b'])
+      assert.deepEqual(Object.keys(affinity), [metadata?.name === 'robustmq-broker' ? 'podAffinity' : 'podAntiAffinity'])
+      assert.deepEqual(securityContext, {
+        runAsNonRoot: false,
+        fsGroupChangePolicy: 'OnRootMismatch',
+        seccompProfile: { type: 'RuntimeDefault' },
+      })
+      assert.deepEqual(containers[0]?.securityContext, {
+        readOnlyRootFilesystem: true,
+        allowPrivilegeEscalation: false,
+        capabilities: { drop: ['ALL'] },
+      })
+    }
+  })
+
+  test('extraEnv replaces the advertised Kafka address', () => {
+    const name = 'ROBUSTMQ_KAFKA__ADVERTISED_ADDRESS'
+    const [nodes] = workloadsOf(render([`extraEnv[0].name=${name}`, 'extraEnv[0].value=mq.example']))
+    assert.deepEqual(
+      nodes?.spec?.template.spec?.containers[0]?.env?.filter((variable) => variable.name === name),
+      [{ name, value: 'mq.example' }],
+    )
+  })
+
+  test('is a subchart, also twice and with a condition', (context) => {
+    const directory = temporaryDirectory(context)
+    const chart = `${directory}/shop`
+    cpSync(`${ROOT}${CHART}`, `${directory}/robustmq`, { recursive: true })
+    mkdirSync(chart)
+    const [first] = parseYaml(example('As a subchart')).dependencies
+    const dependencies = [first, { ...first, alias: 'edge', condition: 'edge.enabled' }]
+    writeFileSync(`${chart}/Chart.yaml`, JSON.stringify({ apiVersion: 'v2', name: 'shop', version: '1.0.0', dependencies }))
+    writeFileSync(`${chart}/values.yaml`, JSON.stringify({ global: { a: 1 }, edge: { fullnameOverride: '{{ .Release.Name }}-edge' } }))
+    helm('dependency', 'update', '--skip-refresh', chart)
+    const sets = (value: string) => workloadsOf(render([value], { release: 'shop', chart })).map(({ metadata }) => metadata?.name)
+    assert.deepEqual(sets('robustmq.enabled=true').sort(), ['shop-edge', 'shop-robustmq'])
+    assert.deepEqual(sets('robustmq.enabled=false'), ['shop-edge'])
   })
 
   test('pods with data must spread over the zones, and no pod drains when it stops', () => {
@@ -120,6 +194,10 @@ test('deploy/kubernetes can be applied over the manifests of the last release', 
       .flatMap((file) =>
         parseAllDocuments(git('show', `${ROLLING_UPGRADE_FROM[0]}:${file}`)).map((document) => document.toJS() as Manifest),
       )
-    assert.deepEqual(immutableFields(manifestsIn(directory)), immutableFields(released))
+    const current = immutableFields(manifestsIn(directory))
+    // The selector of a disruption budget can change.
+    for (const [name, fields] of immutableFields(released))
+      if (name.startsWith('PodDisruptionBudget')) assert.ok(current.has(name), name)
+      else assert.deepEqual(current.get(name), fields)
   }
 })

@@ -12,7 +12,10 @@ export const withoutHelm: string | false = spawnSync('helm', ['version']).status
 export const helm = (...words: readonly string[]): string => execFileSync('helm', words, { cwd: ROOT, encoding: 'utf8', stdio: 'pipe' })
 
 /** `values` are those of `--set`. */
-export function render(values: readonly string[], { release = 'robustmq', kubernetes = '1.30.0' } = {}): readonly Manifest[] {
+export function render(
+  values: readonly string[],
+  { release = 'robustmq', kubernetes = '1.30.0', chart = CHART } = {},
+): readonly Manifest[] {
   const options = ['--namespace=messaging', `--kube-version=${kubernetes}`, ...values.map((value) => `--set=${value}`)]
-  return parseAllDocuments(helm('template', release, CHART, ...options)).map((document) => document.toJS() as Manifest)
+  return parseAllDocuments(helm('template', release, chart, ...options)).map((document) => document.toJS() as Manifest)
 }

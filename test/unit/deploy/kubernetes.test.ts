@@ -35,7 +35,9 @@ suite('deploy/kubernetes', () => {
     const selectors = [
       nodes.spec?.selector.matchLabels,
       ...ofKind<Service>('Service').map(({ spec }) => spec?.selector),
-      ...ofKind<PodDisruptionBudget>('PodDisruptionBudget').map(({ spec }) => spec?.selector?.matchLabels),
+      ...ofKind<PodDisruptionBudget>('PodDisruptionBudget')
+        .filter(({ metadata }) => metadata?.name === 'robustmq')
+        .map(({ spec }) => spec?.selector?.matchLabels),
     ]
     for (const selector of selectors) assert.deepEqual({ ...labels, ...selector }, labels)
     const ports = container.ports?.map(({ name }) => name)
@@ -57,8 +59,8 @@ suite('deploy/kubernetes', () => {
       return reading.config
     })
     assert.deepEqual(
-      configurations.map(({ nodeId, nodeIp }) => [nodeId, nodeIp]),
-      [1, 2, 3].map((id) => [id, `robustmq-${id}`]),
+      configurations.map(({ nodeId, nodeIp, kafka }) => [nodeId, nodeIp, kafka.advertisedAddress]),
+      [1, 2, 3].map((id) => [id, `robustmq-${id}`, `robustmq-${id}.robustmq-nodes.messaging.svc`]),
     )
     for (const { metaAddrs } of configurations)
       assert.deepEqual(
@@ -78,6 +80,6 @@ test('in the split layout every selector matches one role, and clients reach bro
   const services = ofKind<Service>('Service', split).map(({ metadata, spec }) => [metadata?.name, rolesOf(spec?.selector)])
   assert.deepEqual(Object.fromEntries(services), { robustmq: 'broker', 'robustmq-meta': 'meta', 'robustmq-engine': 'engine' })
   const owners = [...workloads, ...ofKind<PodDisruptionBudget>('PodDisruptionBudget', split)]
-  assert.equal(owners.length, 5)
+  assert.equal(owners.length, 6)
   for (const { metadata, spec } of owners) assert.equal(`robustmq-${rolesOf(spec?.selector?.matchLabels)}`, metadata?.name)
 })

@@ -12,19 +12,23 @@ export const environmentOf = (set: StatefulSet, index: number): Environment =>
 /** What the downward API offers before the pod is scheduled, by field path. */
 export function podFields({ metadata, spec }: StatefulSet, index: number): Environment {
   const ordinal = index + (spec?.ordinals?.start ?? 0)
-  return { 'metadata.name': `${metadata?.name}-${ordinal}`, "metadata.labels['apps.kubernetes.io/pod-index']": String(ordinal) }
+  return {
+    'metadata.namespace': 'messaging',
+    'metadata.name': `${metadata?.name}-${ordinal}`,
+    "metadata.labels['apps.kubernetes.io/pod-index']": String(ordinal),
+  }
 }
 
 /** Secrets get stand-in values. */
 export function containerEnvironment(container: Container | undefined, fields: Environment): Environment {
-  const variables = container?.env ?? []
-  return Object.fromEntries(
-    variables.map(({ name, value, valueFrom }) => {
-      const text = value ?? (valueFrom?.secretKeyRef ? 'the-secret-of-the-cluster' : fields[valueFrom?.fieldRef?.fieldPath ?? ''])
-      if (text === undefined) throw new Error(`${name} has no value`)
-      return [name, text]
-    }),
-  )
+  const environment: Record<string, string> = {}
+  for (const { name, value, valueFrom } of container?.env ?? []) {
+    const expanded = value?.replace(/\$\((\w+)\)/g, (reference, earlier: string) => environment[earlier] ?? reference)
+    const text = expanded ?? (valueFrom?.secretKeyRef ? 'the-secret-of-the-cluster' : fields[valueFrom?.fieldRef?.fieldPath ?? ''])
+    if (text === undefined) throw new Error(`${name} has no value`)
+    environment[name] = text
+  }
+  return environment
 }
 
 /** The variables that a container gets for the services in its namespace, unless `enableServiceLinks` is false. */

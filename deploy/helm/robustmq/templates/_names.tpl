@@ -1,6 +1,12 @@
+{{/* helm upgrade --reuse-values takes no defaults from the new chart, so every value that 0.2.0 lacked may be missing in any template. */}}
+
+{{- define "robustmq.defaultName" -}}
+{{ contains "robustmq" .Release.Name | ternary .Release.Name (printf "%s-robustmq" .Release.Name) }}
+{{- end }}
+
 {{/* The prefix of all names. It is also the label app.kubernetes.io/name, so that releases can share a namespace. */}}
 {{- define "robustmq.name" -}}
-{{- $name := contains "robustmq" .Release.Name | ternary .Release.Name (printf "%s-robustmq" .Release.Name) -}}
+{{- $name := tpl (.Values.fullnameOverride | default "") . | default (include "robustmq.defaultName" .) -}}
 {{- if gt (len $name) 45 }}{{ fail (printf "the name %s is too long for its StatefulSets: use at most 45 characters" $name) }}{{ end -}}
 {{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) }}{{ fail (printf "%s is no valid name for a Service: begin with a letter, and use no dots" $name) }}{{ end -}}
 {{- $name -}}
@@ -12,13 +18,43 @@
 {{- end }}
 
 {{- define "robustmq.secretName" -}}
-{{ .Values.secretName | default (include "robustmq.name" .) }}
+{{ tpl .Values.secretName . | default (include "robustmq.name" .) }}
 {{- end }}
 
 {{/* Takes (list $ COMPONENT). These labels are selectors, which Kubernetes does not allow to change. */}}
 {{- define "robustmq.labels" -}}
 app.kubernetes.io/name: {{ include "robustmq.name" (first .) }}
 app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{/* Takes (list $ NAME), and ends with the labels. */}}
+{{- define "robustmq.globalMetadata" -}}
+name: {{ last . }}
+labels:
+  app.kubernetes.io/name: {{ include "robustmq.name" (first .) }}
+  {{- with (first .).Values.commonLabels }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}
+
+{{/* The same for an object of the release's namespace. The roles and policies would not work if kubectl applied it to another. */}}
+{{- define "robustmq.metadata" -}}
+namespace: {{ quote (first .).Release.Namespace }}
+{{ include "robustmq.globalMetadata" . }}
+{{- end }}
+
+{{/* Selects the pods that stand in for each other: combined nodes and engines hold replicas of the same logs. Takes (list $ COMPONENT). */}}
+{{- define "robustmq.peerSelector" -}}
+{{- if and (eq (first .).Values.layout "combined") (ne (last .) "broker") -}}
+matchLabels:
+  app.kubernetes.io/name: {{ include "robustmq.name" (first .) }}
+matchExpressions:
+  - key: app.kubernetes.io/component
+    operator: In
+    values: [node, engine]
+{{- else -}}
+matchLabels: {{- include "robustmq.labels" . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{/* The StatefulSet of the metadata voters, as YAML. */}}
@@ -52,11 +88,13 @@ app.kubernetes.io/component: {{ last . }}
 {{ eq (toString .Values.brokers.replicas) "auto" | ternary (eq .Values.layout "split" | ternary 2 0) .Values.brokers.replicas | int }}
 {{- end }}
 
-{{/* The ports of the optional protocols that are enabled, as a YAML map. */}}
-{{- define "robustmq.listeners" -}}
-{{- range $protocol, $port := dict "kafka" 9092 "amqp" 5672 "rocketmq" 8081 }}
-{{- if get $.Values.listeners $protocol }}
-{{ $protocol }}: {{ $port }}
+{{/* Not empty if an init container reads the zone from its Node. */}}
+{{- define "robustmq.readsNode" -}}
+{{ if and .Values.zones.enabled (eq .Values.zones.source "node") }}true{{ end }}
 {{- end }}
-{{- end }}
+
+{{/* Empty for the namespace's default account. */}}
+{{- define "robustmq.serviceAccountName" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{ if $account.name }}{{ tpl $account.name . }}{{ else if or $account.create (include "robustmq.readsNode" .) }}{{ include "robustmq.name" . }}{{ end }}
 {{- end }}

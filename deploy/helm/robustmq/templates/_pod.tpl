@@ -1,4 +1,4 @@
-{{/* Settings that all pods share, including that of the scale-down Job. */}}
+{{/* Settings that all pods share, including those of the Jobs. */}}
 {{- define "robustmq.podSettings" -}}
 enableServiceLinks: false
 {{- with .Values.image.pullSecrets }}
@@ -13,13 +13,29 @@ nodeSelector: {{- toYaml . | nindent 2 }}
 {{- with .Values.tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  seccompProfile:
-    type: RuntimeDefault
-  fsGroup: 1000
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- $defaults := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") "fsGroupChangePolicy" "OnRootMismatch" }}
+{{- if not .Values.platformAssignsUser }}{{ $_ := merge $defaults (dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000) }}{{ end }}
+securityContext: {{- mergeOverwrite $defaults (.Values.podSecurityContext | default dict) | toYaml | nindent 2 }}
+{{- end }}
+
+{{/* Takes (list $ COMPONENT). */}}
+{{- define "robustmq.podMetadata" -}}
+{{- $values := (first .).Values }}
+{{- $labels := merge dict ($values.podLabels | default dict) ($values.commonLabels | default dict) }}
+{{- range keys (pick $labels "app.kubernetes.io/name" "app.kubernetes.io/component") }}
+{{- fail (printf "the label %s is a selector: commonLabels and podLabels cannot set it" .) }}
+{{- end -}}
+labels:
+  {{- include "robustmq.labels" . | nindent 2 }}
+  {{- with $labels }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- with $values.podAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{- define "robustmq.containerSettings" -}}
@@ -28,11 +44,8 @@ image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .
 {{- with .Values.image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}
-securityContext:
-  allowPrivilegeEscalation: false
-  capabilities:
-    drop:
-      - ALL
+{{- $defaults := dict "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+securityContext: {{- mergeOverwrite $defaults (.Values.securityContext | default dict) | toYaml | nindent 2 }}
 {{- end }}
 
 {{- define "robustmq.commonEnv" -}}
@@ -41,6 +54,22 @@ securityContext:
     secretKeyRef:
       name: {{ include "robustmq.secretName" . }}
       key: cluster-secret
+{{- if (.Values.tls).secretName }}
+- name: ROBUSTMQ_TLS__CERT
+  value: /etc/robustmq/tls/tls.crt
+- name: ROBUSTMQ_TLS__KEY
+  value: /etc/robustmq/tls/tls.key
+{{- end }}
+{{- if (.Values.tls).admin }}
+- name: ROBUSTMQ_ADMIN__TLS
+  value: "true"
+{{- end }}
+{{- if (.Values.tls).clusterSecretName }}
+{{- range $key, $file := dict "CERT" "tls.crt" "KEY" "tls.key" "CA" "ca.crt" }}
+- name: ROBUSTMQ_CLUSTER__TLS_{{ $key }}
+  value: /etc/robustmq/cluster-tls/{{ $file }}
+{{- end }}
+{{- end }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}
@@ -51,6 +80,21 @@ securityContext:
   mountPath: /app/config.toml
   subPath: config.toml
   readOnly: true
+{{- if (.Values.tls).secretName }}
+# Without subPath, a renewed certificate reaches the running pod.
+- name: robustmq-tls
+  mountPath: /etc/robustmq/tls
+  readOnly: true
+{{- end }}
+{{- if (.Values.securityContext).readOnlyRootFilesystem }}
+- name: robustmq-tmp
+  mountPath: /tmp
+{{- end }}
+{{- if (.Values.tls).clusterSecretName }}
+- name: robustmq-cluster-tls
+  mountPath: /etc/robustmq/cluster-tls
+  readOnly: true
+{{- end }}
 {{- with .Values.extraVolumeMounts }}
 {{ toYaml . }}
 {{- end }}
@@ -63,35 +107,70 @@ securityContext:
     items:
       - key: config.toml
         path: config.toml
+{{- with (.Values.tls).secretName }}
+- name: robustmq-tls
+  secret:
+    secretName: {{ tpl . $ | quote }}
+{{- end }}
+{{- if (.Values.securityContext).readOnlyRootFilesystem }}
+- name: robustmq-tmp
+  emptyDir: {}
+{{- end }}
+{{- with (.Values.tls).clusterSecretName }}
+- name: robustmq-cluster-tls
+  secret:
+    secretName: {{ tpl . $ | quote }}
+{{- end }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}
 {{- end }}
 {{- end }}
 
-{{/* The pod template of a RobustMQ node. Takes (list $ COMPONENT RESOURCES); the component is node, meta, engine or broker. */}}
+{{/* A node's command, if the shell has to compute a variable first. Takes (list $ COMPONENT). */}}
+{{- define "robustmq.command" -}}
+{{- $steps := list }}
+{{- if include "robustmq.readsNode" (first .) }}
+{{- $steps = append $steps "read -r ROBUSTMQ_ZONE < /zone/name; export ROBUSTMQ_ZONE" }}
+{{- end }}
+{{- $external := include "robustmq.externalKafka" (first .) | fromYaml }}
+{{- if and $external.enabled (eq $external.type "NodePort") (has (last .) (list "node" "broker")) }}
+{{- $port := printf "$((%s + MQ_ORDINAL))" (include "robustmq.nodePortBase" .) }}
+{{- $steps = append $steps (print `export ROBUSTMQ_KAFKA__LISTENER="${MQ_LISTENER%%NODE_PORT*}` $port `${MQ_LISTENER#*NODE_PORT}"`) }}
+{{- end }}
+{{- with $steps }}[sh, -ec, '{{ join "; " . }}; exec node dist/roles/robustmq.cjs --config config.toml']{{ end }}
+{{- end }}
+
+{{/* Takes (list $ PATH). */}}
+{{- define "robustmq.httpGet" -}}
+path: {{ last . }}
+port: http
+{{- if ((first .).Values.tls).admin }}
+scheme: HTTPS
+{{- end }}
+{{- end }}
+
+{{/* The pod template of a RobustMQ node. Takes (list $ SET); the set's component is node, meta, engine or broker. */}}
 {{- define "robustmq.pod" -}}
-{{- $root := index . 0 }}
-{{- $component := index . 1 }}
+{{- $root := first . }}
+{{- $set := last . }}
+{{- $component := $set.component }}
 {{- $zones := $root.Values.zones }}
 {{- $labels := include "robustmq.labels" (list $root $component) }}
 {{- $hasData := ne $component "broker" }}
 {{- $servesClients := has $component (list "node" "broker") }}
-{{- $listeners := ternary (include "robustmq.listeners" $root | fromYaml) dict $servesClients }}
-{{- $readsNode := and $zones.enabled (eq $zones.source "node") -}}
-metadata:
-  labels: {{- $labels | nindent 4 }}
-  {{- with $root.Values.podAnnotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+{{- $readsNode := include "robustmq.readsNode" $root -}}
+metadata: {{- include "robustmq.podMetadata" (list $root $component) | nindent 2 }}
 spec:
   automountServiceAccountToken: false
   # A stopping node redirects its clients and transfers its leaderships within 10 seconds. Its replicas stay.
   terminationGracePeriodSeconds: 20
   {{- include "robustmq.podSettings" $root | nindent 2 }}
-  {{- if $hasData }}
-    fsGroupChangePolicy: OnRootMismatch
+  {{- with include "robustmq.serviceAccountName" $root }}
+  serviceAccountName: {{ quote . }}
   {{- end }}
-  {{- if or $hasData $zones.enabled }}
+  {{- with $set.affinity | default $root.Values.affinity }}
+  affinity: {{- toYaml . | nindent 4 }}
+  {{- end }}
   topologySpreadConstraints:
     {{- if $zones.enabled }}
     - maxSkew: 1
@@ -105,9 +184,7 @@ spec:
       whenUnsatisfiable: ScheduleAnyway
       labelSelector:
         matchLabels: {{- $labels | nindent 10 }}
-  {{- end }}
   {{- if $readsNode }}
-  serviceAccountName: {{ include "robustmq.name" $root }}
   initContainers:
     - name: zone
       {{- include "robustmq.containerSettings" $root | nindent 6 }}
@@ -117,7 +194,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: spec.nodeName
-      resources: {{- index . 2 | toYaml | nindent 8 }}
+      resources: {{- toYaml $set.resources | nindent 8 }}
       volumeMounts:
         - name: zone
           mountPath: /zone
@@ -129,8 +206,8 @@ spec:
   containers:
     - name: robustmq
       {{- include "robustmq.containerSettings" $root | nindent 6 }}
-      {{- if $readsNode }}
-      command: [sh, -ec, 'read -r ROBUSTMQ_ZONE < /zone/name; export ROBUSTMQ_ZONE; exec node dist/roles/robustmq.cjs --config config.toml']
+      {{- with include "robustmq.command" (list $root $component) }}
+      command: {{ . }}
       {{- end }}
       env:
         {{- if ne $component "node" }}
@@ -156,21 +233,25 @@ spec:
             fieldRef:
               fieldPath: metadata.labels['topology.kubernetes.io/zone']
         {{- end }}
-        {{- range $protocol, $port := $listeners }}
-        - name: ROBUSTMQ_{{ upper $protocol }}__PORT
-          value: {{ quote $port }}
+        {{- if $servesClients }}
+        {{- /* extraEnv wins, and server-side apply refuses a name that appears twice. */}}
+        {{- $overridden := dict }}
+        {{- range $root.Values.extraEnv }}{{ $_ := set $overridden .name true }}{{ end }}
+        {{- range include "robustmq.listenerEnv" . | fromYamlArray }}
+        {{- if not (hasKey $overridden .name) }}{{ list . | toYaml | nindent 8 }}{{ end }}
+        {{- end }}
         {{- end }}
         {{- include "robustmq.commonEnv" $root | nindent 8 }}
       ports:
         {{- if $servesClients }}
-        - name: mqtt
-          containerPort: 1883
-        - name: ws
-          containerPort: 8083
+        {{- range include "robustmq.ports" $root | fromYamlArray }}
+        - name: {{ .name }}
+          containerPort: {{ .port }}
         {{- end }}
-        {{- range $protocol, $port := $listeners }}
-        - name: {{ $protocol }}
-          containerPort: {{ $port }}
+        {{- if ($root.Values.externalKafka).enabled }}
+        - name: kafka-external
+          containerPort: 9094
+        {{- end }}
         {{- end }}
         - name: nodes
           containerPort: 1228
@@ -179,26 +260,20 @@ spec:
       {{- if $hasData }}
       # Allow time to open a large data directory.
       startupProbe:
-        httpGet:
-          path: /health/live
-          port: http
+        httpGet: {{- include "robustmq.httpGet" (list $root "/health/live") | nindent 10 }}
         periodSeconds: 5
         failureThreshold: 120
       {{- end }}
       livenessProbe:
-        httpGet:
-          path: /health/live
-          port: http
+        httpGet: {{- include "robustmq.httpGet" (list $root "/health/live") | nindent 10 }}
         periodSeconds: 10
         timeoutSeconds: 5
         failureThreshold: 6
       readinessProbe:
-        httpGet:
-          path: /health/ready
-          port: http
+        httpGet: {{- include "robustmq.httpGet" (list $root "/health/ready") | nindent 10 }}
         periodSeconds: 5
         timeoutSeconds: 5
-      resources: {{- index . 2 | toYaml | nindent 8 }}
+      resources: {{- toYaml $set.resources | nindent 8 }}
       volumeMounts:
         - name: data
           mountPath: /data

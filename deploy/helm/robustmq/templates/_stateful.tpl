@@ -6,8 +6,10 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $set.name }}
-  labels: {{- $labels | nindent 4 }}
+  {{- include "robustmq.metadata" (list $root $set.name) | nindent 2 }}
+    app.kubernetes.io/component: {{ $set.component }}
+  annotations:
+    robustmq/chart: {{ $root.Chart.Name }}
 spec:
   serviceName: {{ $set.service }}
   replicas: {{ $set.replicas }}
@@ -17,9 +19,14 @@ spec:
   # Start in parallel, because no pod is ready without a quorum.
   podManagementPolicy: Parallel
   minReadySeconds: 10
+  {{- if include "robustmq.isOnDelete" $root }}
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null
+  {{- end }}
   selector:
     matchLabels: {{- $labels | nindent 6 }}
-  template: {{- include "robustmq.pod" (list $root $set.component $set.resources) | nindent 4 }}
+  template: {{- include "robustmq.pod" (list $root $set) | nindent 4 }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -32,26 +39,28 @@ spec:
         resources:
           requests:
             storage: {{ $set.storage }}
+{{- if or (ne $set.component "engine") (eq $root.Values.layout "split") }}
 ---
 # Two of three replicas are a quorum: evict one pod at a time.
+{{ include "robustmq.budget" (list $root $set.name $set.component) }}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ NAME COMPONENT). */}}
+{{- define "robustmq.budget" -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ $set.name }}
+metadata: {{- include "robustmq.metadata" (slice . 0 2) | nindent 2 }}
 spec:
   maxUnavailable: 1
-  selector:
-    matchLabels: {{- $labels | nindent 6 }}
+  selector: {{- include "robustmq.peerSelector" (list (first .) (last .)) | nindent 4 }}
 {{- end }}
 
 {{/* Takes (list $ NAME COMPONENT). */}}
 {{- define "robustmq.headlessService" -}}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ index . 1 }}
-  labels:
-    app.kubernetes.io/name: {{ include "robustmq.name" (first .) }}
+metadata: {{- include "robustmq.metadata" (slice . 0 2) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

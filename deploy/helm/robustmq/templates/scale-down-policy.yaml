@@ -2,8 +2,7 @@
 # kubectl scale and autoscalers use the scale subresource, and would skip the drain. Scaling to 0 only stops the pods, and is allowed.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ include "robustmq.globalName" . }}
+metadata: {{- include "robustmq.globalMetadata" (list . (include "robustmq.globalName" .)) | nindent 2 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -27,8 +26,7 @@ spec:
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ include "robustmq.globalName" . }}
+metadata: {{- include "robustmq.globalMetadata" (list . (include "robustmq.globalName" .)) | nindent 2 }}
 spec:
   policyName: {{ include "robustmq.globalName" . }}
   validationActions: [Deny]

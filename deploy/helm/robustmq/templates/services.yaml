@@ -4,9 +4,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}
-  labels:
-    app.kubernetes.io/name: {{ $name }}
+  {{- include "robustmq.metadata" (list . $name) | nindent 2 }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -20,16 +18,10 @@ spec:
     app.kubernetes.io/component: broker
     {{- end }}
   ports:
-    - name: mqtt
-      port: 1883
-      targetPort: mqtt
-    - name: ws
-      port: 8083
-      targetPort: ws
-    {{- range $protocol, $port := include "robustmq.listeners" . | fromYaml }}
-    - name: {{ $protocol }}
-      port: {{ $port }}
-      targetPort: {{ $protocol }}
+    {{- range include "robustmq.ports" . | fromYamlArray }}
+    - name: {{ .name }}
+      port: {{ .port }}
+      targetPort: {{ .name }}
     {{- end }}
 ---
 # Gives the metadata voters their DNS names, before any of them is ready.

@@ -1,15 +1,9 @@
 {{- if .Values.zones.enabled }}
 {{- if eq .Values.zones.source "node" }}
 # Lets the init containers read the zone label of their Node.
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ include "robustmq.name" . }}
----
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata:
-  name: {{ include "robustmq.globalName" . }}
+metadata: {{- include "robustmq.globalMetadata" (list . (include "robustmq.globalName" .)) | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -17,15 +11,14 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
-metadata:
-  name: {{ include "robustmq.globalName" . }}
+metadata: {{- include "robustmq.globalMetadata" (list . (include "robustmq.globalName" .)) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: {{ include "robustmq.globalName" . }}
 subjects:
   - kind: ServiceAccount
-    name: {{ include "robustmq.name" . }}
+    name: {{ include "robustmq.serviceAccountName" . }}
     namespace: {{ quote .Release.Namespace }}
 {{- else if semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version }}
 {{- fail "zones.source=podLabel needs Kubernetes 1.35 or later: use zones.source=node" }}

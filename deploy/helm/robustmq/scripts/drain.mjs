@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Helm chart's hook before an upgrade or rollback (D-2191). Drains and removes the engines that the new values scale away, and
-// deletes their volumes. Refuses a change of the layout or of the number of voters. Every step can be repeated.
+// Drains and removes the engines that the new values scale away, and deletes their volumes (D-2191). Refuses a change of the layout or
+// of the number of voters. Every step can be repeated.
 //
 // The volume claims tell which pods have data, even while those pods are pending or stopped. An upgrade that scales nothing away does not
 // contact RobustMQ, so it can repair a cluster that is down.
 import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
-import { callApi, runMain } from './api.mjs'
+import { callApi } from './api.mjs'
+import { engineSet, list, objects, VOTER_SETS, wanted } from './release.mjs'
 
 /** The ids that the cluster assigns to engines; see src/base/node-kind.ts. */
 const isEngine = (node) => node > 1_000_000 && node < 1_100_000
@@ -15,11 +15,6 @@ const isEngine = (node) => node > 1_000_000 && node < 1_100_000
 /** A busy node may miss one status query. */
 const STATUS_ATTEMPTS = 5
 const STATUS_PAUSE_MS = 2_000
-
-const names = ['namespace', 'name', 'layout', 'voters', 'engines', 'timeout']
-const wanted = parseArgs({ options: Object.fromEntries(names.map((name) => [name, { type: 'string' }])) }).values
-const objects = `/api/v1/namespaces/${wanted.namespace}`
-const list = async (kind) => (await callApi('GET', `${objects}/${kind}?labelSelector=app.kubernetes.io%2Fname%3D${wanted.name}`)).items
 
 /** Runs `robustmq ctl cluster`, whose progress goes to the Job's log. Returns its JSON output. */
 function ctl(...words) {
@@ -42,8 +37,7 @@ function ordinalsOf(claims, set) {
 }
 
 function requireSameVoters(claims) {
-  const sets = { combined: wanted.name, split: `${wanted.name}-meta` }
-  for (const [layout, set] of Object.entries(sets)) {
+  for (const [layout, set] of Object.entries(VOTER_SETS)) {
     const [count] = ordinalsOf(claims, set)
     if (count === undefined) continue
     if (layout !== wanted.layout)
@@ -88,30 +82,36 @@ async function enginesIn(podNames) {
   })
 }
 
-function removeEngines(engines) {
+const claimPath = (pod) => `${objects}/persistentvolumeclaims/data-${pod}`
+
+/** Rejects with status 403 if later values keep one of the pods: the Job's role names only the volumes that the latest values give up. */
+const requireSurplus = (pods) => Promise.all(pods.map((pod) => callApi('DELETE', `${claimPath(pod)}?dryRun=All`)))
+
+async function removeEngines(engines, pods) {
+  await requireSurplus(pods)
   const left = new Set(engines)
   try {
     for (const node of engines) console.log(ctl('drain', node).outcome)
+    await requireSurplus(pods)
     for (const node of engines) {
       console.log(ctl('remove', node).outcome)
       left.delete(node)
     }
   } catch (error) {
     // After a timeout the drain continues, and the next attempt builds on it. After a refusal the engines are still needed.
-    if (error.code === 'invalid') for (const node of left) ctl('drain', node, '--undo')
+    if (error.code === 'invalid' || error.status === 403) for (const node of left) ctl('drain', node, '--undo')
     throw error
   }
 }
 
-runMain(async () => {
+export async function removeSurplusEngines() {
   const claims = await list('persistentvolumeclaims')
   requireSameVoters(claims)
-  const set = `${wanted.name}-engine`
-  const pods = ordinalsOf(claims, set).flatMap((ordinal) => (ordinal > Number(wanted.engines) ? [`${set}-${ordinal}`] : []))
+  const pods = ordinalsOf(claims, engineSet).flatMap((ordinal) => (ordinal > Number(wanted.engines) ? [`${engineSet}-${ordinal}`] : []))
   if (pods.length === 0) return console.log('no engine is scaled away')
   // A pod that was still starting may have joined meanwhile.
-  for (let engines = await enginesIn(pods); engines.length > 0; engines = await enginesIn(pods)) removeEngines(engines)
+  for (let engines = await enginesIn(pods); engines.length > 0; engines = await enginesIn(pods)) await removeEngines(engines, pods)
   // A removed engine cannot start again on its data. Kubernetes keeps each volume until its pod is gone.
-  for (const pod of pods) await callApi('DELETE', `${objects}/persistentvolumeclaims/data-${pod}`)
+  for (const pod of pods) await callApi('DELETE', claimPath(pod))
   console.log(`${pods.join(', ')} can be scaled away`)
-})
+}
