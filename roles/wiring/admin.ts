@@ -190,7 +190,7 @@ export function composeAdmin(
     whenHeld: { logger, nobodyListens: refusesConnections },
     openTunnel: (server: HttpListener) =>
       openTunnel(server, {
-        authorize: (token, address) => tunnelCaller(access, token, address),
+        authorize: (...request) => tunnelCaller(access, ...request),
         addressOf,
         ...webSocketTarget(config, view),
       }),
@@ -305,16 +305,16 @@ function accessOf(ports: Ports, config: Config, tables: ClusterTables, ofTenants
     adminPassword: password,
     ofTenants,
     audit,
-    byAccessToken: async (token, address) => await sso?.identify(token, address),
+    byAccessToken: async (...request) => await sso?.identify(...request),
   })
   const sso = oidc.issuer === '' ? undefined : new SingleSignOn(oidc, { ...ports, access, logRefusal })
   return { access, sso }
 }
 
 /** Checks for the operator role, which may publish. Returns undefined while the operator table is still loading. */
-function tunnelCaller(access: OperatorAccess, token: string, address: string): Caller | undefined {
+function tunnelCaller(access: OperatorAccess, token: string, address: string, tenant: string | undefined): Caller | undefined {
   try {
-    const caller = access.identifyIssued(`Bearer ${token}`, address)
+    const caller = access.identifyIssued(`Bearer ${token}`, address, { tenant })
     return caller !== undefined && hasRole(caller.role, 'operator') ? caller : undefined
   } catch (error) {
     if (isPlatformError(error, ERROR_CODES.notReady)) return undefined

@@ -10,7 +10,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { QuotaKey } from '#contract/client/quota-guard'
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
-import { type ApiRoute, route, TIME } from '#contract/http/route'
+import { type ApiRoute, canSeeTenant, route, TIME } from '#contract/http/route'
 import type { TenantId } from '#contract/record/tenant'
 import { EXCHANGED_KEYS, type Figures, type LogSize, QUOTA_KEYS, storedBytesOf, sumOf } from './quota-keys.ts'
 import type { TenantQuota } from './tenant-quota.ts'
@@ -89,7 +89,7 @@ export function tenantUsage({ tenants, nodes, instanceOf, logSizes }: UsageDeps)
       reply: USAGE,
     },
     async ({ params: { name }, caller }) => {
-      const tenant = (caller.tenant ?? name) === name ? tenants.named(name) : undefined
+      const tenant = canSeeTenant(caller, name) ? tenants.named(name) : undefined
       if (tenant === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)
       const { answers, missing } = tenant.isUsed ? await query.all('of', [tenant.id]) : { answers: [], missing: [] }
       const alarms = answers.flatMap(({ node, value }) =>

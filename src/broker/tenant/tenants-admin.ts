@@ -8,7 +8,7 @@ import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, widening } from '#contract/http/preview'
-import { type ApiRoute, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
+import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
 import { type QuotaPreview, settingsEffects } from './tenant-effects.ts'
 import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
@@ -67,7 +67,7 @@ const readRoutes = ({ table }: TenantsAdminDeps): readonly ApiRoute[] => [
       reply: pageOf(TENANT),
     },
     async ({ query: { limit, after = '' }, caller }) => {
-      const visible = caller.tenant === undefined ? [...table.all()] : [table.named(caller.tenant) ?? []].flat()
+      const visible = [...table.all()].filter(({ name }) => canSeeTenant(caller, name))
       const rest = visible.filter((tenant) => cursorOf(tenant) > after).sort((a, b) => (cursorOf(a) < cursorOf(b) ? -1 : 1))
       const last = rest.length > limit ? rest[limit - 1] : undefined
       return { data: rest.slice(0, limit).map(toReply), meta: { next: last && cursorOf(last), total: visible.length } }
@@ -76,7 +76,7 @@ const readRoutes = ({ table }: TenantsAdminDeps): readonly ApiRoute[] => [
   route(
     { ...ONE, method: 'get', summary: 'Show a tenant', role: 'viewer', tenancy: 'aware', reply: TENANT },
     async ({ params: { name }, caller }) => {
-      const tenant = (caller.tenant ?? name) === name ? table.named(name) : undefined
+      const tenant = canSeeTenant(caller, name) ? table.named(name) : undefined
       if (tenant === undefined) throw noSuchTenant(name)
       return toReply(tenant)
     },

@@ -366,7 +366,7 @@ async function runLogin({ command, values, common }: Invocation, shell: Shell): 
   if (isSso && values.has('body.username'))
     throw new PlatformError(ERROR_CODES.configInvalid, '--sso takes no USERNAME: the issuer asks who you are')
   const result = isSso
-    ? await logInBySso(shell, url, command)
+    ? await logInBySso(shell, url, command, common.tenant)
     : await logInByPassword(shell, url, String(values.get('body.username') ?? FIRST_OPERATOR))
   if (result === undefined) return noPassword(shell)
   if (result.kind === 'failed') return fail(shell, result)

@@ -14,9 +14,17 @@ interface Started {
   readonly ticket: string
 }
 
+interface SsoLogin {
+  readonly name: string
+  readonly token: string
+  readonly expiresAt: string
+  readonly tenant?: string
+  readonly tenants?: readonly { readonly name: string }[]
+}
+
 interface Polled {
   readonly status: 'done' | 'pending' | 'slow-down'
-  readonly login?: { readonly name: string; readonly token: string; readonly expiresAt: string }
+  readonly login?: SsoLogin
 }
 
 const SLOW_DOWN_SECONDS = 5
@@ -25,7 +33,7 @@ const FAILURES_MAX = 6
 const RETRIABLE: readonly string[] = ['unreachable', 'not-ready', 'quota-exceeded']
 
 /** Requests a token without saving it. The node ends the wait when the code expires. */
-export async function logInBySso(shell: Shell, url: string, command: Command): Promise<LoginResult> {
+export async function logInBySso(shell: Shell, url: string, command: Command, tenant: string | undefined): Promise<LoginResult> {
   const post = (path: string, body?: Readonly<Record<string, unknown>>): Promise<ApiResult> =>
     callAdmin(shell, { url, token: undefined, advice: '' }, command, { method: 'POST', path, query: {}, body })
   const started = await post('/sso/device/start')
@@ -36,14 +44,25 @@ export async function logInBySso(shell: Shell, url: string, command: Command): P
   let failures = 0
   for (;;) {
     await sleep(shell.clock, seconds * 1000)
-    const polled = await post('/sso/device/finish', { ticket })
+    const polled = await post('/sso/device/finish', { ticket, ...(tenant !== undefined && { tenant }) })
     if (polled.kind === 'failed') {
       if (!RETRIABLE.includes(polled.code) || ++failures >= FAILURES_MAX) return polled
       continue
     }
     const { status, login } = polled.reply as Polled
-    if (login !== undefined) return { kind: 'done', login: { ...login, username: login.name, isSso: true } }
+    if (login !== undefined) {
+      explainTenants(shell, login, tenant)
+      return { kind: 'done', login: { ...login, username: login.name, isSso: true } }
+    }
     if (status === 'slow-down') seconds += SLOW_DOWN_SECONDS
     failures = 0
   }
+}
+
+function explainTenants(shell: Shell, { tenant, tenants = [] }: SsoLogin, wanted: string | undefined): void {
+  const others = tenants.map(({ name }) => name).filter((name) => name !== tenant)
+  if (tenant !== undefined && others.length > 0)
+    shell.err(`Commands act in the tenant ${printable(tenant)}. Add --tenant for ${printable(others.join(', '))}\n`)
+  if (tenant === undefined && wanted !== undefined)
+    shell.err('robustmq: warning: this login is for the whole cluster, so add --tenant to each command\n')
 }

@@ -21,6 +21,16 @@ export interface Login {
   readonly token: string
   /** Absent for an operator of the cluster. */
   readonly tenant?: string | undefined
+  /** With single sign-on, all tenants in which the person has a role. */
+  readonly tenants?: readonly { readonly name: string; readonly role: Role }[] | undefined
+}
+
+/** The name and role that the login has in another of its tenants. */
+export function loginIn(login: Login, tenant: string | undefined): Login {
+  const own = login.tenants?.find(({ name }) => name === tenant)
+  return own === undefined
+    ? login
+    : { ...login, tenant, role: own.role, username: login.username.replace(`${login.tenant}+`, `${tenant}+`) }
 }
 
 export async function logIn(username: string, password: string): Promise<Login> {
@@ -149,7 +159,7 @@ export class AdminApi {
   /** Opens a WebSocket that the admin port tunnels to the MQTT listener. Requires the operator role. */
   openMqtt(): WebSocket {
     const url = new URL('mqtt', location.href.replace(/^http/, 'ws').replace(/#.*$/, ''))
-    return new WebSocket(url, ['mqtt', `token.${this.#token}`])
+    return new WebSocket(url, ['mqtt', `token.${this.#token}`, ...(this.tenant === undefined ? [] : [`tenant.${this.tenant}`])])
   }
 
   #inTenant(path: string): string {

@@ -45,6 +45,6 @@ export async function continueSso(): Promise<Login | undefined> {
   if (query === START_QUERY) return void (await goToIssuer())
   if (pending === undefined) throw new Error('This login was not started in this tab. Sign in again.')
   const body = { ticket: pending.ticket, query }
-  const { name, role, token, tenant } = await call<AdminApiResponses['POST /sso/finish']>('POST', '/sso/finish', { body })
-  return { username: name, role, token, tenant }
+  const { name, role, token, tenant, tenants } = await call<AdminApiResponses['POST /sso/finish']>('POST', '/sso/finish', { body })
+  return { username: name, role, token, tenant, tenants }
 }

@@ -3,7 +3,7 @@
 
 import type { FunctionComponent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { AdminApi, type Effects, type Login, logOut } from '../api/admin-api.ts'
+import { AdminApi, type Effects, type Login, loginIn, logOut } from '../api/admin-api.ts'
 import { readLogin, readSelectedTenant, storeLogin, storeSelectedTenant } from '../api/login-storage.ts'
 import { useTraffic } from '../api/traffic.ts'
 import { EffectsDialog } from '../component/effects.tsx'
@@ -131,9 +131,10 @@ export function App() {
     setLogin(next)
   }
   if (login === undefined) return <LoginPage notice={notice} onLogin={change} />
-  const tenant = login.tenant ?? selected
+  const current = loginIn(login, selected)
+  const tenant = current.tenant ?? selected
   // The key discards all that was loaded for another tenant.
-  return <Console key={tenant ?? ''} login={login} tenant={tenant} onChange={change} selectTenant={select} />
+  return <Console key={tenant ?? ''} login={current} tenant={tenant} onChange={change} selectTenant={select} />
 }
 
 interface ConsoleProps extends Pick<PageProps, 'selectTenant'> {
@@ -184,7 +185,7 @@ function Console({ login, tenant, onChange, selectTenant }: ConsoleProps) {
       login={login}
       section={section === 'connections' ? 'clients' : section}
       title={name ?? title}
-      tenantSelect={login.tenant === undefined && <TenantSelect api={api} onSelect={selectTenant} />}
+      tenantSelect={<TenantSelect api={api} login={login} onSelect={selectTenant} />}
       onLogout={() => onChange(undefined)}
     >
       {traffic.value === null && Page !== undefined && !ALWAYS_AVAILABLE.includes(section) ? (

@@ -31,10 +31,25 @@ export interface Caller {
   readonly address: string
   /** How the caller authenticated. 'local' is a node's local token, and 'none' an anonymous call of a route that needs no login. */
   readonly login: 'password' | 'api-key' | 'sso' | 'local' | 'none'
-  /** The only tenant that the caller may see. Undefined for an operator of the cluster. */
+  /** The only tenant that this request may act in. Undefined for an operator of the cluster. */
   readonly tenant?: string | undefined
+  /** With single sign-on, the active tenants in which the caller has a role, `tenant` included. */
+  readonly tenants?: readonly { readonly name: string; readonly role: Role }[]
   /** The login that issued the caller's token, if it can be logged out. */
   readonly session?: { readonly id: string; readonly expiresMs: number }
+}
+
+export const canSeeTenant = ({ tenant, tenants = [] }: Caller, name: string): boolean =>
+  (tenant ?? name) === name || tenants.some((own) => own.name === name)
+
+/** What a request presents its credentials for. */
+export interface CredentialUse {
+  /** The tenant that the request names. It selects the role of a caller who has several. */
+  readonly tenant?: string | undefined
+  /** The request acts inside no tenant, so any of the caller's tenants will do. */
+  readonly acceptsAnyTenant?: boolean
+  readonly worksWhileStarting?: boolean | undefined
+  readonly worksWhileSuspended?: boolean | undefined
 }
 
 export interface RouteRequest<P, Q, B> {
@@ -93,6 +108,8 @@ interface Description {
   readonly isNodeScoped?: boolean
   /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */
   readonly worksWhileStarting?: boolean
+  /** The route also accepts the login tokens of a suspended tenant's operators. */
+  readonly worksWhileSuspended?: boolean
   /** Route-specific errors, such as not-found or conflict. */
   readonly failures?: readonly (typeof ERROR_CODES)[keyof typeof ERROR_CODES][]
 }

@@ -3,7 +3,8 @@
 // port. Only callers that may publish through the admin API get a tunnel, and they still authenticate as MQTT clients. The caller's
 // address is forwarded if the listener accepts that.
 //
-// Browsers cannot set WebSocket headers, so the token travels as a subprotocol: 'mqtt, token.TOKEN'.
+// Browsers cannot set WebSocket headers, so the token travels as a subprotocol: 'mqtt, token.TOKEN'. A caller with several tenants
+// adds 'tenant.NAME'.
 
 import { type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import { connect, type Socket } from 'node:net'
@@ -17,7 +18,7 @@ import { connectGate } from './connect-gate.ts'
 
 export interface TunnelOptions {
   /** Undefined refuses the tunnel. Checked on connect and periodically afterwards. A caller's tenant confines the MQTT login. */
-  readonly authorize: (token: string, address: string) => { readonly tenant?: string | undefined } | undefined
+  readonly authorize: (token: string, address: string, tenant: string | undefined) => { readonly tenant?: string | undefined } | undefined
   /** 'host:port' of the listener for WebSocket; undefined when there is none. */
   readonly target: () => string | undefined
   /** How that listener learns client addresses. */
@@ -28,6 +29,7 @@ export interface TunnelOptions {
 
 const PATH = '/mqtt'
 const TOKEN_PREFIX = 'token.'
+const TENANT_PREFIX = 'tenant.'
 /** For the cluster's operators, and for each tenant's. */
 const TUNNELS_MAX = 16
 const CHECK_MS = 15_000
@@ -40,17 +42,21 @@ export function openTunnel(server: Server, { authorize, target, targetProxy, add
   server.on('upgrade', (request: IncomingMessage, outer: Duplex, head: Buffer) => {
     outer.on('error', () => outer.destroy())
     const offered = request.headers['sec-websocket-protocol']?.split(',').map((name) => name.trim()) ?? []
-    const token = offered.find((name) => name.startsWith(TOKEN_PREFIX))?.slice(TOKEN_PREFIX.length) ?? ''
+    const offer = (prefix: string) => offered.find((name) => name.startsWith(prefix))?.slice(prefix.length)
+    const token = offer(TOKEN_PREFIX) ?? ''
     const remote = addressOf?.(request) ?? clientOf(request.socket).host
     const address = target()
-    const caller = request.url === PATH ? authorize(token, remote) : undefined
+    const caller = request.url === PATH ? authorize(token, remote, offer(TENANT_PREFIX)) : undefined
     const openCount = [...open.values()].filter((tenant) => tenant === caller?.tenant).length
     if (request.url !== PATH) refuse(outer, 404)
     else if (caller === undefined) refuse(outer, 401)
     else if (address === undefined || openCount >= TUNNELS_MAX) refuse(outer, 503)
     else {
       open.set(outer, caller.tenant)
-      const timer = setInterval(() => authorize(token, remote) ?? outer.destroy(), CHECK_MS)
+      const timer = setInterval(() => {
+        const current = authorize(token, remote, caller.tenant)
+        if (current === undefined || current.tenant !== caller.tenant) outer.destroy()
+      }, CHECK_MS)
       outer.once('close', () => {
         clearInterval(timer)
         open.delete(outer)

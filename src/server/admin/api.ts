@@ -11,7 +11,7 @@ import type { Logger } from '#base/port/logger'
 import type { AuditRecorder } from '#contract/client/audit'
 import { BODY_BYTES_MAX, readJson, writeJson } from '#contract/http/json-body'
 import { RequestBodies } from '#contract/http/request-bodies'
-import { type ApiRoute, type Caller, type FileReply, hasRole, isDryRun } from '#contract/http/route'
+import { type ApiRoute, type Caller, type CredentialUse, type FileReply, hasRole, isDryRun } from '#contract/http/route'
 import { requestEntry } from '../audit/audited-routes.ts'
 import { apiDocument } from './api-document.ts'
 import { eventStream } from './event-stream.ts'
@@ -32,7 +32,7 @@ export interface ApiOptions {
   /** Records refusals. The routes record what they do (`withAudit`). */
   readonly audit?: AuditRecorder
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
-  readonly identify: (authorization: string, address: string, worksWhileStarting?: boolean) => Promise<Caller | undefined>
+  readonly identify: (authorization: string, address: string, use?: CredentialUse) => Promise<Caller | undefined>
   /** Reports changes of operators and API keys until the returned function is called. */
   readonly watchCallers: (changed: () => void) => () => void
   /** The client's IP address. */
@@ -92,7 +92,7 @@ class ApiRoutes {
       const address = this.#options.addressOf(context)
       let caller: Caller | undefined
       try {
-        caller = await this.#options.identify(context.req.header('authorization') ?? '', address, route.worksWhileStarting)
+        caller = await this.#identify(route, context, address)
       } catch (thrown) {
         return problemResponse(thrownProblem(thrown))
       }
@@ -103,6 +103,12 @@ class ApiRoutes {
         this.#options.audit?.record(requestEntry(route, context.req.param(), caller), refusal.code)
       return problemResponse(refusal, refusal.status === 401 ? { 'www-authenticate': 'Bearer' } : {})
     }
+  }
+
+  #identify({ query, worksWhileStarting, worksWhileSuspended }: ApiRoute, { req }: Context, address: string): Promise<Caller | undefined> {
+    const acceptsAnyTenant = query?.shape['tenant'] === undefined
+    const use = { tenant: req.query('tenant'), acceptsAnyTenant, worksWhileStarting, worksWhileSuspended }
+    return this.#options.identify(req.header('authorization') ?? '', address, use)
   }
 
   async #respond(route: ApiRoute, context: Context, caller: Caller): Promise<Response> {
@@ -142,11 +148,12 @@ class ApiRoutes {
   }
 
   /** Reauthorizes an open stream or download: its token can expire, and its operator or API key can be deleted. */
-  async #isStillAuthorized({ role, worksWhileStarting }: ApiRoute, context: Context, { address }: Caller): Promise<boolean> {
+  async #isStillAuthorized(route: ApiRoute, context: Context, { address, tenant }: Caller): Promise<boolean> {
+    const { role } = route
     if (role === 'anyone') return true
     try {
-      const caller = await this.#options.identify(context.req.header('authorization') ?? '', address, worksWhileStarting)
-      return caller !== undefined && hasRole(caller.role, role)
+      const caller = await this.#identify(route, context, address)
+      return caller !== undefined && caller.tenant === tenant && hasRole(caller.role, role)
     } catch (error) {
       if (isPlatformError(error)) return false
       throw error

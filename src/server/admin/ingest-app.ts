@@ -47,7 +47,10 @@ async function requestOf(context: Context, { identify, addressOf }: Pick<ApiOpti
   return {
     name,
     levels,
-    caller: authorization === undefined ? undefined : await identify(authorization, addressOf(context)),
+    caller:
+      authorization === undefined
+        ? undefined
+        : await identify(authorization, addressOf(context), { tenant: splitQualifiedName(name)?.tenant }),
     header: (header) => req.header(header),
   }
 }

@@ -20,7 +20,7 @@ import {
   refusal,
 } from '#contract/http/registry-route'
 import { RequestBodies } from '#contract/http/request-bodies'
-import { type Caller, hasRole, type Role } from '#contract/http/route'
+import { type Caller, type CredentialUse, hasRole, type Role } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 import { actionOf } from '../audit/audited-routes.ts'
 import { tenantOfRequest } from './tenant-selector.ts'
@@ -53,7 +53,7 @@ export interface RegistryOptions {
   /** The actions allowed without credentials, in `default` only. */
   readonly open: RegistryAccessLevel
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
-  readonly identify: (authorization: string, address: string) => Promise<Caller | undefined>
+  readonly identify: (authorization: string, address: string, use: CredentialUse) => Promise<Caller | undefined>
   readonly addressOf: (context: Context) => string
   /** A tenant's instance of the route. */
   readonly ofTenant: (tenant: string, route: RegistryRoute) => Promise<RegistryRoute>
@@ -83,7 +83,7 @@ async function handle(route: RegistryRoute, context: Context, readBody: BodyRead
   const address = options.addressOf(context)
   try {
     const authorization = req.header('authorization')
-    const caller = authorization === undefined ? undefined : await options.identify(authorization, address)
+    const caller = authorization === undefined ? undefined : await options.identify(authorization, address, { tenant: req.query('tenant') })
     const tenant = caller?.tenant ?? req.query('tenant') ?? DEFAULT_TENANT_NAME
     const entry = auditEntry(
       route,

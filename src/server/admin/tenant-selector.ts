@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, type Caller, routeName } from '#contract/http/route'
+import { type ApiRoute, type Caller, ROLES, routeName } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 
 export interface TenantRoutes {
@@ -14,6 +14,12 @@ export interface TenantRoutes {
   /** Calls `stopped` when the instance stops, unless the returned function is called before. */
   whenStopped(stopped: () => void): () => void
 }
+
+export const TENANT_ROLES = z
+  .array(z.object({ name: z.string(), role: z.enum(ROLES) }))
+  .readonly()
+  .optional()
+  .describe('With single sign-on, the tenants in which the person has a role. Select one with the `tenant` parameter.')
 
 export const TENANT_QUERY = {
   tenant: z.string().max(63).optional().describe("The tenant to act in. Defaults to the caller's own, or to `default`."),

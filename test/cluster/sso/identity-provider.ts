@@ -19,6 +19,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   bob: ['ops', 'mq-admins'],
   admin: ['staff'],
   eve: ['sales', '<b>guests</b>'],
+  dana: ['developers'],
   press: ['machines'],
   lathe: ['machines'],
   kiosk: ['guests'],

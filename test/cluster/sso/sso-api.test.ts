@@ -116,9 +116,9 @@ test('an ID token with a wrong nonce, issuer, audience or signature, with alg=no
   assertRefused(await finishWith((claims) => issuer.sign(claims, FOREIGN_KEY)), 401, /signature/)
   assert.deepEqual(await sessions(), known)
 
-  // Groups in the ID token spare the request for userinfo.
+  // The groups of the ID token apply, although the name comes from userinfo.
   const { body } = await having({ realm_access: { roles: ['staff'] } })
-  assert.deepEqual([body.name, body.role], ['sso id-of-ann', 'viewer'])
+  assert.deepEqual([body.name, body.role], ['sso ann', 'viewer'])
 })
 
 test('the API and the schema registry take access tokens for the audience, and no others', async () => {

@@ -5,7 +5,8 @@ import { once } from 'node:events'
 import { createServer, request as forward } from 'node:http'
 import { after, before, type TestContext, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
-import { ADMIN_PASSWORD_SETTING } from '../admin-call.ts'
+import { WebSocket } from 'ws'
+import { ADMIN_PASSWORD_SETTING, adminCall } from '../admin-call.ts'
 import { launchChromium, openPage, screenshot } from '../console-browser.ts'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
@@ -149,4 +150,79 @@ test('a new token works at once on every node and through forwarding, and its re
     context.diagnostic(`revoked everywhere after ${Math.round(performance.now() - startMs)} ms`)
   }
   assert.equal(await statusOf(nodes.broker, admin), 200)
+})
+
+const untilStatusEverywhere = (token: string, status: number, path?: string) =>
+  Promise.all(Object.values(nodes).map((node) => until(async () => (await statusOf(node, token, path)) === status)))
+
+/** Makes dana an admin of staging and a viewer of live. */
+async function mapDevelopers(): Promise<void> {
+  const roles = '{ group = "developers", role = "admin", tenant = "staging" }, { group = "developers", role = "viewer", tenant = "live" },'
+  for (const tenant of ['staging', 'live', 'foreign']) await adminCall(nodes.broker, 'PUT', `/tenants/${tenant}`, {})
+  for (const node of Object.values(nodes)) await node.reload(manualConfig(scope, issuer, publicUrl).replace('roles = [', `$&${roles}`))
+}
+
+test('reloaded mappings give one person a role in each of two tenants, and their removal on one node ends the session on all', async () => {
+  await mapDevelopers()
+  const [token, unaffected] = [await signIn(nodes.broker, issuer, 'dana'), await signIn(nodes.broker, issuer, 'ann')]
+  const expected = {
+    '/api-keys': 200,
+    '/api-keys?tenant=live': 403,
+    '/clients?tenant=live': 200,
+    '/clients?tenant=foreign': 404,
+    '/clients?tenant=default': 404,
+    '/registry/subjects?tenant=live': 200,
+    '/tenants/live/usage': 200,
+    '/tenants/foreign': 404,
+    '/nodes?tenant=live': 403,
+  }
+  for (const node of Object.values(nodes))
+    for (const [path, status] of Object.entries(expected)) assert.equal(await statusOf(node, token, path), status, path)
+  assert.equal((await call(nodes.broker, 'DELETE', '/registry/subjects/any?tenant=live', { token })).status, 403)
+  const tunnel = new WebSocket(`ws://127.0.0.1:${nodes.broker.httpPort}/mqtt`, ['mqtt', `token.${token}`, 'tenant.live'])
+  await assert.rejects(once(tunnel, 'open'), /401/)
+
+  await nodes.meta.reload(manualConfig(scope, issuer, publicUrl))
+  await untilStatusEverywhere(token, 401)
+  await untilStatusEverywhere(unaffected, 200)
+})
+
+test('the console and ctl switch between the tenants of one login', async (context) => {
+  await mapDevelopers()
+  const page = await signInAt(context, publicUrl, 'dana')
+  await page.getByText('sso staging+dana role admin').waitFor()
+  const select = page.getByRole('combobox', { name: 'Tenant' })
+  assert.deepEqual(await select.locator('option').allTextContents(), ['staging', 'live'])
+  const loaded = page.waitForResponse(/tenant=live/)
+  await select.selectOption('live')
+  assert.equal((await loaded).status(), 200)
+  await page.getByText('sso live+dana role viewer').waitFor()
+
+  const home = temporaryDirectory(context)
+  const ctl = (line: string) =>
+    ServerProcess.run(['ctl', ...line.split(' '), '--url', publicUrl], undefined, { HOME: home, XDG_CONFIG_HOME: home })
+  const login = await ctl('login --sso --tenant live')
+  context.after(() => login.kill())
+  const [, url = ''] = await until(() => /Open (\S+) in a browser/.exec(login.stderr) ?? false)
+  const confirmation = await openPage(context, browser, url)
+  await confirmation.getByRole('button', { name: 'Continue' }).click()
+  await logInAtIssuer(confirmation, 'dana')
+  assert.equal(await login.exited, 0, login.stderr)
+  assert.match(login.stderr, /act in the tenant live. Add --tenant for staging/)
+  assert.deepEqual([await (await ctl('api-keys list')).exited, await (await ctl('api-keys list --tenant staging')).exited], [1, 0])
+})
+
+test('a logout ends the token on every node, also while its tenants are suspended', async () => {
+  await mapDevelopers()
+  const { broker } = nodes
+  const password = 'a long password'
+  await adminCall(broker, 'POST', '/operators?tenant=live', { username: 'bo', password, role: 'viewer' })
+  const byPassword = (await call(broker, 'POST', '/login', { body: { username: 'live+bo', password } })).body.token
+  const [bySso, kept] = [await signIn(broker, issuer, 'dana'), await signIn(broker, issuer, 'dana')]
+  for (const tenant of ['staging', 'live']) await adminCall(broker, 'PUT', `/tenants/${tenant}/suspend`)
+  await untilStatusEverywhere(kept, 401)
+  for (const token of [bySso, byPassword]) assert.equal((await call(broker, 'POST', '/logout', { token })).status, 204)
+  await adminCall(broker, 'DELETE', '/tenants/live/suspend')
+  await untilStatusEverywhere(kept, 200, '/clients?tenant=live')
+  for (const token of [bySso, byPassword]) await untilStatusEverywhere(token, 401)
 })

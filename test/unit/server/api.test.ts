@@ -98,7 +98,7 @@ describe('the admin API', () => {
       clock: new HandClock(),
       watchCallers: () => () => undefined,
       logger: SILENT,
-      identify: async (authorization, _address, worksWhileStarting) => (worksWhileStarting ? callers.get(authorization) : undefined),
+      identify: async (authorization, _address, use) => (use?.worksWhileStarting ? callers.get(authorization) : undefined),
       addressOf: () => '192.0.2.1',
     })
 

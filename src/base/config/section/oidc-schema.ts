@@ -3,7 +3,7 @@
 
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { SECURE_BASE_URL } from '../../token/issuer-url.ts'
-import { choice, optional, section, tables, text, texts, type ValueOf } from '../key.ts'
+import { boolean, choice, optional, section, tables, text, texts, type ValueOf } from '../key.ts'
 import { secret } from '../secret-key.ts'
 
 const URL_OR_NOTHING = {
@@ -17,6 +17,12 @@ export const OIDC = section('Single sign-on for operators, by OpenID Connect. Us
   issuer: text({ default: '', ...URL_OR_NOTHING, text: 'URL of the issuer, exactly as in its iss claim. Empty disables single sign-on.' }),
   clientId: text({ default: '', ...NAME_OR_NOTHING, text: 'Id of the client that is registered at the issuer.' }),
   clientSecret: secret({ default: '', ...NAME_OR_NOTHING, text: 'Secret of that client. Empty for a public client.' }),
+  deviceClientId: text({
+    default: '',
+    ...NAME_OR_NOTHING,
+    text: 'Id of the client for ctl login --sso. If empty, client_id and client_secret are used.',
+  }),
+  deviceClientSecret: secret({ default: '', ...NAME_OR_NOTHING, text: 'Secret of device_client_id. Empty for a public client.' }),
   clientAuth: choice({
     default: 'basic',
     values: ['basic', 'post'],
@@ -40,24 +46,32 @@ export const OIDC = section('Single sign-on for operators, by OpenID Connect. Us
     ...NAME_OR_NOTHING,
     text: 'The API accepts JWT access tokens of the issuer whose aud claim contains this. If empty, it accepts none.',
   }),
+  acceptIdTokens: boolean({
+    default: false,
+    text: 'The API also accepts ID tokens for audience, except those of logins. For Dex, whose access tokens are ID tokens.',
+  }),
   groupsClaim: text({ default: 'groups', ...NAME, text: 'Claim that lists the groups. Dots select nested claims.' }),
   nameClaim: text({
     default: 'preferred_username',
     ...NAME,
     text: 'Claim that holds the name for the console and the audit log. A token without it is named by sub.',
   }),
-  roles: tables('Maps groups to roles. The first table whose group the person has applies; without one, the login is refused.', {
-    group: text({ example: 'ops', ...NAME, text: 'A value of groups_claim.' }),
-    role: choice({ example: 'operator', values: ['viewer', 'operator', 'admin'], text: 'Role of its members.' }),
-    tenant: optional(
-      text({
-        example: 'acme',
-        pattern: TENANT_NAME,
-        expected: TENANT_NAME_EXPECTED,
-        text: 'Confines its members to this tenant, which cannot be default. Without it they are operators of the cluster.',
-      }),
-    ),
-  }),
+  roles: tables(
+    'Maps groups to roles. The first table whose group the person has applies; if it names a tenant, so does the first for each other tenant. Without one, the login is refused.',
+    {
+      group: text({ example: 'ops', ...NAME, text: 'A value of groups_claim.' }),
+      role: choice({ example: 'operator', values: ['viewer', 'operator', 'admin'], text: 'Role of its members.' }),
+      tenant: optional(
+        text({
+          example: 'acme',
+          pattern: TENANT_NAME,
+          expected: TENANT_NAME_EXPECTED,
+          text: 'Confines its members to this tenant, which cannot be default. Without it they are operators of the cluster.',
+        }),
+      ),
+    },
+    { reload: true },
+  ),
 })
 
 export type OidcSettings = ValueOf<typeof OIDC>

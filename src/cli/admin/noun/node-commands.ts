@@ -329,6 +329,7 @@ export const OPERATOR_COMMANDS: readonly Command[] = [
       'FROM address',
       'CREATED createdAt time',
       'EXPIRES expiresAt time',
+      'TENANTS tenants',
     ),
   }),
   command('sso-sessions delete', 'DELETE /sso-sessions/{session}', 'Revoke an SSO session, or all sessions of a person', {

@@ -20,6 +20,7 @@ export function SsoSessions({ api }: PageProps) {
   const columns: readonly Column<SsoSession>[] = [
     { title: 'Name', kind: 'text', render: ({ name }) => name },
     { title: 'Role', render: ({ role }) => role },
+    { title: 'Tenants', kind: 'text', isWide: true, render: ({ tenants = [] }) => tenants.join(', ') },
     { title: 'Subject', kind: 'text', isWide: true, render: ({ subject }) => subject },
     { title: 'Address', isWide: true, render: ({ address }) => address },
     { title: 'Signed in', isWide: true, render: ({ createdAt }) => formatTime(createdAt) },

@@ -4,7 +4,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import type { OperatorLogins } from '#contract/http/management'
-import type { Caller } from '#contract/http/route'
+import type { Caller, CredentialUse } from '#contract/http/route'
 import type { Login, OperatorAccess } from './operator-access.ts'
 
 const LOGINS_MAX = 1_000
@@ -40,9 +40,9 @@ export class BasicLogins implements OperatorLogins {
   }
 
   /** Like `recall`, but also verifies an operator's password or an access token. Rejects with quotaExceeded when throttled. */
-  async identify(authorization: string, address: string): Promise<Caller | undefined> {
+  async identify(authorization: string, address: string, use?: CredentialUse): Promise<Caller | undefined> {
     const encoded = basicOf(authorization)
-    if (encoded === undefined) return await this.#access.identify(authorization, address)
+    if (encoded === undefined) return await this.#access.identify(authorization, address, use)
     const caller = await this.recall(authorization, address)
     if (caller !== undefined) return caller
     const key = this.#keyOf(encoded, address)

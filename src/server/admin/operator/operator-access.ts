@@ -17,9 +17,8 @@ import type { Ports } from '#base/port/ports'
 import { PasswordCache } from '#base/secret/password-cache'
 import { type AuditActor, type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { Caller } from '#contract/http/route'
-import { ssoCaller } from '../sso/identity.ts'
-import { type SsoSession, SsoSessions } from '../sso/sso-sessions.ts'
+import type { Caller, CredentialUse } from '#contract/http/route'
+import { type NewSsoSession, SsoSessions } from '../sso/sso-sessions.ts'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
 import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
@@ -74,7 +73,7 @@ export interface AccessOptions {
   /** Password of the `admin` operator. '' keeps the existing password, or generates one for a new cluster. */
   readonly adminPassword: string
   /** Authenticates a JWT. Absent without single sign-on. */
-  readonly byAccessToken?: ((token: string, address: string) => Promise<Caller | undefined>) | undefined
+  readonly byAccessToken?: ((token: string, address: string, use: CredentialUse) => Promise<Caller | undefined>) | undefined
   readonly audit?: AuditRecorder
   readonly ofTenants: TenantAccounts
 }
@@ -89,9 +88,10 @@ function findAccount<Entry>(
   name: string,
   ofCluster: ClusterTable<Entry>,
   ofTenants: TenantAccountTable<Entry>,
+  includesSuspended = false,
 ): Account<Entry> | undefined {
   const entry = ofCluster.entries.get(name)
-  return entry === undefined ? ofTenants.find(name) : { entry }
+  return entry === undefined ? ofTenants.find(name, includesSuspended) : { entry }
 }
 
 const inTenant = ({ tenant }: Account<unknown>): Pick<Caller, 'tenant'> => (tenant === undefined ? {} : { tenant })
@@ -154,9 +154,9 @@ export class OperatorAccess implements Component {
     return () => void this.#watchers.delete(changed)
   }
 
-  /** Finds an operator by its login name, unless its tenant is suspended. */
-  findOperator(name: string): Account<Operator> | undefined {
-    return findAccount(name, this.operators, this.ofTenants.operators)
+  /** Finds an operator by its login name, by default only while its tenant is active. */
+  findOperator(name: string, includesSuspended = false): Account<Operator> | undefined {
+    return findAccount(name, this.operators, this.ofTenants.operators, includesSuspended)
   }
 
   findKey(name: string): Account<ApiKey> | undefined {
@@ -175,7 +175,8 @@ export class OperatorAccess implements Component {
     if (session === undefined)
       throw new PlatformError(ERROR_CODES.conflict, 'only the token of a login can be logged out; to end an API key, delete it')
     if (login === 'sso') await this.ssoSessions.revoke(session.id)
-    else await this.#revoked.add(session.id, { revision: this.findOperator(name)?.entry.revision ?? '', expiresMs: session.expiresMs })
+    else
+      await this.#revoked.add(session.id, { revision: this.findOperator(name, true)?.entry.revision ?? '', expiresMs: session.expiresMs })
   }
 
   /** Adds a login to the audit log. A refused one has the login method 'none'. */
@@ -224,28 +225,28 @@ export class OperatorAccess implements Component {
    * Returns the caller of an Authorization header, or undefined if the credentials are invalid or expired. Throws notReady during
    * startup, except for the local token on a route that `worksWhileStarting`.
    */
-  async identify(authorization: string, address: string, worksWhileStarting = false): Promise<Caller | undefined> {
-    const caller = this.identifyIssued(authorization, address, worksWhileStarting)
+  async identify(authorization: string, address: string, use: CredentialUse = {}): Promise<Caller | undefined> {
+    const caller = this.identifyIssued(authorization, address, use)
     if (caller !== undefined) return caller
     const bearer = bearerOf(authorization)
     const token = this.#readToken(bearer)
     if (token?.revision === SSO_REVISION) {
       // Another node may have opened the session a moment ago.
       await this.ssoSessions.refresh(token.name)
-      return this.#byToken(bearer, address)
+      return this.#byToken(bearer, address, use)
     }
-    return token === undefined && isJwt(bearer) ? await this.#options.byAccessToken?.(bearer, address) : undefined
+    return token === undefined && isJwt(bearer) ? await this.#options.byAccessToken?.(bearer, address, use) : undefined
   }
 
   /** Like `identify`, but only for credentials that this cluster issued, which need no other system. */
-  identifyIssued(authorization: string, address: string, worksWhileStarting = false): Caller | undefined {
+  identifyIssued(authorization: string, address: string, use: CredentialUse = {}): Caller | undefined {
     const [, scheme = '', credentials = ''] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? []
     const isLocal = scheme.toLowerCase() === 'bearer' && this.localToken.matches(credentials)
-    if (!(isLocal && worksWhileStarting)) this.#requireStarted()
+    if (!(isLocal && use.worksWhileStarting === true)) this.#requireStarted()
     if (isLocal) return { name: FIRST_OPERATOR, role: 'admin', address, login: 'local' }
     switch (scheme.toLowerCase()) {
       case 'bearer':
-        return credentials.includes(':') ? this.#byKey(credentials.split(':'), address) : this.#byToken(credentials, address)
+        return credentials.includes(':') ? this.#byKey(credentials.split(':'), address) : this.#byToken(credentials, address, use)
       case 'basic':
         return this.#byKey(Buffer.from(credentials, 'base64').toString().split(':'), address)
       default:
@@ -261,7 +262,7 @@ export class OperatorAccess implements Component {
 
   /** Stores the session of a person whom the issuer has authenticated, and returns its token. */
   async openSsoSession(
-    person: Omit<SsoSession, 'createdMs' | 'expiresMs'>,
+    person: Omit<NewSsoSession, 'createdMs' | 'expiresMs'>,
   ): Promise<{ readonly token: string; readonly expiresMs: number }> {
     const createdMs = this.#now()
     const expiresMs = createdMs + this.#options.tokenLifetimeMs
@@ -310,26 +311,19 @@ export class OperatorAccess implements Component {
     return data !== undefined && data.expires * 1000 > this.#now() ? data : undefined
   }
 
-  #byToken(token: string, address: string): Caller | undefined {
+  #byToken(token: string, address: string, use: CredentialUse): Caller | undefined {
     const data = this.#readToken(token)
     if (data === undefined) return undefined
     const { name, revision, expires, id = `${revision} ${expires}` } = data
     const expiresMs = expires * 1000
     if (revision === SSO_REVISION) {
-      const caller = this.#bySsoSession(name, address)
+      const caller = this.ssoSessions.callerOf(name, address, use)
       return caller && { ...caller, session: { id: name, expiresMs } }
     }
     if (revision === LOCAL_REVISION) return { name, role: 'admin', address, login: 'local' }
-    const found = this.findOperator(name)
+    const found = this.findOperator(name, use.worksWhileSuspended)
     if (found?.entry.revision !== revision || this.#revoked.has(id)) return undefined
     return { name, role: found.entry.role, address, login: 'password', session: { id, expiresMs }, ...inTenant(found) }
-  }
-
-  #bySsoSession(id: string, address: string): Caller | undefined {
-    const session = this.ssoSessions.find(id)
-    if (session?.tenantId === undefined) return session && ssoCaller(session, address)
-    const tenant = this.ofTenants.tenants.numbered(session.tenantId)
-    return tenant?.state === 'active' ? ssoCaller({ ...session, tenant: tenant.name }, address) : undefined
   }
 
   #byKey([name = '', secret = '']: readonly string[], address: string): Caller | undefined {

@@ -10,7 +10,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { widening } from '#contract/http/preview'
 import { type ApiRoute, type Caller, hasRole, KEY_ROLES, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
-import { tenantOfRequest } from '../tenant-selector.ts'
+import { TENANT_ROLES, tenantOfRequest } from '../tenant-selector.ts'
 import type { ApiKey, Operator } from './operator.ts'
 import type { OperatorAccess } from './operator-access.ts'
 import type { Accounts } from './tenant-accounts.ts'
@@ -118,9 +118,9 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         worksWhileStarting: true,
         role: 'viewer',
         tenancy: 'aware',
-        reply: z.object({ name: z.string(), role: KEY_ROLE, address: z.string(), tenant: TENANT }),
+        reply: z.object({ name: z.string(), role: KEY_ROLE, address: z.string(), tenant: TENANT, tenants: TENANT_ROLES }),
       },
-      async ({ caller: { name, role, address, tenant } }) => ({ name, role, address, tenant }),
+      async ({ caller: { name, role, address, tenant, tenants } }) => ({ name, role, address, tenant, tenants }),
     ),
     route(
       {
@@ -146,6 +146,8 @@ const logoutRoute = (access: OperatorAccess): ApiRoute =>
       path: '/logout',
       tag: 'Login',
       summary: 'Log out: end the token of this request on every node',
+      // Otherwise the token would be valid again when the tenant resumes.
+      worksWhileSuspended: true,
       role: 'viewer',
       tenancy: 'aware',
       risk: 'none',

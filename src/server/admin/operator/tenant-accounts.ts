@@ -29,11 +29,12 @@ export class TenantAccountTable<Entry> {
     this.#plural = plural
   }
 
-  /** Finds 'acme+bo', unless its tenant is suspended. */
-  find(qualified: string): { readonly entry: Entry; readonly tenant: string } | undefined {
+  /** Finds 'acme+bo', by default only while its tenant is active. */
+  find(qualified: string, includesSuspended = false): { readonly entry: Entry; readonly tenant: string } | undefined {
     const split = splitQualifiedName(qualified)
     const tenant = split && this.#tenants.named(split.tenant)
-    const entry = split && tenant?.state === 'active' ? this.table.entries.get(keyOf(tenant.id, split.name)) : undefined
+    const entry =
+      split && tenant && (includesSuspended || tenant.state === 'active') ? this.table.entries.get(keyOf(tenant.id, split.name)) : undefined
     return tenant && entry && { entry, tenant: tenant.name }
   }
 

@@ -15,6 +15,7 @@ const VERIFIED_MS = 60_000
 const VERIFIED_MAX = 1_000
 /** Signatures are verified in the thread pool, where disk writes must not queue behind many of them. */
 const VERIFYING_MAX = 256
+const ENTRA_V1_ADVICE = ': for Entra ID, set requestedAccessTokenVersion to 2 in the manifest of the application'
 
 export class AccessTokens {
   readonly #settings: OidcSettings
@@ -32,23 +33,34 @@ export class AccessTokens {
 
   /** Returns the claims, or the words that complete 'the token …'. Rejects with unreachable if the issuer's keys are unavailable. */
   async verify(text: string): Promise<Claims | string> {
+    const { audience } = this.#settings
     const known = this.#verified.get(text)
-    if (known !== undefined && this.#clock.monotonic() - known.atMs < VERIFIED_MS) return this.#problemOf(known.claims) ?? known.claims
+    if (known !== undefined && this.#clock.monotonic() - known.atMs < VERIFIED_MS)
+      return this.#problemOf(known.claims, audience) ?? known.claims
     const token = await this.#reader.read(Buffer.from(text))
     if (token === undefined) return 'is not a JWT'
     // These checks come first, because they need no request to the issuer.
-    const problem = this.#problemOf(token.claims)
+    const problem = this.#problemOf(token.claims, audience)
     if (problem !== undefined) return problem
-    if (isIdToken(token, this.#settings.clientId)) return 'is an ID token, and the API takes only access tokens'
+    if (isRefusedIdToken(token, this.#settings)) return 'is an ID token, and the API takes only access tokens'
     if (!(await this.#isSigned(token))) return 'is not signed by a key of the issuer'
     this.#verified.set(text, { claims: token.claims, atMs: this.#clock.monotonic() })
     return token.claims
   }
 
-  #problemOf(claims: Claims): string | undefined {
-    const { issuer, audience } = this.#settings
+  /**
+   * The claims of the access token that came with a login, if the issuer has signed it for that client and subject. Its audience does
+   * not matter, because the node has it from the token endpoint and not from a caller (D-2961).
+   */
+  async ofLogin(text: string, clientId: string, subject: string): Promise<Claims | undefined> {
+    const token = await this.#reader.read(Buffer.from(text))
+    if (token?.claims['azp'] !== clientId || token.claims['sub'] !== subject) return undefined
+    return this.#problemOf(token.claims, undefined) === undefined && (await this.#isSigned(token)) ? token.claims : undefined
+  }
+
+  #problemOf(claims: Claims, audience: string | undefined): string | undefined {
     if (audience === '') return 'is not accepted, because admin.oidc.audience is not set'
-    if (claims['iss'] !== issuer) return 'is from another issuer'
+    if (claims['iss'] !== this.#settings.issuer) return `is from another issuer${claims['ver'] === '1.0' ? ENTRA_V1_ADVICE : ''}`
     if (claims['exp'] === undefined) return 'has no exp claim'
     return validateClaims(claims, { audience, leewayMs: SOURCE_DEFAULTS.leewayMs }, this.#clock.realtime())
   }
@@ -68,8 +80,11 @@ export class AccessTokens {
 }
 
 /** Few issuers mark their access tokens as RFC 9068 asks, so an unmarked token counts as an ID token if it looks like one. */
-function isIdToken({ type = '', claims }: Token, clientId: string): boolean {
+function isRefusedIdToken({ type = '', claims }: Token, { clientId, deviceClientId, acceptIdTokens }: OidcSettings): boolean {
   // Keycloak has the type as a claim.
   if (/^(application\/)?at\+jwt$/i.test(type) || claims['typ'] === 'Bearer') return false
-  return claims['typ'] === 'ID' || 'nonce' in claims || 'at_hash' in claims || [claims['aud']].flat().includes(clientId)
+  const isForLogin = [claims['aud']].flat().some((audience) => audience === clientId || audience === (deviceClientId || clientId))
+  if (claims['typ'] === 'ID' || 'nonce' in claims || 'at_hash' in claims) return isForLogin || !acceptIdTokens
+  // Entra ID gives both kinds the client id as their audience, and only access tokens the claim azpacr.
+  return isForLogin && !('azpacr' in claims)
 }

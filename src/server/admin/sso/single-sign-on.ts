@@ -4,29 +4,32 @@
 // A node keeps nothing about a login in progress. The caller holds a signed ticket, from which any node derives the state, nonce and PKCE
 // verifier with the cluster's key (D-2300):
 //
-//   ticket := expiry in Unix ms '.' base64url(random bytes, or the device code) '.' base64url(HMAC-SHA256)
+//   ticket := expiry in Unix ms '.' base64url(content) '.' base64url(HMAC-SHA256)
+//   content := random bytes | device code | device code NUL seed of the PKCE verifier
 import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
 import type { OidcSettings } from '#base/config/section/oidc-schema'
-import { isPlatformError, PlatformError } from '#base/error'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import type { ServiceClient } from '#base/port/source-client'
 import { PublishedKeys } from '#base/token/token-keys'
 import { OUTCOME } from '#contract/client/audit'
-import type { Caller } from '#contract/http/route'
+import type { Caller, CredentialUse } from '#contract/http/route'
 import type { LogRefusal, OperatorAccess } from '../operator/operator-access.ts'
 import { AccessTokens } from './access-tokens.ts'
-import { type Claims, callerNameOf, identityOf, nameIn, type SsoIdentity, ssoCaller } from './identity.ts'
+import { callerNameOf, type SsoCaller, ssoCaller } from './grants.ts'
+import { type ClaimSource, identityOf, nameIn, type SsoIdentity } from './identity.ts'
 import { type DeviceAuthorization, type DeviceWait, ISSUER_TIMEOUT_MS, IssuerClient, type LoginChecks } from './issuer-client.ts'
 
 export interface SsoLogin {
-  readonly caller: Caller & Pick<SsoIdentity, 'role'>
+  readonly caller: SsoCaller
   readonly token: string
   readonly expiresMs: number
 }
 
 export interface SsoDeps extends Pick<Ports, 'clock' | 'random' | 'hashing' | 'sources' | 'logger'> {
-  readonly access: Pick<OperatorAccess, 'digest' | 'ofTenants' | 'openSsoSession' | 'recordLogin'>
+  readonly access: Pick<OperatorAccess, 'digest' | 'ofTenants' | 'openSsoSession' | 'recordLogin' | 'ssoSessions'>
   readonly logRefusal: LogRefusal
 }
 
@@ -40,12 +43,12 @@ const ANSWER_BYTES_MAX = 256 * 1024
 
 export class SingleSignOn implements Component {
   readonly name = 'single sign-on'
-  readonly #settings: OidcSettings
   readonly #deps: SsoDeps
   readonly #http: ServiceClient
   readonly #issuer: IssuerClient
   readonly #keys: PublishedKeys
   readonly #accessTokens: AccessTokens
+  #settings: OidcSettings
   #steps = 0
 
   constructor(settings: OidcSettings, deps: SsoDeps) {
@@ -54,13 +57,20 @@ export class SingleSignOn implements Component {
     this.#settings = settings
     this.#deps = deps
     this.#http = sources.http({ ...limits, connectionsMax: STEPS_MAX })
-    this.#issuer = new IssuerClient(settings, this.#http, clock)
     this.#keys = new PublishedKeys({ issuer: settings.issuer }, ISSUER_TIMEOUT_MS, sources.http({ ...limits, connectionsMax: 1 }), clock)
     this.#accessTokens = new AccessTokens(settings, this.#keys, clock)
+    this.#issuer = new IssuerClient(settings, this.#http, clock, this.#accessTokens)
   }
 
   /** Does not contact the issuer, so that the node starts without it. */
-  async start(): Promise<void> {}
+  async start(): Promise<void> {
+    void this.#enforceRoles()
+  }
+
+  reload({ admin }: Config): void {
+    this.#settings = admin.oidc
+    void this.#enforceRoles()
+  }
 
   async stop(): Promise<void> {
     this.#http.close()
@@ -91,49 +101,80 @@ export class SingleSignOn implements Component {
   /** Returns the issuer's instructions for the person, and the ticket for `finishDevice`. */
   startDevice(address: string): Promise<{ readonly device: DeviceAuthorization; readonly ticket: string }> {
     return this.#step(address, async () => {
-      const device = await this.#issuer.startDevice()
-      return {
-        device,
-        ticket: this.#ticketOf('device', Buffer.from(device.device_code), this.#now() + Math.floor(device.expires_in * 1000)),
-      }
+      const seed = this.#deps.random.bytes(TICKET_BYTES).toString('base64url')
+      const { device, usesPkce } = await this.#issuer.startDevice(this.#checksOf(seed).verifier)
+      const content = Buffer.from(usesPkce ? `${device.device_code}\0${seed}` : device.device_code)
+      return { device, ticket: this.#ticketOf('device', content, this.#now() + Math.floor(device.expires_in * 1000)) }
     })
   }
 
-  async finishDevice(ticket: string, address: string): Promise<SsoLogin | DeviceWait> {
-    const claims = await this.#step(address, () => this.#issuer.pollDevice(this.#contentOf('device', ticket).toString()))
-    return typeof claims === 'string' ? claims : await this.#logIn(claims, address)
+  /** `tenant` becomes the session's default, unless the person is an operator of the cluster. */
+  async finishDevice(ticket: string, address: string, tenant?: string): Promise<SsoLogin | DeviceWait> {
+    const claims = await this.#step(address, () => {
+      const [deviceCode = '', seed] = this.#contentOf('device', ticket).toString().split('\0')
+      return this.#issuer.pollDevice(deviceCode, seed === undefined ? undefined : this.#checksOf(seed).verifier)
+    })
+    return typeof claims === 'string' ? claims : await this.#logIn(claims, address, tenant)
   }
 
   /** Undefined unless the token is a valid access token. Rejects with notPermitted if none of its groups has a role. */
-  async identify(token: string, address: string): Promise<Caller | undefined> {
+  async identify(token: string, address: string, use: CredentialUse = {}): Promise<Caller | undefined> {
     const claims = await this.#accessTokens.verify(token)
-    if (typeof claims !== 'string') return ssoCaller(this.#identityOf(claims, address), address)
+    if (typeof claims !== 'string') return this.#authorize([{ origin: 'the access token', claims }], address, use).caller
     this.#deps.logRefusal({ clientId: undefined, address }, 'an access token for the admin API is refused', { reason: `it ${claims}` })
     return undefined
   }
 
-  async #logIn(claims: Claims, address: string): Promise<SsoLogin> {
+  async #logIn(sources: readonly ClaimSource[], address: string, wanted?: string): Promise<SsoLogin> {
     const { access, logger } = this.#deps
-    const identity = this.#identityOf(claims, address)
-    const { tenant: _, ...person } = identity
-    const { token, expiresMs } = await access.openSsoSession({ ...person, issuer: this.#settings.issuer, address })
-    const { subject, role, tenant } = identity
-    const caller = { ...ssoCaller(identity, address), role }
+    const { caller, grants, ...person } = this.#authorize(sources, address, { acceptsAnyTenant: wanted === undefined }, wanted)
+    const { subject } = person
+    const { role, tenant } = caller
+    const idOf = (name: string | undefined) => (name === undefined ? undefined : access.ofTenants.tenants.named(name)?.id)
+    const otherTenants = grants.flatMap((grant) => {
+      const tenantId = idOf(grant.tenant)
+      return tenantId === undefined || grant.tenant === tenant ? [] : { tenantId, role: grant.role }
+    })
+    const session = { ...person, role, tenantId: idOf(tenant), otherTenants, issuer: this.#settings.issuer, address }
+    const { token, expiresMs } = await access.openSsoSession(session)
     logger.scope('audit').log('info', 'login', { operator: caller.name, subject, role, address })
     access.recordLogin({ actor: caller.name, login: 'sso', address, tenant }, OUTCOME.done, { subject, role })
     return { caller, token, expiresMs }
   }
 
-  #identityOf(claims: Claims, address: string): SsoIdentity & { readonly tenantId?: number } {
+  /** The default tenant is `wanted`, or else that of the first matching mapping. Throws notPermitted, and logs the refusal. */
+  #authorize(
+    sources: readonly ClaimSource[],
+    address: string,
+    use: CredentialUse,
+    wanted?: string,
+  ): SsoIdentity & { readonly caller: SsoCaller } {
     try {
-      const identity = identityOf(claims, this.#settings)
-      if (identity.tenant === undefined) return identity
-      const tenant = this.#deps.access.ofTenants.tenants.named(identity.tenant)
-      if (tenant?.state === 'active') return { ...identity, tenantId: tenant.id }
-      throw new PlatformError(ERROR_CODES.notPermitted, `the tenant '${identity.tenant}' is suspended or does not exist`)
+      const identity = identityOf(sources, this.#settings)
+      const { name, grants } = identity
+      const defaultTenant = wanted ?? grants[0]?.tenant
+      const caller = ssoCaller({ name, grants, defaultTenant }, address, use, this.#deps.access.ofTenants.tenants)
+      if (caller !== undefined) return { ...identity, caller }
+      const tenant = use.tenant ?? defaultTenant
+      const isMapped = grants.some((grant) => grant.tenant === tenant)
+      throw new PlatformError(
+        ERROR_CODES.notPermitted,
+        isMapped ? `the tenant '${tenant}' is suspended or does not exist` : `${name} has no role in the tenant '${tenant}'`,
+      )
     } catch (error) {
-      this.#logRefusal(error, callerNameOf(nameIn(claims, this.#settings)), address)
+      this.#logRefusal(error, callerNameOf(nameIn(sources, this.#settings)), address)
       throw error
+    }
+  }
+
+  /** Never rejects. Nothing waits for it, because deleting sessions needs a quorum. */
+  async #enforceRoles(): Promise<void> {
+    const log = this.#deps.logger.scope('admin')
+    try {
+      const sessions = await this.#deps.access.ssoSessions.enforce(this.#settings.roles)
+      if (sessions > 0) log.log('info', 'a change of admin.oidc.roles has ended SSO sessions', { sessions })
+    } catch (error) {
+      log.log('warn', 'SSO sessions that lost a role were not deleted: reload again', { error: messageOf(error) })
     }
   }
 
@@ -158,8 +199,8 @@ export class SingleSignOn implements Component {
     access.recordLogin({ actor: operator, login: operator === '' ? 'none' : 'sso', address }, error.code.name)
   }
 
-  #checksOf(ticket: string): LoginChecks {
-    const derive = (purpose: string): string => this.#deps.access.digest(purpose, ticket).toString('base64url')
+  #checksOf(seed: string): LoginChecks {
+    const derive = (purpose: string): string => this.#deps.access.digest(purpose, seed).toString('base64url')
     return { state: derive('state'), nonce: derive('nonce'), verifier: derive('verifier') }
   }
 

@@ -5,6 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, ROLES, route, TIME } from '#contract/http/route'
+import { TENANT_ROLES } from '../tenant-selector.ts'
 import type { SingleSignOn, SsoLogin } from './single-sign-on.ts'
 import type { SsoSessions } from './sso-sessions.ts'
 
@@ -16,7 +17,8 @@ const LOGIN = z
     expiresAt: TIME,
     name: z.string(),
     role: z.enum(ROLES),
-    tenant: z.string().optional(),
+    tenant: z.string().optional().describe('The tenant of requests that name none.'),
+    tenants: TENANT_ROLES,
   })
   .meta({ id: 'SsoLogin' })
 const SESSION = z
@@ -24,7 +26,8 @@ const SESSION = z
     id: z.string(),
     name: z.string(),
     role: z.enum(ROLES),
-    tenantId: z.number().int().optional().describe('The id of the tenant to which the session is confined.'),
+    tenantId: z.number().int().optional().describe("The id of the session's default tenant. Absent for an operator of the cluster."),
+    tenants: z.array(z.string()).describe('The tenants to which the session is confined.'),
     issuer: z.string(),
     subject: z.string().describe('The `sub` claim, which identifies the person at the issuer.'),
     address: z.string(),
@@ -62,12 +65,13 @@ function configured(sso: SingleSignOn | undefined): SingleSignOn {
   throw new PlatformError(ERROR_CODES.notFound, 'single sign-on is not configured on this node: see [admin.oidc]')
 }
 
-const loginResponse = ({ token, expiresMs, caller: { name, role, tenant } }: SsoLogin) => ({
+const loginResponse = ({ token, expiresMs, caller: { name, role, tenant, tenants } }: SsoLogin) => ({
   token,
   expiresAt: formatRfc3339(expiresMs),
   name,
   role,
   tenant,
+  tenants,
 })
 
 const codeFlowRoutes = (sso: SingleSignOn | undefined): readonly ApiRoute[] => [
@@ -127,14 +131,17 @@ const deviceFlowRoutes = (sso: SingleSignOn | undefined): readonly ApiRoute[] =>
       ...STEP,
       path: '/sso/device/finish',
       summary: 'Finish a login for a terminal, if the person has confirmed it',
-      body: z.strictObject({ ticket: TICKET }),
+      body: z.strictObject({
+        ticket: TICKET,
+        tenant: z.string().max(63).optional().describe("Which of the person's tenants becomes the default of the session."),
+      }),
       reply: z.object({
         status: z.enum(['done', 'pending', 'slow-down']).describe('slow-down: pending, and the interval grows by 5 seconds.'),
         login: LOGIN.optional(),
       }),
     },
-    async ({ body: { ticket }, caller }) => {
-      const login = await configured(sso).finishDevice(ticket, caller.address)
+    async ({ body: { ticket, tenant }, caller }) => {
+      const login = await configured(sso).finishDevice(ticket, caller.address, tenant)
       return typeof login === 'string' ? { status: login } : { status: 'done' as const, login: loginResponse(login) }
     },
   ),
@@ -151,12 +158,17 @@ const sessionRoutes = (sessions: SsoSessions): readonly ApiRoute[] => [
       reply: z.object({ data: z.array(SESSION) }),
     },
     async () => ({
-      data: sessions.list().map(([id, { createdMs, expiresMs, ...session }]) => ({
+      data: sessions.list().map(([id, session]) => ({
         id,
-        ...session,
         name: sessions.nameOf(session),
-        createdAt: formatRfc3339(createdMs),
-        expiresAt: formatRfc3339(expiresMs),
+        role: session.role,
+        tenantId: session.tenantId,
+        tenants: sessions.grantsIn(session).flatMap(({ tenant }) => tenant ?? []),
+        issuer: session.issuer,
+        subject: session.subject,
+        address: session.address,
+        createdAt: formatRfc3339(session.createdMs),
+        expiresAt: formatRfc3339(session.expiresMs),
       })),
     }),
   ),

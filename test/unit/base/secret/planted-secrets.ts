@@ -40,8 +40,9 @@ export function plantSecrets(host: string, write: (secret: string, path: string)
       oidc: {
         issuer: `https://${host}`,
         client_id: 'robustmq',
+        device_client_id: 'robustmq-ctl',
         roles: [{ group: 'ops', role: 'viewer' }],
-        ...secrets('admin.oidc', { client_secret: MARKER, public_url: `https://${host}` }),
+        ...secrets('admin.oidc', { client_secret: MARKER, device_client_secret: MARKER, public_url: `https://${host}` }),
       },
     },
     cluster: secrets('cluster', { secret: MARKER }),

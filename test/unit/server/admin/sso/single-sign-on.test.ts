@@ -2,74 +2,9 @@
 // The limits of single sign-on and its configuration. The flows are tested against a real issuer in test/cluster/sso.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { loadConfig } from '#base/config/load'
 import type { HttpOutcome } from '#base/port/http'
-import type { Logger } from '#base/port/logger'
-import type { SourceClients } from '#base/port/source-client'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import { CryptoRandom, NodeHashing } from '#runtime'
-import { OperatorAccess, SingleSignOn, TenantAccounts } from '#server'
 import { SESSIONS_MAX, SESSIONS_PER_SUBJECT_MAX } from '../../../../../src/server/admin/sso/sso-sessions.ts'
-import { HandClock } from '../../../hand-clock.ts'
-
-const ISSUER = 'https://login.example'
-const OIDC = { issuer: ISSUER, client_id: 'mq', public_url: 'https://mq.example/under/', roles: [{ group: 'ops', role: 'admin' }] }
-const METADATA = { issuer: ISSUER, authorization_endpoint: `${ISSUER}/auth`, token_endpoint: `${ISSUER}/token` }
-const HOUR_MS = 3_600_000
-const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
-
-const load = (oidc: object) => loadConfig({ file: { name: 'test.toml', text: '', table: { admin: { oidc } } } })
-
-const answer = (body: object, status = 200): HttpOutcome => ({
-  kind: 'answered',
-  status,
-  contentType: 'application/json',
-  body: JSON.stringify(body),
-})
-
-/** A node's view of `stored`, which it reads only when it starts, writes or refreshes. */
-function laggingTable<Entry>(stored: Map<string, Entry>): ClusterTable<Entry> {
-  const entries = new Map(stored)
-  const put = async (name: string, entry: Entry): Promise<void> => {
-    for (const map of [stored, entries]) map.set(name, entry)
-  }
-  return {
-    entries,
-    put,
-    add: (name, entry) => put(name, entry).then(() => true),
-    remove: async (name) => entries.delete(name) && stored.delete(name),
-    refresh: async (name) => void (stored.has(name) && entries.set(name, stored.get(name) as Entry)),
-    watch: async () => {},
-  }
-}
-
-function newCluster() {
-  const clock = new HandClock()
-  const stored = new Map<string, Map<string, unknown>>()
-  const state = { respond: async (_url: string): Promise<HttpOutcome> => answer(METADATA) }
-  const table = (name: string) => laggingTable(stored.set(name, stored.get(name) ?? new Map()).get(name) as Map<string, unknown>)
-  const sources = { http: () => ({ send: ({ url }: { url: string }) => state.respond(url), close: () => {} }) } as unknown as SourceClients
-  const ports = { clock, random: new CryptoRandom(), hashing: new NodeHashing(4), logger: SILENT, sources, disk: undefined as never }
-  const tenants = { named: () => undefined, numbered: () => undefined, all: () => [], size: 0, watch: () => {}, upToDate: async () => {} }
-  const startNode = async () => {
-    const guard = { begin: async () => 'go' as const, end: () => {} }
-    const options = {
-      tokenLifetimeMs: HOUR_MS,
-      adminPassword: 'a password',
-      ofTenants: new TenantAccounts({ table } as unknown as ClusterTables, tenants),
-    }
-    const access = new OperatorAccess(ports, { table } as unknown as ClusterTables, guard, () => {}, options)
-    await access.start()
-    const outcome = load(OIDC)
-    assert.ok(outcome.kind === 'loaded')
-    const sso = new SingleSignOn(outcome.config.admin.oidc, { ...ports, access, logRefusal: () => {} })
-    const open = async (subject: string): Promise<string> =>
-      (await access.openSsoSession({ issuer: ISSUER, subject, name: subject, role: 'admin', address: '' })).token
-    const nameOf = async (token: string) => (await access.identify(`Bearer ${token}`, ''))?.name
-    return { access, sso, open, nameOf }
-  }
-  return { clock, state, stored, startNode }
-}
+import { answer, HOUR_MS, ISSUER, load, METADATA, newCluster, OIDC } from './memory-cluster.ts'
 
 test('a node whose cache lags accepts a new session, which ends with admin.token_lifetime and is deleted by a later login', async () => {
   const { clock, stored, startNode } = newCluster()
@@ -147,6 +82,8 @@ test('the configuration is refused with the key to correct', () => {
     [{ ...OIDC, public_url: 'http://mq.example' }, 'public_url'],
     [{ ...OIDC, public_url: '' }, 'public_url'],
     [{ ...OIDC, client_id: '' }, 'client_id'],
+    [{ ...OIDC, device_client_secret: 'secret' }, 'device_client_id'],
+    [{ ...OIDC, accept_id_tokens: true, audience: 'mq' }, 'audience'],
     [{ ...OIDC, roles: [] }, 'roles'],
     [{ ...OIDC, roles: [{ group: 'ops', role: 'root' }] }, 'roles[0].role'],
   ] as const)
