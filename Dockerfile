@@ -23,22 +23,25 @@ COPY --from=build /app/scripts/container-health.mjs /app/scripts/container-engin
 COPY --from=build /app/deploy/helm/robustmq/scripts ./kubernetes
 # Cluster nodes share a volume at /secret (see docker-compose.cluster.yml). An empty volume inherits the directory's owner.
 RUN install -d -o node -g node /data /secret
+RUN chmod +x /app/dist/roles/robustmq.cjs && ln -s /app/dist/roles/robustmq.cjs /usr/local/bin/robustmq
 USER node
 VOLUME /data
 
 # To define users and ACL rules, mount a configuration file at /app/config.toml. docker-compose.yml has an example.
-# The node listens on all interfaces, so anonymous access must be enabled explicitly:
+# The node listens on all interfaces, so it needs a user (ROBUSTMQ_DEFAULT_USER and ROBUSTMQ_DEFAULT_PASSWORD), or
 # ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS=true
 ENV NODE_ENV=production \
     MALLOC_ARENA_MAX=2 \
     MALLOC_MMAP_THRESHOLD_=131072 \
     MALLOC_TRIM_THRESHOLD_=262144 \
+    ROBUSTMQ_CONFIG=/app/config.toml \
     ROBUSTMQ_DATA_PATH=/data \
     ROBUSTMQ_HTTP_HOST=0.0.0.0 \
     ROBUSTMQ_MQTT__BIND=0.0.0.0
-# MQTT, MQTT over TLS, WebSocket, WebSocket with TLS; AMQP and RocketMQ, once their ports are set; inter-node; admin, health and metrics.
-EXPOSE 1883 8883 8083 8084 5672 8081 1228 58080
-HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["node", "container-health.mjs"]
+# MQTT, MQTT over TLS, WebSocket, WebSocket with TLS; Kafka, AMQP, RabbitMQ's management API and RocketMQ, once their ports are set;
+# inter-node; admin, health and metrics.
+EXPOSE 1883 8883 8083 8084 9092 5672 15672 8081 1228 58080
+HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["node", "/app/container-health.mjs"]
 # Graceful shutdown saves sessions and notifies clients within 10 seconds.
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["node", "dist/roles/robustmq.cjs", "--config", "config.toml"]
+ENTRYPOINT ["robustmq"]

@@ -73,7 +73,7 @@ export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]
        robustmq import SOURCE ...       migrate from another broker (mosquitto, emqx, retained); see robustmq import --help
        robustmq bench SCENARIO          benchmark a broker (conn, pub, sub, latency); see robustmq bench --help
 
-  -c, --config FILE        read the configuration from FILE; without it every key has its default
+  -c, --config FILE        read the configuration from FILE (default: ROBUSTMQ_CONFIG); without one every key has its default
   --set section.key=value  set a key, overriding the environment (ROBUSTMQ_<SECTION>__<KEY>) and the file; may be repeated
   --create-secret          generate cluster.secret_file if it is missing; safe for nodes that share the file
   --check                  validate the configuration, certificates and data directory, and exit

@@ -4,6 +4,8 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { resolve as resolvePath } from 'node:path'
 import { assertNever } from '#base/assert'
 import { formatConfigError } from '#base/config/config-error'
+import { defaultConfigFile } from '#base/config/environment'
+import { foreignCredentialWarnings } from '#base/config/foreign-credentials'
 import { exposureErrors, type LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { renderEffective } from '#base/config/text/render'
@@ -73,8 +75,10 @@ async function main(command: Command): Promise<void> {
       return runNode(loaded, {
         crashPath,
         crash,
-        readAgain: (clock, running, runtime) => readAgain({ ...command, runtime }, clock, running),
+        readAgain: (clock, running, runtime) =>
+          readAgain({ ...command, file: command.file ?? defaultConfigFile(process.env), runtime }, clock, running),
         say: printError,
+        warnings: foreignCredentialWarnings(loaded, process.env),
       })
     }
     case 'embedded':
@@ -117,6 +121,7 @@ async function check(command: ConfigOptions): Promise<boolean> {
   for (const problem of problems) printError(problem)
   for (const error of exposureErrors(loaded, 'unless the cluster stores users and refuses anonymous clients'))
     printError(`warning: ${formatConfigError(error)}`)
+  warnOfForeignCredentials(loaded)
   if (problems.length === 0) process.stdout.write('the configuration is valid\n')
   return problems.length === 0
 }
@@ -201,7 +206,14 @@ async function nodeConfigOrExit(reading: ConfigResult): Promise<LoadedConfig> {
   const loaded = configOrExit(await withConnectors(reading))
   const { checkExposureOffline } = await import('./configuration/exposure-check.ts')
   const problems = await checkExposureOffline(new NodeFileReader(), loaded)
-  return problems.length === 0 ? loaded : configOrExit({ kind: 'refused', problems })
+  if (problems.length === 0) return loaded
+  warnOfForeignCredentials(loaded)
+  return configOrExit({ kind: 'refused', problems })
+}
+
+/** The environment of an embedded node is that of its application. */
+function warnOfForeignCredentials(loaded: LoadedConfig): void {
+  if (host === undefined) for (const warning of foreignCredentialWarnings(loaded, process.env)) printError(`warning: ${warning}`)
 }
 
 function configOrExit(reading: ConfigResult): LoadedConfig {

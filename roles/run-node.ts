@@ -71,6 +71,8 @@ export interface RunPorts {
   /** Rereads the file, environment and arguments. */
   readonly readAgain: (clock: Clock, ...now: Parameters<RereadConfig>) => Promise<ConfigResult>
   readonly say: (line: string) => void
+  /** Logged at the start. */
+  readonly warnings?: readonly string[]
   /** Called with the addresses of the ready line. */
   readonly onReady?: (addresses: readonly string[]) => void
   /** Set if this process is a worker. */
@@ -102,7 +104,10 @@ export interface WorkerControl {
 }
 
 /** Resolves once the node is serving, or was stopped during startup. */
-export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain, say, onReady, worker }: RunPorts): Promise<void> {
+export async function runNode(
+  given: LoadedConfig,
+  { crashPath, crash, readAgain, say, warnings, onReady, worker }: RunPorts,
+): Promise<void> {
   applyMemoryVariables()
   // A closed log pipe must not crash the node.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
@@ -118,9 +123,8 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
   process.on('SIGHUP', () => reloader.request())
   const stop = stopOnSignals(node, early, say)
   worker?.attach({ stop, reload: () => reloader.request() })
-  const { nodeId, roles, dataPath } = given.config
-  const hasOwnId = roles.includes('meta') || given.settings.get('node_id')?.source.kind !== 'default'
-  early.logger.log('info', 'starting', { version: VERSION, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })
+  const { dataPath } = given.config
+  logStart(early, given, warnings)
   try {
     await yieldToRecovery({ ...early, crash }, given)
     const files = new NodeFileReader()
@@ -172,6 +176,13 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
   } catch (error) {
     crashPath.end(`cannot start: ${formatFatal(error)}`, isPlatformError(error, ERROR_CODES.configInvalid) ? EXIT.usage : EXIT.failure)
   }
+}
+
+function logStart({ logger }: EarlyPorts, { config, settings }: LoadedConfig, warnings: readonly string[] = []): void {
+  const { nodeId, roles, dataPath } = config
+  const hasOwnId = roles.includes('meta') || settings.get('node_id')?.source.kind !== 'default'
+  logger.log('info', 'starting', { version: VERSION, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })
+  for (const warning of warnings) logger.log('warn', warning)
 }
 
 const withExposureCheck = (parts: readonly Component[], loaded: LoadedConfig): readonly Component[] =>

@@ -16,6 +16,8 @@ export const ADDED_KEYS: readonly string[] = [
   'admin.oidc.device_client_id',
   'admin.oidc.device_client_secret',
   'cluster.finalize_after',
+  'default_password',
+  'default_user',
   'engine.retention.change_hold',
   'kafka.listener',
   'security.kafka_acl_scope',

@@ -3,6 +3,7 @@
 
 import { parse, TomlError } from 'smol-toml'
 import { formatConfigError } from '#base/config/config-error'
+import { defaultConfigFile } from '#base/config/environment'
 import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
 import type { SecretSources } from '#base/config/resolve-secrets'
 import { decodeText } from '#base/config/text/encoding'
@@ -21,7 +22,8 @@ export interface ConfigSources extends SecretSources {
   readonly readFile: (name: string) => Uint8Array
 }
 
-export function readConfig({ file: name, settings, runtime }: ConfigOptions, sources: ConfigSources): ConfigResult {
+export function readConfig(options: ConfigOptions, sources: ConfigSources): ConfigResult {
+  const { file: name = defaultConfigFile(sources.environment), settings, runtime } = options
   const file = name === undefined ? undefined : openFile(name, sources.readFile)
   if (typeof file === 'string') return { kind: 'refused', problems: [file] }
   const outcome = loadConfig({ ...sources, file, runtime, settings })

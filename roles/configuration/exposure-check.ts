@@ -11,7 +11,7 @@ import type { Broker } from '#broker'
 import { IDENTITY_FILE } from '../cluster/identity.ts'
 
 const TO_OPEN = 'or to let anyone who reaches this address connect, set security.allow_anonymous = true'
-const NO_USERS = `because there are no users; give [[security.users]], or set security.allow_anonymous = false and then run robustmq ctl users create, ${TO_OPEN}`
+const NO_USERS = `because there are no users; give [[security.users]], or ROBUSTMQ_DEFAULT_USER and ROBUSTMQ_DEFAULT_PASSWORD, or set security.allow_anonymous = false and then run robustmq ctl users create, ${TO_OPEN}`
 const ANONYMOUS_ALLOWED = `because the cluster accepts anonymous clients beside its users; first run robustmq ctl anonymous refuse, ${TO_OPEN}`
 
 /** The errors that are certain before the start: a standalone node without data has no stored users. */

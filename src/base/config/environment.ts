@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps environment variables to configuration keys.
+import type { Environment } from '../secret/reference.ts'
 
 const PREFIX = 'ROBUSTMQ_'
 
@@ -9,8 +10,13 @@ export const environmentName = (path: string): string => PREFIX + path.toUpperCa
 /** The path that a variable names, known or not. */
 export const pathOfVariable = (variable: string): string => variable.slice(PREFIX.length).toLowerCase().replaceAll('__', '.')
 
+const FILE_VARIABLE = 'ROBUSTMQ_CONFIG'
+
+/** The configuration file of a command that names none. */
+export const defaultConfigFile = (environment: Environment): string | undefined => environment[FILE_VARIABLE] || undefined
+
 /** Read by the CLI. Having them in a shell profile must not prevent a node from starting. */
-const CLI_VARIABLES: readonly string[] = ['ROBUSTMQ_URL', 'ROBUSTMQ_TOKEN']
+const CLI_VARIABLES: readonly string[] = ['ROBUSTMQ_URL', 'ROBUSTMQ_TOKEN', FILE_VARIABLE]
 
 export const isConfiguration = (variable: string, text: string): boolean =>
   variable.startsWith(PREFIX) && !CLI_VARIABLES.includes(variable) && !isLink(variable, text)

@@ -32,6 +32,7 @@ const keyOf = (path: string, needsRestart: boolean, isFixed: boolean, isSecret: 
     [isFixed, 'it is fixed once a node holds data'],
     [isNodeSpecific(path), 'it belongs to one node: set it in the configuration of that node'],
     [path.startsWith('admin.oidc.'), 'it decides who administers the cluster: set it in the configuration of each node'],
+    [path === 'default_user', 'it belongs with default_password: set both in the configuration of each node'],
     [isSecret, 'it holds secrets, and runtime overrides are kept in a history: set it in the configuration of each node'],
   ]
   return [path, { obstacle: obstacles.find(([applies]) => applies)?.[1], needsRestart }]

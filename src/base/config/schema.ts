@@ -34,7 +34,7 @@ import { ALARM, TRACING } from './section/monitoring-schema.ts'
 import { BROKER, LIMITS, MQTT_OPERATION } from './section/operation-schema.ts'
 import { PAYLOAD_SCHEMA } from './section/payload-schema.ts'
 import { ROCKETMQ } from './section/rocketmq-schema.ts'
-import { SECURITY } from './section/security-schema.ts'
+import { DEFAULT_USER, SECURITY } from './section/security-schema.ts'
 import { SESSION_RULES, SESSION_STORAGE } from './section/session-schema.ts'
 import { SHARED } from './section/shared-schema.ts'
 import { TENANTS } from './section/tenant-schema.ts'
@@ -75,6 +75,7 @@ export const SCHEMA = section('', {
     text: 'Bind address of the admin HTTP server. /health/live, /health/ready and /metrics need no authentication.',
   }),
   httpPort: integer({ default: 58080, min: 0, max: 65535, text: 'Port of the admin HTTP server; 0 turns it off.' }),
+  ...DEFAULT_USER,
   admin: ADMIN,
   audit: AUDIT,
   log: section('Log lines go to standard error.', {
@@ -578,5 +579,13 @@ export function buildConfig(valueAt: (path: string) => unknown): Config {
         }),
       ),
     )
-  return build(SCHEMA, '') as Config
+  return withDefaultUser(build(SCHEMA, '') as Config)
+}
+
+/** Idempotent, because a `Config` is also built from the values of another. */
+function withDefaultUser(config: Config): Config {
+  const { defaultUser: userName, defaultPassword: password, security } = config
+  if (userName === '' || password === '' || security.users.some((user) => user.userName === userName)) return config
+  const users = Object.freeze([...security.users, { userName, password, tags: ['administrator'] }])
+  return Object.freeze({ ...config, security: Object.freeze({ ...security, users }) })
 }

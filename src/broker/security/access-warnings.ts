@@ -43,10 +43,12 @@ export class AccessWarnings {
   }
 }
 
-function* anonymousWarnings({ security }: Config, effective: SecuritySettings, hasUsers: boolean): Generator<string> {
+function* anonymousWarnings({ security, defaultUser }: Config, effective: SecuritySettings, hasUsers: boolean): Generator<string> {
   const { allowAnonymous, certificateIdentity, admissions, kafkaAdmissions } = effective
   if (allowAnonymous && !security.allowAnonymous)
     yield 'the cluster accepts anonymous clients although security.allow_anonymous is false; run robustmq ctl anonymous refuse'
+  if (allowAnonymous && security.allowAnonymous && defaultUser !== '')
+    yield 'default_user is set, but clients can still connect without a password; remove security.allow_anonymous'
   if (allowAnonymous || hasUsers || certificateIdentity !== 'none' || admissions.length > 0) return
   if (kafkaAdmissions.some((own) => own.allowAnonymous === true || (own.identity ?? 'none') !== 'none')) return
   const remedy = security.allowAnonymous ? 'run robustmq ctl anonymous allow' : 'set security.allow_anonymous = true'

@@ -26,7 +26,7 @@ ${helpTable([...rows, ['cluster', 'status, token, add, promote, remove, rejoin, 
 robustmq ctl NOUN --help lists the verbs of a noun. The default verb is list or show.
 
 Authentication: run robustmq ctl login, or set ROBUSTMQ_TOKEN to a token or an API key (name:secret). ROBUSTMQ_URL sets the address.
-On a node's own machine, --config FILE supplies both the address and the credentials.
+On a node's own machine, --config FILE or ROBUSTMQ_CONFIG supplies both the address and the credentials.
 ${FOOTER}`
 }
 

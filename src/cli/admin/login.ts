@@ -4,6 +4,7 @@
 // The login file is {"url": last address, "logins": {address: {"username", "token", "expiresAt", "isSso"}}}. A saved token is only sent
 // to the address that issued it.
 import { must } from '#base/assert'
+import { defaultConfigFile } from '#base/config/environment'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type ApiResult, callAdmin, type Target } from './admin-client.ts'
 import { type CommonOptions, findCommand } from './command-line.ts'
@@ -33,10 +34,12 @@ export async function findUrl(
   shell: Shell,
   common: CommonOptions,
 ): Promise<{ readonly url: string; readonly node: ConfiguredNode | undefined }> {
-  const isConfigured = common.url === undefined && (common.file !== undefined || common.settings.length > 0)
-  const node = isConfigured ? await shell.configured(common.file, common.settings) : undefined
-  const given = common.url ?? node?.url ?? (shell.environment['ROBUSTMQ_URL'] || undefined)
-  return { url: normalizeUrl(given ?? (await readLogins(shell)).url ?? URL_DEFAULT), node }
+  const { url, file, settings } = common
+  const isNodeNamed = file !== undefined || settings.length > 0
+  const given = url ?? (isNodeNamed ? undefined : shell.environment['ROBUSTMQ_URL'] || (await readLogins(shell)).url)
+  const isLocal = given === undefined && (isNodeNamed || defaultConfigFile(shell.environment) !== undefined)
+  const node = isLocal ? await shell.configured(file, settings) : undefined
+  return { url: normalizeUrl(given ?? node?.url ?? URL_DEFAULT), node }
 }
 
 export async function findTarget(shell: Shell, common: CommonOptions): Promise<TargetResult> {

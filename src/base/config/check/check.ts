@@ -16,7 +16,7 @@ import { findDuplicates } from './duplicates.ts'
 import { checkListeners } from './listener-check.ts'
 import { checkOidc } from './oidc-check.ts'
 import { checkPorts } from './port-check.ts'
-import { checkSecurity } from './security-check.ts'
+import { checkDefaultUser, checkSecurity } from './security-check.ts'
 
 /** Checks constraints that span keys and lists. `isSet` tells an explicit value from a default. */
 export function checkRelations(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
@@ -40,6 +40,7 @@ export const checkLists = (config: Config): readonly Conflict[] => [
   ...checkTopics(config),
   ...checkViews(config),
   ...checkSecurity(config),
+  ...checkDefaultUser(config),
   ...checkSources(config),
   ...checkMessages(config),
 ]

@@ -16,6 +16,14 @@ export const checkSecurity = (config: Config): readonly Conflict[] => [
   ...checkListenerNames(ACL, config.security.acl, listenerRowsOf(config)),
 ]
 
+export function checkDefaultUser({ defaultUser, defaultPassword, security }: Config): readonly Conflict[] {
+  if (defaultUser === '')
+    return defaultPassword === '' ? [] : [{ path: 'default_user', expected: 'a name, because default_password is set' }]
+  if (defaultPassword === '') return [{ path: 'default_password', expected: 'a password, because default_user is set' }]
+  const isTaken = security.users.some(({ userName, password }) => userName === defaultUser && password !== defaultPassword)
+  return isTaken ? [{ path: 'default_user', expected: `a name that [[${USERS}]] does not have already` }] : []
+}
+
 /** A misspelled name would turn a deny rule off. */
 const checkListenerNames = (
   path: string,

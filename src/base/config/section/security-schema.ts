@@ -65,6 +65,24 @@ const USERS = tables(
   { reload: true },
 )
 
+/** Top-level keys, so that their variables are ROBUSTMQ_DEFAULT_USER and ROBUSTMQ_DEFAULT_PASSWORD. */
+export const DEFAULT_USER = {
+  defaultUser: text({
+    default: '',
+    pattern: { test: (name) => name === '' || NAME.pattern.test(name) },
+    expected: `${NAME.expected}, or nothing`,
+    reload: true,
+    text: "Adds one user to [[security.users]], with default_password and RabbitMQ's administrator tag. Meant for containers.",
+  }),
+  defaultPassword: secret({
+    default: '',
+    pattern: /^.{0,1024}$/su,
+    expected: 'up to 1024 characters',
+    reload: true,
+    text: 'Plain-text password of default_user.',
+  }),
+} as const
+
 const ACL = tables(
   'ACL rules. The first matching rule decides. All keys of a rule must match; omitted keys match everything.',
   {
