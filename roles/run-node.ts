@@ -15,6 +15,7 @@ import { isBrokerOnly } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import { VERSION } from '#base/version'
 import { Broker } from '#broker'
+import { DefinitionsLoader } from '#protocol'
 import { RetryingDisk } from '#raft'
 import {
   applyMemoryVariables,
@@ -185,8 +186,13 @@ function logStart({ logger }: EarlyPorts, { config, settings }: LoadedConfig, wa
   for (const warning of warnings) logger.log('warn', warning)
 }
 
-const withExposureCheck = (parts: readonly Component[], loaded: LoadedConfig): readonly Component[] =>
-  parts.flatMap((part) => (part instanceof Broker ? [part, exposureCheck(loaded, part)] : part))
+/** The users of a definitions file count. AMQP starts first, so no listener opens before they are loaded. */
+function withExposureCheck(parts: readonly Component[], loaded: LoadedConfig): readonly Component[] {
+  const broker = parts.find((part) => part instanceof Broker)
+  if (broker === undefined) return parts
+  const preceding = parts.find((part) => part instanceof DefinitionsLoader) ?? broker
+  return parts.toSpliced(parts.indexOf(preceding) + 1, 0, exposureCheck(loaded, broker))
+}
 
 /** Throws if the saved runtime settings conflict with the current configuration file. */
 function configOrThrow(reading: ConfigResult): LoadedConfig {

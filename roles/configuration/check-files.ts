@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq --check`: validates the files that a configuration refers to. It only reads, so it is safe beside a running node.
+import { LoopShare } from '#base/async/loop-share'
 import { allListenersOf } from '#base/config/check/listener-check'
 import { adminTlsOf, type KeyPairFiles, type TlsSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -7,7 +8,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
 import type { KeyPair, PemFile } from '#base/port/network'
-import { checkQuiche, NodeSources, prepareIdentities } from '#runtime'
+import { checkQuiche, NodeClock, NodeSources, prepareIdentities } from '#runtime'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
 import { acceptIdentity, IDENTITY_FILE } from '../cluster/identity.ts'
 
@@ -19,8 +20,9 @@ export async function checkFiles(files: FileReader, config: Config): Promise<rea
   )
   const keys = config.authentication.jwt.flatMap(({ publicKey }) => (publicKey === undefined ? [] : [() => checkIssuer(files, publicKey)]))
   const libraries = listeners.some(({ transport }) => transport === 'quic') ? [checkQuiche] : []
+  const others = [checkLinks, checkData, checkDefinitions].map((check) => () => check(files, config))
   const problems: string[] = []
-  for (const check of [...certificates, ...keys, ...libraries, () => checkLinks(files, config), () => checkData(files, config)]) {
+  for (const check of [...certificates, ...keys, ...libraries, ...others]) {
     try {
       await check()
     } catch (error) {
@@ -45,6 +47,12 @@ async function checkLinks(files: FileReader, config: Config): Promise<void> {
   const { joinToken, secretFile } = config.cluster
   const isAwaited = joinToken !== '' && (await files.stamp(secretFile)) === undefined
   await linkOptions(files, isAwaited ? { ...config, cluster: { ...config.cluster, secretFile: '' } } : config)
+}
+
+async function checkDefinitions(files: FileReader, { amqp, roles }: Config): Promise<void> {
+  if (amqp.definitionsFile === '' || !roles.includes('broker')) return
+  const { readDefinitionsFile } = await import('#protocol')
+  await readDefinitionsFile(files, amqp.definitionsFile, new LoopShare(new NodeClock()))
 }
 
 async function checkIssuer(files: FileReader, path: string): Promise<void> {

@@ -14,10 +14,10 @@ const TO_OPEN = 'or to let anyone who reaches this address connect, set security
 const NO_USERS = `because there are no users; give [[security.users]], or ROBUSTMQ_DEFAULT_USER and ROBUSTMQ_DEFAULT_PASSWORD, or set security.allow_anonymous = false and then run robustmq ctl users create, ${TO_OPEN}`
 const ANONYMOUS_ALLOWED = `because the cluster accepts anonymous clients beside its users; first run robustmq ctl anonymous refuse, ${TO_OPEN}`
 
-/** The errors that are certain before the start: a standalone node without data has no stored users. */
+/** The errors that are certain before the start: a standalone node without data or a definitions file has no stored users. */
 export async function checkExposureOffline(files: FileReader, loaded: LoadedConfig): Promise<readonly string[]> {
-  const { metaAddrs, dataPath } = loaded.config
-  const errors = metaAddrs.length === 0 ? exposureErrors(loaded, NO_USERS) : []
+  const { metaAddrs, dataPath, amqp } = loaded.config
+  const errors = metaAddrs.length === 0 && amqp.definitionsFile === '' ? exposureErrors(loaded, NO_USERS) : []
   return errors.length > 0 && (await files.stamp(`${dataPath}/${IDENTITY_FILE}`)) === undefined ? errors.map(formatConfigError) : []
 }
 

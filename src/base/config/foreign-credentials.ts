@@ -12,6 +12,7 @@ const NO_LOGIN = /_(KEY|TRUST)_?STORE_|_(KEY|CERTIFICATE)_PASSWORD|_SERVICE_HOST
 const REPLACEMENTS: readonly (readonly [name: RegExp, advice: string])[] = [
   [/_DASHBOARD__DEFAULT_(USERNAME|PASSWORD)$/, 'the console has the operator admin, with ROBUSTMQ_ADMIN__PASSWORD'],
   [/_DEFAULT_VHOST$/, 'set ROBUSTMQ_AMQP__VIRTUAL_HOSTS'],
+  [/_DEFINITIONS(_FILE)?$/, 'set ROBUSTMQ_AMQP__DEFINITIONS_FILE'],
   [/_ALLOW_ANONYMOUS$/, 'set ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS'],
   [
     /_(USER(NAME)?S?|PASS(WORDS?|WD)?|JAAS|AUTHENTICATION)(_|$)/,
@@ -20,7 +21,10 @@ const REPLACEMENTS: readonly (readonly [name: RegExp, advice: string])[] = [
 ]
 
 /** Options for the Java or Erlang VM that carry logins, by their value. */
-const VM_OPTIONS: typeof REPLACEMENTS = [[/java\.security\.auth\.login\.config|\bdefault_(user|pass)\b/, 'give [[security.users]]']]
+const VM_OPTIONS: typeof REPLACEMENTS = [
+  [/java\.security\.auth\.login\.config|\bdefault_(user|pass)\b/, 'give [[security.users]]'],
+  [/\bload_definitions\b/, 'set ROBUSTMQ_AMQP__DEFINITIONS_FILE'],
+]
 
 /** One line for each kind of variable. Values are never shown. */
 export function foreignCredentialWarnings(loaded: LoadedConfig, environment: Environment): readonly string[] {

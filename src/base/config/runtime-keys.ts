@@ -17,7 +17,7 @@ export const NO_RUNTIME_VALUES: RuntimeValues = Object.freeze({ version: 0, valu
 
 /** Ports, addresses, zones and files, which differ between nodes. */
 const NODE_SPECIFIC =
-  /^(roles|data_path|node_ip|zone|grpc_port|meta_addrs|join|http_host|http_port|(kafka\.)?listener|cluster\.\w+|tls\.(cert|key|ca|certificates)|mqtt\.(bind|\w+_port))$/
+  /^(roles|data_path|node_ip|zone|grpc_port|meta_addrs|join|http_host|http_port|(kafka\.)?listener|cluster\.\w+|tls\.(cert|key|ca|certificates)|amqp\.definitions_file|mqtt\.(bind|\w+_port))$/
 
 export const isNodeSpecific = (path: string): boolean => NODE_SPECIFIC.test(path.replace(/\[.*$/, ''))
 

@@ -8,7 +8,7 @@ import type { Caller } from '../http/route.ts'
 /** The connector filter that selects the audit log instead of topics. */
 export const AUDIT_FILTER = '$audit'
 
-/** Where a request arrived. 'cluster' is the port between nodes, and 'node' is a signal to the process. */
+/** Where a request arrived. 'cluster' is the port between nodes, and 'node' is the start of the process or a signal to it. */
 export const AUDIT_APIS = ['admin', 'registry', 'rabbitmq', 'kafka', 'client', 'cluster', 'node'] as const
 
 /** Outcomes with a fixed meaning. Any other outcome is the API's own name for a failure. */

@@ -18,13 +18,13 @@ export class NodeFileReader implements FileReader {
     this.#sizeBytesMax = sizeBytesMax
   }
 
-  async read(path: string): Promise<Buffer> {
+  async read(path: string, bytesMax = this.#sizeBytesMax): Promise<Buffer> {
     try {
       const file = await open(path, 'r')
       try {
         const chunks: Buffer[] = []
         let length = 0
-        while (length <= this.#sizeBytesMax) {
+        while (length <= bytesMax) {
           const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES)
           if (bytesRead === 0) return Buffer.concat(chunks, length)
           chunks.push(buffer.subarray(0, bytesRead))
@@ -36,7 +36,7 @@ export class NodeFileReader implements FileReader {
     } catch (cause) {
       throw fileError('read', path, cause as NodeJS.ErrnoException)
     }
-    throw new PlatformError(ERROR_CODES.tooLarge, `cannot read ${path}: it has more than ${this.#sizeBytesMax} bytes`, { detail: { path } })
+    throw new PlatformError(ERROR_CODES.tooLarge, `cannot read ${path}: it has more than ${bytesMax} bytes`, { detail: { path } })
   }
 
   /** The absolute paths of a directory's regular files. Follows symlinks and skips dangling ones. */

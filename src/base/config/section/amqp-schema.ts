@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of the listener for AMQP 0-9-1 clients, and the limits of their connections.
 import { boolean, duration, integer, section, size, text, texts } from '../key.ts'
-import { HOST } from '../text/path-and-host.ts'
+import { FILE_OR_NONE, HOST } from '../text/path-and-host.ts'
 
 const SHORT_STRING = {
   pattern: { test: (name: string): boolean => /^\P{Cc}+$/u.test(name) && Buffer.byteLength(name) <= 255 },
@@ -26,6 +26,12 @@ export const AMQP = section('Queues for RabbitMQ clients (AMQP 0-9-1). Off until
   }),
   connectionsMax: integer({ default: 10_000, min: 1, max: 1_000_000, text: 'Maximum connections per AMQP listener.' }),
   plainWithoutTls: boolean({ default: true, reload: true, text: 'Allow remote clients to send passwords without TLS.' }),
+
+  definitionsFile: text({
+    default: '',
+    ...FILE_OR_NONE,
+    text: 'A RabbitMQ definitions file that a broker loads at every start. Later changes and deletions in the cluster are kept.',
+  }),
 
   // Connections.
   virtualHosts: texts({ default: [], ...SHORT_STRING, reload: true, text: 'Virtual hosts in addition to "/".' }),

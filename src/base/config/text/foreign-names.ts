@@ -38,6 +38,7 @@ const FOREIGN_NAMES: readonly (readonly [path: string, names: string])[] = [
   ['tls.verify_client', 'require_certificate verify client_auth'],
   ['tls.identity', 'use_identity_as_username use_subject_as_username peer_cert_as_username'],
   ['security.allow_anonymous', 'anonymous'],
+  ['amqp.definitions_file', 'load_definitions definitions'],
   ['default_password', 'default_pass'],
   ['security.users', 'user username user_name password password_file passwd password_hash users_file authentication auth accounts'],
   ['security.acl', 'acl_file acls authorization permissions rules acl_rules'],

@@ -12,6 +12,7 @@ import { type AdminDeps, guarded } from './common-admin.ts'
 import { consumerRoute } from './consumers-admin.ts'
 import { exportRoute } from './definitions/export-admin.ts'
 import { importRoute } from './definitions/import-admin.ts'
+import { DefinitionsLoader } from './definitions/startup/loader.ts'
 import { exchangeRoutes } from './exchanges-admin.ts'
 import { deadLetterRoutes, messageRoutes } from './messages-admin.ts'
 import { moveRoutes } from './moves-admin.ts'
@@ -57,7 +58,7 @@ export function composeAdmin(
   }
   return {
     services: { ...deps, rates, brokers: new Brokers(deps) },
-    components: [new QueueMetrics(deps, rates)],
+    components: [new QueueMetrics(deps, rates), ...(DefinitionsLoader.isNeeded(deps) ? [new DefinitionsLoader(deps)] : [])],
     inspector: new AmqpInspector(deps),
     // An import creates its virtual host.
     routes: [...ROUTES.flatMap(sourcesOf), () => importRoute(deps)],

@@ -73,15 +73,7 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
   const file = options.skipUsers ? { ...parsed, users: [], permissions: [], topic_permissions: [] } : parsed
   report.counts.users.skipped = parsed.users.length - file.users.length
   warnOfParameters(file, report)
-  const vhosts = new VhostPlan(deps, report)
-  const policies = new PolicyPlan(deps, file, report)
-  await vhosts.validate(file.vhosts, vhostsNamedIn(file, policies))
-  const topology = new TopologyPlan(deps, file, report, (vhost) => vhosts.defaultTypeOf(vhost))
-  const users = new UserPlan(deps, file, report)
-  await policies.validate()
-  await topology.validate()
-  await users.validate()
-  report.throwIfRefused()
+  const { users, policies, apply } = await planImport(deps, file, report)
   if (users.createsFirstUser && options.allowAnonymous === undefined) {
     if (!options.dryRun)
       throw new PlatformError(
@@ -92,12 +84,30 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
   }
   const effects = [...(await policies.effects()), ...users.effects(options.allowAnonymous)]
   if (options.dryRun) report.warn('dry run', 'nothing was changed')
-  else {
+  else await apply(options.allowAnonymous)
+  return { data: Object.entries(report.counts).map(([kind, counts]) => ({ kind, ...counts })), warnings: [...report.warnings], effects }
+}
+
+/**
+ * Validates the entries, and changes nothing until `apply` is called. With `isAtStartup`, the caller has left out the users that must stay
+ * as they are, so passwords are replaced. A queue or exchange that exists with other settings is then skipped, so that the node starts.
+ */
+export async function planImport(deps: AdminDeps, file: Definitions, report: ImportReport, { isAtStartup = false } = {}) {
+  const vhosts = new VhostPlan(deps, report)
+  const policies = new PolicyPlan(deps, file, report)
+  await vhosts.validate(file.vhosts, vhostsNamedIn(file, policies))
+  const topology = new TopologyPlan(deps, file, report, (vhost) => vhosts.defaultTypeOf(vhost), isAtStartup)
+  const users = new UserPlan(deps, file, report, isAtStartup)
+  await policies.validate()
+  await topology.validate()
+  await users.validate()
+  report.throwIfRefused()
+  const apply = async (allowAnonymous?: boolean): Promise<void> => {
     await vhosts.apply().catch(interrupted)
     await policies.apply(() => topology.apply()).catch(interrupted)
-    await users.apply(options.allowAnonymous).catch(interrupted)
+    await users.apply(allowAnonymous).catch(interrupted)
   }
-  return { data: Object.entries(report.counts).map(([kind, counts]) => ({ kind, ...counts })), warnings: [...report.warnings], effects }
+  return { users, policies, apply }
 }
 
 function movedTo(vhost: string, file: Definitions): Definitions {
@@ -112,7 +122,7 @@ function* vhostsNamedIn(file: Definitions, policies: PolicyPlan): Iterable<strin
 }
 
 /** Names parameters without their values, which can hold passwords. */
-function warnOfParameters({ parameters, global_parameters }: Definitions, report: ImportReport): void {
+export function warnOfParameters({ parameters, global_parameters }: Definitions, report: ImportReport): void {
   for (const { component, name, vhost } of parameters)
     if (component !== OPERATOR_POLICY) report.warn(`${component} '${name}' in vhost '${vhost}'`, 'not imported')
   for (const { name } of global_parameters) report.warn(`global parameter '${name}'`, 'not imported')

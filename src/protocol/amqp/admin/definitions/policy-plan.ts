@@ -23,7 +23,7 @@ interface FilePolicy extends Entry<'policies'> {
   readonly path: readonly PropertyKey[]
 }
 
-const subjectOf = ({ kind, name, vhost }: Pick<Policy, 'kind' | 'name' | 'vhost'>): string =>
+export const describePolicy = ({ kind, name, vhost }: Pick<Policy, 'kind' | 'name' | 'vhost'>): string =>
   `${KIND_NAMES[kind]} '${name}' in vhost '${vhost}'`
 
 const scopeOf = ({ kind, vhost }: Pick<Policy, 'kind' | 'vhost'>): string => `${kind} ${vhost}`
@@ -64,12 +64,12 @@ export class PolicyPlan {
     for (const entry of this.#entries) {
       await share.enter()
       const overriding = unsupported.get(scopeOf(entry))
-      if (keys.has(policyKeyOf(entry))) report.refuse(entry.path, `${subjectOf(entry)} appears twice`)
-      else if (overriding !== undefined) report.skip('policies', subjectOf(entry), `'${overriding.name}' could override it`)
+      if (keys.has(policyKeyOf(entry))) report.refuse(entry.path, `${describePolicy(entry)} appears twice`)
+      else if (overriding !== undefined) report.skip('policies', describePolicy(entry), `'${overriding.name}' could override it`)
       else if (isSupportedPattern(entry.pattern)) report.check(entry.path, () => this.#add(entry))
       else {
         unsupported.set(scopeOf(entry), entry)
-        report.skip('policies', subjectOf(entry), `its pattern cannot be used: ${PATTERN_RULE}`)
+        report.skip('policies', describePolicy(entry), `its pattern cannot be used: ${PATTERN_RULE}`)
       }
       keys.add(policyKeyOf(entry))
     }
@@ -103,10 +103,10 @@ export class PolicyPlan {
     const row = policyRowOf(kind, { ...entry, applyTo: entry['apply-to'] }, true)
     const existing = this.#deps.topology.catalog.policiesOf(vhost)?.byName[kind].get(name)
     const inert = Object.keys(entry.definition).filter((key) => !hasEffect(key))
-    if (inert.length > 0) this.#report.warn(subjectOf(entry), `no effect here: ${inert.join(', ')}`)
+    if (inert.length > 0) this.#report.warn(describePolicy(entry), `no effect here: ${inert.join(', ')}`)
     this.#report.counts.policies[existing === undefined ? 'new' : 'existing']++
     if (existing !== undefined && areSame(existing, new StoredPolicy(row))) return
-    if (existing !== undefined) this.#report.warn(subjectOf(entry), 'replaces a different one of the same name')
+    if (existing !== undefined) this.#report.warn(describePolicy(entry), 'replaces a different one of the same name')
     this.#rows.set(policyKeyOf(row), row)
   }
 
@@ -123,7 +123,7 @@ export class PolicyPlan {
       })
     }
     for (const [policy, count] of counts)
-      this.#report.warn(subjectOf(policy), `matches existing queues (${count}), and applies to them at once`)
+      this.#report.warn(describePolicy(policy), `matches existing queues (${count}), and applies to them at once`)
   }
 }
 

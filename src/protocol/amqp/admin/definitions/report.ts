@@ -17,6 +17,8 @@ export class ImportReport {
     users: noCounts(),
   }
   readonly warnings = new Set<string>()
+  /** The subjects of the entries that were left out. */
+  readonly skipped = new Set<string>()
   readonly #problems: FieldProblem[] = []
 
   warn(subject: string, text: string): void {
@@ -25,6 +27,7 @@ export class ImportReport {
 
   skip(kind: keyof ImportReport['counts'], subject: string, reason: string): void {
     this.counts[kind].skipped++
+    this.skipped.add(subject)
     this.warn(subject, `not imported, because ${reason}`)
   }
 

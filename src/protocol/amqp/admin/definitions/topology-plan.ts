@@ -4,7 +4,7 @@
 import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { describeResource } from '../../codec/amqp-error.ts'
+import { AmqpError, describeResource } from '../../codec/amqp-error.ts'
 import { tableFromJson } from '../../codec/field-json.ts'
 import { withDefaultType } from '../../topology/arguments.ts'
 import { canonicalTable } from '../../topology/canonical-field.ts'
@@ -38,6 +38,7 @@ export class TopologyPlan {
   readonly #file: Definitions
   readonly #report: ImportReport
   readonly #defaultTypeOf: (vhost: string) => QueueType | undefined
+  readonly #skipsConflicts: boolean
   // The entries to create. Declarations are built again when needed, because their field tables take far more memory.
   readonly #exchanges = new Map<string, Entry<'exchanges'>>()
   readonly #queues = new Map<string, Entry<'queues'>>()
@@ -45,11 +46,18 @@ export class TopologyPlan {
   /** Includes both the existing and the planned bindings. */
   readonly #bindingKeys = new Set<string>()
 
-  constructor(deps: AdminDeps, file: Definitions, report: ImportReport, defaultTypeOf: (vhost: string) => QueueType | undefined) {
+  constructor(
+    deps: AdminDeps,
+    file: Definitions,
+    report: ImportReport,
+    defaultTypeOf: (vhost: string) => QueueType | undefined,
+    skipsConflicts = false,
+  ) {
     this.#deps = deps
     this.#file = file
     this.#report = report
     this.#defaultTypeOf = defaultTypeOf
+    this.#skipsConflicts = skipsConflicts
   }
 
   async validate(): Promise<void> {
@@ -90,10 +98,8 @@ export class TopologyPlan {
     const declaration = exchangeOf(entry)
     const existing = this.#findExchange(vhost, name)
     if (!EXCHANGE_TYPES.includes(type)) this.#report.skip('exchanges', subject, `the type '${type}' is not supported`)
-    else if (existing !== undefined) {
-      checkExchangeEquivalence(existing, declaration)
-      this.#report.counts.exchanges.existing++
-    } else if (name.startsWith(RESERVED_PREFIX)) this.#report.skip('exchanges', subject, 'it is internal to RabbitMQ')
+    else if (existing !== undefined) this.#addExisting('exchanges', subject, () => checkExchangeEquivalence(existing, declaration))
+    else if (name.startsWith(RESERVED_PREFIX)) this.#report.skip('exchanges', subject, 'it is internal to RabbitMQ')
     else {
       validateExchange(declaration)
       this.#exchanges.set(sortKey(vhost, name), entry)
@@ -108,13 +114,21 @@ export class TopologyPlan {
     const existing = this.#findQueue(vhost, name)
     if (name.startsWith(RESERVED_PREFIX)) this.#report.skip('queues', subject, 'the server generated its name')
     else if (/^mqtt-subscription-.*qos[01]$/s.test(name)) this.#report.skip('queues', subject, 'MQTT sessions do not use queues here')
-    else if (existing !== undefined) {
-      checkQueueEquivalence(existing, declaration)
-      this.#report.counts.queues.existing++
-    } else {
+    else if (existing !== undefined) this.#addExisting('queues', subject, () => checkQueueEquivalence(existing, declaration))
+    else {
       validateQueue(declaration)
       this.#queues.set(sortKey(vhost, name), entry)
       this.#report.counts.queues.new++
+    }
+  }
+
+  #addExisting(kind: 'exchanges' | 'queues', subject: string, checkEquivalence: () => void): void {
+    try {
+      checkEquivalence()
+      this.#report.counts[kind].existing++
+    } catch (error) {
+      if (!(this.#skipsConflicts && error instanceof AmqpError)) throw error
+      this.#report.skip(kind, subject, `it exists with other settings: ${error.text}`)
     }
   }
 
@@ -125,8 +139,7 @@ export class TopologyPlan {
     const target = destinationKind === 'queue' ? this.#findQueue(vhost, destination) : this.#findExchange(vhost, destination)
     const key = bindingKey(binding)
     if (source === undefined || target === undefined) {
-      const subject = `binding '${binding.routingKey}' from '${binding.source}' to ${describeResource(destinationKind, vhost, destination)}`
-      this.#report.skip('bindings', subject, `its ${source === undefined ? 'source' : 'destination'} is missing`)
+      this.#report.skip('bindings', describeBinding(entry), `its ${source === undefined ? 'source' : 'destination'} is missing`)
     } else if (this.#bindingKeys.has(key)) this.#report.counts.bindings.existing++
     else {
       validateBinding(binding, source)
@@ -175,6 +188,9 @@ const exchangeOf = (entry: Entry<'exchanges'>): ExchangeDeclaration => ({
   type: entry.type,
   isInternal: entry.internal,
 })
+
+export const describeBinding = ({ vhost, source, destination_type, destination, routing_key }: Entry<'bindings'>): string =>
+  `binding '${routing_key}' from '${source}' to ${describeResource(destination_type, vhost, destination)}`
 
 const bindingOf = ({ destination_type, routing_key, ...entry }: Entry<'bindings'>): BindingDeclaration => ({
   ...entry,

@@ -26,14 +26,17 @@ export class UserPlan {
   /** The ACL rules that an earlier version made of imported permissions, by user. */
   readonly #importedRules: ReadonlyMap<string, readonly string[]>
   readonly #newUsers = new Map<string, UserChange>()
+  readonly #replacesPasswords: boolean
+  readonly #changedPasswords = new Map<string, UserChange>()
   readonly #changedTags = new Map<string, readonly string[]>()
   readonly #changedRecords: PermissionRecord[] = []
   readonly #replacedRules: string[] = []
 
-  constructor(deps: AdminDeps, file: Definitions, report: ImportReport) {
+  constructor(deps: AdminDeps, file: Definitions, report: ImportReport, replacesPasswords = false) {
     this.#deps = deps
     this.#file = file
     this.#report = report
+    this.#replacesPasswords = replacesPasswords
     this.#warnings = new PermissionWarnings(report)
     this.#permissions = groupBy(file.permissions, ({ user }) => userNameOf(user))
     this.#topicPermissions = groupBy(file.topic_permissions, ({ user }) => userNameOf(user))
@@ -53,7 +56,7 @@ export class UserPlan {
       seen.add(name)
       const conflict = this.#deps.users.nameConflict(name)
       if (conflict !== undefined) this.#report.refuse(['users', index], conflict)
-      if (await this.#isAnotherUser(name, user))
+      if ((await this.#isAnotherUser(name, user)) && !this.#replacePassword(name, user))
         this.#report.skip('users', `user '${name}'`, 'another user has this name; its password, tags and permissions are unchanged')
       else {
         this.#addUser(index, name, user)
@@ -96,6 +99,7 @@ export class UserPlan {
       const user = managed.users.entries.get(name)
       if (user !== undefined) await users.store(name, user, { tags })
     })
+    for (const [name, change] of this.#changedPasswords) await users.store(name, await users.credentialsOf(change))
     await managed.applyNow()
   }
 
@@ -108,6 +112,14 @@ export class UserPlan {
     if (existing === undefined || existing.passwordHash === hashOf(user)) return false
     const stored = parseStoredPassword(existing.passwordHash ?? '')
     return !(stored && user.password && (await verifyPassword(ports.hashing, Buffer.from(user.password), stored)))
+  }
+
+  /** Returns whether the entry's password will replace that of the stored user. */
+  #replacePassword(name: string, user: Entry<'users'>): boolean {
+    const passwordHash = hashOf(user)
+    if (!this.#replacesPasswords || this.#deps.users.get(name)?.source !== 'cluster' || !(passwordHash ?? user.password)) return false
+    this.#changedPasswords.set(name, passwordHash === undefined ? { password: user.password } : { passwordHash })
+    return true
   }
 
   #addUser(index: number, name: string, user: Entry<'users'>): void {
@@ -140,7 +152,10 @@ export class UserPlan {
   /** The file has permissions of a user that it does not describe, so they add to those that the user has. */
   #extendRecord(name: string): void {
     const stored = this.#deps.permissions.recordOf(name)
-    const skip = (reason: string): void => this.#report.warn(`permissions of '${name}'`, `not imported, because ${reason}`)
+    const skip = (reason: string): void => {
+      this.#report.skipped.add(`user '${name}'`)
+      this.#report.warn(`permissions of '${name}'`, `not imported, because ${reason}`)
+    }
     if (this.#importedRules.has(name)) skip('the file must list the user to replace the ACL rules of an earlier import')
     else if (stored === undefined && this.#deps.users.get(name) === undefined) skip('the file has no such user')
     else this.#addRecord(['permissions'], name, stored)

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads amqp.definitions_file, and words its problems as configuration errors.
+import type { LoopShare } from '#base/async/loop-share'
+import { decodeText } from '#base/config/text/encoding'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { FileReader } from '#base/port/file-reader'
+import { RequestProblem } from '#contract/http/route'
+import { DEFAULT_VHOST } from '../../../topology/model.ts'
+import { type Definitions, parseDefinitions } from '../file-admin.ts'
+import { DEFINITIONS_BYTES_MAX, warnOfParameters } from '../import-admin.ts'
+import { ImportReport } from '../report.ts'
+import { withImpliedVhosts } from './objects.ts'
+
+/** Rejects with configInvalid. */
+export async function readDefinitionsFile(files: FileReader, path: string, share: LoopShare) {
+  try {
+    const decoded = decodeText(await files.read(path, DEFINITIONS_BYTES_MAX))
+    if (decoded.kind === 'refused') throw new PlatformError(ERROR_CODES.invalid, decoded.problem)
+    const report = new ImportReport()
+    const file = await parseDefinitions(Buffer.from(decoded.text), DEFAULT_VHOST, share, report)
+    warnOfParameters(file, report)
+    return { file: withImpliedVhosts(file), warnings: report.warnings }
+  } catch (error) {
+    throw isPlatformError(error) ? fileError(path, error) : error
+  }
+}
+
+export function fileError(path: string, error: PlatformError): PlatformError {
+  const problems =
+    error instanceof RequestProblem
+      ? error.fields.map(({ field, message }) => `${field}: ${message}`.replace(/^body(\.|: )/, ''))
+      : [error.message]
+  return new PlatformError(ERROR_CODES.configInvalid, `amqp.definitions_file ${path}: ${problems.join('; ')}`)
+}
+
+/** Translates the positions of entries in `part` to those in the whole file. */
+export function locateIn(file: Definitions, part: Definitions, { fields }: RequestProblem): RequestProblem {
+  const locate = (_match: string, section: keyof Definitions, index: string): string =>
+    `body.${section}.${(file[section] as readonly unknown[]).indexOf(part[section][Number(index)])}`
+  return new RequestProblem(fields.map(({ field, message }) => ({ field: field.replace(/^body\.(\w+)\.(\d+)/, locate), message })))
+}
