@@ -17,6 +17,7 @@ npm run cluster -- start N        starts a node again
 npm run cluster -- stop           stops all
 npm run cluster -- help           shows this
 
+  --kafka           also serves Kafka clients, on ports from 9092
   --amqp            also serves AMQP clients, on ports from 5672
   --rocketmq        also serves RocketMQ clients, on ports 8081, 8091 and so on
   --directory DIR   where each node has its data, log and configuration: ./data/cluster
@@ -79,6 +80,7 @@ interface Ports {
   readonly ws: number
   readonly tls: number
   readonly wss: number
+  readonly kafka: number
   readonly amqp: number
   readonly rocketmq: number
 }
@@ -86,6 +88,7 @@ interface Ports {
 interface ListenerOptions {
   /** The value of --ports. */
   readonly first: number | undefined
+  readonly hasKafka: boolean
   readonly hasAmqp: boolean
   readonly hasRocketmq: boolean
 }
@@ -101,11 +104,22 @@ function portsOf(index: number, first: number | undefined): Ports {
       ws: 8083 + offset,
       tls: 8883 + index,
       wss: 8084 + offset,
+      kafka: 9092 + index,
       amqp: 5672 + index,
       rocketmq: 8081 + offset,
     }
   const from = first + offset
-  return { mqtt: from, http: from + 1, grpc: from + 2, ws: from + 3, tls: from + 4, wss: from + 5, amqp: from + 6, rocketmq: from + 7 }
+  return {
+    mqtt: from,
+    http: from + 1,
+    grpc: from + 2,
+    ws: from + 3,
+    tls: from + 4,
+    wss: from + 5,
+    amqp: from + 6,
+    rocketmq: from + 7,
+    kafka: from + 8,
+  }
 }
 
 /** A detached node process, which later commands find through its files. */
@@ -137,8 +151,8 @@ class LocalNode {
     return existsSync(file) ? relative('', file) : undefined
   }
 
-  configure({ nodes }: Layout, secretFile: string, { first, hasAmqp, hasRocketmq }: ListenerOptions): void {
-    const { mqtt, http, grpc, ws, tls, wss, amqp, rocketmq } = portsOf(nodes.indexOf(this.#plan), first)
+  configure({ nodes }: Layout, secretFile: string, { first, hasKafka, hasAmqp, hasRocketmq }: ListenerOptions): void {
+    const { mqtt, http, grpc, ws, tls, wss, kafka, amqp, rocketmq } = portsOf(nodes.indexOf(this.#plan), first)
     const addresses = nodes.flatMap(({ id }, index) => (id === undefined ? [] : [`${id} = "127.0.0.1:${portsOf(index, first).grpc}"`]))
     const { id, role } = this.#plan
     const identity = [...(id === undefined ? [] : [`node_id = ${id}`]), ...(role === undefined ? [] : [`roles = ["${role}"]`])]
@@ -160,6 +174,9 @@ tcp_port = ${mqtt}
 ws_port = ${ws}
 tls_port = ${tls}
 wss_port = ${wss}
+
+[kafka]
+port = ${hasKafka ? kafka : 0}
 
 [amqp]
 port = ${hasAmqp ? amqp : 0}
@@ -312,6 +329,7 @@ async function main(words: readonly string[]): Promise<boolean | undefined> {
     directory: { type: 'string' },
     ports: { type: 'string' },
     background: { type: 'boolean' },
+    kafka: { type: 'boolean' },
     amqp: { type: 'boolean' },
     rocketmq: { type: 'boolean' },
     split: { type: 'boolean' },
@@ -323,9 +341,9 @@ async function main(words: readonly string[]): Promise<boolean | undefined> {
     const layout = values.split === true ? SPLIT : COMBINED
     const first = values.ports === undefined ? undefined : Number(values.ports)
     if (first !== undefined && !(first > 0 && first + PORTS_PER_NODE * layout.nodes.length <= 65_536)) return undefined
+    const { kafka: hasKafka = false, amqp: hasAmqp = false, rocketmq: hasRocketmq = false } = values
     return (
-      (await prepare(layout, parent, { first, hasAmqp: values.amqp === true, hasRocketmq: values.rocketmq === true })) &&
-      run(nodesOf(layout, parent), values.background === true)
+      (await prepare(layout, parent, { first, hasKafka, hasAmqp, hasRocketmq })) && run(nodesOf(layout, parent), values.background === true)
     )
   }
   return control(nodesOf(lastLayout(parent), parent), command, name)

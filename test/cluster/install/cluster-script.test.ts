@@ -22,12 +22,12 @@ test('three nodes start, one is killed and started again, Ctrl-C stops all', asy
   const directory = temporaryDirectory(context)
   const command = (...words: readonly string[]): Promise<string> => runIn(directory, words)
   const cluster = await ServerProcess.run(
-    ['--directory', directory, '--amqp', '--rocketmq', '--ports', String(await freePortsFrom(PORTS))],
+    ['--directory', directory, '--kafka', '--amqp', '--rocketmq', '--ports', String(await freePortsFrom(PORTS))],
     SCRIPT,
   )
   await cluster.untilWritten('Press Ctrl-C')
   for (const node of [1, 2, 3])
-    assert.match(cluster.stdout, new RegExp(`^node ${node} is ready: http 127\\.0\\.0\\.1:.* amqp .* rocketmq `, 'm'))
+    assert.match(cluster.stdout, new RegExp(`^node ${node} is ready: http 127\\.0\\.0\\.1:.* amqp .* rocketmq .* kafka `, 'm'))
 
   await command('kill', '2')
   await cluster.untilWritten('node 2 has ended')
