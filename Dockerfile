@@ -1,11 +1,12 @@
 # A RobustMQ node. The configuration is config.toml plus ROBUSTMQ_<SECTION>__<KEY> variables; data is under /data.
-# On linux/amd64 RocksDB is prebuilt. On linux/arm64 the first build compiles it in a separate layer, which takes about ten minutes.
+# On linux/amd64 RocksDB is prebuilt. On linux/arm64 it comes from prebuilds/, or else the first build compiles it in about 30 CPU minutes.
 
 FROM node:24-bookworm AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
 COPY scripts/set-up.mjs ./scripts/
 COPY scripts/set-up ./scripts/set-up
+COPY prebuilds ./prebuilds
 RUN node scripts/set-up.mjs --packages
 COPY . .
 RUN node scripts/set-up.mjs && npm prune --omit=dev --ignore-scripts && rm -rf node_modules/rocksdb/deps node_modules/rocksdb/prebuilds

@@ -1,4 +1,5 @@
 # One node with all roles, for evaluation: docker compose up --build
+# MQTT is on port 1883, Kafka on 9092 and AMQP on 5672: at 127.0.0.1 for the host, and at robustmq for other containers.
 services:
   robustmq:
     build: .
@@ -9,14 +10,22 @@ services:
       - "127.0.0.1:8883:8883"
       - "127.0.0.1:8084:8084"
       - "127.0.0.1:58080:58080"
-      # For RabbitMQ clients, uncomment this port and ROBUSTMQ_AMQP__PORT below.
-      # - "127.0.0.1:5672:5672"
-      # Likewise for RocketMQ clients.
+      - "127.0.0.1:9092:19092"
+      - "127.0.0.1:5672:5672"
+      - "127.0.0.1:15672:15672"
+      # For RocketMQ clients, uncomment this port and ROBUSTMQ_ROCKETMQ__PORT below.
       # - "127.0.0.1:8081:8081"
     environment:
-      # The ports above are published on loopback only. Enable authentication before you expose them.
+      # Ports are published on loopback only. Before you expose them, replace the next line with the two after it.
       ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS: "true"
-      # ROBUSTMQ_AMQP__PORT: "5672"
+      # ROBUSTMQ_DEFAULT_USER: app
+      # ROBUSTMQ_DEFAULT_PASSWORD: ${BROKER_PASSWORD:?}
+      ROBUSTMQ_AMQP__PORT: "5672"
+      ROBUSTMQ_AMQP__MANAGEMENT_PORT: "15672"
+      # Kafka clients reconnect to the addresses that brokers advertise, so containers and the host need a listener each.
+      ROBUSTMQ_KAFKA__PORT: "9092"
+      ROBUSTMQ_KAFKA__ADVERTISED_ADDRESS: robustmq
+      ROBUSTMQ_KAFKA__LISTENER: '[{"name": "host", "port": 19092, "advertised_address": "127.0.0.1:9092"}]'
       # ROBUSTMQ_ROCKETMQ__PORT: "8081"
     volumes:
       - robustmq-data:/data

@@ -8,7 +8,7 @@ const KAFKA_CLIENTS = ['kcat', 'python3-kafka', 'python3-confluent-kafka', 'pyth
 const AMQP_CLIENTS = ['amqp-tools', 'python3-pika', 'python3-celery', 'php-cli', 'php-amqplib']
 const CLIENTS = ['openssl', ...MQTT_CLIENTS, ...KAFKA_CLIENTS]
 const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
-const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'systemd', 'redis-server']
+const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'socat', 'systemd', 'redis-server']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
 const SEED_RANGES = 4

@@ -31,6 +31,8 @@ export interface ServerOptions {
   readonly prefix?: readonly string[]
   /** Reuses the ports of an earlier process. */
   readonly ports?: { readonly port: number; readonly httpPort: number }
+  /** Passes no --set: the environment and the file must give the directory and the ports. */
+  readonly isPreconfigured?: boolean
   /** The owning test. The process is killed when the test ends. */
   readonly context?: TestScope
 }
@@ -88,7 +90,9 @@ export class ServerProcess {
       context,
     } = options
     const { port, httpPort } = ports
-    const all = [`data_path=${directory}`, `mqtt.tcp_port=${port}`, `http_port=${httpPort}`, ...NO_FIXED_PORTS, ...settings]
+    const all = options.isPreconfigured
+      ? []
+      : [`data_path=${directory}`, `mqtt.tcp_port=${port}`, `http_port=${httpPort}`, ...NO_FIXED_PORTS, ...settings]
     const file = join(directory, 'config.toml')
     if (config !== undefined) writeFileSync(file, config)
     const words = [...(config === undefined ? [] : ['--config', file]), ...all.flatMap((setting) => ['--set', setting]), ...further]

@@ -2,7 +2,7 @@
 // The environment variables and the entry point of the container image. Paths below /app are relative to the working directory.
 import { readFileSync } from 'node:fs'
 
-export const DOCKERFILE = readFileSync(new URL('../../../../Dockerfile', import.meta.url), 'utf8')
+const DOCKERFILE = readFileSync(new URL('../../../../Dockerfile', import.meta.url), 'utf8')
 
 export const IMAGE_ENVIRONMENT: Readonly<Record<string, string>> = Object.fromEntries(
   [...DOCKERFILE.matchAll(/^(?:ENV| +) ?(ROBUSTMQ_\w+)=(?:\/app\/)?(\S+)/gm)].map(([, name, value]) => [name, value]),
