@@ -315,7 +315,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   ldapts: ['src/runtime/source/'],
   '@node-rs/bcrypt': ['src/runtime/node-hashing.ts'],
   '@node-rs/argon2': ['src/runtime/node-hashing.ts'],
-  '@marcbachmann/cel-js': ['src/search/expression.ts', 'src/search/cel-program.ts'],
+  '@marcbachmann/cel-js': ['src/search/expression.ts', 'src/search/cel-', 'src/search/function/functions.ts'],
   'lossless-json': ['src/base/value/', 'src/console/'],
   jose: ['src/base/token/'],
   'openid-client': ['src/server/admin/sso/issuer-client.ts'],
@@ -332,6 +332,8 @@ export const EFFECTS_ALLOWED: readonly string[] = [
   'src/runtime/',
   'src/server/grpc/',
   'src/console/',
+  // Uses Date and Intl only with an explicit time, zone and locale.
+  'src/search/function/time-zone.ts',
   'roles/embed/',
   'roles/main.ts',
   'roles/config-thread.ts',

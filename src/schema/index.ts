@@ -11,6 +11,7 @@ export {
   type SchemaText,
 } from './decode.ts'
 export { Payload, type PayloadError, type PayloadErrorReason, payloadError } from './payload.ts'
+export { floatValue } from './scalars.ts'
 export {
   type Compilation,
   type CompiledSchema,

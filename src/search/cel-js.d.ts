@@ -28,11 +28,6 @@ declare module '@marcbachmann/cel-js' {
     check(): { readonly valid: boolean; readonly type?: string; readonly error?: Error }
   }
 
-  export interface Timestamp {
-    getTime(): number
-    toISOString(): string
-  }
-
   export function parse(expression: string): Compiled
 
   export class Environment {
@@ -40,6 +35,9 @@ declare module '@marcbachmann/cel-js' {
       readonly homogeneousAggregateLiterals: boolean
       readonly limits: { readonly maxAstNodes: number; readonly maxDepth: number }
     })
+    clone(): Environment
+    registerType(name: string, type: new () => object): this
+    registerConstant(name: string, type: string, value: unknown): this
     registerVariable(name: string, type: string): this
     registerFunction(signature: string, handler: (...values: never[]) => unknown): this
     registerOperator(signature: string, handler: (a: never, b: never) => unknown): this

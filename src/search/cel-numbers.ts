@@ -2,10 +2,16 @@
 // Payload numbers in CEL. They have the type double, so 7 / 2 is 3.5, but whole numbers are compared and calculated exactly.
 import { type Numeric, plainDecimal } from '#base/value/number'
 import { isWhole, type Operand } from '#base/value/operand'
-import { ExactNumber, isExactNumber } from '#base/value/value'
+import { ExactNumber, isExactNumber, isValueObject } from '#base/value/value'
 
 export const isNumeric = (value: unknown): value is Numeric =>
   typeof value === 'number' || typeof value === 'bigint' || isExactNumber(value)
+
+/** A CEL uint as a bigint; any other value as it is. */
+export function unboxed(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || !('value' in value) || isValueObject(value)) return value
+  return typeof value.value === 'bigint' ? value.value : value
+}
 
 export const integerValue = (integer: bigint): number | ExactNumber =>
   Number.isSafeInteger(Number(integer)) ? Number(integer) : new ExactNumber(String(integer))
@@ -61,7 +67,9 @@ export function truncated(number: Numeric): bigint {
 }
 
 /** CEL's timestamps span the years 1 to 9999. */
+export const isInTimestampRange = (seconds: number): boolean => seconds >= -62_135_596_800 && seconds < 253_402_300_800
+
 export function epochMsOf(seconds: number): number {
-  if (seconds >= -62_135_596_800 && seconds < 253_402_300_800) return Math.round(seconds * 1000)
-  throw new RangeError('timestamp() takes seconds since 1970: divide milliseconds by 1000')
+  if (isInTimestampRange(seconds)) return Math.round(seconds * 1000)
+  throw new RangeError('takes seconds since 1970: divide milliseconds by 1000')
 }

@@ -4,11 +4,14 @@
 // cel-js has neither a cost limit nor a way to replace built-in overloads, so this file wraps its evaluator and the handlers of its syntax nodes. Those are
 // internals of the pinned version (cel-js.d.ts); the tests of expressions fail when an upgrade changes them.
 import type { ASTNode, Compiled, Evaluator, Handler } from '@marcbachmann/cel-js'
+import { messageOf } from '#base/error'
 import { parseValue } from '#base/value/json'
 import { type Numeric, plainDecimal } from '#base/value/number'
 import { operandOf } from '#base/value/operand'
 import { isExactNumber, isValueObject } from '#base/value/value'
-import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, truncated } from './cel-numbers.ts'
+import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, truncated, unboxed } from './cel-numbers.ts'
+import { calledBy, nodesIn } from './cel-syntax.ts'
+import { type FunctionCall, functionCallOf } from './function/functions.ts'
 import { entriesOf } from './property-map.ts'
 import { lengthOf, WorkBudget } from './work-budget.ts'
 
@@ -24,9 +27,11 @@ const EXISTENTIAL: readonly unknown[] = ['==', 'in', 'startsWith', 'endsWith', '
 export class CelProgram {
   /** The budget of the evaluation in progress. */
   budget = new WorkBudget()
+  readonly timeZone: string | undefined
   readonly #compiled: Compiled
 
-  constructor(compiled: Compiled) {
+  constructor(compiled: Compiled, timeZone: string | undefined) {
+    this.timeZone = timeZone
     this.#compiled = compiled
     const { ast } = compiled
     this.#wrapHandlers(ast)
@@ -100,6 +105,9 @@ export class CelProgram {
 
   #handlerOf(node: ASTNode, builtIn: Handler): Handler {
     const { op } = node
+    const call = functionCallOf(node)
+    if (call !== undefined)
+      return (args, ...rest) => this.#callAdded(call, args as unknown[]) ?? builtIn(this.budget.copy(args, libraryScalar), ...rest)
     const name = calledBy(node)
     if (name !== undefined) return (args, ...rest) => this.#call(name, args as unknown[], (converted) => builtIn(converted, ...rest))
     if (op === '.' || op === '[]') return (container, key) => this.#member(container, key)
@@ -167,6 +175,19 @@ export class CelProgram {
     })
   }
 
+  #callAdded({ name, target, operands }: FunctionCall, evaluated: readonly unknown[]): unknown {
+    const args = evaluated.slice(-operands.length)
+    if (args.includes(null)) throw MISSING
+    this.budget.charge(4 * NUMBER_STEPS)
+    // Lists and bytes may be read in part, so the function charges for those.
+    for (const arg of args) if (typeof arg === 'string' || isExactNumber(arg)) this.budget.charge(lengthOf(arg) / 8)
+    try {
+      return target.call(args, this)
+    } catch (cause) {
+      throw new Error(`${name}(): ${messageOf(cause)}`, { cause })
+    }
+  }
+
   #call(name: string, args: readonly unknown[], builtIn: Handler): unknown {
     const first = unboxed(args[0])
     if (name === 'dyn') return args[0]
@@ -191,18 +212,7 @@ const CONVERSIONS: Readonly<Record<string, (number: Numeric, builtIn: Handler) =
   uint: (number, builtIn) => builtIn([typeof number === 'number' ? number : truncated(number)]),
   double: (number) => Number(number),
   string: (number) => String(operandOf(number)),
-  timestamp: (number, builtIn) => builtIn([Number(number)]),
 }
-
-/** The nodes among the arguments of a node, which may stand in lists. */
-export function nodesIn(args: unknown): readonly ASTNode[] {
-  if (Array.isArray(args)) return args.flatMap(nodesIn)
-  return typeof args === 'object' && args !== null && 'op' in args ? [args as ASTNode] : []
-}
-
-/** Name of the function that a node calls. */
-export const calledBy = ({ op, args }: ASTNode): string | undefined =>
-  (op === 'rcall' || op === 'call') && Array.isArray(args) ? String(args[0]) : undefined
 
 function isPropertyAccess({ op, args }: ASTNode): boolean {
   const [container] = nodesIn(args)
@@ -215,12 +225,6 @@ const libraryScalar = (value: unknown): unknown => (isExactNumber(value) ? opera
 function indexOf(arg: unknown): unknown {
   const value = libraryScalar(arg)
   return typeof value === 'number' && Number.isInteger(value) ? BigInt(value) : arg
-}
-
-/** A CEL uint as a bigint; any other value as it is. */
-function unboxed(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || !('value' in value) || isValueObject(value)) return value
-  return typeof value.value === 'bigint' ? value.value : value
 }
 
 /** Follows CEL's JSON mapping, except that integers stay numbers. */

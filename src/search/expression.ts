@@ -2,15 +2,19 @@
 // CEL expressions over a message, such as payload.temp > 30 && topic.startsWith('plant/'). The cost of evaluation is bounded for any
 // message.
 
-import type { ASTNode, Compiled, Environment, Timestamp } from '@marcbachmann/cel-js'
+import type { ASTNode, Compiled, Environment } from '@marcbachmann/cel-js'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
 import { LinearRegex } from '#base/text/linear-regex'
 import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'
-import { ARITHMETIC, areEqual, epochMsOf, truncated } from './cel-numbers.ts'
-import { CelProgram, calledBy, nodesIn } from './cel-program.ts'
+import { ARITHMETIC, areEqual, truncated } from './cel-numbers.ts'
+import { CelProgram } from './cel-program.ts'
+import { calledBy, nodesIn } from './cel-syntax.ts'
+import type { CallContext } from './function/cel-function.ts'
+import { addedFunctionsIn, declareFunctions, functionCallOf, qualifiedNamesOf } from './function/functions.ts'
+import type { Timestamp } from './function/time-zone.ts'
 import { propertyMapOf } from './property-map.ts'
 import { WorkBudget } from './work-budget.ts'
 
@@ -50,6 +54,8 @@ export interface Expression {
   readonly defects: readonly string[]
   /** The identifiers that the expression references. */
   readonly variables: ReadonlySet<string>
+  /** The functions that it calls and release 0.2.0 lacks. */
+  readonly addedFunctions: readonly string[]
 }
 
 export interface ExpressionOptions {
@@ -57,6 +63,8 @@ export interface ExpressionOptions {
   readonly isMemoryBounded?: boolean
   /** Declares the variable `item`. */
   readonly hasItem?: boolean
+  /** The zone of times without an offset. By default, `timestamp()` refuses those. */
+  readonly timeZone?: string | undefined
 }
 
 const LIMITS = { maxAstNodes: 500, maxDepth: 32 }
@@ -75,7 +83,7 @@ const MACROS: readonly unknown[] = ['all', 'exists', 'exists_one', 'map', 'filte
 /** Functions whose output can be quadratic in their input, or worse. */
 const MULTIPLYING: readonly unknown[] = ['map', 'join', 'bind']
 /** Functions whose output is up to twice their input. */
-const DOUBLING: readonly unknown[] = ['hex', 'base64']
+const DOUBLING: readonly unknown[] = ['hex', 'base64', 'encode']
 /** Operators that are done with one operand before they evaluate the next. All others hold their operands at the same time. */
 const SHORT_CIRCUIT: readonly string[] = ['||', '&&', '?:']
 /** Copies of a message that a memory-bounded expression may hold at a time. */
@@ -85,11 +93,15 @@ const LITERAL_COPIES = 0.01
 const PATTERNS_MAX = 100
 const PATTERN_COMPILE_STEPS = 200_000
 
+/** The declarations that all expressions share. */
+let prepared: Environment | undefined
+
 /** Rejects with configInvalid for an invalid expression, and with platformUnsupported without the CEL package. */
 export async function compileExpression(text: string, options: ExpressionOptions = {}): Promise<Expression> {
   const declared = VARIABLES.filter(([name]) => name !== 'item' || options.hasItem === true)
-  const { Environment, parse } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
-  const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }), parse)
+  const { Environment } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
+  prepared ??= prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }))
+  const environment = prepared.clone()
   for (const [name, type] of declared) environment.registerVariable(name, type)
   const patterns = new Map<string, LinearRegex>()
   environment.registerFunction('string.like(string): bool', (value: string, pattern: string) =>
@@ -103,12 +115,12 @@ export async function compileExpression(text: string, options: ExpressionOptions
   } catch (error) {
     throw refusal(text, summaryOf(error))
   }
-  refuseCostly(compiled.ast, text, false)
+  refuseUnsupported(compiled.ast, text, false)
   if (options.isMemoryBounded === true) copiesIn(compiled.ast, text)
   const variables = new Set(namesIn(compiled.ast))
   const needed = declared.filter(([name]) => variables.has(name))
-  const defects = literalDefects(compiled.ast, environment, patterns)
-  const program: CelProgram = new CelProgram(compiled)
+  const program: CelProgram = new CelProgram(compiled, options.timeZone)
+  const defects = literalDefects(compiled.ast, environment, patterns, program)
   const evaluate = (message: ExpressionInput, budget = new WorkBudget()): unknown => {
     try {
       const context: Record<string, unknown> = {}
@@ -118,21 +130,23 @@ export async function compileExpression(text: string, options: ExpressionOptions
       return new ExpressionFailure(summaryOf(error), budget.isExhausted)
     }
   }
-  return Object.assign(evaluate, { variables, defects, type: compiled.check().type ?? 'dyn' })
+  return Object.assign(evaluate, {
+    variables,
+    defects,
+    addedFunctions: addedFunctionsIn(compiled.ast),
+    type: compiled.check().type ?? 'dyn',
+  })
 }
 
-/** Declares the overloads that payload numbers need: they are doubles, and people write payload.temp * 2. */
-function prepare(environment: Environment, parse: (text: string) => Compiled): Environment {
-  const afterEpoch = parse('timestamp(0) + duration(elapsed)')
+/** Declares the added functions, and the overloads that payload numbers need: they are doubles, and people write payload.temp * 2. */
+function prepare(environment: Environment): Environment {
+  declareFunctions(environment)
   for (const [sign, calculate] of Object.entries(ARITHMETIC)) {
     environment.registerOperator(`double ${sign} int`, calculate).registerOperator(`int ${sign} double`, calculate)
     if (sign === '%') environment.registerOperator('double % double', calculate)
   }
   return environment
     .registerOperator('double == int', areEqual)
-    .registerFunction('timestamp(double): google.protobuf.Timestamp', (seconds: number) =>
-      afterEpoch({ elapsed: `${epochMsOf(seconds)}ms` }),
-    )
     .registerFunction('int(uint): int', truncated)
     .registerFunction('int(google.protobuf.Timestamp): int', (date: Timestamp) => BigInt(Math.floor(date.getTime() / 1000)))
     .registerFunction('string(google.protobuf.Timestamp): string', (date: Timestamp) => date.toISOString())
@@ -156,21 +170,28 @@ function compilePattern(pattern: string): LinearRegex {
 }
 
 /** Finds literal patterns, time zones, durations and timestamps that are invalid. Adds the valid patterns to `patterns`. */
-function literalDefects(node: ASTNode, environment: Environment, patterns: Map<string, LinearRegex>): string[] {
+function literalDefects(node: ASTNode, environment: Environment, patterns: Map<string, LinearRegex>, context: CallContext): string[] {
   const operands = nodesIn(node.args)
-  const defects = operands.flatMap((operand) => literalDefects(operand, environment, patterns))
+  const defects = operands.flatMap((operand) => literalDefects(operand, environment, patterns, context))
   const [name, last] = [calledBy(node), operands.at(-1)]
   if ((node.op === '/' || node.op === '%') && last?.op === 'value' && Number(last.args) === 0) defects.push('division by zero')
-  if (name === undefined || last?.op !== 'value' || typeof last.args !== 'string') return defects
+  if (name === undefined) return defects
+  const call = functionCallOf(node)
+  const text = last && literalOf(last)
   try {
-    if (name === 'like') patterns.set(last.args, compilePattern(last.args))
-    else if (name.startsWith('get')) environment.parse(`timestamp(0).${name}(topic)`)({ topic: last.args })
-    else if (node.op === 'call' && last.args.length <= 64) environment.parse(`${name}(topic)`)({ topic: last.args })
+    if (call !== undefined) call.target.checkLiterals?.(call.operands.map(literalOf), context)
+    else if (typeof text !== 'string') return defects
+    else if (name === 'like') patterns.set(text, compilePattern(text))
+    else if (node.op === 'call' && text.length <= 64) environment.parse(`${name}(topic)`)({ topic: text })
   } catch (error) {
-    defects.push(summaryOf(error))
+    defects.push(call === undefined ? summaryOf(error) : `${call.name}(): ${summaryOf(error)}`)
   }
   return defects
 }
+
+const literalOf = ({ op, args }: ASTNode): unknown => (op === 'value' ? args : op === '-_' ? negativeLiteralOf(args as ASTNode) : undefined)
+
+const negativeLiteralOf = ({ op, args }: ASTNode): unknown => (op === 'value' ? -Number(args) : undefined)
 
 /** cel-js quotes the expression after the first line, and may quote a whole payload in it. */
 const summaryOf = (error: unknown): string => messageOf(error).slice(0, 200).split('\n', 1)[0] ?? ''
@@ -179,19 +200,21 @@ const namesIn = ({ op, args }: ASTNode): readonly string[] => (op === 'id' ? [St
 
 const refusal = (text: string, why: string): PlatformError => new PlatformError(ERROR_CODES.configInvalid, `'${text}': ${why}`)
 
-function refuseCostly(node: ASTNode, text: string, isInMacro: boolean): void {
+function refuseUnsupported(node: ASTNode, text: string, isInMacro: boolean): void {
   const name = calledBy(node)
   if (name === 'matches') throw refusal(text, 'use like() in place of matches(), whose time has no bound')
+  const meant = name === undefined || functionCallOf(node) !== undefined ? [] : qualifiedNamesOf(name)
+  if (meant.length > 0) throw refusal(text, `${name}() is not a method: use ${meant.join('() or ')}()`)
   const isMacro = node.op === 'rcall' && MACROS.includes(name)
   if (isMacro && isInMacro) throw refusal(text, `${name}() cannot be nested in another list macro`)
-  for (const inner of nodesIn(node.args)) refuseCostly(inner, text, isInMacro || isMacro)
+  for (const inner of nodesIn(node.args)) refuseUnsupported(inner, text, isInMacro || isMacro)
 }
 
 /** How many copies of the message the evaluation of a node can hold at a time. Throws configInvalid when those are too many. */
 function copiesIn(node: ASTNode, text: string): number {
   const name = calledBy(node)
   if (MULTIPLYING.includes(name)) throw refusal(text, `a search can't use ${name}(), whose memory has no bound`)
-  const inner = nodesIn(node.args).map((operand) => copiesIn(operand, text))
+  const inner = (functionCallOf(node)?.operands ?? nodesIn(node.args)).map((operand) => copiesIn(operand, text))
   const held = Math.max(
     LITERAL_COPIES,
     SHORT_CIRCUIT.includes(node.op) ? Math.max(...inner) : inner.reduce((sum, copies) => sum + copies, 0),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 export { compileExpression, type Expression, ExpressionFailure } from './expression.ts'
+export { isTimeZone } from './function/time-zone.ts'
 export { SearchEvaluator } from './search-evaluator.ts'
 export type { SearchJob } from './search-job.ts'
 export { Searches } from './searches.ts'

@@ -24,9 +24,19 @@ export class WorkBudget {
     this.charge(2 + lengthOf(value) / CHARACTERS_PER_STEP)
     if (Array.isArray(value)) return value.map((item) => this.copy(item, convert))
     if (!isValueObject(value)) return convert(value)
-    const keys = Object.keys(value)
+    return Object.fromEntries(this.chargeKeys(value).map((key) => [key, this.copy(value[key], convert)]))
+  }
+
+  /** Charges for building a map with the same keys, and returns them. */
+  chargeKeys(map: object): readonly string[] {
+    const keys = Object.keys(map)
     for (const key of keys) this.charge(MEMBER_STEPS + key.length / CHARACTERS_PER_STEP)
-    return Object.fromEntries(keys.map((key) => [key, this.copy(value[key], convert)]))
+    return keys
+  }
+
+  /** Charges for calculating with each element once. */
+  chargeNumbers(list: readonly unknown[]): void {
+    for (const item of list) this.charge(2 + lengthOf(item) / 2)
   }
 
   /** Charges what a function costs beyond reading its arguments once. The receiver of a method is its first argument. */
@@ -37,8 +47,6 @@ export class WorkBudget {
     else if (name === 'lastIndexOf' || name === 'join') this.charge((length * other) / 16)
     // cel-js parses durations with a backtracking pattern.
     else if (name === 'duration') this.charge(length ** 3 / 16)
-    // Each conversion to a time zone builds an Intl formatter.
-    else if (first instanceof Date && second !== undefined) this.charge(5000)
     else if (!['startsWith', 'endsWith', 'substring', 'at'].includes(name)) this.charge(length / 8)
   }
 }

@@ -9,6 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { AUDIT_FILTER } from '#contract/client/audit'
+import { isTimeZone } from '#search'
 import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { TopicRoutes } from '../bridge/topic-routes.ts'
 import { LINK } from '../link/link-type.ts'
@@ -49,6 +50,11 @@ const COMMON_SCHEMA = z.strictObject({
     .record(z.string().regex(/^\w{1,64}$/, 'expected a name of letters, digits and "_"'), EXPRESSION)
     .optional()
     .describe('Values that CEL expressions compute, for ${fields.NAME}: { fahrenheit = "payload.temp * 1.8 + 32" }.'),
+  time_zone: z
+    .string()
+    .refine(isTimeZone, 'expected a name such as "Europe/Berlin", or an offset such as "+01:00"')
+    .optional()
+    .describe('The zone in which timestamp() reads times without an offset. By default they are errors.'),
 })
 
 const SOURCE_SCHEMA = z.strictObject({
@@ -140,6 +146,10 @@ export const fileConnectors = ({ connector, link }: Pick<Config, 'connector' | '
   ...link.map(({ name, settings }, index) => ({ list: 'link' as const, index, name, table: { ...settings, type: LINK.type } })),
 ]
 
+/** Whether a connector calls `timestamp()` and leaves the zone of times without an offset open. */
+export const lacksTimeZone = ({ each, where, set, time_zone: zone }: ConnectorTable): boolean =>
+  zone === undefined && [each, where, ...Object.values(set ?? {})].some((text) => typeof text === 'string' && /\btimestamp\s*\(/.test(text))
+
 /** All keys that a connector of the type has; undefined when there is no such type. */
 export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
   if (typeof type !== 'string') return undefined
@@ -167,8 +177,8 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   if (refusal !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, redact(refusal))
   const own = kind.schema.shape
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
-  const { filter = [], decode, each, where, set = {} } = data as Partial<z.output<typeof SINK_SCHEMA>>
-  const compiled = await compileExpressions({ each, where, set }, share).catch((cause: unknown) => {
+  const { filter = [], decode, each, where, set = {}, time_zone: timeZone } = data as Partial<z.output<typeof SINK_SCHEMA>>
+  const compiled = await compileExpressions({ each, where, set, timeZone }, share).catch((cause: unknown) => {
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })
   const defects = [...compiled.defects, ...templateDefects(data, { fieldNames: Object.keys(set), hasItem: each !== undefined })]

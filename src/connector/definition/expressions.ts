@@ -23,12 +23,13 @@ interface ExpressionTexts {
   readonly each?: string | undefined
   readonly where?: string | undefined
   readonly set?: Readonly<Record<string, string>> | undefined
+  readonly timeZone?: string | undefined
 }
 
 /** Rejects with configInvalid, naming the key. */
-export async function compileExpressions({ each, where, set = {} }: ExpressionTexts, share?: LoopShare): Promise<Expressions> {
+export async function compileExpressions({ each, where, set = {}, timeZone }: ExpressionTexts, share?: LoopShare): Promise<Expressions> {
   const compile = (key: string, text: string): Promise<Expression> =>
-    compileExpression(text, { hasItem: each !== undefined && key !== 'each' }).catch((cause: unknown) => {
+    compileExpression(text, { hasItem: each !== undefined && key !== 'each', timeZone }).catch((cause: unknown) => {
       throw isPlatformError(cause, ERROR_CODES.configInvalid) ? new PlatformError(cause.code, `${key}: ${cause.message}`) : cause
     })
   const list = each === undefined ? undefined : await compile('each', each)

@@ -10,7 +10,7 @@ import type { KvRevision } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
-import { type ConnectorTable, type Definition, isAuditFilter, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, isAuditFilter, lacksTimeZone, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
@@ -196,6 +196,8 @@ export class ConnectorSupervisor {
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
     reportGivenUp(this.#deps, this.#name, before, next)
+    if (assumesUtc(table, before))
+      this.#log('warn', "timestamp() reads times without an offset as UTC, no longer in the machine's zone: set the connector's time_zone")
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
@@ -203,7 +205,13 @@ export class ConnectorSupervisor {
 
   #read(table: ConnectorTable, saved: Progress | undefined): Promise<Definition> {
     const defaults = hasCurrentDefaults(saved) ? undefined : sinkTypeOf(String(table['type']))?.earlierDefaults
-    return readDefinition(this.#name, { ...defaults, ...table }, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
+    const zone = assumesUtc(table, saved) ? { time_zone: 'UTC' } : undefined
+    return readDefinition(
+      this.#name,
+      { ...defaults, ...zone, ...table },
+      this.#deps.secrets,
+      new LoopShare(this.#deps.services.ports.clock),
+    )
   }
 
   /** A connector that runs on every node has a progress record per node. */
@@ -313,3 +321,6 @@ function count(owned: Ownership, atMs: number): void {
 }
 
 const hasCurrentDefaults = (saved: Progress | undefined): boolean => saved === undefined || saved.hasCurrentDefaults === true
+
+/** Release 0.2.0 accepted times without an offset, so its connectors must not start to refuse them (D-2971). */
+const assumesUtc = (table: ConnectorTable, saved: Progress | undefined): boolean => !hasCurrentDefaults(saved) && lacksTimeZone(table)

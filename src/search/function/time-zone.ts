@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Time zones, from the IANA database of Node.js. Nothing here reads the clock, or the machine's zone or locale.
+import { BoundedMap } from '#base/collection/bounded-map'
+
+export type Timestamp = Date
+
+/** The offset from UTC at an instant. Both are in milliseconds. */
+export type TimeZone = (epochMs: number) => number
+
+export const DAY_MS = 86_400_000
+
+/** Holds every IANA name, so that payloads cannot make the node build a formatter per call. */
+const NAMED_ZONES = new BoundedMap<string, TimeZone>(1000)
+
+export const timestampAt = (epochMs: number): Timestamp => new Date(epochMs)
+
+/** Reads '+01:00', '-0330' or '+01', and the seconds of historical offsets. */
+export function parseOffset(text: string): number | undefined {
+  const [, sign, hours, minutes = 0, seconds = 0] = /^([+-]?)([01]\d|2[0-3])(?::?([0-5]\d)(?::([0-5]\d))?)?$/.exec(text) ?? []
+  return hours === undefined ? undefined : (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds)) * (sign === '-' ? -1000 : 1000)
+}
+
+/** Takes an IANA name or a fixed offset. Throws for anything else. */
+export function timeZoneOf(name: string): TimeZone {
+  const fixed = name === 'UTC' ? 0 : parseOffset(name)
+  if (fixed !== undefined) return () => fixed
+  const known = NAMED_ZONES.get(name.toLowerCase())
+  if (known !== undefined) return known
+  const formatter = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' })
+  // The text ends with 'GMT+01:00', or with 'GMT' alone.
+  const zone: TimeZone = (epochMs) => parseOffset(formatter.format(epochMs).replace(/^.*GMT/, '')) ?? 0
+  NAMED_ZONES.set(name.toLowerCase(), zone)
+  return zone
+}
+
+/** The instant at which a zone's clocks show a time. Throws if a change of offset skips or repeats that time. */
+export function instantOf(localMs: number, zone: TimeZone): number {
+  const [before, after] = [zone(localMs - DAY_MS), zone(localMs + DAY_MS)]
+  if (before === after) return localMs - before
+  const [offset, other] = [before, after].filter((candidate) => zone(localMs - candidate) === candidate)
+  if (offset !== undefined && other === undefined) return localMs - offset
+  throw new RangeError(`the time ${offset === undefined ? 'does not exist' : 'occurs twice'} in that zone, because the clocks change`)
+}
+
+export function isTimeZone(name: string): boolean {
+  try {
+    timeZoneOf(name)
+    return true
+  } catch {
+    return false
+  }
+}
