@@ -307,7 +307,7 @@ export class ConnectorSupervisor {
     return this.#deps.services.ports.clock.monotonic()
   }
 
-  #log(level: 'debug' | 'info', message: string, error?: Error): void {
+  #log(level: 'warn' | 'debug' | 'info', message: string, error?: Error): void {
     this.#deps.services.logger.log(level, message, { connector: this.#name, ...(error && { reason: error.message }) })
   }
 }
