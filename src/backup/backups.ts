@@ -62,6 +62,7 @@ export class Backups {
   readonly #ports: BackupPorts
   readonly #source: BackupSource
   #isBusy = false
+  #download: BackupStream | undefined
   /** Keeps splits from starting until the backup has captured every group. */
   #hold: SplitHold | undefined
 
@@ -76,6 +77,7 @@ export class Backups {
    * collect it. With `skipsUnavailable`, only the metadata needs a quorum.
    */
   async start(isAsItIs: boolean, skipsUnavailable = false): Promise<Backup> {
+    if (this.#download?.isStalled === true) await this.#download.return()
     if (this.#isBusy)
       throw new PlatformError(ERROR_CODES.quotaExceeded, 'this node is making a backup already: wait for that, or ask another node')
     this.#isBusy = true
@@ -90,6 +92,7 @@ export class Backups {
 
   #release(): void {
     this.#isBusy = false
+    this.#download = undefined
     this.#hold?.release()
     this.#hold = undefined
   }
@@ -179,10 +182,11 @@ export class Backups {
   }
 
   #stream(chunks: AsyncGenerator<Buffer, void>, copy?: ImageCopy): BackupStream {
-    return new BackupStream(this.#ports.clock, chunks, async () => {
+    this.#download = new BackupStream(this.#ports.clock, chunks, async () => {
       this.#release()
       if (copy !== undefined) await closeCopy(copy)
     })
+    return this.#download
   }
 
   /** `finish` is called after the last record, and returns the warnings. */

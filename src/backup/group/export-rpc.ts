@@ -8,12 +8,13 @@
 //   hold    := held -> group u32 *                   openHeld := held -> id          release := cut -> nothing
 //   held    := length u8 | cut | group u32 *
 
+import { PeriodicTask } from '#base/async/periodic-task'
 import { sleep } from '#base/async/sleep'
 import { ByteReader } from '#base/binary/byte-reader'
 import { ByteWriter } from '#base/binary/byte-writer'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { Component } from '#base/component'
-import { isPlatformError, PlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import type { RpcClient, RpcServer, UnaryHandler } from '#contract/client/cluster/rpc'
@@ -30,6 +31,8 @@ const QUERY_MS = 3_000
 const READ_MS = 30_000
 /** How long a read is repeated after its first failure. */
 const RESUME_MS = 20_000
+/** Well within the minute after which a host closes an unread export. */
+const KEEP_OPEN_MS = 15_000
 const RETRY_MS = 250
 /** Reads shrink to take at most this long, because other calls and the keepalives of the connection wait behind them. */
 const READ_TARGET_MS = 1_000
@@ -165,9 +168,23 @@ export class RemoteGroupSource implements GroupSource {
       if (page === undefined) continue
       if (page.length === 0) return
       failedAtMs = undefined
+      const keepOpen = this.#keepOpen(id, offset)
       offset += page.length
-      yield page
+      try {
+        yield page
+      } finally {
+        keepOpen.stop()
+      }
     }
+  }
+
+  /** Repeats the last read without its bytes, while a slow download takes them. */
+  #keepOpen(id: Buffer, offset: number): PeriodicTask {
+    const task = new PeriodicTask(this.#clock, KEEP_OPEN_MS, async () => {
+      await this.#call('readAt', encodeReadAt(offset, 0, id), QUERY_MS).catch(ignoreFailure)
+    })
+    task.start()
+    return task
   }
 
   #call(method: string, request: Buffer, deadlineMs: number): Promise<Buffer> {

@@ -3,12 +3,14 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Backups, type GroupCollector, verifyBackup } from '#backup'
+import type { Clock } from '#base/port/clock'
 import { NodeClock } from '#runtime'
 import { SILENT } from '../../../roles/wiring/silent-logger.ts'
 import { MemoryKv } from '../meta/memory-kv.ts'
+import { ManualClock } from '../raft/log/manual-clock.ts'
 import { FakeSplits } from './fake-splits.ts'
 
-function nodeThat(makes: 'an image' | 'a collected backup', hasFormat10 = false) {
+function nodeThat(makes: 'an image' | 'a collected backup', hasFormat10 = false, clock: Clock = new NodeClock()) {
   const splits = new FakeSplits()
   const collector = {
     isAllLocal: async () => makes === 'an image',
@@ -16,7 +18,7 @@ function nodeThat(makes: 'an image' | 'a collected backup', hasFormat10 = false)
     records: async function* () {},
   }
   const backups = new Backups(
-    { clock: new NodeClock(), kv: new MemoryKv(), logger: SILENT },
+    { clock, kv: new MemoryKv(), logger: SILENT },
     {
       about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
       hasFormat10: () => hasFormat10,
@@ -63,3 +65,21 @@ for (const kind of ['an image', 'a collected backup'] as const)
       assert.equal(splits.holds, 0)
     })
   })
+
+it('a download outlasts long pauses of its reader, unless another backup is requested during one', async () => {
+  const clock = new ManualClock()
+  const { backups, splits } = nodeThat('a collected backup', false, clock)
+  const open = async () => (await backups.start(false)).chunks[Symbol.asyncIterator]()
+  const slow = await open()
+  for (let chunk = 0; chunk < 2; chunk++) {
+    clock.advance(590_000)
+    assert.equal((await slow.next()).done, false)
+  }
+  await assert.rejects(open(), /making a backup already/)
+  clock.advance(60_000)
+  const next = await open()
+  await assert.rejects(slow.next(), /no progress/)
+  assert.equal(splits.holds, 1)
+  clock.advance(600_000)
+  await assert.rejects(next.next(), /no progress/)
+})

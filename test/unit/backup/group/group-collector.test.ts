@@ -288,3 +288,20 @@ test('unavailable logs are skipped on request, but metadata never is', async () 
   meta.isDown = true
   await assert.rejects(collector.plan(true), /cannot copy raft groups 2, 3, 5/)
 })
+
+test('an export stays open while a slow download takes its last page', async () => {
+  const clock = new HandClock()
+  const services: RpcService[] = []
+  await new ExportService({ clock, random: new SimRandom(1) }, { register: (_, one) => services.push(one) }, new Host(2, [DATA])).start()
+  const unary = (_: number, call: string, request: Buffer): Promise<Buffer> =>
+    must(services[0]?.unary.get(call.replace(/.*\//, '')), 'the method exists')(request, { nodeId: 1, bootEpoch: 1 })
+  const kinds: string[] = []
+  for await (const { kind } of new RemoteGroupSource({ unary }, clock, 2).records([DATA], 'everything')) {
+    kinds.push(kind)
+    for (let waitedMs = 0; waitedMs < 180_000; waitedMs += 15_000) {
+      clock.pass(15_000)
+      await new Promise(setImmediate)
+    }
+  }
+  assert.deepEqual(kinds, ['pairs', 'pairs', 'pairs', 'group'])
+})
