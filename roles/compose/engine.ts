@@ -14,7 +14,7 @@ import { scrubTargets } from '../wiring/scrub-targets.ts'
 
 const segmentStore = (host: RaftHost, segments: LogStore): SegmentStore => ({
   pressure: (wanted) => segmentPressure(segments.pressure(wanted), GROUP.log),
-  reclaim: () => host.reclaimRetained(),
+  reclaim: (isUrgent) => host.reclaimRetained(isUrgent),
   beginFile: async () => segments.rollSegment?.(),
 })
 

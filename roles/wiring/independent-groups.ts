@@ -116,7 +116,7 @@ export class IndependentGroups implements LogGroups {
     const files = (): FileLogStore | undefined => (entries.isProvisional() ? undefined : store)
     const segments: SegmentStore = {
       pressure: (wanted) => segmentPressure(files()?.pressure(wanted) ?? NO_PRESSURE, this.#options.firstGroup),
-      reclaim: async () => files() && (await this.#host.reclaimDedicated(id)),
+      reclaim: async (isUrgent) => files() && (await this.#host.reclaimDedicated(id, isUrgent)),
       beginFile: async () => files()?.rollSegment(),
       ...(isPartition && { wal: this.#walResidence(id, laterStore, entries.isProvisional) }),
     }

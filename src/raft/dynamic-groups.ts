@@ -149,8 +149,8 @@ export class DynamicGroups {
   }
 
   /** Reclaims the log of a group with a dedicated store. */
-  async reclaim(id: GroupId): Promise<void> {
-    for (const lane of this.#dedicated) if (lane.groups.has(id)) await lane.reclaimer.reclaim()
+  async reclaim(id: GroupId, isUrgent: boolean): Promise<void> {
+    for (const lane of this.#dedicated) if (lane.groups.has(id)) await lane.reclaimer.reclaim(isUrgent)
   }
 
   /** The timing of replicated dynamic groups, of which there may be thousands. */

@@ -277,20 +277,21 @@ export class RaftHost implements Component {
   }
 
   /** Reclaims the retained log's entries that their state machines have released. */
-  async reclaimRetained(): Promise<void> {
-    await this.#lanes.find(({ name }) => name === 'retained')?.reclaimer.reclaim()
+  async reclaimRetained(isUrgent = false): Promise<void> {
+    await this.#lanes.find(({ name }) => name === 'retained')?.reclaimer.reclaim(isUrgent)
   }
 
-  /** Reclaims all unneeded write-ahead log, regardless of its size. */
+  /** For a shortage of disk space: reclaims all unneeded write-ahead log, and what any log keeps for the receivers of snapshots. */
   async reclaimDurable(): Promise<void> {
-    await this.#lanes.find(({ name }) => name === 'durable')?.reclaimer.reclaim()
+    const isHeld = ({ groups }: Lane): boolean => [...groups.values()].some(({ catchUpBytes }) => catchUpBytes > 0)
+    for (const { reclaimer } of this.#lanes.filter((lane) => lane.name === 'durable' || isHeld(lane))) await reclaimer.reclaim(true)
   }
 
   /** Deletes all present files of the write-ahead log, as far as their entries are applied. */
   async eraseDurable(): Promise<void> {
     const { store, reclaimer } = this.#laneOf('durable')
     await store.rollSegment?.()
-    await reclaimer.reclaim()
+    await reclaimer.reclaim(true)
     await store.reclaim()
   }
 
@@ -303,8 +304,8 @@ export class RaftHost implements Component {
   }
 
   /** Reclaims the log of a group with a dedicated store. */
-  async reclaimDedicated(id: GroupId): Promise<void> {
-    await this.#dynamic.reclaim(id)
+  async reclaimDedicated(id: GroupId, isUrgent = false): Promise<void> {
+    await this.#dynamic.reclaim(id, isUrgent)
   }
 
   /** The members of a group according to the local configuration. */

@@ -38,12 +38,17 @@ export class Lane {
   readonly #logger: Ports['logger']
   #isOpen = false
 
-  constructor(store: LogStore, ports: Pick<Ports, 'clock' | 'metrics' | 'logger' | 'probe'>, options: LaneOptions) {
+  constructor(store: LogStore, ports: Pick<Ports, 'clock' | 'metrics' | 'logger' | 'probe' | 'disk'>, options: LaneOptions) {
     const { name, bytesMax, writeBytesMax, aheadBytesMin, crash } = options
     this.name = name
     this.store = store
     this.#logger = ports.logger
-    this.reclaimer = new LogReclaimer(store, ports.logger, ports.probe, { bytesMax, group: (id) => this.groups.get(id), crash })
+    this.reclaimer = new LogReclaimer(store, ports.logger, ports.probe, {
+      bytesMax,
+      disk: ports.disk,
+      group: (id) => this.groups.get(id),
+      crash,
+    })
     const onWritten = (bytes: number, batch: readonly GroupWrite[]): void => {
       this.reclaimer.onWritten(bytes)
       options.onWritten?.(bytes, batch)

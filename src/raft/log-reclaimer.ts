@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Bounds the size of a log store: the groups that pin its oldest segments persist their state and compact their logs. Runs concurrently
 // with writes and never blocks them.
-import { messageOf, PlatformError } from '#base/error'
+import { ignoreFailure, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { Probe } from '#base/port/probe'
 import type { GroupId, LogIndex } from './core/message.ts'
@@ -22,17 +23,15 @@ export interface CompactingGroup {
 export interface LogReclaimerOptions {
   /** The store size that triggers a reclaim. */
   readonly bytesMax: number
+  readonly disk: Pick<Disk, 'space'>
   readonly group: (id: GroupId) => CompactingGroup | undefined
   readonly crash: (reason: Error) => void
 }
 
 /** The size is checked after each `bytesMax / CHECKS_PER_LIMIT` bytes written. */
 const CHECKS_PER_LIMIT = 16
-/**
- * The store may exceed its limit by this multiple of the snapshot bytes sent. A replica can catch up only if it receives faster than its
- * group writes, so 1 would do for a single group. The rest is for the installation, and for other groups in the same files.
- */
-const CATCH_UP_FACTOR = 4
+/** For replicas that catch up, the store may exceed its limit by this part of the free disk space. */
+const HELD_PART_OF_FREE = 1 / 4
 
 export class LogReclaimer {
   readonly #store: LogStore
@@ -66,11 +65,11 @@ export class LogReclaimer {
     this.#begin(this.#reclaimExcess(pressure.bytes - this.#options.bytesMax))
   }
 
-  /** Reclaims as much as possible, regardless of the store's size. */
-  async reclaim(): Promise<void> {
+  /** Reclaims as much as possible, regardless of the store's size. If `isUrgent`, a snapshot may have to be repeated for it. */
+  async reclaim(isUrgent = false): Promise<void> {
     await this.#running
     if (this.#stopped) return
-    this.#begin(this.#reclaimAll())
+    this.#begin(this.#reclaimAll(isUrgent))
     await this.#running
   }
 
@@ -95,32 +94,39 @@ export class LogReclaimer {
   }
 
   async #reclaimExcess(excessBytes: number): Promise<void> {
-    const { bytesMax, group } = this.#options
-    await this.#reclaim('unheld', excessBytes)
+    const { bytesMax, disk } = this.#options
+    await this.#reclaim(false, excessBytes)
     const leftBytes = this.#store.pressure().bytes - bytesMax
     if (leftBytes <= 0) return
-    const sentBytes = this.#store.pressure(leftBytes).holders.reduce((sum, holder) => sum + (group(holder.group)?.catchUpBytes ?? 0), 0)
-    if (sentBytes > 0 && leftBytes > CATCH_UP_FACTOR * sentBytes) await this.#reclaim('oldest', leftBytes)
+    if (!this.#store.pressure(leftBytes).holders.some(({ group }) => this.#isCatchingUp(group))) return
+    const freeBytes = (await disk.space().catch(ignoreFailure))?.freeBytes ?? 0
+    if (leftBytes > HELD_PART_OF_FREE * freeBytes) await this.#reclaim(true, leftBytes)
   }
 
-  async #reclaimAll(): Promise<void> {
+  #isCatchingUp(group: GroupId): boolean {
+    return (this.#options.group(group)?.catchUpBytes ?? 0) > 0
+  }
+
+  async #reclaimAll(isUrgent: boolean): Promise<void> {
     for (let before = Number.NEGATIVE_INFINITY; this.#store.pressure().holders.length > 0; ) {
       const { freedBytes } = this.#store.pressure()
       if (freedBytes <= before) return
       before = freedBytes
-      await this.#reclaim('all')
+      await this.#reclaim(isUrgent)
     }
   }
 
-  async #reclaim(extent: 'unheld' | 'oldest' | 'all', excessBytes = 0): Promise<void> {
+  /** Without `excessBytes`, the holders of the oldest segment compact as far as they can. */
+  async #reclaim(isUrgent: boolean, excessBytes = 0): Promise<void> {
     const { bytes: before, holders } = this.#store.pressure(excessBytes)
+    const catchingUp = isUrgent ? holders.filter(({ group }) => this.#isCatchingUp(group)) : []
     // A group that is not running keeps its log: data is dropped only by an explicit deletion.
     // The others compact together, so that thousands of them share their fsyncs.
     await Promise.all(
-      holders.map(({ group, compactTo }) =>
-        this.#options.group(group)?.compact(extent === 'all' ? undefined : compactTo, extent === 'unheld'),
-      ),
+      holders.map(({ group, compactTo }) => this.#options.group(group)?.compact(excessBytes === 0 ? undefined : compactTo, !isUrgent)),
     )
+    for (const { group } of catchingUp)
+      if (!this.#isCatchingUp(group)) this.#logger.log('warn', 'log files had to be freed, so a snapshot may be repeated', { group })
     await this.#store.reclaim()
     this.#logger.log('debug', 'reclaimed log', { groups: holders.length, bytesBefore: before, bytesAfter: this.#store.pressure().bytes })
   }

@@ -396,7 +396,7 @@ export class SpaceReclaimer {
         lost +=
           (await group.purgers.get(log)?.run(holds, { through, bytes: ALL, movedBytesMax: this.#movedBytesMax(), ...effort }))?.lost ?? 0
       this.#reportLoss(lost)
-      await segments.reclaim()
+      await segments.reclaim(true)
       const step = segments.pressure().freedBytes - freedBytes
       freed += step
       if (step === 0 || dropsHeld) break

@@ -1,17 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // On a leader, holds the entries that follow a snapshot until its receiver has caught up. Without them, a transfer that outlasts the
-// write-ahead log would be followed by another, for ever. The log's reclaimer bounds what is held (D-2880).
+// log would be followed by another, for ever. A hold lasts while it makes progress and the disk has space (D-2880).
 import type { LogIndex, NodeId } from '../core/message.ts'
 import type { RaftCore } from '../core/raft-core.ts'
 
-/** A hold ends when an installed replica acknowledges nothing for this many election timeouts. */
-const IDLE_TIMEOUTS = 60
+/** Progress is judged in periods of this many election timeouts. */
+const PERIOD_TIMEOUTS = 60
+/** A hold ends after this many consecutive periods in which nothing was sent, or the replica did not gain on the log. */
+const FRUITLESS_PERIODS_MAX = 5
+/** The receiver is silent while it installs, so it gets a further period for each of these. */
+const INSTALLED_BYTES_PER_PERIOD = 64 * 1024 * 1024
+
+type Leader = Pick<RaftCore, 'progressOf' | 'absent' | 'commit'>
 
 interface Hold {
   /** The receiver needs the entries after this one. */
   index: LogIndex
   sentBytes: number
-  idleTicks: number
+  ticks: number
+  fruitlessPeriods: number
+  /** The entries that the receiver lacked at the end of the last period. */
+  lag: number
 }
 
 export class CatchUpHolds {
@@ -31,13 +40,19 @@ export class CatchUpHolds {
     return [...this.#holds.values()].reduce((sum, { sentBytes }) => sum + sentBytes, 0)
   }
 
+  has(to: NodeId): boolean {
+    return this.#holds.has(to)
+  }
+
   begin(to: NodeId, index: LogIndex): void {
-    this.#holds.set(to, { index, sentBytes: 0, idleTicks: 0 })
+    this.#holds.set(to, { index, sentBytes: 0, ticks: 0, fruitlessPeriods: 0, lag: 0 })
   }
 
   sent(to: NodeId, bytes: number): void {
     const hold = this.#holds.get(to)
-    if (hold !== undefined) hold.sentBytes += bytes
+    if (hold === undefined) return
+    hold.sentBytes += bytes
+    hold.fruitlessPeriods = 0
   }
 
   end(to: NodeId): void {
@@ -49,14 +64,20 @@ export class CatchUpHolds {
     for (const [to, hold] of this.#holds) if (hold.index < index) this.end(to)
   }
 
-  tick(core: Pick<RaftCore, 'progressOf' | 'absent'>, electionTicks: number): void {
+  tick(core: Leader, electionTicks: number): void {
     for (const [to, hold] of this.#holds) {
       const progress = core.progressOf(to)
       if (progress === undefined || (progress.state === 'replicate' && !core.absent.includes(to))) this.end(to)
-      else if (progress.match > hold.index) {
-        hold.index = progress.match
-        hold.idleTicks = 0
-      } else if (progress.state !== 'snapshot' && ++hold.idleTicks > IDLE_TIMEOUTS * electionTicks) this.end(to)
+      else {
+        hold.index = Math.max(hold.index, progress.match)
+        if (++hold.ticks % (PERIOD_TIMEOUTS * electionTicks) === 0) this.#endPeriod(to, hold, core.commit - hold.index)
+      }
     }
+  }
+
+  #endPeriod(to: NodeId, hold: Hold, lag: number): void {
+    hold.fruitlessPeriods = lag < hold.lag ? 0 : hold.fruitlessPeriods + 1
+    hold.lag = lag
+    if (hold.fruitlessPeriods > FRUITLESS_PERIODS_MAX + hold.sentBytes / INSTALLED_BYTES_PER_PERIOD) this.end(to)
   }
 }

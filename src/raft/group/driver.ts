@@ -98,7 +98,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
         options.schedule(this)
       },
     })
-    this.#loads = new EntryLoads(store, options, this.#applier, this.#onProgress)
+    this.#loads = new EntryLoads(store, options, this.#applier, (core, blocked) => {
+      // Compaction may be the only way past a corrupt entry.
+      if (blocked !== undefined) this.#holds?.end(blocked)
+      this.#onProgress(core)
+    })
     if (link !== undefined) {
       const onInstalled = (): void => options.schedule(this)
       this.#installation = new Installation({ applier: this.#applier, conditions: this.#conditions, link, onInstalled, crash })
@@ -222,7 +226,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const { start, lastIndex, confEntries, hadTornTail = false } = recovered
     const { id, node, limits, timing, random, rejoinIndex } = this.#options
     const stable = { term: (index: LogIndex): Term | undefined => this.#store.term(id, index) }
-    const skipsAhead = (other: NodeId): boolean => this.#machine.skipsAhead?.(other) === true
+    // After a slow snapshot, a replica is far behind again, and would skip ahead for ever.
+    const skipsAhead = (other: NodeId): boolean => this.#holds?.has(other) !== true && this.#machine.skipsAhead?.(other) === true
     const hardState = hardStateCovering(recovered, lastIndex > start.index ? stable.term(lastIndex) : undefined)
     const stored = { hardState, start, lastIndex, confEntries, hadTornTail }
     const successors = (): readonly NodeId[] => this.#successors()

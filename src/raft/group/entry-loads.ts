@@ -3,6 +3,7 @@
 import { errorOf, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasVote } from '../core/conf-change.ts'
+import type { NodeId } from '../core/message.ts'
 import type { EntryLoad, RaftCore } from '../core/raft-core.ts'
 import type { ReadLog } from '../log-store.ts'
 import type { GroupOptions } from './options.ts'
@@ -11,16 +12,18 @@ import type { GroupOptions } from './options.ts'
 const PIECE_BYTES = 256 * 1024
 
 type LoadOptions = Pick<GroupOptions, 'id' | 'limits' | 'link' | 'onLoaded' | 'crash'>
+/** `blocked` is the replica whose next entry is corrupt. */
+type OnLoaded = (core: RaftCore, blocked?: NodeId) => void
 
 export class EntryLoads {
   readonly #store: ReadLog
   readonly #options: LoadOptions
   readonly #applier: { readonly isHalted: boolean }
-  readonly #loaded: (core: RaftCore) => void
+  readonly #loaded: OnLoaded
   #count = 0
 
   /** `loaded` is called after the core has the outcome of a load, unless the group has halted. */
-  constructor(store: ReadLog, options: LoadOptions, applier: { readonly isHalted: boolean }, loaded: (core: RaftCore) => void) {
+  constructor(store: ReadLog, options: LoadOptions, applier: { readonly isHalted: boolean }, loaded: OnLoaded) {
     this.#store = store
     this.#options = options
     this.#applier = applier
@@ -59,7 +62,7 @@ export class EntryLoads {
           this.#count--
           if (this.#applier.isHalted) return
           core.loadFailed(to)
-          this.#loaded(core)
+          this.#loaded(core, to)
         },
       )
       .catch((bug: Error) => crash(bug))

@@ -11,8 +11,11 @@ export interface SegmentStore {
    * one file.
    */
   pressure(bytes?: number): SegmentPressure
-  /** Compacts each Raft log up to its first needed entry, and deletes the files that no log needs. */
-  reclaim(): Promise<void>
+  /**
+   * Compacts each Raft log up to its first needed entry, and deletes the files that no log needs. Unless `isUrgent`, the entries that
+   * the receiver of a snapshot lacks count as needed.
+   */
+  reclaim(isUrgent?: boolean): Promise<void>
   /** Rolls over to a new file, so that the current one can be deleted. */
   beginFile?(): Promise<void>
   /** Set for a partition, whose store is empty until it has left the write-ahead log. */

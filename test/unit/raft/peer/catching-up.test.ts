@@ -42,24 +42,33 @@ test('a follower that waits for a snapshot is far behind, and one with an idle l
   }
 })
 
-test('a hold lasts through any transfer, follows the acknowledgements, and ends without them', () => {
+test('a hold lasts while bytes are sent or its replica gains on the log, and ends otherwise', () => {
   const holds = new CatchUpHolds()
-  const run = (ticks: number, state: 'snapshot' | 'replicate', match: number): number => {
-    for (let tick = 0; tick < ticks; tick++) holds.tick({ absent: [2], progressOf: () => ({ state, match }) }, ELECTION_TICKS)
+  let [commit, match] = [50, 50]
+  /** The log grows by two entries per tick. */
+  const run = (state: 'snapshot' | 'replicate', perTick: number): number => {
+    for (let tick = 0; tick < 5_000; tick++) {
+      commit += 2
+      if (state === 'replicate') match += perTick
+      else if (perTick > 0) holds.sent(2, perTick)
+      holds.tick({ commit, absent: [2], progressOf: () => ({ state, match }) }, ELECTION_TICKS)
+    }
     return holds.index
   }
   holds.begin(2, 50)
-  const held = [run(5_000, 'snapshot', 3), run(500, 'replicate', 60), run(500, 'replicate', 70), run(500, 'replicate', 70)]
-  assert.deepEqual(held, [50, 60, 70, Number.POSITIVE_INFINITY])
+  assert.deepEqual([run('snapshot', 1), run('replicate', 3), run('replicate', 1)], [50, 15_050, Number.POSITIVE_INFINITY])
+  holds.begin(2, commit)
+  assert.equal(run('snapshot', 0), Number.POSITIVE_INFINITY)
 })
 
-test('holds give way at four times the snapshot bytes, and when space is needed', async () => {
+test('holds outlast retention and the writes of other groups, and give way for disk space', async () => {
   const { logger, probe } = fakePorts().ports
   const spared: unknown[] = []
   const pressure = { bytes: 0, freedBytes: 0, holders: [{ group: 1, compactTo: 9 }] }
   const store = { pressure: () => pressure, reclaim: async () => {} } as unknown as LogStore
-  const group = { catchUpBytes: 1_000, compact: async (_?: number, spares?: boolean) => void spared.push(spares) }
-  const reclaimer = new LogReclaimer(store, logger, probe, { bytesMax: 100, group: () => group, crash: assert.ifError })
+  const group = { catchUpBytes: 1, compact: async (_?: number, spares?: boolean) => void spared.push(spares) }
+  const disk = { space: async () => ({ freeBytes: 16_000, sizeBytes: 100_000 }) }
+  const reclaimer = new LogReclaimer(store, logger, probe, { bytesMax: 100, disk, group: () => group, crash: assert.ifError })
   const checkAt = async (bytes: number): Promise<unknown[]> => {
     pressure.bytes = bytes
     reclaimer.check()
@@ -68,5 +77,6 @@ test('holds give way at four times the snapshot bytes, and when space is needed'
   }
   assert.deepEqual([await checkAt(4_100), await checkAt(4_101)], [[true], [true, false]])
   await reclaimer.reclaim()
-  assert.deepEqual(spared, [false])
+  await reclaimer.reclaim(true)
+  assert.deepEqual(spared, [true, false])
 })
