@@ -8,6 +8,8 @@ import type { TestScope } from './server-process.ts'
 export type Fault =
   /** Delays the server's responses. */
   | { readonly kind: 'delay'; readonly ms: number }
+  /** The clients share a line of this rate. What a closed connection had sent still takes its time. */
+  | { readonly kind: 'throttle'; readonly bytesPerSecond: number }
   /** A connection ends when its client has sent so many bytes from now on. The server gets no more than those. */
   | { readonly kind: 'cut'; readonly afterBytes: number }
   /** Once a client has sent what matches, the server still gets everything, but the client never hears from it again. */
@@ -28,6 +30,8 @@ export class FaultProxy {
   readonly #listener = createServer((client) => this.#accept(client))
   readonly #clients = new Set<Socket>()
   #fault: Fault | undefined
+  /** When a throttled line has carried all that it was given. */
+  #lineFreeAtMs = 0
 
   /** `target`: a port of 127.0.0.1. */
   static async open(context: TestScope, target: number): Promise<FaultProxy> {
@@ -92,6 +96,13 @@ export class FaultProxy {
     server.emit('connection', client)
   }
 
+  #sendSlowly(client: Socket, server: Socket, chunk: Buffer, bytesPerSecond: number): void {
+    const nowMs = performance.now()
+    this.#lineFreeAtMs = Math.max(this.#lineFreeAtMs, nowMs) + (1000 * chunk.length) / bytesPerSecond
+    client.pause()
+    setTimeout(() => server.write(chunk, () => client.resume()), this.#lineFreeAtMs - nowMs)
+  }
+
   #pass(client: Socket): void {
     const server = connect({ port: this.#target, host: '127.0.0.1', noDelay: true }).on('error', () => undefined)
     let lost: 'nothing' | 'answers' | 'all' = 'nothing'
@@ -113,7 +124,9 @@ export class FaultProxy {
         lose('all')
         client.destroy()
       }
-      if (lost !== 'all') server.write(chunk)
+      if (lost === 'all') return
+      if (fault?.kind === 'throttle') this.#sendSlowly(client, server, chunk, fault.bytesPerSecond)
+      else server.write(chunk)
     })
     server.on('data', (chunk: Buffer) => {
       const fault = this.#fault
