@@ -19,6 +19,8 @@ export interface OpenSessionRequest extends SessionKey {
   readonly nowMs: number
   /** Needs `openOwnSession`. */
   readonly memory?: MemoryOpen
+  /** Lets the session keep several pending will messages. Needs `openOwnSession` and `supportsFormat10`. */
+  readonly queuesWills?: boolean
   /**
    * The client has no session, and no other node or call can open one meanwhile. `openOwnSession` may then store the session up to a
    * second later, or never, if a crash would end it without a trace. The indexes of `DutyClient` lag accordingly.

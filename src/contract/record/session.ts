@@ -70,11 +70,7 @@ export const willSequenceOf = (epoch: number): number => WILL_SEQUENCE + (epoch 
 export type ExpirySeconds = number
 export const EXPIRY_NEVER: ExpirySeconds = 0xffffffff
 
-/**
- * The will message of a connection that was taken over. It stays with the session until published, so it survives crashes. The new
- * client is accepted only afterwards, which means that at most one is pending, and that a connection that finds one has no will of its
- * own yet.
- */
+/** The will message of an earlier connection. It stays with the session until published, so it survives crashes. */
 export interface PendingWill {
   /** Uid of the session that set the will. */
   readonly uid: number
@@ -95,6 +91,8 @@ export interface Session extends SessionKey {
   /** Published unless the client disconnects normally. */
   readonly will: Will | undefined
   readonly pendingWill?: PendingWill | undefined
+  /** Those that wait behind `pendingWill`, oldest first. */
+  readonly laterWills?: readonly PendingWill[] | undefined
   /** The owning user. If absent, the next user to resume the session becomes the owner. */
   readonly user?: SessionUser
   /** Set for a memory session: its last broker, which alone has its subscriptions and cursors. */

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of an MQTT session, its will message and its subscriptions.
+
+import { pendingWillsOf, willQueueOf } from '#contract/record/pending-wills'
 import { internPositions } from '#contract/record/positions'
 import type {
   BrokerIdentity,
@@ -22,6 +24,8 @@ const SESSION_USER_VERSION = 2
 const SESSION_PENDING_WILL_VERSION = 3
 /** Makes the pending will message optional too, and adds the holder of a memory session. */
 const SESSION_HOLDER_VERSION = 4
+/** Makes the holder optional, and adds further pending will messages. Needs format 10. */
+const SESSION_LATER_WILLS_VERSION = 5
 /** Version 1 has no author. */
 const WILL_VERSION = 2
 const SUBSCRIPTION_VERSION = 1
@@ -48,6 +52,7 @@ export interface StoredSession {
   readonly will: Buffer | undefined
   readonly user?: SessionUser | undefined
   readonly pendingWill?: StoredPendingWill | undefined
+  readonly laterWills?: readonly StoredPendingWill[] | undefined
   readonly holder?: BrokerIdentity | undefined
 }
 
@@ -59,20 +64,27 @@ export interface StoredPendingWill {
 }
 
 export function encodeSession(session: StoredSession): Buffer {
-  const { user, pendingWill, holder } = session
+  const { user, pendingWill, laterWills, holder } = session
   const version = versionFor(session)
   const writer = new FieldWriter(version).uint64(session.uid).uint64(session.epoch)
   writeOwner(writer, session.owner)
   writer.uint32(session.expirySeconds).uint64(session.disconnectedAtMs).flag(session.subscribed).optionalBlob(session.will)
   if (version >= SESSION_PENDING_WILL_VERSION) writer.flag(user !== undefined)
   if (user !== undefined) writeUser(writer, user)
-  if (holder !== undefined) writer.flag(pendingWill !== undefined)
-  if (pendingWill !== undefined) writer.uint64(pendingWill.uid).uint64(pendingWill.epoch).blob(pendingWill.will)
-  if (holder !== undefined) writeOwner(writer, holder)
+  if (version >= SESSION_HOLDER_VERSION) writer.flag(pendingWill !== undefined)
+  if (pendingWill !== undefined) writePendingWill(writer, pendingWill)
+  if (version >= SESSION_HOLDER_VERSION) writeOwner(writer, holder)
+  if (laterWills !== undefined) laterWills.reduce(writePendingWill, writer.uint32(laterWills.length))
   return writer.take()
 }
 
-function versionFor({ user, pendingWill, holder }: StoredSession): number {
+const writePendingWill = (writer: FieldWriter, { uid, epoch, will }: StoredPendingWill): FieldWriter =>
+  writer.uint64(uid).uint64(epoch).blob(will)
+
+const readPendingWill = (reader: FieldReader): StoredPendingWill => ({ uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() })
+
+function versionFor({ user, pendingWill, laterWills, holder }: StoredSession): number {
+  if (laterWills !== undefined) return SESSION_LATER_WILLS_VERSION
   if (holder !== undefined) return SESSION_HOLDER_VERSION
   if (pendingWill !== undefined) return SESSION_PENDING_WILL_VERSION
   return user !== undefined ? SESSION_USER_VERSION : SESSION_VERSION
@@ -90,22 +102,23 @@ export function decodeSession(bytes: Buffer): StoredSession {
   const will = reader.optionalBlob()
   const hasUser = version >= SESSION_PENDING_WILL_VERSION ? reader.flag() : version === SESSION_USER_VERSION
   const own = hasUser ? { user: readUser(reader) } : undefined
-  const hasPendingWill = version === SESSION_HOLDER_VERSION ? reader.flag() : version === SESSION_PENDING_WILL_VERSION
-  const pending = hasPendingWill ? { pendingWill: { uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() } } : undefined
-  const held = version === SESSION_HOLDER_VERSION ? { holder: readOwner(reader) } : undefined
+  const hasPendingWill = version >= SESSION_HOLDER_VERSION ? reader.flag() : version === SESSION_PENDING_WILL_VERSION
+  const pending = hasPendingWill ? { pendingWill: readPendingWill(reader) } : undefined
+  const holder = version >= SESSION_HOLDER_VERSION ? readOwner(reader) : undefined
+  const later = version === SESSION_LATER_WILLS_VERSION && { laterWills: reader.list(reader.uint32(), () => readPendingWill(reader)) }
   reader.end()
-  return { uid, epoch, owner, expirySeconds, disconnectedAtMs, subscribed, will, ...own, ...pending, ...held }
+  return { uid, epoch, owner, expirySeconds, disconnectedAtMs, subscribed, will, ...own, ...pending, ...later, ...(holder && { holder }) }
 }
 
 const versionOf = ([version = 0]: Buffer): number =>
-  version >= SESSION_USER_VERSION && version <= SESSION_HOLDER_VERSION ? version : SESSION_VERSION
+  version >= SESSION_USER_VERSION && version <= SESSION_LATER_WILLS_VERSION ? version : SESSION_VERSION
 
 export function sessionOf(key: SessionKey, stored: StoredSession): Session {
   const { uid, epoch, owner, expirySeconds, disconnectedAtMs, user, pendingWill, holder } = stored
   const will = stored.will === undefined ? undefined : decodeWill(stored.will)
   const session = { tenant: key.tenant, clientId: key.clientId, uid, epoch, owner, expirySeconds, disconnectedAtMs, will }
   if (user === undefined && pendingWill === undefined && holder === undefined) return session
-  const pending = pendingWill && { pendingWill: { ...pendingWill, will: decodeWill(pendingWill.will) } }
+  const pending = pendingWill && willQueueOf(pendingWillsOf(stored).map((due) => ({ ...due, will: decodeWill(due.will) })))
   return { ...session, ...(user && { user }), ...pending, ...(holder && { holder }) }
 }
 

@@ -36,6 +36,7 @@ export interface OpenCommand {
   /** Undefined skips the check of the session's user: for shared subscriptions and for commands from earlier releases. */
   readonly claim: SessionClaim | undefined
   readonly memory?: MemoryOpen
+  readonly queuesWills?: boolean
 }
 
 export interface CloseCommand {
@@ -135,6 +136,7 @@ export function openOwnSession(
   if (insteadOf !== undefined) writer.text(insteadOf)
   // Optional, so that other opens stay readable for earlier releases.
   if (request.memory !== undefined) writer.flag(request.memory.holds).uint64(request.memory.previousEpoch)
+  if (request.queuesWills === true) writer.flag(true)
   return { type: COMMAND.openOwnSession, body: writer.take() }
 }
 
@@ -209,9 +211,9 @@ function decodeFields(type: number, key: SessionKey, reader: FieldReader): Sessi
       const open = decodeOpen(key, reader)
       const user = reader.flag() ? readUser(reader) : undefined
       const claim = { user, insteadOf: reader.flag() ? reader.text() : undefined }
-      return reader.remaining === 0
-        ? { ...open, claim }
-        : { ...open, claim, memory: { holds: reader.flag(), previousEpoch: reader.uint64() } }
+      // The two optional parts differ in length.
+      const memory = reader.remaining > 1 && { memory: { holds: reader.flag(), previousEpoch: reader.uint64() } }
+      return { ...open, claim, ...memory, ...(reader.remaining > 0 && { queuesWills: reader.flag() }) }
     }
     case COMMAND.reserveEpochs:
       return { kind: 'reserve', key, count: reader.uint32() }

@@ -5,6 +5,7 @@
 // a previous owner are always fenced. A session's uid is derived from its first epoch.
 import { assertNever } from '#base/assert'
 import type { ForeignSession } from '#contract/client/meta-client'
+import { isSameWill, isWillQueueFull, pendingWillsOf, willQueueOf } from '#contract/record/pending-wills'
 import { EXPIRY_NEVER, type SessionUser } from '#contract/record/session'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
 import { type GroupKeys, isSharedFilter } from '../codec/key.ts'
@@ -140,7 +141,7 @@ export class SessionMachine implements Machine<SessionCommand> {
       subscribed: present && previous.subscribed,
       will: command.will,
       user: command.claim?.user,
-      pendingWill: pendingWillAfter(command, previous, present),
+      ...willQueueOf(previous === undefined ? [] : pendingWillsAfter(command, previous, present)),
       ...(isHeld(command, previous, resumed) && { holder: command.owner }),
     }
     view.put(recordKey, encodeSession(session))
@@ -176,11 +177,13 @@ export class SessionMachine implements Machine<SessionCommand> {
 
   #takeWill(command: TakeWillCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): Buffer | undefined {
     if (stored === undefined) return undefined
-    const { pendingWill, will } = stored
-    if (pendingWill !== undefined && matchesEpoch(pendingWill, command)) {
-      storeOrDelete({ ...stored, pendingWill: undefined }, recordKey, view)
-      return pendingWill.will
+    const pending = pendingWillsOf(stored)
+    const taken = pending.find((due) => matchesEpoch(due, command))
+    if (taken !== undefined) {
+      storeOrDelete({ ...stored, laterWills: undefined, ...willQueueOf(pending.filter((due) => due !== taken)) }, recordKey, view)
+      return taken.will
     }
+    const { will } = stored
     if (!matchesEpoch(stored, command) || will === undefined) return undefined
     storeOrDelete({ ...stored, will: undefined }, recordKey, view)
     return will
@@ -249,15 +252,25 @@ function storeOrDelete(session: StoredSession, recordKey: Buffer, view: StateVie
 }
 
 /**
- * The will message that this open makes due. A takeover ends the previous connection, and ending the session cancels any will delay
- * [MQTT-3.1.2-8]. If one is already pending, the connection after it was never accepted and has no will of its own.
+ * Adds the will message that this open makes due. A takeover ends the previous connection, and ending the session cancels any will delay
+ * [MQTT-3.1.2-8]. Behind a full queue, that connection was either never accepted, or has the same will message as the one before it.
  */
-function pendingWillAfter({ claim }: OpenCommand, previous: StoredSession | undefined, present: boolean): StoredPendingWill | undefined {
-  if (previous?.pendingWill !== undefined) return previous.pendingWill
+function pendingWillsAfter(
+  { claim, queuesWills = false, nowMs }: OpenCommand,
+  previous: StoredSession,
+  present: boolean,
+): readonly StoredPendingWill[] {
+  const pending = pendingWillsOf(previous)
+  const { uid, epoch, will, owner, disconnectedAtMs } = previous
   // Commands from earlier releases leave the will message to the broker that opens the session.
-  if (claim === undefined || previous?.will === undefined) return undefined
-  const { uid, epoch, will } = previous
-  return present && decodeWill(will).delaySeconds > 0 ? undefined : { uid, epoch, will }
+  if (claim === undefined || will === undefined) return pending
+  const own = decodeWill(will)
+  const hasElapsed = queuesWills && owner === undefined && disconnectedAtMs + own.delaySeconds * 1000 <= nowMs
+  if (present && own.delaySeconds > 0 && !hasElapsed) return pending
+  const earlier = pending.map((due) => decodeWill(due.will))
+  const last = earlier.at(-1)
+  const isAdded = last === undefined || (queuesWills && !isWillQueueFull(earlier) && !isSameWill(last, own))
+  return isAdded ? [...pending, { uid, epoch, will }] : pending
 }
 
 const matchesEpoch = (session: { readonly uid: number; readonly epoch: number }, { uid, epoch }: TakeWillCommand | EndCommand): boolean =>

@@ -42,7 +42,7 @@ export interface MqttContext
   readonly security: Security
   /** Undefined in a tenant other than `default`. */
   readonly handOvers?: HandOvers | undefined
-  readonly meta: MetaClient
+  readonly meta: MetaClient & { readonly supportsFormat10: boolean }
   readonly clock: Clock
   readonly logger: Logger
   readonly random: Random

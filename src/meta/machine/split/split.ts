@@ -140,8 +140,8 @@ function rowsOf(command: SplitCommand): readonly Buffer[] {
 
 function validateRow({ row: [table], value, body }: MovedRow): void {
   if (table === TABLE.session) {
-    const { will, pendingWill } = decodeSession(value)
-    for (const bytes of [will, pendingWill?.will]) if (bytes !== undefined) decodeWill(bytes)
+    const { will, pendingWill, laterWills = [] } = decodeSession(value)
+    for (const bytes of [will, pendingWill?.will, ...laterWills.map((due) => due.will)]) if (bytes !== undefined) decodeWill(bytes)
   } else if (table === TABLE.subscription) decodeSubscription(value)
   else if (table === TABLE.retainedHead) decodeHead(value)
   else if (table === TABLE.cursorHolder) decodeHolder(value)

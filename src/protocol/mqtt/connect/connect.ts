@@ -176,7 +176,12 @@ async function openOver(
       : await planResume(context, stored, inMemory, expirySeconds > 0 && !inMemory)
   const { cleanStart, memory } = plan
   const will = willToStore(context, packet, access)
-  const nowMs = await context.offlineSessions.prepareOpen(stored, cleanStart, (due, isKept) => mayOvertake(will, due, isKept))
+  const queuesWills = context.meta.supportsFormat10
+  const nowMs = await context.offlineSessions.prepareOpen(
+    stored,
+    cleanStart,
+    (due, isKept) => queuesWills || mayOvertake(will, due, isKept),
+  )
   if (client.hasLeft) return 'left'
   if (cleanStart) await context.shares.ending(clientId)
   const request = {
@@ -187,6 +192,7 @@ async function openOver(
     ...(memory && { memory }),
     expirySeconds,
     will,
+    queuesWills,
     nowMs,
     // A quota counts the stored sessions.
     isFirst: stored === undefined && context.membership === undefined && context.quota === undefined,

@@ -1,38 +1,46 @@
 // SPDX-License-Identifier: Apache-2.0
 // Orders the will message of a session's previous connection before the new connection's messages.
 import type { OpenedSession } from '#contract/client/meta-client'
+import { isSameWill, isWillQueueFull, pendingWillsOf } from '#contract/record/pending-wills'
 import type { Will } from '#contract/record/session'
 import { willDueMs } from '#contract/record/session-deadlines'
 import { type PublishView, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
-import { isSameWill, OverdueWill } from '../presence/overdue-will.ts'
+import { OverdueWill } from '../presence/overdue-will.ts'
 import { destinationOf } from '../session/destination.ts'
 import { refusePublish } from '../session/publish-acks.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
 /**
- * Whether a connection with the will message `own` may be accepted before `due` is stored. A session keeps one pending will message, so
- * the next open would drop `own`. Unless the session keeps `due`, only `own` can stand for it after a crash.
+ * Whether a connection with the will message `own` may be accepted before `due` is stored, if the session has no room for another.
+ * The next open would drop `own`. Unless the session keeps `due`, only `own` can stand for it after a crash.
  */
 export const mayOvertake = (own: Will | undefined, due: Will, isKept: boolean): boolean =>
   own === undefined ? isKept : isSameWill(own, due)
 
 /** Whether the open has cancelled a delayed will message. The new one then applies even if its client never gets a CONNACK. */
-export const hasCancelledWill = ({ previous, session }: OpenedSession): boolean =>
-  previous?.will !== undefined && session.pendingWill === undefined
+export function hasCancelledWill({ previous, session }: OpenedSession): boolean {
+  if (previous?.will === undefined) return false
+  const last = pendingWillsOf(session).at(-1)
+  return last === undefined || (previous.will.delaySeconds > 0 && !isSameWill(last.will, previous.will))
+}
 
-/** Publishes the session's pending will message, which the result still has if its topic is unavailable. */
+/** Publishes the session's pending will messages, which the result still has if a topic is unavailable. */
 export async function settlePrevious({ offlineSessions, meta }: MqttContext, opened: OpenedSession): Promise<OpenedSession> {
   const { session } = opened
-  const due = session.pendingWill?.will
-  if (due === undefined) return opened
+  const due = pendingWillsOf(session).map(({ will }) => will)
+  const [first, last] = [due[0], due.at(-1)]
+  if (first === undefined || last === undefined) return opened
   const publishing = offlineSessions.publishPendingWill(session)
-  if (!mayOvertake(session.will, due, true)) await publishing
-  else if (!(await offlineSessions.waitBriefly(due, publishing))) return opened
-  // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
-  // be refused.
+  const needsRoom = !mayOvertake(session.will, last, true)
+  if (needsRoom && !meta.supportsFormat10) await publishing
+  else if (!(await offlineSessions.waitBriefly(first, publishing))) {
+    if (needsRoom && isWillQueueFull(due)) throw new Error(`${due.length} earlier will messages wait for the topic '${first.topic}'`)
+    return opened
+  }
+  // A concurrent takeover may have dropped this connection's will message, so the connection must be refused.
   if ((await meta.sessionRecord(session))?.epoch !== session.epoch) throw new Error('another connection has taken it over meanwhile')
-  return { ...opened, session: { ...session, pendingWill: undefined } }
+  return { ...opened, session: { ...session, pendingWill: undefined, laterWills: undefined } }
 }
 
 /** Starts to retry the will message that was due at the open and is still not stored, if there is one. */
@@ -40,11 +48,15 @@ export function retryOverdue(context: MqttContext, opened: OpenedSession, settle
   const { clock, offlineSessions, wills } = context
   const { session, previous } = settled
   if (session.pendingWill !== undefined)
-    return new OverdueWill(clock, session.pendingWill.will.topic, () => offlineSessions.publishPendingWill(session))
-  // An open removes a delayed will message from the session even after its delay.
+    return new OverdueWill(
+      clock,
+      pendingWillsOf(session).map(({ will }) => will.topic),
+      () => offlineSessions.publishPendingWill(session),
+    )
+  // Without `queuesWills`, an open removes a delayed will message from the session even after its delay.
   if (previous?.will === undefined || !hasCancelledWill(opened) || willDueMs(previous) > nowMs) return undefined
   const { will } = previous
-  return mayOvertake(session.will, will, false) ? new OverdueWill(clock, will.topic, () => wills.publishHeld(previous, will)) : undefined
+  return mayOvertake(session.will, will, false) ? new OverdueWill(clock, [will.topic], () => wills.publishHeld(previous, will)) : undefined
 }
 
 /** Whether the message is on the topic of a will message that is not stored yet, or may share its ordering key. */
@@ -54,7 +66,9 @@ export function mustFollow(overdue: OverdueWill, session: SessionCore, publish: 
   if (publish.qos === 2 && session.releases.get(publish.packetId) !== undefined) return false
   const shard = destinationOf(session, publish)?.shard
   if (shard === undefined) return false
-  return shard.topic === overdue.topic || (shard.retained === session.scope.target(overdue.topic).retained && shard.isOrdered === true)
+  return overdue.topics.some(
+    (topic) => shard.topic === topic || (shard.retained === session.scope.target(topic).retained && shard.isOrdered === true),
+  )
 }
 
 /** Refuses a message as its unavailable topic would. Returns REASON.success, or the reason code to disconnect with. */

@@ -18,6 +18,7 @@ import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { SessionRef } from '#contract/client/duty-client'
 import type { LogId } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
+import { pendingWillsOf } from '#contract/record/pending-wills'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, type Will } from '#contract/record/session'
 import { expiryDueMs, IMMEDIATELY, willDueMs } from '#contract/record/session-deadlines'
 import type { ShardStore, ShareRegistry } from '#messaging'
@@ -215,10 +216,9 @@ export class OfflineSessions {
     return isDone
   }
 
-  /** Publishes the previous connection's will message, if it is pending. After a rejection it is retried, even if the session ends. */
+  /** Publishes the pending will messages of earlier connections in order. After a rejection they are retried, even if the session ends. */
   async publishPendingWill(session: Session): Promise<void> {
-    const { pendingWill } = session
-    if (pendingWill !== undefined) await this.#publishWill({ ...session, uid: pendingWill.uid, epoch: pendingWill.epoch }, pendingWill.will)
+    for (const { uid, epoch, will } of pendingWillsOf(session)) await this.#publishWill({ ...session, uid, epoch }, will)
   }
 
   /** Expires an offline session now. Returns false if there is none, or if it is no longer in the given epoch. */
@@ -270,7 +270,8 @@ export class OfflineSessions {
   /** The caller's copy of the session may be older than the release of the will message's sequence, which ends deduplication. */
   async #publishIfStored(session: Session, will: Will): Promise<void> {
     const stored = await this.#meta.sessionRecord(session)
-    const isStored = stored?.pendingWill?.epoch === session.epoch || (stored?.epoch === session.epoch && stored.will !== undefined)
+    const held = stored === undefined ? [] : [...pendingWillsOf(stored), stored]
+    const isStored = held.some((one) => one.epoch === session.epoch && one.will !== undefined)
     if (isStored) await this.#wills.publishHeld(session, will)
     if (this.#stalledLogs.size > 0) this.#stalledLogs.delete(this.#wills.logOf(will))
   }

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { pendingWillsOf } from '#contract/record/pending-wills'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 import type { FakeGroup } from '../fake-group.ts'
 import { A, B, client, createMetaNode, cursor, NOW_MS, opening, subscription, will } from '../meta-node.ts'
@@ -486,6 +487,20 @@ describe('Q13: a will message', () => {
     assert.equal(await service.defaultTenant.takeWill(client('c'), first.uid, first.epoch), undefined)
     await node.idle()
     assert.deepEqual(await keysBesidesCounters(node), [])
+  })
+
+  it('waits behind other pending ones, unless it repeats the last, and outlives its session', async () => {
+    const meta = (await createMetaNode()).service.defaultTenant
+    for (const name of ['a', 'b', 'b', 'c', 'unsent']) {
+      const memory = name === 'c' && { memory: { holds: true, previousEpoch: 0 } }
+      const request = opening('c', { will: will(name), cleanStart: true, queuesWills: true, ...memory })
+      await meta.openOwnSession(request, { user: undefined, insteadOf: undefined })
+    }
+    const session = await meta.sessionRecord(client('c'))
+    assert.ok(session !== undefined)
+    await meta.closeSession({ ...client('c'), epoch: session.epoch, nowMs: NOW_MS, expirySeconds: 0, keepWill: false })
+    const taken = await Promise.all(pendingWillsOf(session).map(({ uid, epoch }) => meta.takeWill(client('c'), uid, epoch)))
+    assert.deepEqual([taken, await meta.sessionRecord(client('c'))], [[will('a'), will('b'), will('c')], undefined])
   })
 
   it('is not given to an older epoch nor to another uid', async () => {
