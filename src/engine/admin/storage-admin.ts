@@ -106,7 +106,7 @@ const removeCorruptRoute = (storage: Storage, soundOn: (log: number, from: numbe
           .array(z.number().int())
           .describe('Other nodes with an intact copy. If there are any, replacing this node loses nothing.'),
       }),
-      failures: [ERROR_CODES.notFound, ERROR_CODES.diskFull],
+      failures: [ERROR_CODES.notFound, ERROR_CODES.diskFull, ERROR_CODES.conflict],
       risk: 'data-loss',
       preview: async ({ params: { log }, query: { from, to }, estimate }) => {
         if (!storage.storage().some((report) => report.log === log))

@@ -48,6 +48,8 @@ export class Maintenance {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Stored logs only. */
   readonly #logs = new Map<LogId, MaintainedLog>()
+  /** The running relocation of each log. */
+  readonly #relocations = new Map<LogId, PrefixRelocation>()
   readonly #blocked: BlockedReaders
   readonly #ledgers: LedgerCache
   readonly #prefixProblems: PrefixProblems
@@ -144,6 +146,8 @@ export class Maintenance {
 
   /** Removes corrupt records in [from, to). Resolves with the known number of records lost. */
   removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
+    // Lets an operator cancel a relocation, and keeps a repeated command from running two.
+    this.#relocations.delete(log)
     return this.runExclusive(async () => {
       const entry = this.#logs.get(log)
       if (entry === undefined) return 0
@@ -158,12 +162,19 @@ export class Maintenance {
     const entry = this.#logs.get(log)
     if (entry === undefined) return
     const relocation = new PrefixRelocation(entry.machine, to)
-    for (let hasMore = true; hasMore; )
-      hasMore = await this.runExclusive(async () => {
-        if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping; repeat the command after its restart')
-        if (isDiskShort()) throw new PlatformError(ERROR_CODES.diskFull, 'there is too little disk space to relocate the messages')
-        return this.#logs.get(log) === entry && (await relocation.step())
-      })
+    this.#relocations.set(log, relocation)
+    try {
+      for (let hasMore = true; hasMore; )
+        hasMore = await this.runExclusive(async () => {
+          if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping; repeat the command after its restart')
+          if (this.#relocations.get(log) !== relocation)
+            throw new PlatformError(ERROR_CODES.conflict, 'a later command has cancelled the relocation')
+          if (isDiskShort()) throw new PlatformError(ERROR_CODES.diskFull, 'there is too little disk space to relocate the messages')
+          return this.#logs.get(log) === entry && (await relocation.step())
+        })
+    } finally {
+      if (this.#relocations.get(log) === relocation) this.#relocations.delete(log)
+    }
   }
 
   /** If the read hits corruption, scrubs that position at once and records the blocked reader. */

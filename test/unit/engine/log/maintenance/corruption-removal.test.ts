@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import type { ShareSink } from '#contract/client/share-client'
+import { PrefixRelocation } from '../../../../../src/engine/log/maintenance/prefix-relocation.ts'
 import { corruptEntry, corruptRecordsOf, corruptReference } from '../../corrupt-records.ts'
 import { batchOf, EngineNode, recordsOf, STORED_LOGS, settled } from '../../engine-node.ts'
 
@@ -146,7 +147,7 @@ describe('removal of corrupt entries', () => {
     assert.deepEqual(await payloadsOf(await node.restart(), SEGMENT_LOG, '+'), ['a0', 'c0', 'a2', 'c2'])
   })
 
-  test('relocation stops at corruption that was not discarded, and then resumes', async () => {
+  test('relocation stops at corruption that was not discarded, can be cancelled, and then resumes', async (context) => {
     const node = await EngineNode.start({ tailBytes: 0 })
     const payloads = Array.from({ length: 50 }, (_, at) => String(at))
     for (const payload of payloads) {
@@ -155,6 +156,12 @@ describe('removal of corrupt entries', () => {
     }
     for (const position of [20, 40]) await corruptRecordsOf(node, SEGMENT_LOG, position)
     await assert.rejects(node.engine.removeCorrupt(SEGMENT_LOG, 40, 41, true), { code: ERROR_CODES.dataDamaged })
+    const cancelDuringStep = async (): Promise<boolean> => {
+      void node.engine.removeCorrupt(SEGMENT_LOG, 40, 41)
+      return true
+    }
+    context.mock.method(PrefixRelocation.prototype, 'step', cancelDuringStep, { times: 1 })
+    await assert.rejects(node.engine.removeCorrupt(SEGMENT_LOG, 40, 41, true), /cancelled the relocation/)
     assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 41, true), 1)
     // Relocated records no longer need their entries.
     for (const entry of [5, 30]) corruptEntry(node, SEGMENT_LOG, entry)
