@@ -176,3 +176,35 @@ test('a leader survives a corrupt entry that a new replica needs, and sends a sn
   await runUntilDone(cluster, leader.retain(1))
   await cluster.until(() => fourth.stripe.machine.end === 80, 'the fourth has caught up')
 })
+
+for (const mode of ['full', 'partial'])
+  test(`a ${mode} replica needs only one snapshot, although the log moves on while it is sent`, async (context) => {
+    const cluster = new StripeCluster('segment', 1)
+    for (const id of [1, 2, 3]) cluster.begin(id)
+    await write(cluster, 1, 20)
+    const leader = await cluster.led()
+    if (mode === 'partial') await order(cluster, mode)
+    const { machine } = leader.stripe
+    const take = machine.snapshot.bind(machine)
+    let finish: (() => void) | undefined
+    async function* slowly(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+      yield* chunks
+      if (finish === undefined)
+        await new Promise<void>((resolve) => {
+          finish = resolve
+        })
+    }
+    const snapshots = context.mock.method(machine, 'snapshot', async (to: number) => {
+      const snapshot = await take(to)
+      return { ...snapshot, chunks: slowly(snapshot.chunks) }
+    })
+    await runUntilDone(cluster, leader.retain(1))
+    const fourth = cluster.begin(4)
+    await runUntilDone(cluster, leader.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+    await cluster.until(() => finish !== undefined, 'the snapshot is on its way')
+    await write(cluster, 21, 80)
+    if (mode === 'full') await runUntilDone(cluster, leader.retain(1))
+    finish?.()
+    await cluster.until(() => fourth.stripe.machine.end === 200, 'the fourth has caught up')
+    assert.equal(snapshots.mock.callCount(), 1)
+  })
