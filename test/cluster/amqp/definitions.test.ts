@@ -128,3 +128,18 @@ test('an export recreates the topology on another node', async (context) => {
     (await queuesOf(of)).filter(({ name }) => !name.startsWith('amq.')).map((queue) => ({ ...queue, log: 0, group: 0, stats: 0 }))
   assert.deepEqual(await declared(copy), await declared(api))
 })
+
+test('an import stops when its caller disconnects', async () => {
+  const exchanges = Array.from({ length: 50_000 }, (_, at) => ({ vhost: 'large', name: `e${at}`, type: 'direct' }))
+  const missing = async (some: readonly object[]): Promise<boolean> =>
+    /"kind":"exchanges","new":1/.test(JSON.stringify(await api.ask('POST', '/amqp/definitions?dryRun=true', { exchanges: some })))
+  const authorization = `Bearer importer:${await api.createKey('importer', 'admin')}`
+  const caller = new AbortController()
+  const request = { method: 'POST', headers: { authorization, 'content-type': 'application/json' }, signal: caller.signal }
+  const importing = fetch(`http://127.0.0.1:${api.port}/api/v1/amqp/definitions`, { ...request, body: JSON.stringify({ exchanges }) })
+  await until(async () => JSON.stringify(await api.ask('GET', '/amqp/vhosts')).includes('large'))
+  caller.abort()
+  await assert.rejects(importing)
+  // Imports run one at a time, so the dry run sees where the first has ended.
+  assert.equal(await missing(exchanges.slice(-1)), true)
+})

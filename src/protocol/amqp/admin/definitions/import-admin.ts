@@ -51,9 +51,9 @@ export function importRoute(deps: AdminDeps): ApiRoute {
       risk: 'both',
       preview: 'handler',
     },
-    ({ query, body }) => {
+    ({ query, body, isAbandoned }) => {
       if (!deps.topology.vhosts.has(query.vhost)) checkField('query.vhost', () => validateVhost({ name: query.vhost }))
-      return importDefinitions(deps, body as Buffer, query)
+      return importDefinitions(deps, body as Buffer, { ...query, isAbandoned })
     },
   )
 }
@@ -61,13 +61,14 @@ export function importRoute(deps: AdminDeps): ApiRoute {
 export interface ImportOptions extends z.output<typeof QUERY> {
   /** Every entry goes to `vhost`, whichever it names, and the file's list of virtual hosts is ignored. */
   readonly isSingleVhost?: boolean
+  readonly isAbandoned?: () => boolean
 }
 
 export const importDefinitions = (deps: AdminDeps, bytes: Buffer, options: ImportOptions): Promise<z.input<typeof REPORT>> =>
   deps.imports.run(() => runImport(deps, bytes, options))
 
 async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions): Promise<z.input<typeof REPORT>> {
-  const report = new ImportReport()
+  const report = new ImportReport(options.isAbandoned)
   const given = await parseDefinitions(bytes, options.vhost, deps.share, report)
   const parsed = options.isSingleVhost ? movedTo(options.vhost, given) : given
   const file = options.skipUsers ? { ...parsed, users: [], permissions: [], topic_permissions: [] } : parsed
@@ -102,6 +103,7 @@ export async function planImport(deps: AdminDeps, file: Definitions, report: Imp
   await topology.validate()
   await users.validate()
   report.throwIfRefused()
+  report.throwIfAbandoned()
   const apply = async (allowAnonymous?: boolean): Promise<void> => {
     await vhosts.apply().catch(interrupted)
     await policies.apply(() => topology.apply()).catch(interrupted)

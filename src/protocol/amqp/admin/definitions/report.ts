@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Collects what an import would do, what it cannot carry over, and what prevents it.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { type FieldProblem, RequestProblem } from '#contract/http/route'
 import { AmqpError } from '../../codec/amqp-error.ts'
 
@@ -20,6 +22,11 @@ export class ImportReport {
   /** The subjects of the entries that were left out. */
   readonly skipped = new Set<string>()
   readonly #problems: FieldProblem[] = []
+  readonly #isAbandoned: () => boolean
+
+  constructor(isAbandoned = (): boolean => false) {
+    this.#isAbandoned = isAbandoned
+  }
 
   warn(subject: string, text: string): void {
     this.warnings.add(`${subject}: ${text}`)
@@ -44,6 +51,11 @@ export class ImportReport {
       if (!(error instanceof AmqpError)) throw error
       this.refuse(path, error.text)
     }
+  }
+
+  /** Cancels the import once nobody waits for its report. */
+  throwIfAbandoned(): void {
+    if (this.#isAbandoned()) throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the caller has disconnected')
   }
 
   throwIfRefused(): void {

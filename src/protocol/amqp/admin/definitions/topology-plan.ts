@@ -77,9 +77,16 @@ export class TopologyPlan {
 
   async apply(): Promise<void> {
     const { topology } = this.#deps
-    await inBatches(this.#exchanges.values(), (entry) => topology.declareExchange(exchangeOf(entry)))
-    await inBatches(this.#queues.values(), (entry) => topology.declareQueue(this.#queueOf(entry), undefined))
-    await inBatches(this.#bindings, (entry) => topology.bind(bindingOf(entry), undefined))
+    await this.#createAll(this.#exchanges.values(), (entry) => topology.declareExchange(exchangeOf(entry)))
+    await this.#createAll(this.#queues.values(), (entry) => topology.declareQueue(this.#queueOf(entry), undefined))
+    await this.#createAll(this.#bindings, (entry) => topology.bind(bindingOf(entry), undefined))
+  }
+
+  #createAll<T>(entries: Iterable<T>, create: (entry: T) => Promise<unknown>): Promise<void> {
+    return inBatches(entries, async (entry) => {
+      this.#report.throwIfAbandoned()
+      await create(entry)
+    })
   }
 
   async #validateAll<T>(kind: TopologyObject['kind'], entries: readonly T[], add: (entry: T) => void): Promise<void> {
