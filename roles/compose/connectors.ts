@@ -51,6 +51,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     storeAuthors: (filters) => router.storeAuthors(filters),
     connectionsOf: (protocol, clientId) => broker.directory.idsOf(protocol, clientId),
     scopes: broker.shared.scopes,
+    quota: broker.shared.quota,
     schemas: broker.catalog,
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   }

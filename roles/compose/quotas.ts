@@ -38,5 +38,6 @@ export function composeQuotas(config: Config, { ports, engine, tenants, nodes, c
       ? undefined
       : sizes.reduce((sum, bytes) => sum + bytes, 0) / Math.min(config.engine.defaultReplicas, sizes.length)
   }
-  return { exchange, logSizes, monitor: new QuotaMonitor(ports, { tenants, exchange, capacityBytes, defaultBytes }) }
+  const needsExactSizes = (tenant: TenantId): boolean => engine.needsExactSizes(tenant)
+  return { exchange, logSizes, monitor: new QuotaMonitor(ports, { tenants, exchange, capacityBytes, defaultBytes, needsExactSizes }) }
 }

@@ -25,6 +25,7 @@ export const ADDED_KEYS: readonly string[] = [
   'security.password_storage',
   'security.protect_kafka_topics',
   'tenant[].countAllBytes',
+  'tenant[].exactMaxBytes',
   'tenant[].keepUnread',
   'topic[].inherit',
   'topic[].orderBy',

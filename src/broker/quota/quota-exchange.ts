@@ -21,6 +21,7 @@ const SILENT_MS = 2_500
 export interface StorageUse {
   readonly bytesMax: number | undefined
   readonly dropsOldest: boolean
+  readonly hasExactSizes: boolean
   readonly usedBytes: number
 }
 
@@ -44,7 +45,7 @@ interface Message {
 type Queries = { readonly exchange: (message: Message) => Promise<Message> }
 
 interface Peer {
-  readonly reports: Map<TenantId, QuotaReport>
+  readonly reports: Map<TenantId, QuotaReport & { readonly receivedMs: number }>
   heardMs: number
 }
 
@@ -60,6 +61,7 @@ export class QuotaExchange implements Component {
   readonly #peers = new Map<number, Peer>()
   readonly #hurried = new Set<TenantId>()
   #logs: ReadonlyMap<TenantId, readonly LogSize[]> = new Map()
+  #measuredMs = Number.NEGATIVE_INFINITY
   #hurryTimer: Timer | undefined
   #hurriedMs = Number.NEGATIVE_INFINITY
   #isRunning = false
@@ -118,7 +120,7 @@ export class QuotaExchange implements Component {
 
   #round(): void {
     this.#follow()
-    this.#logs = this.#deps.logSizes()
+    this.#measureAll()
     for (const quota of this.#quotas.values()) quota.sample()
     const { self } = this.#deps.nodes
     const higher = [...this.#peers.keys()].filter((node) => node > self)
@@ -126,15 +128,20 @@ export class QuotaExchange implements Component {
     const storage = new Map<TenantId, StorageUse>()
     for (const id of this.#inUse()) {
       const use = this.#useOf(id)
-      const { storedBytes, onFull } = use.settings
       this.#quotas.get(id)?.update(use)
-      const dropsOldest = onFull === 'drop-oldest'
-      const usedBytes = dropsOldest
-        ? keptBytesOf(this.#logs.get(id) ?? [], use.reports)
-        : (this.#quotas.get(id)?.storage.usedBytes ?? use.stored.all)
-      storage.set(id, { bytesMax: storedBytes, dropsOldest, usedBytes })
+      storage.set(id, this.#storageOf(id, use))
     }
     if (storage.size > 0) this.#deps.setStorage(storage)
+  }
+
+  /** With "drop-oldest", the logs get what the metadata leaves of the quota. */
+  #storageOf(id: TenantId, { settings, reports, stored }: ClusterUse): StorageUse {
+    const { storedBytes, onFull, exactMaxBytes } = settings
+    const hasExactSizes = exactMaxBytes ?? this.#deps.tenants.numbered(id)?.hasCurrentDefaults ?? false
+    const metadataBytes = this.#quotas.get(id)?.storage.metadataBytes ?? 0
+    if (onFull !== 'drop-oldest') return { bytesMax: storedBytes, dropsOldest: false, hasExactSizes, usedBytes: stored.all + metadataBytes }
+    const bytesMax = storedBytes && Math.max(0, storedBytes - metadataBytes)
+    return { bytesMax, dropsOldest: true, hasExactSizes, usedBytes: keptBytesOf(this.#logs.get(id) ?? [], reports) }
   }
 
   #hurry(id: TenantId): void {
@@ -182,7 +189,7 @@ export class QuotaExchange implements Component {
     peer.heardMs = this.#ports.clock.monotonic()
     if (only === undefined) peer.reports.clear()
     for (const id of only ?? []) peer.reports.delete(id)
-    for (const [id, report] of reports) peer.reports.set(id, report)
+    for (const [id, report] of reports) peer.reports.set(id, { ...report, receivedMs: peer.heardMs })
     this.#update(only ?? reports.map(([id]) => id))
   }
 
@@ -191,7 +198,12 @@ export class QuotaExchange implements Component {
   }
 
   #measure(ids: readonly TenantId[]): void {
-    if (ids.some((id) => this.#settingsOf(id).storedBytes !== undefined)) this.#logs = this.#deps.logSizes()
+    if (ids.some((id) => this.#settingsOf(id).storedBytes !== undefined)) this.#measureAll()
+  }
+
+  #measureAll(): void {
+    this.#logs = this.#deps.logSizes()
+    this.#measuredMs = this.#ports.clock.monotonic()
   }
 
   /** A fenced process has lost its clients, so its share is free. One that is cut off does not learn of fencing, and keeps all. */
@@ -232,6 +244,7 @@ export class QuotaExchange implements Component {
       countsAllBytes,
       reports,
       silentCount,
+      measuredMs: Math.max(oldestMs, Math.min(this.#measuredMs, ...peers.flatMap((peer) => peer.reports.get(id)?.receivedMs ?? []))),
       stored: storedBytesOf([...reports, { logs: this.#logs.get(id) ?? [] }]),
     }
   }

@@ -10,6 +10,7 @@ import { ignoreFailure } from '#base/error'
 import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { TenantDirectory } from '#contract/client/tenant-directory'
+import type { TenantId } from '#contract/record/tenant'
 import { isUndercut, storageQuotaOf } from '#contract/topic/storage-quota'
 import type { QuotaExchange } from './quota-exchange.ts'
 import { storedBytesOf } from './quota-keys.ts'
@@ -26,6 +27,8 @@ export interface MonitorDeps {
   readonly exchange: Pick<QuotaExchange, 'quotas' | 'logs'>
   /** `engine.retention.max_bytes`. */
   readonly defaultBytes: () => number
+  /** Whether `exact_max_bytes` would free space in a tenant that is nearly full. */
+  readonly needsExactSizes: (tenant: TenantId) => boolean
   /** What the cluster can store with the default number of replicas. Undefined on a node that does not know. */
   readonly capacityBytes: () => Promise<number | undefined>
 }
@@ -92,7 +95,7 @@ export class QuotaMonitor implements Component {
   async stop(): Promise<void> {}
 
   warnings(): readonly string[] {
-    const { tenants, defaultBytes } = this.#deps
+    const { tenants, defaultBytes, needsExactSizes } = this.#deps
     const upgraded = [...tenants.all()].filter(({ state, hasCurrentDefaults }) => state !== 'deleting' && hasCurrentDefaults !== true)
     const undercut = upgraded.filter((tenant) => {
       const quota = tenant.settings.keepUnread === undefined ? storageQuotaOf(tenant) : undefined
@@ -102,8 +105,10 @@ export class QuotaMonitor implements Component {
       ({ settings }) =>
         settings.countAllBytes === undefined && (settings.storedBytes ?? settings.byteRate ?? settings.deliveryByteRate) !== undefined,
     )
+    const stuck = upgraded.filter(({ id, settings }) => settings.exactMaxBytes === undefined && needsExactSizes(id))
     return [
       ...this.#warnings,
+      ...undecided(stuck.length, "can stay full, because an independent topic's max_bytes deletes only whole files", 'exact_max_bytes'),
       ...undecided(undercut.length, 'can lose unread messages to engine.retention.max_bytes before reaching stored_bytes', 'keep_unread'),
       ...undecided(uncounted.length, 'can exceed byte quotas, as with retained or delayed messages and HTTP reads', 'count_all_bytes'),
     ]

@@ -18,6 +18,8 @@ export interface ClusterUse {
   readonly reports: readonly QuotaReport[]
   /** How many of them are outdated. */
   readonly silentCount: number
+  /** When the oldest part of `stored` was obtained. */
+  readonly measuredMs: number
   readonly stored: { readonly all: number; readonly queues: number }
 }
 
@@ -60,7 +62,7 @@ export class TenantQuota implements QuotaGuard {
     this.#clock = clock
     this.#hurry = hurry
     this.#cluster = cluster
-    this.storage = new StorageBudget(hurry)
+    this.storage = new StorageBudget(clock, hurry)
     this.rates = {
       connectRate: new SharedRate(clock, CONNECT_BURST_SECONDS),
       messageRate: new SharedRate(clock),
@@ -207,6 +209,7 @@ export class TenantQuota implements QuotaGuard {
       countsAll: cluster.countsAllBytes,
       logBytes: stored.all,
       queueBytes: stored.queues,
+      measuredMs: cluster.measuredMs,
       processCount: reports.length + 1,
     })
   }

@@ -38,10 +38,26 @@ export async function settingsEffects(
       kind: 'no-effect',
       message: `keep_unread has no effect unless tenant '${name}' has stored_bytes and on_full = "reject"`,
     })
+  effects.push(...switchEffects(name, tenant, after))
   const known = new Set(before?.connectorHosts)
   const hosts = after.connectorHosts?.filter((host) => !known.has(host)) ?? []
   if (hosts.length > 0) effects.push(...widening(`the connectors and links of tenant '${name}' may reach ${hosts.join(', ')}`))
   return effects
+}
+
+function switchEffects(name: string, tenant: Tenant | undefined, after: TenantSettings): readonly Effect[] {
+  if (after.storedBytes === undefined)
+    return after.exactMaxBytes === true
+      ? [{ kind: 'no-effect', message: `exact_max_bytes has no effect, because tenant '${name}' has no stored_bytes` }]
+      : []
+  if (tenant?.isUsed !== true) return []
+  const { settings: before, hasCurrentDefaults = false } = tenant
+  const lossIfEnabled = (key: 'exactMaxBytes' | 'countAllBytes', loss: string): readonly Effect[] =>
+    (after[key] ?? hasCurrentDefaults) && !(before[key] ?? hasCurrentDefaults) ? lossOf('data-loss', `in tenant '${name}', ${loss}`) : []
+  return [
+    ...lossIfEnabled('exactMaxBytes', 'independent topics lose what exceeds their max_bytes from 90 % of stored_bytes on'),
+    ...(after.onFull === 'drop-oldest' ? lossIfEnabled('countAllBytes', 'the newly counted bytes displace the oldest messages') : []),
+  ]
 }
 
 /** The effects of new [[tenant]] tables. A removed table changes nothing. */

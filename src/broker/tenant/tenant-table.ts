@@ -27,18 +27,24 @@ const deletedKey = (id: TenantId): string => `#${id}`
 const READ_MS_MAX = 5_000
 
 /** Release 0.2.0 cannot change settings that have a key unknown to it, so later keys are stored beside them. */
-type StoredTenant = Tenant & Pick<TenantSettings, 'keepUnread' | 'countAllBytes'>
+type StoredTenant = Tenant & Pick<TenantSettings, 'keepUnread' | 'countAllBytes' | 'exactMaxBytes'>
 type Entry = StoredTenant | TenantId
 
-const toStored = ({ settings: { keepUnread, countAllBytes, ...settings }, ...tenant }: Tenant): StoredTenant => ({
+const toStored = ({ settings: { keepUnread, countAllBytes, exactMaxBytes, ...settings }, ...tenant }: Tenant): StoredTenant => ({
   ...tenant,
   settings,
   keepUnread,
   countAllBytes,
+  exactMaxBytes,
 })
-const fromStored = ({ keepUnread, countAllBytes, ...tenant }: StoredTenant): Tenant => ({
+const fromStored = ({ keepUnread, countAllBytes, exactMaxBytes, ...tenant }: StoredTenant): Tenant => ({
   ...tenant,
-  settings: { ...tenant.settings, ...(keepUnread !== undefined && { keepUnread }), ...(countAllBytes !== undefined && { countAllBytes }) },
+  settings: {
+    ...tenant.settings,
+    ...(keepUnread !== undefined && { keepUnread }),
+    ...(countAllBytes !== undefined && { countAllBytes }),
+    ...(exactMaxBytes !== undefined && { exactMaxBytes }),
+  },
 })
 
 export const noSuchTenant = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)

@@ -30,8 +30,8 @@ const PARTIAL_BYTES_MAX = 2 * BATCH_BYTES_MAX
 
 /** The WebSocket, as a byte stream. */
 export interface Wire {
-  /** Applies the tenant's delivery rate. */
-  scope?(): Pick<MarkedScope, 'sent' | 'deliveryWaitMs'> | undefined
+  /** Counts the traffic. */
+  scope?(): Pick<MarkedScope, 'sent'> | undefined
   /** False signals backpressure. */
   write(bytes: Buffer): boolean
   /** Sends what was written, if the other side still reads. */
@@ -92,12 +92,11 @@ export class LinkConnection {
     this.#wire = wire
     const write = (bytes: Buffer): boolean => {
       this.#quietTicks = 0
+      // The route's sender has charged the messages to the tenant's delivery rate.
+      wire.scope?.()?.sent(0, bytes.length, 0)
       return wire.write(bytes)
     }
-    this.#outbox = new Outbox(clock, write, (bytes) => {
-      const scope = wire.scope?.()
-      return scope?.sent(0, bytes) === true ? scope.deliveryWaitMs : 0
-    })
+    this.#outbox = new Outbox(clock, write)
     this.#timer = clock.after(TICK_MS, () => this.#tick())
   }
 

@@ -19,7 +19,6 @@ export class Outbox {
   /** Bytes per second; 0 for no limit. */
   byteRate = 0
   readonly #clock: Clock
-  readonly #charge: (bytes: number) => number
   readonly #write: (bytes: Buffer) => boolean
   readonly #limit: RateLimit
   /** By descending priority, then by age. */
@@ -27,9 +26,8 @@ export class Outbox {
   #pause: Timer | undefined
   #isBlocked = false
 
-  /** `write` returns false for backpressure, which `drained` ends. `charge` accounts for bytes, and returns how long to pause. */
-  constructor(clock: Clock, write: (bytes: Buffer) => boolean, charge: (bytes: number) => number = () => 0) {
-    this.#charge = charge
+  /** `write` returns false for backpressure, which `drained` ends. */
+  constructor(clock: Clock, write: (bytes: Buffer) => boolean) {
     this.#clock = clock
     this.#write = write
     this.#limit = new RateLimit(clock)
@@ -68,7 +66,7 @@ export class Outbox {
 
   #send(bytes: Buffer): void {
     if (!this.#write(bytes)) this.#isBlocked = true
-    const waitMs = Math.max(this.#limit.take(bytes.length, this.byteRate), this.#charge(bytes.length))
+    const waitMs = this.#limit.take(bytes.length, this.byteRate)
     if (waitMs > 0)
       this.#pause ??= this.#clock.after(waitMs, () => {
         this.#pause = undefined

@@ -79,6 +79,7 @@ export interface ConnectorHost {
   /** Messages that match one of these filters are stored with their publisher's client id and user name. */
   storeAuthors(filters: readonly string[]): void
   readonly scopes: RunServices['scopes']
+  readonly quota?: RunServices['quota']
   readonly schemas: RunServices['schemas']
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
@@ -387,7 +388,7 @@ export class Connectors implements Component {
   }
 
   #supervisorDeps(): SupervisorDeps {
-    const { store, retained, liveness, properties, scopes } = this.#host
+    const { store, retained, liveness, properties, scopes, quota } = this.#host
     const cluster = (): string => this.#cluster
     const frame = {
       ...properties,
@@ -417,6 +418,7 @@ export class Connectors implements Component {
         counters: this.#counters,
         frame,
         scopes,
+        quota,
         schemas: this.#host.schemas,
         decompress: this.#host.decompress,
         connectionsOf: this.#host.connectionsOf,

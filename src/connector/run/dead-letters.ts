@@ -10,6 +10,7 @@
 import type { Counter } from '#base/port/metrics'
 import type { AppendOutcome, StorageType } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ORIGIN_PROPERTY } from '#contract/record/copy-origin'
 import { AUTHOR_ATTRIBUTES, encodeAuthor, type RecordAuthor } from '#contract/record/record-author'
@@ -33,35 +34,39 @@ export const DLQ_PROPERTY = Object.freeze({
 const REASON_CHARACTERS_MAX = 500
 const NOTHING = Buffer.alloc(0)
 
+export interface DeadLetterDeps {
+  readonly store: Pick<ShardStore, 'logOf' | 'append'>
+  /** Must be durable. */
+  readonly storage: StorageType
+  readonly frame: { readonly encode: (properties: MessageProperties) => Buffer }
+  readonly counters: { readonly deadLetters: Counter }
+  readonly quota?: QuotaGuard | undefined
+}
+
 export class DeadLetters {
   /** Dead letters stored since the connector started on this node. */
   count = 0
-  readonly #store: Pick<ShardStore, 'logOf' | 'append'>
-  readonly #storage: StorageType
+  readonly #deps: DeadLetterDeps
   readonly #topic: string
-  readonly #encode: (properties: MessageProperties) => Buffer
   readonly #status: ConnectorStatus
-  readonly #counter: Counter
+  #awaitsSpace = false
 
-  /** `storage` must be durable. */
-  constructor(
-    store: Pick<ShardStore, 'logOf' | 'append'>,
-    storage: StorageType,
-    connector: string,
-    encode: (properties: MessageProperties) => Buffer,
-    status: ConnectorStatus,
-    counter: Counter,
-  ) {
-    this.#counter = counter
-    this.#store = store
-    this.#storage = storage
+  constructor(deps: DeadLetterDeps, connector: string, status: ConnectorStatus) {
+    this.#deps = deps
     this.#topic = deadLetterTopic(connector)
-    this.#encode = encode
     this.#status = status
   }
 
   /** Resolves with true when the record is stored, with false when it has to be tried again. */
   async add(record: SinkRecord & { readonly original?: SinkRecord | undefined }, reason: string, destination?: string): Promise<boolean> {
+    const { quota, counters } = this.#deps
+    if (quota !== undefined && quota.storage.copySpace('log') <= 0) {
+      this.#awaitsSpace = true
+      this.#status.failed('retrying', `a dead letter cannot be stored: ${quota.refuse('storedBytes')}`)
+      return false
+    }
+    if (this.#awaitsSpace) this.#status.succeeded()
+    this.#awaitsSpace = false
     const { id, topic, timeMs, qos, retain } = record
     const { properties, payload } = record.original ?? record
     const isStored = await this.#append(payload, record.author, {
@@ -79,7 +84,7 @@ export class DeadLetters {
     })
     if (!isStored) return false
     this.count++
-    this.#counter.add(1)
+    counters.deadLetters.add(1)
     this.#status.refused(reason)
     return true
   }
@@ -95,15 +100,18 @@ export class DeadLetters {
   }
 
   async #append(payload: Buffer, author: RecordAuthor | undefined, properties: MessageProperties): Promise<boolean> {
+    const { store, storage, frame, quota } = this.#deps
     const builder = new RecordBatchBuilder()
     const place = builder.topic(this.#topic)
     const key = author && encodeAuthor(author)
     const attributes = 1 | ATTRIBUTE.headers | (key === undefined ? 0 : AUTHOR_ATTRIBUTES)
-    builder.append(place, attributes, PUBLISHER_NONE, 0, -1, this.#encode(properties), payload, 0, payload.length, 0, key)
+    builder.append(place, attributes, PUBLISHER_NONE, 0, -1, frame.encode(properties), payload, 0, payload.length, 0, key)
     const batch = builder.build()
+    const endCopy = quota?.storage.beginCopy(batch.bytes.length)
     const { kind } = await new Promise<AppendOutcome>((resolve) => {
-      this.#store.append(this.#store.logOf(this.#storage, this.#topic), batch, resolve)
+      store.append(store.logOf(storage, this.#topic), batch, resolve)
     })
+    endCopy?.()
     return kind === 'appended'
   }
 }

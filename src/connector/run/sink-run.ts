@@ -24,7 +24,7 @@ import type { SourceServices } from '../source/source.ts'
 import { openAdaptive } from './adaptive-sink.ts'
 import { ConnectorStatus, type LastError } from './connector-status.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
-import { DeadLetters } from './dead-letters.ts'
+import { type DeadLetterDeps, DeadLetters } from './dead-letters.ts'
 import { Delivery } from './delivery.ts'
 import { Lane } from './lane.ts'
 import { LogReader, type ReaderOwner, type ReadStore } from './log-reader.ts'
@@ -76,7 +76,7 @@ export interface RunServices {
     | 'onceGrown'
     | keyof ShardSequences
   >
-  readonly frame: RecordContext & { encode: ConstructorParameters<typeof DeadLetters>[3] }
+  readonly frame: RecordContext & DeadLetterDeps['frame']
   /** Where dead letters are stored. */
   readonly storage: StorageType
   readonly mayWrite: () => boolean
@@ -98,6 +98,7 @@ export interface RunServices {
   readonly bufferBytes: () => number
   readonly fileAppends: Semaphore
   readonly scopes: Readonly<Record<'http' | 'connector', SourceScope>>
+  readonly quota?: DeadLetterDeps['quota']
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
   readonly amqp?: AmqpGateway | undefined
@@ -130,7 +131,7 @@ export class SinkRun implements Run, ReaderOwner {
 
   /** `offsets`: where to resume in each log. */
   constructor(definition: SinkDefinition, offsets: Iterable<readonly [LogId, Position]>, services: RunServices) {
-    const { ports, logger, store, frame, storage, mayWrite } = services
+    const { ports, logger, store, frame, mayWrite } = services
     const { name, filters, rate, batch } = definition
     const { clock } = ports
     this.#definition = definition
@@ -158,7 +159,7 @@ export class SinkRun implements Run, ReaderOwner {
     this.#share = new LoopShare(clock)
     this.#schemaWaits = new RetryWaits(clock, ports.random.stream('connectors'))
     this.#status = new ConnectorStatus(name, clock, logger, sink.reach && 'starting', definition.redact)
-    this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#status, services.counters.deadLetters)
+    this.#deadLetters = new DeadLetters(services, name, this.#status)
     this.#delivery = new Delivery({
       clock,
       random: ports.random.stream('connectors'),

@@ -44,14 +44,14 @@ export class SourceRun implements Run {
   #backlog: number | undefined
 
   constructor(definition: SourceDefinition, identity: SourceIdentity, services: RunServices) {
-    const { ports, logger, store, storage, frame, counters, messageBytesMax } = services
+    const { ports, logger, frame, messageBytesMax } = services
     const { name, source, settings, filters } = definition
     const { clock, random, sources } = ports
     this.#definition = definition
     this.#identity = identity
     this.#services = services
     this.#status = new ConnectorStatus(name, clock, logger, 'starting', definition.redact)
-    this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#status, counters.deadLetters)
+    this.#deadLetters = new DeadLetters(services, name, this.#status)
     this.#waits = new RetryWaits(clock, random.stream('connectors'))
     this.#source = source.open(settings, filters, {
       name,
@@ -224,6 +224,8 @@ export class SourceRun implements Run {
       return this.#scope.submit({ topic, qos, qosFloor, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
     } catch (error) {
       if (!isPlatformError(error)) throw error
+      // A message that becomes a dead letter is stored too.
+      if (this.ingest === undefined && this.#services.quota !== undefined) this.#scope.charge(1, message.payload.length)
       if (receiver.refused !== undefined) receiver.refused(tag, error)
       else void this.#refuse(message, error).then((isSafe) => receiver.settled(tag, isSafe))
       return undefined

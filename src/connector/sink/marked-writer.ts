@@ -38,7 +38,9 @@ export class MarkedWriter {
   /** Resolves with the messages that are refused for good, or with the reason why the write must be repeated. */
   async store(messages: readonly OutgoingMessage[]): Promise<readonly Refusal[] | string> {
     const { scope } = this.#local
-    const refusal = messages.length === 0 ? undefined : scope.refusal()
+    // If only the retained messages were refused, the marks of the others would make the log drop their retry as a repeat.
+    const retains = messages.some(({ retain, payload }) => retain && payload.length > 0)
+    const refusal = messages.length === 0 ? undefined : (scope.refusal() ?? (retains ? scope.metadataRefusal() : undefined))
     if (refusal !== undefined) return refusal
     scope.charge(
       messages.length,

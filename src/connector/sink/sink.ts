@@ -122,6 +122,8 @@ export interface Sink {
 export interface MarkedScope {
   /** Why no message can be stored now, such as a disk alarm. */
   refusal(): string | undefined
+  /** Why no retained message can be stored now. */
+  metadataRefusal(): string | undefined
   /** Why a publisher must pause, or 'none'. */
   gate(): string
   resumed(): Promise<void>

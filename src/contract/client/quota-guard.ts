@@ -16,22 +16,24 @@ export interface Reservation {
   release(): void
 }
 
-/** A copy that the broker makes of a stored message: from a topic into a queue or stream, or of a dead letter for several queues. */
-export type CopyKind = 'queue' | 'stream' | 'dead-letter'
+/**
+ * The copies that the broker makes: of a published message or a dead letter for several queues, from a topic into a queue, or into a
+ * log, which is a stream or a connector's dead-letter topic.
+ */
+export type CopyKind = 'published' | 'dead-letter' | 'queue' | 'log'
 
 /** `stored_bytes`, for what is stored other than by a publish to a log. */
 export interface StorageGuard {
-  /** The most that the copies of one message may take. */
-  readonly copiedBytesMax: number
   /** Registers the cluster-wide size of something that is stored in the metadata. */
   countMetadata(read: () => number): void
   /** Whether a retained, delayed or half message may be stored. */
   admitsMetadata(): boolean
   /** Whether a will message or a subscription may be stored. A full tenant has a reserve for these. */
   admitsSessionState(bytes: number): boolean
-  admitsCopy(kind: CopyKind): boolean
-  /** Reports bytes that are being stored, and for which no publisher was charged. */
-  noteCopied(bytes: number): void
+  /** The bytes that such copies may take now. Not positive if there is no space. */
+  copySpace(kind: CopyKind): number
+  /** Counts bytes for which no publisher was charged. Call the result once they are stored or have failed. Undefined without a quota. */
+  beginCopy(bytes: number): (() => void) | undefined
 }
 
 export interface QuotaGuard {

@@ -31,6 +31,8 @@ export interface TenantSettings extends TenantQuotas {
   readonly keepUnread?: boolean | undefined
   /** Whether the byte quotas also cover the metadata, copies in queues, and reads over HTTP. */
   readonly countAllBytes?: boolean | undefined
+  /** Whether the size limits of independent topics act on single records near `storedBytes`. */
+  readonly exactMaxBytes?: boolean | undefined
   /** The hosts that the tenant's connectors may reach; none by default. */
   readonly connectorHosts?: readonly string[] | undefined
 }
@@ -42,7 +44,7 @@ export interface Tenant {
   /** Set by the first login or request. Until then, no node runs anything for the tenant. */
   readonly isUsed: boolean
   readonly createdAtMs: number
-  /** The default of `keepUnread` and `countAllBytes`. Absent for a tenant that release 0.2.0 created. */
+  /** The default of `keepUnread`, `countAllBytes` and `exactMaxBytes`. Absent for a tenant that release 0.2.0 created. */
   readonly hasCurrentDefaults?: boolean
   readonly settings: TenantSettings
 }

@@ -291,6 +291,10 @@ export class EngineService implements Component {
     this.#quotas.set(limits)
   }
 
+  needsExactSizes(tenant: TenantId): boolean {
+    return this.#quotas.needsExactSizes(tenant)
+  }
+
   /** Frees the settings of a tenant that has neither logs nor a view. */
   #forgetIfUnused(tenant: TenantId | undefined): void {
     if (tenant === undefined || this.#table.descriptionsOf(tenant).length > 0) return

@@ -29,7 +29,7 @@ interface DedicatedLimits extends Mutable<RetentionLimits> {
 
 export class RetentionPlan implements RetentionRound {
   /** Size limits then act on records instead of whole files, because a full tenant never finishes its current file (D-2894). */
-  isNearQuota = false
+  hasExactSizes = false
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   readonly #clock: TrimmingDeps['clock']
   readonly #trimming: ConsumedTrimming
@@ -70,6 +70,13 @@ export class RetentionPlan implements RetentionRound {
 
   get topics(): TopicLimits {
     return this.#topics
+  }
+
+  /** Whether an independent topic exceeds its size limit in a log that deletes whole files. */
+  get hasOversizedTopic(): boolean {
+    return [...this.#dedicated.values()].some(
+      ({ machine, maxBytes }) => machine.storage === 'segment' && maxBytes > 0 && (machine.stored?.writer.storedBytes ?? 0) > maxBytes,
+    )
   }
 
   setTopics(resolver: TopicResolver): void {
@@ -133,7 +140,7 @@ export class RetentionPlan implements RetentionRound {
     this.#dedicated.set(machine.log, limits)
     this.#resolve(limits)
     if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
-    const recordBytesMax = (): number => (this.isNearQuota ? limits.maxBytes : 0)
+    const recordBytesMax = (): number => (this.hasExactSizes ? limits.maxBytes : 0)
     const byRecord = {
       get maxAgeMs() {
         return limits.maxAgeMs

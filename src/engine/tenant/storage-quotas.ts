@@ -31,6 +31,8 @@ export interface TenantStorage {
   readonly bytesMax: number | undefined
   /** Whether the oldest records make way for new ones at the quota. */
   readonly dropsOldest: boolean
+  /** Whether the size limits of independent topics act on single records near the quota. */
+  readonly hasExactSizes?: boolean
   readonly usedBytes: number
 }
 
@@ -79,6 +81,13 @@ export class StorageQuotas {
     }, this.#ports.crash)
   }
 
+  /** Whether exact size limits would free space in a tenant that is about to refuse messages. */
+  needsExactSizes(tenant: TenantId): boolean {
+    const { retention } = this.#deps
+    const quota = this.#quotas.get(tenant)
+    return isNear(quota) && quota?.dropsOldest === false && retention.hasSettings(tenant) && retention.of(tenant).hasOversizedTopic
+  }
+
   forget(tenant: TenantId): void {
     this.#quotas.delete(tenant)
     this.#roundsAtMs.delete(tenant)
@@ -105,10 +114,10 @@ export class StorageQuotas {
   async #enforce(tenants: readonly TenantId[]): Promise<void> {
     const { table, cluster, maintenance, retention } = this.#deps
     for (const tenant of tenants) {
-      const { bytesMax, usedBytes = 0, dropsOldest } = this.#quotas.get(tenant) ?? {}
-      const isNearQuota = bytesMax !== undefined && usedBytes >= bytesMax * EARLY_ROUNDS.fromPart
-      if (retention.hasSettings(tenant)) retention.of(tenant).isNearQuota = isNearQuota
-      if (!isNearQuota) continue
+      const quota = this.#quotas.get(tenant)
+      const { dropsOldest, hasExactSizes = false } = quota ?? {}
+      if (retention.hasSettings(tenant)) retention.of(tenant).hasExactSizes = hasExactSizes && isNear(quota)
+      if (!isNear(quota)) continue
       advanceMarks(table.replicasOf(tenant), cluster())
       await this.#retainIfDue(tenant)
       if (dropsOldest) await maintenance.step(() => this.#dropExcess(tenant))
@@ -162,6 +171,9 @@ export class StorageQuotas {
     }
   }
 }
+
+const isNear = (quota: TenantStorage | undefined): boolean =>
+  quota?.bytesMax !== undefined && quota.usedBytes >= quota.bytesMax * EARLY_ROUNDS.fromPart
 
 /** The bytes that a tenant of this size may keep on this node. Undefined without a quota. */
 function allowanceOf({ bytesMax, usedBytes, sizes }: Quota, size: number): number | undefined {

@@ -6,4 +6,6 @@ import { runQuotaRules } from './quota-rules.ts'
 
 const SAMPLE = /large batch|closed connection|(mqtt|kafka) publish|MQTT delayed|HTTP page/
 
-test('quotas contain a tenant', { concurrency: 16 }, async (context) => runQuotaRules(context, await TenantFixture.start(context), SAMPLE))
+test('quotas contain a tenant', { concurrency: 16 }, async (context) =>
+  runQuotaRules(context, (settings) => TenantFixture.start(context, { settings }), SAMPLE),
+)

@@ -3,7 +3,10 @@
 import assert from 'node:assert/strict'
 import { MESSAGE_TYPE, timeOf } from '../../../src/protocol/rocketmq/wire.ts'
 import { until } from '../eventually.ts'
+import { configure } from '../kafka/share-setup.ts'
 import { WireProducer } from '../kafka/wire-producer.ts'
+import { WireShareConsumer } from '../kafka/wire-share-consumer.ts'
+import { basic, send } from '../tenants/http-caller.ts'
 import { AMQP, type Client, DRIVERS, type DriverNode, HOUR_MS, KAFKA, MQTT, type Reader, ROCKETMQ } from './drivers.ts'
 import { type Login, uniqueName } from './matrix-node.ts'
 import { FROM_EARLIEST, PERSISTENT } from './read-routes.ts'
@@ -13,6 +16,8 @@ export interface Tenant {
   readonly name: string
   readonly node: DriverNode
   readonly login: Login
+  readonly ports: { readonly management: number; readonly webSocket: number }
+  createNeighbour(): Promise<Tenant>
 }
 
 type PublishRate = 'message_rate' | 'byte_rate'
@@ -22,6 +27,8 @@ export interface WriteRoute {
   readonly rates?: readonly PublishRate[]
   /** "drop-oldest" cannot drop what the route stores. */
   readonly isPinned?: boolean
+  /** How many connections stay open. */
+  readonly connections?: number
   prepare?(tenant: Tenant): Promise<unknown>
   /** Fails an assertion if the broker refuses. */
   write(tenant: Tenant, value: string): Promise<unknown>
@@ -59,8 +66,16 @@ const get =
   ({ node }: Tenant) =>
     node.api.ask('GET', path)
 const createTopic = ({ node }: Tenant) => KAFKA.createTopic(node, NAME)
-const createQueue = ({ node }: Tenant) => node.api.ask('POST', '/amqp/queues', { name: NAME })
+export const createQueue = ({ node }: Tenant) => node.api.ask('POST', '/amqp/queues', { name: NAME })
 const enqueue = post(`/amqp/queues/${NAME}/messages`)
+const createStream = connected(AMQP, async ({ open }) => (await open()).assertQueue(NAME, { arguments: { 'x-queue-type': 'stream' } }))
+const sendToQueue = connected(AMQP, (client, value) => client.send('', NAME, value))
+
+async function manage({ ports, login }: Tenant, path: string, body: object): Promise<string> {
+  const { status, text } = await send(ports.management, basic(login.username, login.password), 'POST', `/api${path}`, body)
+  assert.equal(status, 200, text)
+  return text
+}
 
 export const WRITE_ROUTES: Readonly<Record<string, WriteRoute>> = {
   ...Object.fromEntries(
@@ -106,7 +121,14 @@ export const WRITE_ROUTES: Readonly<Record<string, WriteRoute>> = {
       assert.deepEqual([await producer.init(), await producer.send(value), await producer.end('commit')], [0, 0, 0])
     }),
   },
-  'AMQP queue': { isPinned: true, prepare: createQueue, write: connected(AMQP, (client, value) => client.send('', NAME, value)) },
+  'AMQP queue': { isPinned: true, prepare: createQueue, write: sendToQueue },
+  'AMQP stream': { prepare: createStream, write: sendToQueue },
+  'management API publish': {
+    isPinned: true,
+    prepare: createQueue,
+    write: (tenant, payload) =>
+      manage(tenant, '/exchanges/%2F/amq.default/publish', { routing_key: NAME, properties: {}, payload, payload_encoding: 'string' }),
+  },
   'AMQP delayed exchange': {
     isPinned: true,
     prepare: connected(AMQP, async ({ open }) =>
@@ -132,14 +154,37 @@ export const WRITE_ROUTES: Readonly<Record<string, WriteRoute>> = {
 
 const retain = post('/publish', () => ({ topic: NAME, qos: 1, retain: true }))
 const fillQueue = (tenant: Tenant, value: string) => createQueue(tenant).then(() => enqueue(tenant, value))
+const fillTopic = (tenant: Tenant, value: string) => createTopic(tenant).then(() => post(`/kafka/topics/${NAME}/messages`)(tenant, value))
 const firstOf = ({ values }: Reader): Promise<string> => until(() => values[0])
 
 export const READ_ROUTES: Readonly<Record<string, ReadRoute>> = {
   'MQTT retained message': { prepare: retain, read: connected(MQTT, (client) => client.subscribe(NAME).then(firstOf)) },
   'MQTT replay': { prepare: retain, read: connected(MQTT, (client) => client.subscribe(NAME, FROM_EARLIEST).then(firstOf)) },
   'Kafka fetch': {
-    prepare: (tenant, value) => createTopic(tenant).then(() => post(`/kafka/topics/${NAME}/messages`)(tenant, value)),
+    prepare: fillTopic,
     read: connected(KAFKA, (client) => client.subscribe(NAME).then(firstOf)),
+  },
+  'Kafka share fetch': {
+    prepare: fillTopic,
+    read: connected(KAFKA, async ({ wire }) => {
+      const group = uniqueName('group')
+      assert.equal(await configure(wire, group, { 'auto.offset.reset': 'earliest' }), 0)
+      const consumer = await new WireShareConsumer(wire, group, 'member').join([wire], [NAME])
+      return await until(async () => (await consumer.poll({ waitMsMax: 500 }))[0])
+    }),
+  },
+  'AMQP stream consumer': {
+    prepare: (tenant, value) => createStream(tenant).then(() => sendToQueue(tenant, value)),
+    read: connected(AMQP, async ({ open }) => {
+      const [channel, values] = [await open(), [] as string[]]
+      await channel.prefetch(1)
+      await channel.consume(NAME, (message) => values.push(String(message?.content)), { arguments: { 'x-stream-offset': 'first' } })
+      return await until(() => values[0])
+    }),
+  },
+  'management API get': {
+    prepare: fillQueue,
+    read: (tenant) => manage(tenant, `/queues/%2F/${NAME}/get`, { count: 1, ackmode: 'ack_requeue_true', encoding: 'auto' }),
   },
   'AMQP get': {
     prepare: fillQueue,

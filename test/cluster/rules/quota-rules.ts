@@ -6,9 +6,11 @@ import type { TestContext } from 'node:test'
 import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
 import { sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { eventually, until } from '../eventually.ts'
+import { freePort } from '../server-process.ts'
 import type { TenantFixture } from '../tenants/tenant-fixture.ts'
 import { AMQP, KAFKA, MQTT } from './drivers.ts'
 import { uniqueName } from './matrix-node.ts'
+import { CONNECTOR_READS, CONNECTOR_WRITES, connectorOf, setConnector, startLink } from './quota-connectors.ts'
 import { NAME, READ_ROUTES, type ReadRoute, type Tenant, WRITE_ROUTES, type WriteRoute } from './quota-routes.ts'
 
 const KIB = 1024
@@ -31,7 +33,8 @@ async function useOf({ name, node }: Tenant, key: string): Promise<Use> {
   return quotas.find((quota) => quota.name === key) ?? assert.fail(key)
 }
 
-const setQuotas = ({ name, node }: Tenant, settings: object) => node.api.ask('PUT', `/tenants/${name}`, { settings })
+const setQuotas = ({ name, node }: Pick<Tenant, 'name' | 'node'>, settings: object) =>
+  node.api.ask('PUT', `/tenants/${name}`, { settings: { connector_hosts: ['127.0.0.1'], ...settings } })
 
 /** The burst covers two steps, and each process may be one step ahead. */
 async function assertPaced(tenant: Tenant, key: keyof typeof RATES, step: () => Promise<unknown>): Promise<void> {
@@ -51,9 +54,13 @@ async function assertFills(tenant: Tenant, route: WriteRoute, onFull: string): P
     for (; !isRefused && bytes < 8 * MIB; bytes += LARGE.length) await eventually(() => isRefused || route.write(tenant, LARGE), POLL)
     assert.ok(isRefused, `${bytes} bytes were accepted`)
   }
-  await Promise.race([fill(), until(async () => (await useOf(tenant, 'stored_bytes')).refusals > before, POLL)])
+  const filling = fill()
+  await Promise.race([filling, until(async () => (await useOf(tenant, 'stored_bytes')).refusals > before, POLL)])
   isRefused = true
   assert.ok((await useOf(tenant, 'stored_bytes')).used > MIB / 2, 'the usage shows the bytes')
+  // A write that was paused ends once there is space.
+  await setQuotas(tenant, {})
+  await filling
 }
 
 async function checkWrites(tenant: Tenant, route: WriteRoute): Promise<void> {
@@ -61,7 +68,7 @@ async function checkWrites(tenant: Tenant, route: WriteRoute): Promise<void> {
   await eventually(() => route.write(tenant, SMALL))
   for (const key of route.rates ?? (['message_rate', 'byte_rate'] as const))
     await assertPaced(tenant, key, () => route.write(tenant, SMALL))
-  await eventually(async () => assert.equal((await useOf(tenant, 'connections')).used, 0), POLL)
+  await eventually(async () => assert.equal((await useOf(tenant, 'connections')).used, route.connections ?? 0), POLL)
   if (route.isPinned === true) await assertFills(tenant, route, 'drop-oldest')
   await assertFills(tenant, route, 'reject')
 }
@@ -73,25 +80,26 @@ async function checkReads(tenant: Tenant, route: ReadRoute): Promise<void> {
   await assertPaced(tenant, 'delivery_byte_rate', read)
 }
 
-/** Stores 12 messages, of which the broker owes 16 queues a copy each: eleven times the quota. All arrive once the queues are read. */
+/** Stores 64 messages, of which the broker owes 16 queues a copy each: four times the quota. All arrive once the queues are read. */
 async function checkCopies(tenant: Tenant, exchange: 'amq.topic' | 'amq.fanout'): Promise<void> {
   const [amqp, mqtt] = [await AMQP.connect(tenant.node, tenant.login), await MQTT.connect(tenant.node, tenant.login)]
   const [channel, queues] = [await amqp.open(), Array.from({ length: 16 }, (_, at) => `copy${at}`)]
   await channel.assertQueue(NAME, { deadLetterExchange: exchange })
   for (const queue of queues) await channel.assertQueue(queue).then(() => channel.bindQueue(queue, exchange, NAME))
   await setQuotas(tenant, { stored_bytes: '1MiB' })
-  let expected = 12 * queues.length
+  const payload = SMALL.repeat(2)
+  let expected = 64 * queues.length
   if (exchange === 'amq.fanout') {
     await assert.rejects(amqp.send(exchange, NAME, LARGE.repeat(2)), /copies of the message for 16 queues exceed/)
-    for (let count = 0; count < 12; count++) await amqp.send('', NAME, LARGE)
+    for (let count = 0; count < 64; count++) await amqp.send('', NAME, payload)
     await channel.consume(NAME, (message) => message && channel.reject(message, false))
   } else {
-    for (let messageId = 1; messageId <= 12; messageId++)
-      mqtt.raw.send({ cmd: 'publish', messageId, topic: NAME, payload: LARGE, qos: 1, dup: false, retain: false })
-    for (let count = 0; count < 12; count++) if (((await mqtt.raw.next('puback')).reasonCode ?? 0) >= 0x80) expected -= queues.length
+    for (let messageId = 1; messageId <= 64; messageId++)
+      mqtt.raw.send({ cmd: 'publish', messageId, topic: NAME, payload, qos: 1, dup: false, retain: false })
+    for (let count = 0; count < 64; count++) if (((await mqtt.raw.next('puback')).reasonCode ?? 0) >= 0x80) expected -= queues.length
   }
   const { used } = await until(() => useOf(tenant, 'stored_bytes').then((use) => use.refusals > 0 && use.used > MIB && use), POLL)
-  assert.ok(used < 8 * MIB, `${used} bytes are stored`)
+  assert.ok(used < 1.4 * MIB, `${used} bytes are stored`)
   let received = 0
   for (const queue of queues) await channel.consume(queue, () => received++, { noAck: true })
   await until(() => received === expected, { what: () => `${received} of ${expected} copies` })
@@ -100,6 +108,33 @@ async function checkCopies(tenant: Tenant, exchange: 'amq.topic' | 'amq.fanout')
 const OTHER_RULES: Readonly<Record<string, (tenant: Tenant) => Promise<void>>> = {
   'copies for bindings wait for space': (tenant) => checkCopies(tenant, 'amq.topic'),
   'copies of dead letters wait for space': (tenant) => checkCopies(tenant, 'amq.fanout'),
+
+  async "connectors' dead letters wait for space"(tenant) {
+    const [client, names] = [await MQTT.connect(tenant.node, tenant.login), ['b', 'c', 'd', 'e']]
+    for (let count = 0; count < 12; count++) await client.publish(NAME, LARGE)
+    await setQuotas(tenant, { stored_bytes: '1MiB' })
+    for (const name of names)
+      await setConnector(tenant, { type: 'republish', filter: NAME, start: 'earliest', topic: 'out/${payload.absent}' }, name)
+    await until(async () => (await connectorOf(tenant, 'e')).state === 'retrying', POLL)
+    assert.ok((await useOf(tenant, 'stored_bytes')).used < 1.6 * MIB)
+    await setQuotas(tenant, {})
+    for (const name of names) await until(async () => (await connectorOf(tenant, name)).deadLetters === 12, POLL)
+  },
+
+  async 'pinned messages displace the oldest ones, and a link loses no retained message meanwhile'(tenant) {
+    const [client, edge] = [await MQTT.connect(tenant.node, tenant.login), await tenant.createNeighbour()]
+    for (const topic of [NAME, `$delayed/3600/${NAME}`]) for (let count = 0; count < 18; count++) await client.publish(topic, LARGE)
+    await setQuotas(tenant, { stored_bytes: '1MiB', on_full: 'drop-oldest' })
+    await eventually(async () => assert.equal(Math.floor((await useOf(tenant, 'stored_bytes')).used / LARGE.length), 18), POLL)
+    const [{ values }, { raw }] = [await client.subscribe('in/#'), await MQTT.connect(edge.node, edge.login)]
+    await startLink(edge, tenant, 'up', { batch_time: '1s' })
+    for (const [at, payload] of ['retained', 'plain'].entries())
+      raw.send({ cmd: 'publish', messageId: at + 1, topic: 'in/a', payload, qos: 1, dup: false, retain: at === 0 })
+    await until(async () => (await useOf(tenant, 'stored_bytes')).refusals > 0, POLL)
+    await setQuotas(tenant, {})
+    await until(() => values.includes('plain'))
+    assert.deepEqual(values, ['retained', 'plain'])
+  },
 
   async 'a large batch delays only its own producer'(tenant) {
     const { node, login } = tenant
@@ -153,24 +188,35 @@ const OTHER_RULES: Readonly<Record<string, (tenant: Tenant) => Promise<void>>> =
   },
 }
 
-/** Runs the rows whose titles match, as concurrently as `context` allows. */
-export async function runQuotaRules(context: TestContext, fixture: TenantFixture, titles = /./): Promise<void> {
-  const run = (title: string, check: (tenant: Tenant) => Promise<void>): Promise<void> =>
-    !titles.test(title)
-      ? Promise.resolve()
-      : context.test(title, async () => {
-          const name = uniqueName('tenant')
-          const [outside, inside] = [fixture.at(), fixture.at(1, name)]
-          const api: typeof inside.api = {
-            ask: (method, path, body) => (path.startsWith('/tenants') ? outside : inside).api.ask(method, path, body),
-          }
-          await eventually(() => api.ask('PUT', `/tenants/${name}`, { settings: {} }))
-          await eventually(() => api.ask('GET', '/users'))
-          await check({ name, node: { ...inside, api }, login: await fixture.createUser(name, 'ann') })
-        })
+/** Runs the rows whose titles match, as concurrently as `context` allows. `start` gets the settings that its broker needs. */
+export async function runQuotaRules(
+  context: TestContext,
+  start: (settings: readonly string[]) => Promise<TenantFixture>,
+  titles = /./,
+): Promise<void> {
+  const ports = { management: await freePort(), webSocket: await freePort() }
+  const fixture = await start([`amqp.management_port=${ports.management}`, `mqtt.ws_port=${ports.webSocket}`])
+  const createTenant = async (): Promise<Tenant> => {
+    const name = uniqueName('tenant')
+    const [outside, inside] = [fixture.at(), fixture.at(1, name)]
+    const api: typeof inside.api = {
+      ask: (method, path, body) => (path.startsWith('/tenants') ? outside : inside).api.ask(method, path, body),
+    }
+    const node = { ...inside, api }
+    await eventually(() => setQuotas({ name, node }, {}))
+    await eventually(() => api.ask('GET', '/users'))
+    return { name, node, ports, login: await fixture.createUser(name, 'ann', { link: true }), createNeighbour: createTenant }
+  }
+  const run = async (title: string, check: (tenant: Tenant) => Promise<void>): Promise<void> => {
+    if (titles.test(title)) await context.test(title, async () => check(await createTenant()))
+  }
   await Promise.all([
     ...Object.entries(OTHER_RULES).map(([title, check]) => run(title, check)),
-    ...Object.entries(WRITE_ROUTES).map(([title, route]) => run(`writes: ${title}`, (tenant) => checkWrites(tenant, route))),
-    ...Object.entries(READ_ROUTES).map(([title, route]) => run(`reads: ${title}`, (tenant) => checkReads(tenant, route))),
+    ...Object.entries({ ...WRITE_ROUTES, ...CONNECTOR_WRITES }).map(([title, route]) =>
+      run(`writes: ${title}`, (tenant) => checkWrites(tenant, route)),
+    ),
+    ...Object.entries({ ...READ_ROUTES, ...CONNECTOR_READS }).map(([title, route]) =>
+      run(`reads: ${title}`, (tenant) => checkReads(tenant, route)),
+    ),
   ])
 }

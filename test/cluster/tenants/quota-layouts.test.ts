@@ -6,14 +6,14 @@ import { freePortsFrom } from '../server-process.ts'
 import { TenantFixture } from './tenant-fixture.ts'
 
 test('quotas contain a tenant on one node', { concurrency: 16 }, async (context) => {
-  await runQuotaRules(context, await TenantFixture.start(context))
+  await runQuotaRules(context, (settings) => TenantFixture.start(context, { settings }))
 })
 
 test('quotas contain a tenant with workers', { concurrency: 16 }, async (context) => {
-  const settings = ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`]
-  await runQuotaRules(context, await TenantFixture.start(context, { settings }))
+  const workers = ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`]
+  await runQuotaRules(context, (settings) => TenantFixture.start(context, { settings: [...settings, ...workers] }))
 })
 
 test('quotas contain a tenant with split roles', { concurrency: 16 }, async (context) => {
-  await runQuotaRules(context, await TenantFixture.startSplit(context))
+  await runQuotaRules(context, (settings) => TenantFixture.startSplit(context, settings))
 })

@@ -59,11 +59,11 @@ export class TenantFixture {
     return new TenantFixture(scope, listeners, started)
   }
 
-  /** One process for each role. The fixture's only node is the broker. */
-  static async startSplit(scope: TestScope): Promise<TenantFixture> {
+  /** One process for each role. The fixture's only node is the broker, which gets `settings`. */
+  static async startSplit(scope: TestScope, settings: readonly string[] = []): Promise<TenantFixture> {
     const listeners = await chooseListeners()
     const cluster = await MetaCluster.startLayout(scope, { founders: ['meta'], joiners: ['engine'] }, { settings: SETTINGS })
-    const broker = await cluster.spawnBroker('broker', { settings: [...SETTINGS, ...listenerSettings(listeners)] })
+    const broker = await cluster.spawnBroker('broker', { settings: [...SETTINGS, ...settings, ...listenerSettings(listeners)] })
     await broker.untilReady()
     return new TenantFixture(scope, [listeners], broker)
   }

@@ -252,3 +252,23 @@ it("the load probe sees a tenant's stripes", async () => {
   ])
   assert.deepEqual(measured, [true, 1])
 })
+
+it("near the quota, an independent topic's max_bytes removes single records only with exact sizes", async () => {
+  const cluster = await TenantCluster.start('a standalone node')
+  await cluster.as(HOG, cluster.host, (view) => view.setTopics(resolverOf([{ filter: 't', model: 'independent', maxBytes: 4 * KIB }])))
+  for (const index of range(0, 10)) {
+    await cluster.as(HOG, cluster.client, (view) =>
+      write(view, view.logOf('segment', 't', 'independent'), [{ topic: 't', payload: payloadOf(index) }]),
+    )
+    await cluster.world.runFor(300)
+  }
+  const outcome = async (bytesMax: number, hasExactSizes: boolean) => {
+    const stop = report(cluster, { [HOG]: { bytesMax, dropsOldest: false, hasExactSizes } })
+    await cluster.world.runFor(15_000)
+    stop()
+    return [(await numbersIn(cluster, HOG)).length, await cluster.on(cluster.host, (engine) => engine.needsExactSizes(HOG))]
+  }
+  assert.deepEqual(await outcome(20 * KIB, true), [10, false])
+  assert.deepEqual(await outcome(10 * KIB, false), [10, true])
+  assert.deepEqual(await outcome(10 * KIB, true), [3, false])
+})

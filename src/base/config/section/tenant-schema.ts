@@ -55,6 +55,12 @@ export const TENANTS = tables(
         text: 'The byte quotas also cover retained, delayed, half and will messages, subscriptions, copies in queues, and reads over HTTP. Default: true, but false for a tenant created by 0.2.0.',
       }),
     ),
+    exactMaxBytes: optional(
+      boolean({
+        example: true,
+        text: 'From 90 % of stored_bytes, the size limit of an independent topic deletes single messages instead of whole files. Default: true, but false for a tenant created by 0.2.0.',
+      }),
+    ),
     connectorHosts: optional(
       texts({
         example: ['db.acme.example', '10.1.0.0/16'],

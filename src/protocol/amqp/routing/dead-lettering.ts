@@ -29,7 +29,7 @@ import { DESTINATIONS_LANE, isOversizedLane, laneOf, oversizedLaneOf, uidOfLane 
 import { type Copy, DeadLetterSender } from './dead-letter-sender.ts'
 import { type DeadMessage, type DeathReason, recordDeath } from './death-history.ts'
 import type { Target } from './destination.ts'
-import type { Router } from './router.ts'
+import { copiedBytesOf, type Router } from './router.ts'
 
 /** Forwarding waits for the copies in flight once they reach either limit. */
 const WINDOW_BYTES = 8 * 1024 * 1024
@@ -57,13 +57,14 @@ interface Route {
 
 interface RoutedLetter extends Route {
   readonly letter: DeadLetter
+  readonly endCopy: (() => void) | undefined
 }
 
 export class DeadLettering implements Component, QueueOwner {
   readonly name = 'amqp dead-lettering'
   #routesVersion = 0
-  /** Whether letters were held because the tenant had no space for their copies. */
-  #awaitsSpace = false
+  /** The least space that the copies of a held letter need. */
+  #awaitedBytes: number | undefined
   readonly #context: AmqpContext
   readonly #topology: Topology
   readonly #router: Router
@@ -88,15 +89,15 @@ export class DeadLettering implements Component, QueueOwner {
 
   /** Also changes when the letters that were held for lack of space can be routed. */
   get routesVersion(): number {
-    if (this.#awaitsSpace && this.#hasSpace) {
-      this.#awaitsSpace = false
+    if (this.#awaitedBytes !== undefined && this.#awaitedBytes <= this.#space) {
+      this.#awaitedBytes = undefined
       this.#routesVersion++
     }
     return this.#routesVersion
   }
 
-  get #hasSpace(): boolean {
-    return this.#context.shared.quota?.storage.admitsCopy('dead-letter') !== false
+  get #space(): number {
+    return this.#context.shared.quota?.storage.copySpace('dead-letter') ?? Number.POSITIVE_INFINITY
   }
 
   /** Must start after the topology is loaded. */
@@ -135,9 +136,9 @@ export class DeadLettering implements Component, QueueOwner {
         results.push({ letter, lanes: route.isKept ? [UNROUTABLE] : [], isCopy: false })
         isBehindUnroutable ||= route.isKept
       } else if (!isBehindUnroutable) {
-        window.push({ letter, ...route })
+        const copiedBytes = copiedBytesOf(route.targets, route.message)
+        window.push({ letter, ...route, endCopy: copiedBytes > 0 ? this.#context.shared.quota?.storage.beginCopy(copiedBytes) : undefined })
         const bytes = letter.headers.length + letter.payload.length
-        this.#context.shared.quota?.storage.noteCopied((route.targets.length - 1) * bytes)
         load += route.targets.length * Math.max(bytes / WINDOW_BYTES, 1 / WINDOW_COPIES)
       }
       if (load < 1) continue
@@ -195,7 +196,9 @@ export class DeadLettering implements Component, QueueOwner {
         else copies.push({ target, message, origin: letter.origin })
       return { letter, lanes, copies }
     })
-    const outcomes = await this.#sender.send(plans.flatMap(({ copies }) => copies))
+    const outcomes = await this.#sender.send(plans.flatMap(({ copies }) => copies)).finally(() => {
+      for (const { endCopy } of window) endCopy?.()
+    })
     return plans.map(({ letter, lanes, copies }) => {
       for (const copy of copies) if (this.#mustHold(source, copy.target, outcomes.get(copy))) lanes.add(laneOf(copy.target))
       const isTargetless = lanes.size === 0 && copies.every((copy) => outcomes.get(copy) === 'deleted')
@@ -209,7 +212,7 @@ export class DeadLettering implements Component, QueueOwner {
     const retries: Promise<Forwarded>[] = []
     for (const letter of letters) {
       await this.#share.enter()
-      const { message, targets } = this.#routeLetter(source, letter)
+      const { message, targets } = this.#route(source, decodeMessage(letter.headers, letter.payload), letter.reason)
       const copies = targets.filter(({ kind }) => kind !== 'queue').map((target) => ({ target, message, origin: letter.origin }))
       const toResult = (outcomes: ReadonlyMap<Copy, EnqueueOutcome>): Forwarded => {
         const isHeld = copies.some((copy) => this.#mustHold(source, copy.target, outcomes.get(copy)))
@@ -249,7 +252,7 @@ export class DeadLettering implements Component, QueueOwner {
   async #forwardRefused(queue: Queue, original: AmqpMessage, sender: EnqueueListener): Promise<EnqueueOutcome> {
     const refusers = this.#refusers.get(sender) ?? new Set()
     if (refusers.has(queue)) return 'full'
-    const { message, targets, problem } = this.#route(queue, original, 'overflow')
+    const { message, targets, problem } = this.#withinQuota(queue, this.#route(queue, original, 'overflow'))
     if (targets.length === 0) return problem === 'limit' ? 'failed' : 'full'
     return await new Promise((resolve) => {
       const listener: EnqueueListener = { onEnqueued: (_tag, outcome) => resolve(outcome) }
@@ -260,9 +263,17 @@ export class DeadLettering implements Component, QueueOwner {
 
   /** `isKept` says whether a letter without targets is held or dropped. */
   #routeLetter(source: Queue, { headers, payload, reason }: DeadLetter): Route & { readonly isKept: boolean } {
-    const route = this.#route(source, decodeMessage(headers, payload), reason)
+    const route = this.#withinQuota(source, this.#route(source, decodeMessage(headers, payload), reason))
     const isKept = route.problem === 'limit' || (route.problem === 'unroutable' && this.#keepsUnroutable(source, route.message.routingKey))
     return { ...route, isKept }
+  }
+
+  #withinQuota(source: Queue, route: Route): Route {
+    const bytes = copiedBytesOf(route.targets, route.message)
+    if (bytes === 0 || bytes <= this.#space) return route
+    this.#awaitedBytes = Math.min(bytes, this.#awaitedBytes ?? bytes)
+    this.#warn(source, `holding dead letters for several queues: ${this.#context.shared.quota?.refuse('storedBytes')}`)
+    return { ...route, targets: [], problem: 'limit' }
   }
 
   #route(source: Queue, original: AmqpMessage, reason: DeathReason): Route {
@@ -276,11 +287,6 @@ export class DeadLettering implements Component, QueueOwner {
       const all = exchange === undefined ? [] : this.#router.routeDeferred(exchange, message)
       const targets = all.filter((target) => target.kind !== 'queue' || !cycleQueues.has(target.name))
       if (targets.length < all.length) this.#warn(source, 'dropping dead letters that would return to a queue without having been rejected')
-      if (targets.length > 1 && !this.#hasSpace) {
-        this.#awaitsSpace = true
-        this.#warn(source, `holding dead letters for several queues: ${this.#context.shared.quota?.refuse('storedBytes')}`)
-        return { message, targets: [], problem: 'limit' }
-      }
       return { message, targets, problem: all.length === 0 ? 'unroutable' : undefined }
     } catch (error) {
       if (!(error instanceof AmqpError)) throw error

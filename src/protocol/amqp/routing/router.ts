@@ -56,7 +56,7 @@ export class Router {
     if (exchange.isInternal)
       throw new AmqpError('ACCESS_REFUSED', `cannot publish to internal ${describeResource('exchange', vhost, exchange.name)}`)
     const targets = this.routeTo(exchange, message, gate)
-    if (this.#quota === undefined || (targets.length - 1) * sizeOf(message) <= this.#quota.storage.copiedBytesMax) return targets
+    if (this.#quota === undefined || copiedBytesOf(targets, message) <= this.#quota.storage.copySpace('published')) return targets
     throw new AmqpError('PRECONDITION_FAILED', `copies of the message for ${targets.length} queues exceed the tenant's quota stored_bytes`)
   }
 
@@ -107,8 +107,8 @@ export class Router {
       origin,
       isDeadLetter: message.isDeadLetter,
     }
-    if (targets.length > 1) this.#quota?.storage.noteCopied((targets.length - 1) * sizeOf(message))
     const delivery = new Delivery(this.#topology, this.#extensions, targets, listener, tag)
+    if (targets.length > 1) delivery.endCopy = this.#quota?.storage.beginCopy(copiedBytesOf(targets, message))
     if (targets.some(deadLettersRefused)) delivery.message = decodeMessage(record.headers, Buffer.from(message.body))
     for (let index = 0; index < targets.length; index++) {
       const target = targets[index] as Target
@@ -121,13 +121,19 @@ export class Router {
   /** `deliver` for a message that stays in its topic's log. It fails, and so is retried from there, while the tenant has no space. */
   forward(target: Target, message: AmqpMessage, listener: EnqueueListener, origin: Origin): void {
     const storage = this.#quota?.storage
-    if (storage?.admitsCopy(target.kind === 'queue' && target.type === 'stream' ? 'stream' : 'queue') === false) {
+    if (storage !== undefined && storage.copySpace(target.kind === 'queue' && target.type !== 'stream' ? 'queue' : 'log') <= 0) {
       this.#quota?.refuse('storedBytes')
       listener.onEnqueued(0, 'failed')
       return
     }
-    storage?.noteCopied(sizeOf(message))
-    this.deliver([target], message, listener, 0, origin)
+    const endCopy = storage?.beginCopy(sizeOf(message))
+    const counted: EnqueueListener | undefined = endCopy && {
+      onEnqueued(tag, outcome) {
+        endCopy()
+        listener.onEnqueued(tag, outcome)
+      },
+    }
+    this.deliver([target], message, counted ?? listener, 0, origin)
   }
 
   #followNames(vhost: string, message: AmqpMessage, reached: Set<Exchange | Target>): void {
@@ -179,12 +185,17 @@ export class Router {
 
 const sizeOf = ({ body, properties }: AmqpMessage): number => body.length + properties.length
 
+/** The size of the copies beyond the first. */
+export const copiedBytesOf = ({ length }: readonly Target[], message: AmqpMessage): number => Math.max(0, length - 1) * sizeOf(message)
+
 const deadLettersRefused = (target: Target): boolean => target.kind === 'queue' && target.deadLetter?.includesRefused === true
 
 /** Combines the outcomes of one message, whose tags are indexes of `targets`. */
 class Delivery implements EnqueueListener {
   /** A copy, kept only if a target dead-letters the messages that it refuses. */
   message: AmqpMessage | undefined = undefined
+  /** Tells the tenant's quota that the additional copies are no longer in flight. */
+  endCopy: (() => void) | undefined = undefined
   readonly #topology: Topology
   readonly #extensions: RouterExtensions
   readonly #targets: readonly Target[]
@@ -223,6 +234,8 @@ class Delivery implements EnqueueListener {
 
   #complete(outcome: EnqueueOutcome): void {
     if (PRECEDENCE[outcome] > PRECEDENCE[this.#outcome]) this.#outcome = outcome
-    if (--this.#pending === 0) this.#listener.onEnqueued(this.#tag, this.#outcome)
+    if (--this.#pending !== 0) return
+    this.endCopy?.()
+    this.#listener.onEnqueued(this.#tag, this.#outcome)
   }
 }

@@ -82,6 +82,11 @@ function assertNear(actual: readonly number[], expected: readonly number[]): voi
   assert.ok(isNear, `${actual} instead of ${expected}`)
 }
 
+function monitorOf(clock: HandClock, tenants: TenantDirectory, needsExactSizes: () => boolean): QuotaMonitor {
+  const deps = { tenants, exchange: { quotas: new Map(), logs: new Map() }, defaultBytes: () => 0, capacityBytes: async () => undefined }
+  return new QuotaMonitor({ clock, crash: assert.fail, metrics: new SimMetrics() }, { ...deps, needsExactSizes })
+}
+
 const connectAll = (quota: TenantQuota, count: number): number =>
   Array.from({ length: count }, () => quota.connect(false)).filter((refusal) => refusal === undefined).length
 
@@ -159,7 +164,7 @@ test('stored bytes count each log once, and drop-oldest refuses only for queues'
   const fullness = () => quotas.map(({ storage: { isFull, isPinnedFull } }) => `${isFull} ${isPinnedFull}`)
   state.logs = [[[1, 600, false]], [[1, 590, false]], [[2, 300, true]]]
   await pass(2100)
-  assert.deepEqual(storage[0], { bytesMax: 1000, dropsOldest: false, usedBytes: 900 })
+  assert.deepEqual(storage[0], { bytesMax: 1000, dropsOldest: false, hasExactSizes: false, usedBytes: 900 })
   assert.deepEqual(fullness(), Array(3).fill('false false'))
   state.logs[2] = [[2, 400, true]]
   await pass(2100)
@@ -175,7 +180,7 @@ test('nodes exchange one request per pair and second, and none for quotas that e
   const { state, pass, set, storage } = await cluster({ queues: 5 })
   await pass(5000)
   assert.equal(state.calls, 0)
-  assert.deepEqual(storage[1], { bytesMax: undefined, dropsOldest: false, usedBytes: 0 })
+  assert.deepEqual(storage[1], { bytesMax: undefined, dropsOldest: false, hasExactSizes: false, usedBytes: 0 })
   set({ connections: 5 })
   await pass(500)
   state.calls = 0
@@ -209,8 +214,7 @@ test('a replica that has yet to drop its excess makes no other node drop', async
 
 test('a tenant of 0.2.0 gets a warning instead of refusals for its metadata, until the key is set', async () => {
   const { clock, tenants, quotas, set } = await cluster({ storedBytes: 1000 })
-  const deps = { tenants, exchange: { quotas: new Map(), logs: new Map() }, defaultBytes: () => 0, capacityBytes: async () => undefined }
-  const monitor = new QuotaMonitor({ clock, crash: assert.fail, metrics: new SimMetrics() }, deps)
+  const monitor = monitorOf(clock, tenants, () => false)
   const { storage } = quotas[0]
   storage.countMetadata(() => 1000)
   assert.equal(storage.admitsMetadata(), true)
@@ -229,4 +233,56 @@ test('a bounded number of closed connections drain without counting', async () =
   assert.equal(drains.indexOf(false), 100)
   quotas[0].endDrain()
   assert.equal(quotas[0].beginDrain(), true)
+})
+
+test('a tenant of 0.2.0 keeps whole files, and is warned when they fill it', async () => {
+  const settings = { storedBytes: 1000, countAllBytes: true }
+  const { clock, tenants, storage, pass, set } = await cluster(settings)
+  const monitor = monitorOf(clock, tenants, () => true)
+  for (const exactMaxBytes of [undefined, false, true]) {
+    set({ ...settings, exactMaxBytes })
+    await pass(1100)
+    assert.equal(storage[0]?.hasExactSizes, exactMaxBytes === true)
+    assert.equal(/exact_max_bytes=true/.test(monitor.warnings().join()), exactMaxBytes === undefined)
+  }
+})
+
+test('with drop-oldest, the metadata displaces messages only where it is counted', async () => {
+  const { quotas, storage, pass, set } = await cluster({})
+  quotas[0].storage.countMetadata(() => 600)
+  for (const countAllBytes of [undefined, true]) {
+    set({ storedBytes: 1000, onFull: 'drop-oldest', countAllBytes })
+    await pass(1100)
+    assert.equal(storage[0]?.bytesMax, countAllBytes ? 400 : 1000)
+  }
+})
+
+test('a copy takes space from its start until a measurement includes it', async () => {
+  const { state, quotas, pass } = await cluster({ storedBytes: 1000, countAllBytes: true })
+  const { storage } = quotas[0]
+  const endCopy = storage.beginCopy(1050)
+  await pass(5000)
+  assert.deepEqual([storage.copySpace('queue'), storage.isPinnedFull], [50, true])
+  state.logs[2] = [[1, 1050, true]]
+  endCopy?.()
+  await pass(2100, () => assert.ok(storage.copySpace('queue') <= 50))
+  assert.equal(storage.copySpace('queue'), 50)
+})
+
+test('copies get a tenth of the quota at a time in a tenant that publishers have overfilled', async () => {
+  const { state, quotas, pass } = await cluster({ storedBytes: 1000, countAllBytes: true })
+  const spaceAt = async (topicBytes: number, queueBytes: number): Promise<readonly number[]> => {
+    state.logs[1] = [
+      [1, topicBytes, false],
+      [2, queueBytes, true],
+    ]
+    await pass(7000)
+    return (['queue', 'dead-letter', 'log'] as const).map((kind) => Math.max(0, quotas[0].storage.copySpace(kind)))
+  }
+  assert.deepEqual(await spaceAt(1500, 0), [100, 100, 0])
+  assert.deepEqual(await spaceAt(1500, 100), [0, 0, 0])
+  assert.deepEqual(await spaceAt(0, 500), [600, 600, 600])
+  assert.deepEqual(await spaceAt(0, 3000), [0, 100, 0])
+  assert.deepEqual(await spaceAt(0, 3100), [0, 0, 0])
+  assert.deepEqual(await spaceAt(0, 2000), [0, 100, 0])
 })
