@@ -3,6 +3,7 @@
 
 import { AllowedHosts } from '#base/allowed-hosts'
 import { must } from '#base/assert'
+import { TimerGrid } from '#base/async/timer-grid'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Backends } from '#base/port/backends'
@@ -12,18 +13,20 @@ import type { Logger } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 
+const NO_SERIES = Object.freeze({ add: () => {}, observe: () => {} })
+
 /** The released series describe the node and `default`. Their labels could not tell two tenants' queues or connectors apart. */
 export const NO_METRICS: Metrics = Object.freeze({
-  counter: () => ({ add: () => {} }),
+  counter: () => NO_SERIES,
   gauge: () => {},
-  histogram: () => ({ observe: () => {} }),
+  histogram: () => NO_SERIES,
 })
 
 export const tenantPorts = (ports: Ports, tenant: string, isClosed: () => boolean, hosts: () => readonly string[]): Ports => ({
   ...ports,
   ...confinedPorts(ports, hosts),
   authenticationSources: ports.sources,
-  clock: closableClock(ports.clock, isClosed),
+  clock: closableClock(ports.clock, gridOf(ports.clock), isClosed),
   logger: loggerOf(ports.logger, tenant),
   metrics: NO_METRICS,
   // Both are reserved for the node's operator.
@@ -71,16 +74,19 @@ const loggerOf = (logger: Logger, tenant: string): Logger => ({
 /** Longer delays end on a grid, so that the periodic tasks of many tenants share their wake-ups of the event loop. */
 const GRID = { fromMs: 250, stepMs: 50 } as const
 
-const alignedDelayMs = (clock: Clock, delayMs: number): number =>
-  delayMs < GRID.fromMs || !Number.isFinite(delayMs)
-    ? delayMs
-    : delayMs + Math.ceil(GRID.stepMs - ((clock.monotonic() + delayMs) % GRID.stepMs))
+const GRIDS = new WeakMap<Clock, TimerGrid>()
 
-const closableClock = (clock: Clock, isClosed: () => boolean): Clock => ({
+function gridOf(clock: Clock): TimerGrid {
+  const grid = GRIDS.get(clock) ?? new TimerGrid(clock, GRID.stepMs)
+  GRIDS.set(clock, grid)
+  return grid
+}
+
+const closableClock = (clock: Clock, grid: TimerGrid, isClosed: () => boolean): Clock => ({
   monotonic: () => clock.monotonic(),
   realtime: () => clock.realtime(),
   after: (delayMs, fire) =>
-    clock.after(alignedDelayMs(clock, delayMs), () => {
+    (delayMs < GRID.fromMs || !Number.isFinite(delayMs) ? clock : grid).after(delayMs, () => {
       if (!isClosed()) fire()
     }),
   endOfJob: (fire) => clock.endOfJob(fire),

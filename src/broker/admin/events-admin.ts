@@ -46,7 +46,7 @@ interface Watched {
 
 type Events = Pick<BrokerEvents, 'watch' | 'unwatch' | 'watcherCount'>
 
-export function eventsRoute(nodes: ClusterQueries, events: Events, clock: Clock): ApiRoute {
+export function eventsRoute(nodes: ClusterQueries, events: Events, clock: Clock): () => ApiRoute {
   const now = (): string => formatRfc3339(clock.realtime())
   const lost = (count: number): Shown => ({ time: now(), kind: 'lost', details: { count } })
   const follow = nodes.shareFeed('events', {
@@ -54,23 +54,24 @@ export function eventsRoute(nodes: ClusterQueries, events: Events, clock: Clock)
     lost,
     silent: (node): Shown => ({ time: now(), kind: 'silent', node, details: {} }),
   })
-  return tenantEventRoute(
-    {
-      method: 'get',
-      path: '/events',
-      tag: 'Events',
-      summary: 'Stream client and session events: connections, subscriptions, refusals, dropped messages',
-      role: 'viewer',
-      query: z.object({
-        clientId: z.string().optional().describe('Only of this client.'),
-        kind: KINDS.optional().describe('Only of these kinds, separated by commas.'),
-        ...NODE_QUERY,
-      }),
-      reply: EVENT,
-      failures: [ERROR_CODES.quotaExceeded],
-    },
-    async ({ query: { node, ...watched } }) => follow(watched, node),
-  )
+  return () =>
+    tenantEventRoute(
+      {
+        method: 'get',
+        path: '/events',
+        tag: 'Events',
+        summary: 'Stream client and session events: connections, subscriptions, refusals, dropped messages',
+        role: 'viewer',
+        query: z.object({
+          clientId: z.string().optional().describe('Only of this client.'),
+          kind: KINDS.optional().describe('Only of these kinds, separated by commas.'),
+          ...NODE_QUERY,
+        }),
+        reply: EVENT,
+        failures: [ERROR_CODES.quotaExceeded],
+      },
+      async ({ query: { node, ...watched } }) => follow(watched, node),
+    )
 }
 
 /** The events of this node. */

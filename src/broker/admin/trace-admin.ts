@@ -73,7 +73,7 @@ export function traceRoute(
   connections: Connections,
   clock: Clock,
   protocols: readonly string[],
-): ApiRoute {
+): () => ApiRoute {
   const now = (): string => formatRfc3339(clock.realtime())
   const lost = (count: number): Shown => ({ time: now(), lost: count })
   const follow = nodes.shareFeed('trace', {
@@ -81,38 +81,39 @@ export function traceRoute(
     lost,
     silent: (node): Shown => ({ time: now(), silentNode: node }),
   })
-  return tenantEventRoute(
-    {
-      method: 'get',
-      path: '/trace',
-      tag: 'Events',
-      summary: 'Trace the packets of a client, address or topic; credentials and will messages are omitted',
-      role: 'operator',
-      query: z.object({
-        clientId: z
-          .string()
-          .min(1)
-          .optional()
-          .meta({ examples: ['CLIENT-ID'] }),
-        address: z.string().min(1).optional().describe('Host that clients connect from, or host and port of one connection.'),
-        topic: z
-          .string()
-          .refine(isValidFilter, 'expected a topic filter')
-          .optional()
-          .describe('Only messages whose topic, routing key, exchange or queue matches; alone, of all clients.'),
-        protocol: z.enum(protocols).optional().describe('Only clients of this protocol.'),
-        minutes: z.coerce.number().int().min(1).max(MINUTES_MAX).default(5).describe('When the trace expires.'),
-        ...NODE_QUERY,
-      }),
-      reply: PACKET,
-      failures: [ERROR_CODES.quotaExceeded],
-    },
-    async ({ query: { node, minutes, ...target } }) => {
-      if (Object.values(target).every((value) => value === undefined))
-        throw new RequestProblem([{ field: 'query', message: 'expected a clientId, an address, a topic or a protocol' }])
-      return follow({ minutes, ...target }, node)
-    },
-  )
+  return () =>
+    tenantEventRoute(
+      {
+        method: 'get',
+        path: '/trace',
+        tag: 'Events',
+        summary: 'Trace the packets of a client, address or topic; credentials and will messages are omitted',
+        role: 'operator',
+        query: z.object({
+          clientId: z
+            .string()
+            .min(1)
+            .optional()
+            .meta({ examples: ['CLIENT-ID'] }),
+          address: z.string().min(1).optional().describe('Host that clients connect from, or host and port of one connection.'),
+          topic: z
+            .string()
+            .refine(isValidFilter, 'expected a topic filter')
+            .optional()
+            .describe('Only messages whose topic, routing key, exchange or queue matches; alone, of all clients.'),
+          protocol: z.enum(protocols).optional().describe('Only clients of this protocol.'),
+          minutes: z.coerce.number().int().min(1).max(MINUTES_MAX).default(5).describe('When the trace expires.'),
+          ...NODE_QUERY,
+        }),
+        reply: PACKET,
+        failures: [ERROR_CODES.quotaExceeded],
+      },
+      async ({ query: { node, minutes, ...target } }) => {
+        if (Object.values(target).every((value) => value === undefined))
+          throw new RequestProblem([{ field: 'query', message: 'expected a clientId, an address, a topic or a protocol' }])
+        return follow({ minutes, ...target }, node)
+      },
+    )
 }
 
 /** The packets of clients of this node. */

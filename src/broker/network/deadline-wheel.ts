@@ -17,7 +17,8 @@ const SLOTS = 256
 
 export class DeadlineWheel {
   readonly #clock: Clock
-  readonly #slots: Set<Expiring>[] = Array.from({ length: SLOTS }, () => new Set())
+  /** Created on demand, because every tenant has a wheel. */
+  readonly #slots = new Map<number, Set<Expiring>>()
   /** The slot of each item. */
   readonly #placed = new Map<Expiring, number>()
   #tick = 0
@@ -43,13 +44,13 @@ export class DeadlineWheel {
     const slot = this.#placed.get(item)
     if (slot === undefined) return
     this.#placed.delete(item)
-    this.#slots[slot]?.delete(item)
+    this.#slots.get(slot)?.delete(item)
   }
 
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-    for (const slot of this.#slots) slot.clear()
+    this.#slots.clear()
     this.#placed.clear()
   }
 
@@ -58,7 +59,7 @@ export class DeadlineWheel {
     const due = Math.ceil(Math.min(item.deadlineMs, Number.MAX_SAFE_INTEGER) / TICK_MS)
     const ticks = Math.min(Math.max(due - this.#tick, 1), SLOTS - 1)
     const slot = (this.#tick + ticks) % SLOTS
-    this.#slots[slot]?.add(item)
+    this.#slots.set(slot, (this.#slots.get(slot) ?? new Set<Expiring>()).add(item))
     this.#placed.set(item, slot)
   }
 
@@ -81,9 +82,9 @@ export class DeadlineWheel {
   }
 
   #expireSlot(slot: number): void {
-    const items = this.#slots[slot] as Set<Expiring>
-    if (items.size === 0) return
-    this.#slots[slot] = new Set()
+    const items = this.#slots.get(slot)
+    if (items === undefined) return
+    this.#slots.delete(slot)
     const nowMs = this.#clock.monotonic()
     for (const item of items) {
       // An earlier callback may have removed this item.

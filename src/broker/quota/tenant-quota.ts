@@ -51,6 +51,7 @@ export class TenantQuota implements QuotaGuard {
   readonly #reserved = new Map<CountKey, number>()
   readonly #waiters: (() => void)[] = []
   #cluster: ClusterUse
+  #limitedKeys: readonly QuotaKey[]
   /** The local figures that the other processes know. */
   #reported: Figures = {}
   /** The cluster-wide counts when a process fell silent; undefined while none is. */
@@ -62,6 +63,7 @@ export class TenantQuota implements QuotaGuard {
     this.#clock = clock
     this.#hurry = hurry
     this.#cluster = cluster
+    this.#limitedKeys = limitedKeysOf(cluster.settings)
     this.storage = new StorageBudget(clock, hurry)
     this.rates = {
       connectRate: new SharedRate(clock, CONNECT_BURST_SECONDS),
@@ -196,6 +198,7 @@ export class TenantQuota implements QuotaGuard {
 
   update(cluster: ClusterUse): void {
     const { settings, reports, silentCount, stored } = cluster
+    if (settings !== this.#cluster.settings) this.#limitedKeys = limitedKeysOf(settings)
     this.#cluster = cluster
     if (silentCount === 0) this.#usedAtSilence = undefined
     else this.#usedAtSilence ??= withoutZeros(LOCAL_KEYS.map((key) => [key, this.#used(key)]))
@@ -216,17 +219,18 @@ export class TenantQuota implements QuotaGuard {
 
   /** The cluster-wide use of each quota that is set, as a fraction of it. */
   ratios(): readonly (readonly [QuotaKey, number])[] {
-    return QUOTA_KEYS.flatMap((key) => {
-      const limit = this.limitOf(key)
-      return limit === undefined ? [] : [[key, this.#used(key) / Math.max(1, limit)] as const]
-    })
+    return this.#limitedKeys.map((key) => [key, this.#ratioOf(key)] as const)
   }
 
   /** The quotas that are nearly used up. Storage that drops its oldest messages is meant to be full. */
   nearlyReached(): readonly QuotaKey[] {
     const { settings } = this.#cluster
     const isRotating = settings.onFull === 'drop-oldest' && this.storage.blockingBytes < (settings.storedBytes ?? 0) * ALARM_RATIO
-    return this.ratios().flatMap(([key, ratio]) => (ratio < ALARM_RATIO || (key === 'storedBytes' && isRotating) ? [] : key))
+    return this.#limitedKeys.filter((key) => this.#ratioOf(key) >= ALARM_RATIO && !(key === 'storedBytes' && isRotating))
+  }
+
+  #ratioOf(key: QuotaKey): number {
+    return this.#used(key) / Math.max(1, this.limitOf(key) ?? 0)
   }
 
   #used(key: QuotaKey): number {
@@ -254,6 +258,8 @@ export class TenantQuota implements QuotaGuard {
     if (Math.abs(read() + added - (this.#reported[key] ?? 0)) * (length + 1) >= this.#free(key) - added) this.#hurry()
   }
 }
+
+const limitedKeysOf = (settings: TenantSettings): readonly QuotaKey[] => QUOTA_KEYS.filter((key) => settings[key] !== undefined)
 
 const isRate = (key: QuotaKey): key is RateKey => (RATE_KEYS as readonly QuotaKey[]).includes(key)
 

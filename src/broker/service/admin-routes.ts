@@ -66,10 +66,12 @@ export function brokerRoutes(
   const file = () => securitySettings(config(), shared.scopes.security.claims.own)
   const previews = new AccessPreviews({ users: services.users, managed, security: shared.scopes.security, file })
   const tree = new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })
+  const stats = new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))
+  const sharedGroups = new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))
   return [
-    ...statsRoutes(new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))),
+    () => statsRoutes(stats),
     () => connectionRoutes(connections, [...names, LINK_PROTOCOL]),
-    sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))),
+    () => sharedGroupRoute(sharedGroups),
     () => topicMetricsRoute(allTraffic),
     () => topicTreeRoute(tree),
     eventsRoute(nodes, events, clock),
@@ -121,12 +123,13 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
   all.readers.push(sessionReaders(subscriptions, deps.reader))
   const hasSession = async (clientId: string) => (await meta.findSession({ tenant: TENANT, clientId })) !== undefined
   const diagnosis = new ClientDiagnosis({ ...all, clock, sessionCheck: check, hasSession })
+  const slow = new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.observers.slowSubscriptions, deps.sessions))
   return [
     () => clientRoutes(allClients, new LoopShare(clock)),
     () => sessionRoutes(sessions, clock),
     () => diagnosisRoute(diagnosis, all.names),
     () => subscriptionRoute(subscriptions),
-    slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.observers.slowSubscriptions, deps.sessions))),
+    () => slowSubscriptionRoute(slow),
     traceRoute(nodes, shared.observers.traces, deps.traced, clock, all.names),
   ]
 }

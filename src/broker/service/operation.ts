@@ -44,7 +44,7 @@ export class Operation {
     alarms.watch((alarm) => tellAlarm(this.events, alarm))
     this.slowSubscriptions = new SlowSubscriptions(clock, instruments, mqtt.slowSubscriptions)
     this.systemValues = new SystemValues(clock, nodeId, figuresOf(metrics, figures, this.slowSubscriptions), alarms)
-    this.systemTopics = new SystemTopics(clock, system, isWatched, this.systemValues.list(), mqtt.sysInterval)
+    this.systemTopics = new SystemTopics(clock, system, isWatched, () => this.systemValues.list(), mqtt.sysInterval)
     this.flapping = new Flapping(clock, security.flapping)
   }
 

@@ -15,7 +15,8 @@ export class SystemTopics {
   readonly #clock: Clock
   readonly #publisher: Pick<SystemPublisher, 'publish'>
   readonly #isWanted: () => boolean
-  readonly #values: readonly SystemValue[]
+  readonly #list: () => readonly SystemValue[]
+  #sorted: readonly SystemValue[] | undefined
   #intervalMs: number
   #timer: Timer | undefined
   #isRunning = false
@@ -25,13 +26,13 @@ export class SystemTopics {
     clock: Clock,
     publisher: Pick<SystemPublisher, 'publish'>,
     isWanted: () => boolean,
-    values: readonly SystemValue[],
+    list: () => readonly SystemValue[],
     intervalMs: number,
   ) {
     this.#clock = clock
     this.#publisher = publisher
     this.#isWanted = isWanted
-    this.#values = [...values].sort((a, b) => (a.topic < b.topic ? -1 : 1))
+    this.#list = list
     this.#intervalMs = intervalMs
   }
 
@@ -58,6 +59,12 @@ export class SystemTopics {
       const left = available.filter(({ topic }) => (after === undefined || topic > after) && matches(filter, topic))
       return { values: left.slice(0, count).map(({ topic, read }) => retainedOf(topic, read(), nowMs)), isLast: left.length <= count }
     }
+  }
+
+  /** Most tenants never read these. */
+  get #values(): readonly SystemValue[] {
+    this.#sorted ??= this.#list().toSorted((a, b) => (a.topic < b.topic ? -1 : 1))
+    return this.#sorted
   }
 
   #arm(): void {

@@ -5,7 +5,7 @@ import { ignoreFailure } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isInternalTopic, isValidFilter, isValidTopic } from '#base/topic-filter'
 import type { Effect } from '#contract/change/effect'
-import { type ApiRoute, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, type RouteSource, tenantRoute } from '#contract/http/route'
 import { isShared } from '../share/share-filter.ts'
 import { describeView, VIEW_NOUNS, type View, type ViewProtocol, type ViewRegistry } from './view-registry.ts'
 
@@ -49,10 +49,8 @@ const replyOf = (views: ViewRegistry, view: View): z.input<typeof VIEW> => ({
   source: views.isStored(view) ? 'api' : 'file',
 })
 
-export const viewRoutes = (views: ViewRegistry, rules: ViewRules): readonly ApiRoute[] => [
-  listRoute(views, rules),
-  createRoute(views, rules),
-  deleteRoute(views, rules),
+export const viewRoutes = (views: ViewRegistry, rules: ViewRules): readonly RouteSource[] => [
+  () => [listRoute(views, rules), createRoute(views, rules), deleteRoute(views, rules)],
 ]
 
 const listRoute = (views: ViewRegistry, { protocol, path, tag }: ViewRules): ApiRoute =>

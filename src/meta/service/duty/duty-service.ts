@@ -54,8 +54,11 @@ export class DutyService implements DutyClient {
   }
 
   owners(): readonly BrokerIdentity[] {
-    const owners = this.#indexes.groups.flatMap((group) => (group.hasDuties() ? group.summaryOf(this.#tenant).owners : []))
-    return [...new Map(owners.map(({ node, bootEpoch }) => [`${node}.${bootEpoch}`, { node, bootEpoch }])).values()]
+    const owners = new Map<string, BrokerIdentity>()
+    for (const group of this.#indexes.groups)
+      if (group.hasDuties())
+        for (const { node, bootEpoch } of group.summaryOf(this.#tenant).owners) owners.set(`${node}.${bootEpoch}`, { node, bootEpoch })
+    return [...owners.values()]
   }
 
   async *sessionsOf(owner: BrokerIdentity): AsyncGenerator<readonly SessionRef[], void> {

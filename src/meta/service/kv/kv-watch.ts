@@ -118,6 +118,7 @@ export class KvWatcher implements KvWatch {
   async #skipToChange(changes: SpanChanges): Promise<undefined> {
     const unchangedTo = changes.take()
     if (unchangedTo === undefined) {
+      this.#page = []
       await new Promise<void>((resolve) => {
         this.#wake = resolve
         changes.onChange = resolve

@@ -113,17 +113,7 @@ export class TenantKv extends TenantKvShard implements KvClient {
       this.#watches.delete(stored)
       stored.close()
     }
-    return {
-      close,
-      next: () => stored.next().then((message) => message && localMessage(message)),
-      async *[Symbol.asyncIterator]() {
-        try {
-          for await (const message of stored) yield localMessage(message)
-        } finally {
-          close()
-        }
-      },
-    }
+    return new TenantWatch(stored, close)
   }
 
   /** Ends the watches. */
@@ -131,6 +121,29 @@ export class TenantKv extends TenantKvShard implements KvClient {
     this.#isClosed = true
     for (const watch of this.#watches) watch.close()
     this.#watches.clear()
+  }
+}
+
+/** A class, because a generator method in an object literal gets a prototype and hidden classes of its own. */
+class TenantWatch implements KvWatch {
+  readonly close: () => void
+  readonly #stored: KvWatch
+
+  constructor(stored: KvWatch, close: () => void) {
+    this.#stored = stored
+    this.close = close
+  }
+
+  next(): Promise<KvWatchMessage | undefined> {
+    return this.#stored.next().then((message) => message && localMessage(message))
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<KvWatchMessage> {
+    try {
+      for (let message = await this.#stored.next(); message !== undefined; message = await this.#stored.next()) yield localMessage(message)
+    } finally {
+      this.close()
+    }
   }
 }
 

@@ -4,7 +4,7 @@
 import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import type { Protocol } from '#broker'
-import type { RouteSource } from '#contract/http/route'
+import type { ApiRoute } from '#contract/http/route'
 import { AmqpInspector } from './amqp-inspector.ts'
 import { bindingRoutes } from './bindings-admin.ts'
 import { Brokers } from './brokers.ts'
@@ -24,17 +24,18 @@ import { QueueRates } from './queue-rates.ts'
 import { queueRoutes } from './queues-admin.ts'
 import { vhostRoutes } from './vhosts-admin.ts'
 
-const ROUTES = [
+/** `queueRoutes` and `consumerRoute` register queries at once, because other nodes may call them at any time. */
+const routeBuilders = (deps: AdminDeps): readonly ((deps: AdminDeps) => ApiRoute | readonly ApiRoute[])[] => [
   vhostRoutes,
   policyRoutes,
-  queueRoutes,
+  queueRoutes(deps),
   messageRoutes,
   publishRoutes,
   deadLetterRoutes,
   moveRoutes,
   exchangeRoutes,
   bindingRoutes,
-  consumerRoute,
+  consumerRoute(deps),
   permissionRoutes,
   topicPermissionRoutes,
   exportRoute,
@@ -51,16 +52,12 @@ export function composeAdmin(
 ): Required<Pick<Protocol, 'components' | 'routes' | 'inspector'>> & { readonly services: AdminServices } {
   const deps: AdminDeps = { ...context, share: new LoopShare(context.ports.clock), imports: new Semaphore(1) }
   const rates = new QueueRates(deps.ports.clock, deps.nodes)
-  const sourcesOf = (create: (typeof ROUTES)[number]): readonly RouteSource[] => {
-    const build = () => [create(deps)].flat().map((one) => guarded(deps, one))
-    // These two register queries, which other nodes may call at any time.
-    return create === queueRoutes || create === consumerRoute ? build() : [build]
-  }
+  const builders = routeBuilders(deps)
   return {
     services: { ...deps, rates, brokers: new Brokers(deps) },
     components: [new QueueMetrics(deps, rates), ...(DefinitionsLoader.isNeeded(deps) ? [new DefinitionsLoader(deps)] : [])],
     inspector: new AmqpInspector(deps),
     // An import creates its virtual host.
-    routes: [...ROUTES.flatMap(sourcesOf), () => importRoute(deps)],
+    routes: [() => builders.flatMap((build) => build(deps)).map((route) => guarded(deps, route)), () => importRoute(deps)],
   }
 }

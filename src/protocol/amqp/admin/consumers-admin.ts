@@ -26,20 +26,21 @@ const CONSUMER = z
 
 const QUERY = LIST_QUERY.extend({ queue: z.string().optional().describe('Only consumers of this queue.') })
 
-export function consumerRoute(deps: AdminDeps): ApiRoute {
+export function consumerRoute(deps: AdminDeps): () => ApiRoute {
   const brokers = deps.nodes.share('amqpConsumers', {
     page: (query: z.output<typeof QUERY>) =>
       scanPage(deps.share, localConsumers(deps), query, ({ vhost, queue, connection, channel, tag }) =>
         (query.vhost ?? vhost) === vhost && (query.queue ?? queue) === queue ? sortKey(vhost, queue, connection, channel, tag) : undefined,
       ),
   })
-  return tenantRoute(
-    { ...READ, path: '/amqp/consumers', summary: 'List consumers', query: QUERY, reply: pageOf(CONSUMER) },
-    async ({ query }) => {
-      const page = mergeNodePages(await brokers.all('page', [query], { withinMs: PAGE_MS_MAX }), query.limit)
-      return { data: itemsOf(page), meta: metaOf(page) }
-    },
-  )
+  return () =>
+    tenantRoute(
+      { ...READ, path: '/amqp/consumers', summary: 'List consumers', query: QUERY, reply: pageOf(CONSUMER) },
+      async ({ query }) => {
+        const page = mergeNodePages(await brokers.all('page', [query], { withinMs: PAGE_MS_MAX }), query.limit)
+        return { data: itemsOf(page), meta: metaOf(page) }
+      },
+    )
 }
 
 function* localConsumers({ shared, nodes }: AdminDeps): Iterable<z.input<typeof CONSUMER>> {

@@ -52,11 +52,15 @@ const DELETE_QUERY = VHOST_QUERY.extend({ ifEmpty: FLAG_PARAM.optional(), ifUnus
 
 type Stats = z.input<typeof STATS>
 
-export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
+export function queueRoutes(deps: AdminDeps): () => readonly ApiRoute[] {
+  const list = listRoute(deps)
+  return () => [list(), ...singleQueueRoutes(deps)]
+}
+
+function singleQueueRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { topology } = deps
   const one = { path: '/amqp/queues/{name}', params: NAME_PARAMS }
   return [
-    listRoute(deps),
     tenantRoute({ ...READ, ...one, summary: 'Show a queue', query: VHOST_QUERY, reply: QUEUE }, ({ params, query }) =>
       describe(deps, topology.queueFor(query.vhost, params.name, undefined)),
     ),
@@ -118,7 +122,12 @@ async function previewDeletion(
   return effects
 }
 
-function listRoute(deps: AdminDeps): ApiRoute {
+const SORT = z
+  .enum(['name', 'depth'])
+  .default('name')
+  .describe('"depth" lists the queues that hold messages, deepest first, without streams. A busy queue can move between pages.')
+
+function listRoute(deps: AdminDeps): () => ApiRoute {
   const { share, engine } = deps
   const { catalog } = deps.topology
   // Only a log's leader knows the depths, so each node ranks the queues that it leads.
@@ -130,25 +139,28 @@ function listRoute(deps: AdminDeps): ApiRoute {
         return key && sortKey(Number.MAX_SAFE_INTEGER - depthOf(stats), key)
       }),
   })
-  const sort = z
-    .enum(['name', 'depth'])
-    .default('name')
-    .describe('"depth" lists the queues that hold messages, deepest first, without streams. A busy queue can move between pages.')
-  return tenantRoute(
-    { ...READ, path: '/amqp/queues', summary: 'List queues and their depth', query: NAME_QUERY.extend({ sort }), reply: pageOf(QUEUE) },
-    async ({ query }) => {
-      if (query.sort === 'name') {
-        const page = await scanPage(share, catalog.allQueues(), query, (queue) => nameKey(queue, query))
-        return { data: await Promise.all(itemsOf(page).map((queue) => describe(deps, queue))), meta: metaOf(page) }
-      }
-      const page = mergeNodePages(await leaders.all('deepest', [query], { withinMs: STATS_MS_MAX }), query.limit)
-      const data = itemsOf(page).flatMap((stats) => {
-        const queue = catalog.queueById(stats.uid)
-        return queue === undefined ? [] : queueJson(queue, statsJson(stats))
-      })
-      return { data, meta: metaOf(page) }
-    },
-  )
+  return () =>
+    tenantRoute(
+      {
+        ...READ,
+        path: '/amqp/queues',
+        summary: 'List queues and their depth',
+        query: NAME_QUERY.extend({ sort: SORT }),
+        reply: pageOf(QUEUE),
+      },
+      async ({ query }) => {
+        if (query.sort === 'name') {
+          const page = await scanPage(share, catalog.allQueues(), query, (queue) => nameKey(queue, query))
+          return { data: await Promise.all(itemsOf(page).map((queue) => describe(deps, queue))), meta: metaOf(page) }
+        }
+        const page = mergeNodePages(await leaders.all('deepest', [query], { withinMs: STATS_MS_MAX }), query.limit)
+        const data = itemsOf(page).flatMap((stats) => {
+          const queue = catalog.queueById(stats.uid)
+          return queue === undefined ? [] : queueJson(queue, statsJson(stats))
+        })
+        return { data, meta: metaOf(page) }
+      },
+    )
 }
 
 export async function describe(deps: AdminDeps, queue: Queue): Promise<z.input<typeof QUEUE>> {

@@ -7,7 +7,16 @@ import { ERROR_CODES } from '#base/error-code'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import { lossOf } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
-import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, pageOf, RequestProblem, tenantRoute } from '#contract/http/route'
+import {
+  type ApiRoute,
+  MISSING_NODES,
+  missingIn,
+  PAGE_QUERY,
+  pageOf,
+  RequestProblem,
+  type RouteSource,
+  tenantRoute,
+} from '#contract/http/route'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
 import { storedOnlyEffects } from '../topic/setting/config-effects.ts'
@@ -70,8 +79,12 @@ const FIELDS: ReadonlyMap<KafkaError, string> = new Map([
   [KAFKA_ERROR.invalidConfig, 'body.settings'],
 ])
 
-export function kafkaTopicRoutes(deps: TopicDeps): readonly ApiRoute[] {
+export function kafkaTopicRoutes(deps: TopicDeps): readonly RouteSource[] {
   const stats = new PartitionStatsCollector(deps.context, deps.topics)
+  return [() => routesOf(deps, stats)]
+}
+
+function routesOf(deps: TopicDeps, stats: PartitionStatsCollector): readonly ApiRoute[] {
   const show = async (name: string): Promise<z.input<typeof TOPIC>> => {
     const topic = await requireTopic(deps, name)
     return topicReply(deps, topic, await stats.of([topic]))

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { quoted } from '#broker'
 import type { Effect } from '#contract/change/effect'
 import { bestEffort, widening } from '#contract/http/preview'
-import type { ApiRoute } from '#contract/http/route'
+import type { RouteSource } from '#contract/http/route'
 import { type View, viewRoutes } from '#messaging'
 import type { KafkaContext } from '../context.ts'
 import type { TopicDeps } from '../topic/topic-deps.ts'
@@ -16,7 +16,7 @@ import { KAFKA_TAG } from './kafka-topics-admin.ts'
 /** How long a creation waits for the search of earlier messages, which then continues in the background. */
 const SEARCH_MS_MAX = 2000
 
-export const kafkaViewRoutes = ({ context, topics }: TopicDeps): readonly ApiRoute[] =>
+export const kafkaViewRoutes = ({ context, topics }: TopicDeps): readonly RouteSource[] =>
   viewRoutes(context.shared.messaging.views, {
     protocol: 'kafka',
     path: '/kafka/views',

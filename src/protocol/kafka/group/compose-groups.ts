@@ -39,7 +39,13 @@ export function composeGroups(
     'Rebalances of the consumer groups that this node coordinates.',
   )
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
-  const coordinator = new Coordinator({ ...context, groupSettings }, brokers, topics, rebalances, lookups.shares)
+  const coordinator = new Coordinator(
+    { ...context, groupSettings, watchedKv: context.shared.quota && context.kv },
+    brokers,
+    topics,
+    rebalances,
+    lookups.shares,
+  )
   const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
   return {
     deps,

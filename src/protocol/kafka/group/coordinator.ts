@@ -25,6 +25,8 @@ import { readGroup } from './store/group-store.ts'
 
 export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness'> & {
   readonly kv: KvShard
+  /** `kv` again for a tenant, whose idle watches cost nothing and end with its instance. */
+  readonly watchedKv?: KafkaContext['kv'] | undefined
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
 }
 
@@ -67,7 +69,7 @@ export class Coordinator implements Component {
     this.#context = context
     this.#brokers = brokers
     this.#topics = topics
-    this.#store = new ClaimStore(ports.clock, kv, kvShards, brokers.self, GROUP_KEYS)
+    this.#store = new ClaimStore(ports.clock, kv, kvShards, brokers.self, GROUP_KEYS, context.watchedKv)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep())
     this.#expiries = new PeriodicTask(ports.clock, EXPIRY_PAUSE_MS, () =>
       inTurns(ports.clock, this.#loaded.values(), (group) => this.#expire(group)),

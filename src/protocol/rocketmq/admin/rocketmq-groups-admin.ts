@@ -10,7 +10,7 @@ import type { Clock } from '#base/port/clock'
 import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
 import { MOVE, MOVE_COUNT, moveJson } from '#contract/http/move'
 import { lossOf } from '#contract/http/preview'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, type RouteSource, tenantRoute } from '#contract/http/route'
 import { ScanBudget } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
@@ -87,12 +87,10 @@ const ONE = {
 }
 const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded] } as const
 
-export const rocketmqGroupRoutes = (context: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
-  ...groupRoutes(context, groups),
-  resetRoute(context, groups),
-  deleteRoute(groups),
-  redriveRoute(context, groups),
-]
+export function rocketmqGroupRoutes(context: RocketmqContext, groups: Groups): readonly RouteSource[] {
+  const writer = new TopicWriter(context)
+  return [() => [...groupRoutes(context, groups), resetRoute(context, groups), deleteRoute(groups), redriveRoute(context, groups, writer)]]
+}
 
 const groupRoutes = ({ ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
   tenantRoute(
@@ -178,8 +176,7 @@ async function backlogOf({ progress }: Groups, clock: Clock, group: string, topi
   return { messages }
 }
 
-function redriveRoute(context: RocketmqContext, groups: Groups): ApiRoute {
-  const writer = new TopicWriter(context)
+function redriveRoute(context: RocketmqContext, groups: Groups, writer: TopicWriter): ApiRoute {
   const summary = 'Send the dead letters of a RocketMQ group back to that group'
   return tenantRoute(
     { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/redrive', summary, body: REDRIVE, reply: MOVE, risk: 'none' },

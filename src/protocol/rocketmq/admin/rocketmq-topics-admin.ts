@@ -6,7 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasWildcard } from '#base/topic-filter'
 import { requireKnown } from '#contract/client/confirmation'
-import type { ApiRoute } from '#contract/http/route'
+import type { RouteSource } from '#contract/http/route'
 import { ROCKETMQ_DLQ_PREFIX } from '#contract/record/copy-origin'
 import { type View, viewRoutes } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
@@ -18,7 +18,7 @@ const NAME = z
   .refine((name) => name !== '.' && name !== '..', 'a URL cannot address "." or ".."')
   .refine((name) => !name.startsWith(ROCKETMQ_DLQ_PREFIX), `names that begin with ${ROCKETMQ_DLQ_PREFIX} are those of dead-letter topics`)
 
-export const rocketmqTopicRoutes = (context: RocketmqContext): readonly ApiRoute[] =>
+export const rocketmqTopicRoutes = (context: RocketmqContext): readonly RouteSource[] =>
   viewRoutes(context.shared.messaging.views, {
     protocol: 'rocketmq',
     path: '/rocketmq/topics',

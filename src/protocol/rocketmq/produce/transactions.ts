@@ -22,6 +22,7 @@ type Decision = 'committed' | 'aborted'
 const SWEEP_INTERVAL_MS = 1_000
 /** A tenant without producers or known transactions on this broker skips this many sweeps after each one. */
 const IDLE_SKIPS = 9
+const IDLE_PRUNE_MS = 600_000
 const SWEEP_CONCURRENCY = 8
 /** How long the deciding broker has to finish a transaction before another one does. */
 const FINISH_TIMEOUT_MS = 15_000
@@ -40,6 +41,7 @@ export class Transactions implements Component {
   #open = { count: 0, bytes: 0 }
   /** Sizes of the half messages that are being written, by id. A sweep may not list them yet. */
   readonly #creating = new Map<string, number>()
+  #prunedMs = Number.NEGATIVE_INFINITY
   #skipsLeft = 0
 
   constructor(context: RocketmqContext, writer: TopicWriter, telemetry: Telemetry) {
@@ -144,6 +146,8 @@ export class Transactions implements Component {
       for (const transaction of pending) if (this.#sweeps.isRunning) await this.#advance(transaction, checkers)
     }
     await Promise.all(Array.from({ length: SWEEP_CONCURRENCY }, work))
+    if (isIdle && this.#nowMs < this.#prunedMs + IDLE_PRUNE_MS) return
+    this.#prunedMs = this.#nowMs
     // The margin covers brokers whose clocks are behind.
     await this.#store.prune(this.#nowMs - FINISH_TIMEOUT_MS)
   }

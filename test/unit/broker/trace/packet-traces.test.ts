@@ -41,7 +41,7 @@ describe('a trace', () => {
     const clock = new HandClock()
     const traces = new PacketTraces(clock)
     const [traced, other] = [new Connection('a'), new Connection('b')]
-    const route = traceRoute(new AllNodes(1, clock), traces, () => [traced, other], clock, ['mqtt'])
+    const route = traceRoute(new AllNodes(1, clock), traces, () => [traced, other], clock, ['mqtt'])()
     const caller = { name: 'ann', role: 'operator', address: '', login: 'password' } as const
     const packets = (await route.handle({ params: {}, query: { clientId: 'a', minutes: '2' }, body: undefined, caller })) as AsyncIterable<{
       readonly packet: string

@@ -2,10 +2,11 @@
 // Elects coordinators. A node claims a resource, such as a group, in the root store, where every node can look it up (D-840). The
 // resource's state changes often, so it lives in a shard, fenced by a second claim there (D-1041).
 import type { Clock } from '#base/port/clock'
-import type { KvItem, KvRevision, KvShard, KvShards } from '#contract/client/kv-client'
+import type { KvClient, KvItem, KvRevision, KvShard, KvShards } from '#contract/client/kv-client'
 import type { Brokers } from '../../cluster/brokers.ts'
 import { type BatchedStore, ClaimedKeys, READ, readAll } from './claimed-keys.ts'
 import { claimKey, type KeySpace, spanOf } from './group-keys.ts'
+import { SpanCache } from './span-cache.ts'
 import { WriteBatcher } from './write-batcher.ts'
 
 export interface StoredClaim {
@@ -29,17 +30,23 @@ export class ClaimStore {
   readonly #node: number
   readonly #space: KeySpace
   readonly #batchers = new Map<KvShard, WriteBatcher>()
+  readonly #staleClaims: SpanCache<ReadonlyMap<string, StoredClaim>> | undefined
 
-  constructor(clock: Clock, root: KvShard, shards: KvShards, node: number, space: KeySpace) {
+  constructor(clock: Clock, root: KvShard, shards: KvShards, node: number, space: KeySpace, watched?: KvClient) {
     this.#clock = clock
     this.#root = root
     this.#shards = shards
     this.#node = node
     this.#space = space
+    this.#staleClaims = watched && new SpanCache(watched, spanOf(Buffer.from(space.claims)), () => this.#readClaims('stale'))
   }
 
   /** All claims, by resource id. */
-  async claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
+  claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
+    return consistency === 'stale' && this.#staleClaims !== undefined ? this.#staleClaims.get() : this.#readClaims(consistency)
+  }
+
+  async #readClaims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
     const prefix = Buffer.from(this.#space.claims)
     const items = await readAll(this.#root, spanOf(prefix), { ...READ, consistency })
     return new Map(items.map((item) => [item.key.toString('utf8', prefix.length), claimIn(item)]))
