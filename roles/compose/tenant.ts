@@ -3,7 +3,6 @@
 // released when the instance stops.
 
 import { Alarms } from '#base/alarms'
-import { idleCache } from '#base/async/idle-cache'
 import type { Config } from '#base/config/schema'
 import { tenantConfig } from '#base/config/tenant-config'
 import { PlatformError } from '#base/error'
@@ -21,16 +20,13 @@ import {
 import type { AuditFeed, AuditRecorder } from '#contract/client/audit'
 import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
-import { buildRoutes, routeName } from '#contract/http/route'
 import type { EngineService } from '#engine'
 import type { MetaService } from '#meta'
 import { AllNodes, type TenantRoutes, type TenantRpc } from '#server'
 import { Node } from '../node.ts'
 import { tenantPorts } from '../wiring/tenant-ports.ts'
+import { lazyRoutes } from '../wiring/tenant-routes.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
-
-/** The schemas of the admin routes are a large part of an instance's heap. */
-const ROUTES_IDLE_MS = 5_000
 
 /** What the node shares with its tenants. */
 export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'audit'> {
@@ -71,10 +67,6 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED })
   host.watchers.set(id, () => stack.topics.onTenantChanged())
   const components = [...stack.settings, ...stack.components]
-  const routes = idleCache(ports.clock, ROUTES_IDLE_MS, () => {
-    const { http } = stack.broker.shared.scopes
-    return new Map(buildRoutes(stack.routes).map((route) => [routeName(route), withMeteredReads(route, http)]))
-  })
   const lifecycle = new Node(host.ports.clock, ports.logger)
   let stopping: Promise<void> | undefined
   const stop = async (): Promise<void> => {
@@ -90,9 +82,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     stack,
     quota,
     alarms,
-    get routes() {
-      return routes()
-    },
+    routes: lazyRoutes(ports.clock, stack.routes, (route) => withMeteredReads(route, stack.broker.shared.scopes.http)),
     start: async () => void (await lifecycle.start(components)),
     stop: () => (stopping ??= stop()),
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),

@@ -10,7 +10,7 @@ import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 
 export interface TenantRoutes {
   /** By `routeName`. */
-  readonly routes: ReadonlyMap<string, ApiRoute>
+  readonly routes: Pick<ReadonlyMap<string, ApiRoute>, 'get'>
   /** Calls `stopped` when the instance stops, unless the returned function is called before. */
   whenStopped(stopped: () => void): () => void
 }
