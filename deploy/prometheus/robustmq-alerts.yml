@@ -72,6 +72,15 @@ groups:
           summary: "{{ $labels.instance }} cannot use an archive"
           description: "Messages stay on the local disk meanwhile. `robustmq ctl archive list` shows the error."
 
+      - alert: RobustmqReadersBlocked
+        expr: robustmq_alarm{alarm="blocked_readers"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "consumers on {{ $labels.instance }} wait at a lost or corrupt message"
+          description: "`robustmq ctl alarms` names the log. Restore the data, or run `robustmq ctl logs remove-damaged`."
+
       - alert: RobustmqArchiveLags
         expr: robustmq_alarm{alarm="archive_lag"} == 1
         for: 1m

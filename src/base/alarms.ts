@@ -37,6 +37,7 @@ export const ALARM_KINDS = Object.freeze({
   site_link: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   archive: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   external_store: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
+  blocked_readers: { severity: 'critical', raiseMs: 0, clearMs: 0 },
   archive_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   tenant_quota: { severity: 'warning', raiseMs: 3_000, clearMs: 3_000 },
 } as const satisfies Readonly<Record<string, AlarmKind>>)

@@ -340,6 +340,7 @@ export class EngineService implements Component {
 
   reportAlarms(alarms: Alarms): void {
     alarms.report('external_store', summarize(this.#intake.failures()))
+    alarms.report('blocked_readers', summarize([...this.#reader.warnings(), ...this.#maintenance.blockedWarnings()]))
   }
 
   /** What the other nodes must know about this node's disk. */
@@ -629,6 +630,7 @@ export class EngineService implements Component {
         topics: this.externalTopics,
         table: this.#table,
         queries,
+        leaderOf: (log) => (cluster?.has(log) === true ? cluster.placeOf(log).leader : undefined),
         catchUp: async (log) => await cluster?.requireCaughtUp([log]),
       },
     )

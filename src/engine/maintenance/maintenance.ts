@@ -204,11 +204,14 @@ export class Maintenance {
       ({ log, from, to, topics }) =>
         `log ${log}: records of ${topics.join(', ')} at positions ${from} to ${to} are corrupt and not served; restore them from a copy, or remove the range or the topic`,
     )
+    return [...records, ...otherFindings, ...this.blockedWarnings(), ...this.#prefixProblems.warnings()]
+  }
+
+  blockedWarnings(): readonly string[] {
     const blocked = this.blocked()
     const names = blocked.slice(0, READERS_SHOWN).map(({ reader, log, position }) => `${reader} (log ${log} from ${position})`)
     const more = blocked.length > names.length ? ` and ${blocked.length - names.length} more` : ''
-    const held = names.length === 0 ? [] : [`readers wait for corrupt records to be restored or removed: ${names.join(', ')}${more}`]
-    return [...records, ...otherFindings, ...held, ...this.#prefixProblems.warnings()]
+    return names.length === 0 ? [] : [`readers wait for corrupt records to be restored or removed: ${names.join(', ')}${more}`]
   }
 
   #sum(count: (machine: StripeMachine) => number): number {

@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import { BoundedMap } from '#base/collection/bounded-map'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { isCount, isString } from '#base/text/json-shape'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
@@ -28,7 +29,7 @@ import type { ClientReads } from './cluster-log-reader.ts'
 const ALL = Number.POSITIVE_INFINITY
 const CORRUPT_LOGS_MAX = 10
 /** A report expires once no reader is blocked. */
-const CORRUPTION_TTL_MS = 300_000
+const CORRUPTION_TTL_MS = 90_000
 
 export interface ResolvingDeps {
   /** Returns pointers. */
@@ -39,6 +40,8 @@ export interface ResolvingDeps {
   readonly topics: Pick<ExternalTopics, 'archiveOfLog'>
   readonly table: Pick<LogTable, 'describe' | 'extent' | 'offsetsOf'>
   readonly queries: Pick<LogQueries, 'define'>
+  /** Undefined on a standalone node, and during an election. */
+  readonly leaderOf: (log: LogId) => NodeId | undefined
   /** Resolves when the local replica has everything committed before the call. Rejects with notReady. */
   readonly catchUp: (log: LogId) => Promise<void>
 }
@@ -130,15 +133,16 @@ export class ResolvingReader implements ClientReads {
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
         this.#ports.probe.reached('engine.external.missing')
-        await this.#requireSuperseded(log, must(firstPointerOf(stored.batches), 'only pointers fail to resolve'), error)
+        await this.#requireSuperseded(log, stored.batches, error)
         if (isRetry) throw new PlatformError(ERROR_CODES.notReady, `the records of log ${log} have just been packed; try again`)
       }
     }
   }
 
-  async #requireSuperseded(log: LogId, { topic, position, owner }: LocatedPointer, failure: PlatformError): Promise<void> {
+  async #requireSuperseded(log: LogId, batches: readonly RecordBatch[], failure: PlatformError): Promise<void> {
+    const { topic, position, owner } = must(firstPointerOf(batches), 'only pointers fail to resolve')
     if ((await this.#isSuperseded(log, topic, position)) !== false) return
-    if (owner === (await this.#deps.epochs?.owner())) throw this.#report(log, position, failure)
+    if (owner === (await this.#deps.epochs?.owner())) throw this.#report(log, position, endOf(batches), failure)
     // The cluster that this one was restored from has packed the payloads since. The packer takes them from there.
     throw new PlatformError(ERROR_CODES.notReady, `log ${log} has not recovered the external payloads of its backup yet; try again`)
   }
@@ -155,11 +159,14 @@ export class ResolvingReader implements ClientReads {
     return page.atEnd && page.next < (asStored === true ? table.offsetsOf(log) : table.extent(log)).end ? { ...page, atEnd: false } : page
   }
 
-  #report(log: LogId, position: Position, failure: PlatformError): PlatformError {
+  /** The range is that of the whole page. The command discards only the batches in it that have lost a payload. */
+  #report(log: LogId, position: Position, end: Position, failure: PlatformError): PlatformError {
     const { clock, logger } = this.#ports
-    const message = `log ${log}: a payload at or after position ${position} can't be read (${failure.message}); all nodes must reach the same place: put the object there, or remove the range`
-    if (this.#corrupt.get(log) === undefined)
-      logger.log('error', 'an intake object is missing or corrupt', { log, position, reason: failure.message })
+    const leader = this.#deps.leaderOf(log)
+    const command = `robustmq ctl logs remove-damaged ${log} ${position} ${end}${leader === undefined ? '' : ` --node ${leader}`}`
+    const message = `log ${log}: a payload at or after position ${position} can't be read (${failure.message}), so its readers get no later message of this log; all nodes must reach the same place: put the object there, or discard its messages with: ${command}`
+    if (clock.monotonic() - (this.#corrupt.get(log)?.atMs ?? -ALL) >= CORRUPTION_TTL_MS)
+      logger.log('error', 'an intake object is missing or corrupt', { log, position, reason: failure.message, discard: command })
     this.#corrupt.set(log, { message, atMs: clock.monotonic() })
     return new PlatformError(ERROR_CODES.dataDamaged, message, { cause: failure })
   }
@@ -184,4 +191,11 @@ function firstPointerOf(batches: readonly RecordBatch[]): LocatedPointer | undef
       if (owner !== undefined) return { topic: batch.topics[record.topic] as string, position: record.position, owner }
     }
   return undefined
+}
+
+function endOf(batches: readonly RecordBatch[]): Position {
+  const record = new RecordCursor()
+  let end = 0
+  for (const batch of batches) for (record.reset(batch); record.next(); ) end = Math.max(end, record.position + record.count)
+  return end
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Alarms } from '#base/alarms'
 import { ERROR_CODES } from '#base/error-code'
 import type { ReadRequest } from '#contract/client/engine-client'
 import { pointersIn } from '#contract/record/external-record'
@@ -122,6 +123,21 @@ test('a lost object is reported and never skipped, and an outage is no corruptio
   assert.ok(engine.warnings().some((warning) => warning.includes(name)))
   cold.objects.set(name, bytes)
   assert.deepEqual(await log.read(), ['a', 'b', 'c'])
+})
+
+test('the first read of a lost object raises an alarm, whose command discards no other message', async () => {
+  const log = await ExternalLog.stripe()
+  const { cold, engine } = log.node
+  forgetUploads(log)
+  await log.send(['a', 'b', 'c'])
+  cold.objects.delete(log.objects[1] as string)
+  await assert.rejects(log.read(), { code: ERROR_CODES.dataDamaged })
+  const alarms = new Map<string, string>()
+  engine.reportAlarms({ report: alarms.set.bind(alarms) } as unknown as Alarms)
+  assert.match(alarms.get('blocked_readers') ?? '', new RegExp(`remove-damaged ${log.id} 0 3$`))
+  await log.node.during(engine.removeCorrupt(log.id, 0, 3))
+  await log.settle()
+  assert.deepEqual(await log.read(), ['a', 'c'])
 })
 
 test('live delivery waits in order, and neither liveEnd nor a shared subscription passes an undelivered record', async () => {
