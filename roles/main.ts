@@ -15,7 +15,7 @@ import type { Clock } from '#base/port/clock'
 import { BUILD, VERSION } from '#base/version'
 import { CTL_USAGE, type CtlCommand, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
 import { createSecretFile, NodeFileReader, readProgramCommit, runQuic } from '#runtime'
-import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments } from './arguments.ts'
+import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments, type StartOptions } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
 import { promptForPassword } from './command/password-prompt.ts'
 import { openShell } from './command/shell.ts'
@@ -68,19 +68,8 @@ async function main(command: Command): Promise<void> {
     case 'print-config':
       process.stdout.write(renderEffective(load(command).settings))
       return await flushAndExit(EXIT.clean)
-    case 'run': {
-      const loaded = await nodeConfigOrExit(read(command))
-      if (command.createSecret) await createSecret(loaded.config.cluster)
-      const { runNode } = await import('./run-node.ts')
-      return runNode(loaded, {
-        crashPath,
-        crash,
-        readAgain: (clock, running, runtime) =>
-          readAgain({ ...command, file: command.file ?? defaultConfigFile(process.env), runtime }, clock, running),
-        say: printError,
-        warnings: foreignCredentialWarnings(loaded, process.env),
-      })
-    }
+    case 'run':
+      return await run(command)
     case 'embedded':
       return await runEmbedded()
     case 'worker': {
@@ -108,6 +97,20 @@ async function main(command: Command): Promise<void> {
     default:
       return assertNever(command)
   }
+}
+
+async function run(command: ConfigOptions & StartOptions): Promise<void> {
+  const loaded = await nodeConfigOrExit(read(command))
+  if (command.createSecret) await createSecret(loaded.config.cluster)
+  const { runNode } = await import('./run-node.ts')
+  await runNode(loaded, {
+    crashPath,
+    crash,
+    readAgain: (clock, running, runtime) =>
+      readAgain({ ...command, file: command.file ?? defaultConfigFile(process.env), runtime }, clock, running),
+    say: printError,
+    warnings: foreignCredentialWarnings(loaded, process.env),
+  })
 }
 
 /** Whether the configuration, and the files that it names, are valid. */
