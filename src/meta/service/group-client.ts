@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Client of one meta group. Batches the commands of an event-loop turn into Raft entries and provides a linearizable read barrier.
 // While the group has no leader, requests are retried for a limited time, but only if the attempt certainly had no effect.
+//
+// Commands beyond the window of outstanding entries wait here in order, where they can still be cancelled (D-2902).
 import { assert, must } from '#base/assert'
 import type { LoopShare } from '#base/async/loop-share'
+import { WRITE_BACKLOG_BYTES_MAX } from '#base/async/write-budget'
+import { Ring } from '#base/collection/ring'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -11,13 +15,15 @@ import type { AppliedSignal } from '../applied-signal.ts'
 import { GroupKeys } from '../codec/key.ts'
 import { type Command, encodeEntry, type RawCommand } from '../command/command.ts'
 import type { GroupAccess, Page, RetainedSearch, StateCounters } from './group/group-access.ts'
+import { ProposalWindow } from './group/proposal-window.ts'
 import type { VersionGate } from './member/version-gate.ts'
-import type { ProposalWaiter, Proposer } from './proposer.ts'
 import { readsThrough } from './replica-reads.ts'
 
 /** Limits per entry. An entry is applied without yielding and must not block the event loop for long. */
 const ENTRY_BYTES = 1 << 18
 const ENTRY_COMMANDS = 256
+/** The memory of a waiting command besides its body. */
+const COMMAND_BYTES = 1024
 /** Longer than a normal election. */
 const RETRY_MS = 5000
 const RETRY_DELAY_MS = 50
@@ -58,6 +64,9 @@ export interface GroupCounters {
 interface Submitted extends RawCommand {
   /** Whether to propose the command again if the group has no leader. */
   readonly isRetriable: boolean
+  readonly retryUntilMs: number
+  /** When the caller stops waiting, on the monotonic clock. */
+  readonly abandonedAtMs: number
   readonly resolve: (reply: unknown) => void
   readonly reject: (error: PlatformError) => void
 }
@@ -74,8 +83,11 @@ export class GroupClient {
   readonly #share: LoopShare
   readonly #leaderTimeout: LeaderTimeout
   readonly #counters: GroupCounters
-  /** Commands to propose at the end of this event-loop turn (D-335). */
-  #submitted: Submitted[] = []
+  /** Commands to propose at the end of this event-loop turn (D-335), or when the window opens. */
+  readonly #waiting = new Ring<Submitted>()
+  readonly #window = new ProposalWindow()
+  #waitingBytes = 0
+  #isFlushDue = false
   #inFlight = 0
   /** Applied entries whose replies are being delivered, oldest first. */
   readonly #applied: AppliedEntry[] = []
@@ -113,9 +125,9 @@ export class GroupClient {
     return this.#leaderTimeout.ms === Number.POSITIVE_INFINITY
   }
 
-  /** Resolves with the reply once the command is committed and applied. */
-  submit<Reply>(command: Command<Reply>): Promise<Reply> {
-    return this.#submit(command, true)
+  /** Resolves with the reply once the command is committed and applied. From `abandonedAtMs` on, the command is no longer proposed. */
+  submit<Reply>(command: Command<Reply>, abandonedAtMs?: number): Promise<Reply> {
+    return this.#submit(command, true, abandonedAtMs)
   }
 
   /** Submits without retries, for last-write-wins commands: a retry could be reordered after a newer command and overwrite it. */
@@ -123,13 +135,17 @@ export class GroupClient {
     return this.#submit(command, false)
   }
 
-  #submit<Reply>(command: Command<Reply>, isRetriable: boolean): Promise<Reply> {
+  #submit<Reply>(command: Command<Reply>, isRetriable: boolean, abandonedAtMs = Number.POSITIVE_INFINITY): Promise<Reply> {
     if (this.#stopping) return Promise.reject(stopping())
     const refusal = this.#gate.refusal(command)
     if (refusal !== undefined) return Promise.reject(refusal)
+    if (this.#waitingBytes > WRITE_BACKLOG_BYTES_MAX) return Promise.reject(this.#dropped())
+    const { type, body } = command
+    const retryUntilMs = this.#clock.monotonic() + RETRY_MS
     return new Promise((resolve, reject) => {
-      if (this.#submitted.length === 0) this.#clock.endOfTurn(() => this.#flush())
-      this.#submitted.push({ type: command.type, body: command.body, isRetriable, resolve: resolve as (reply: unknown) => void, reject })
+      this.#waiting.push({ type, body, isRetriable, retryUntilMs, abandonedAtMs, resolve: resolve as (reply: unknown) => void, reject })
+      this.#waitingBytes += body.length + COMMAND_BYTES
+      this.#scheduleFlush()
       this.#inFlight++
     })
   }
@@ -154,7 +170,7 @@ export class GroupClient {
       try {
         return await read()
       } catch (error) {
-        if (!isPlatformError(error) || !this.mayRetry(error, sinceMs + this.#leaderTimeout.ms)) throw error
+        if (!isPlatformError(error) || !this.#mayRetry(error, sinceMs + this.#leaderTimeout.ms)) throw error
       }
       await new Promise<void>((resolve) => this.scheduleRetry(resolve))
     }
@@ -168,6 +184,7 @@ export class GroupClient {
       retry()
     }
     this.#retries.clear()
+    this.#scheduleFlush()
     if (this.#inFlight === 0) return Promise.resolve()
     return new Promise((resolve) => {
       this.#idle = resolve
@@ -175,7 +192,7 @@ export class GroupClient {
   }
 
   /** Whether the attempt had no effect for lack of a leader, and time remains. */
-  mayRetry({ code }: PlatformError, deadlineAtMs: number): boolean {
+  #mayRetry({ code }: PlatformError, deadlineAtMs: number): boolean {
     const hadNoEffect = code === ERROR_CODES.notLeader || code === ERROR_CODES.notReady
     return hadNoEffect && !this.#stopping && this.#clock.monotonic() < deadlineAtMs
   }
@@ -189,7 +206,7 @@ export class GroupClient {
   }
 
   /** Delivers the replies in order, yielding to the event loop if there are many. */
-  deliverReplies(commands: readonly Submitted[], replies: readonly unknown[]): void {
+  #deliverReplies(commands: readonly Submitted[], replies: readonly unknown[]): void {
     this.#applied.push({ commands, replies })
     if (this.#applied.length === 1) void this.#deliverAll()
   }
@@ -202,85 +219,111 @@ export class GroupClient {
         if (turn !== undefined) await turn
         must(commands[at], 'below the length').resolve(replies[at])
       }
-      this.settled(commands.length)
+      this.#settled(commands.length)
       this.#applied.shift()
     }
   }
 
-  settled(count: number): void {
+  #settled(count: number): void {
     this.#inFlight -= count
     assert(this.#inFlight >= 0, 'each command is settled once')
     if (this.#inFlight === 0) this.#idle?.()
   }
 
-  #flush(): void {
-    const all = this.#submitted
-    this.#submitted = []
-    this.#counters.commands.add(all.length)
-    let from = 0
-    let bytes = 0
-    for (const [at, { body }] of all.entries()) {
-      if (at > from && (bytes + body.length > ENTRY_BYTES || at - from === ENTRY_COMMANDS)) {
-        this.#propose(all.slice(from, at))
-        from = at
-        bytes = 0
-      }
-      bytes += body.length
-    }
-    this.#propose(all.slice(from))
+  #scheduleFlush(): void {
+    if (this.#isFlushDue || this.#waiting.size === 0) return
+    this.#isFlushDue = true
+    this.#clock.endOfTurn(() => this.#flush())
   }
 
-  #propose(commands: readonly Submitted[]): void {
-    this.#counters.entries.add(1)
-    new EntryWaiter(this, this.#access, commands, this.#clock.monotonic() + RETRY_MS).propose()
+  /** A stopping node ignores the window, so that it waits for at most one timeout. */
+  #flush(): void {
+    this.#isFlushDue = false
+    while (this.#waiting.size > 0 && (this.#window.isOpen || this.#stopping)) {
+      const commands = this.#takeEntry()
+      if (commands.length === 0) return
+      this.#counters.commands.add(commands.length)
+      this.#counters.entries.add(1)
+      this.#window.proposed()
+      this.#propose(commands, encodeEntry(commands))
+    }
+  }
+
+  #takeEntry(): readonly Submitted[] {
+    const nowMs = this.#clock.monotonic()
+    const commands: Submitted[] = []
+    let bytes = 0
+    for (let next = this.#waiting.at(0); next !== undefined && commands.length < ENTRY_COMMANDS; next = this.#waiting.at(0)) {
+      if (next.abandonedAtMs <= nowMs) this.#reject(this.#takeCommand(), this.#dropped())
+      else {
+        bytes += next.body.length
+        if (commands.length > 0 && bytes > ENTRY_BYTES) break
+        commands.push(this.#takeCommand())
+      }
+    }
+    return commands
+  }
+
+  #takeCommand(): Submitted {
+    const command = must(this.#waiting.shift(), 'a command is waiting')
+    this.#waitingBytes -= command.body.length + COMMAND_BYTES
+    return command
+  }
+
+  #propose(commands: readonly Submitted[], data: Buffer): void {
+    const startMs = this.#clock.monotonic()
+    this.#access.propose(data, {
+      committed: (_index, reply) => {
+        const replies = reply as readonly unknown[]
+        assert(replies.length === commands.length, 'an entry has one reply for each command')
+        this.#window.committed(this.#clock.monotonic() - startMs)
+        this.#scheduleFlush()
+        this.#deliverReplies(commands, replies)
+      },
+      failed: (error) => this.#onFailed(commands, data, error),
+    })
+  }
+
+  /** An entry keeps its place in the window while it is retried. */
+  #onFailed(commands: readonly Submitted[], data: Buffer, error: PlatformError): void {
+    const retried: Submitted[] = []
+    for (const command of commands) {
+      const untilMs = Math.min(command.retryUntilMs, command.abandonedAtMs)
+      if (command.isRetriable && this.#mayRetry(error, untilMs)) retried.push(command)
+      else this.#reject(command, error)
+    }
+    if (retried.length > 0) {
+      this.scheduleRetry(() => this.#propose(retried, retried.length === commands.length ? data : encodeEntry(retried)))
+      return
+    }
+    const isUnknown = error.code === ERROR_CODES.outcomeUnknown
+    this.#window.failed(isUnknown)
+    if (isUnknown) this.#dropOverdue()
+    this.#scheduleFlush()
+  }
+
+  /** While entries time out, a command would otherwise wait one timeout for each entry ahead of it. */
+  #dropOverdue(): void {
+    const nowMs = this.#clock.monotonic()
+    const error = this.#dropped()
+    while ((this.#waiting.at(0)?.retryUntilMs ?? nowMs) < nowMs) this.#reject(this.#takeCommand(), error)
+  }
+
+  #reject(command: Submitted, error: PlatformError): void {
+    command.reject(error)
+    this.#settled(1)
+  }
+
+  #dropped(): PlatformError {
+    const group = this.#access.id
+    const message = `raft group ${group} has a backlog, and the command was not applied; try again later`
+    return new PlatformError(ERROR_CODES.proposalDropped, message, { detail: { group } })
   }
 }
 
 interface AppliedEntry {
   readonly commands: readonly Submitted[]
   readonly replies: readonly unknown[]
-}
-
-/** Proposes one entry, retries it if safe, and passes on the replies to its commands. */
-class EntryWaiter implements ProposalWaiter {
-  readonly #client: GroupClient
-  readonly #proposer: Proposer
-  readonly #commands: readonly Submitted[]
-  readonly #data: Buffer
-  readonly #deadlineAtMs: number
-
-  constructor(client: GroupClient, proposer: Proposer, commands: readonly Submitted[], deadlineAtMs: number) {
-    this.#client = client
-    this.#proposer = proposer
-    this.#commands = commands
-    this.#data = encodeEntry(commands)
-    this.#deadlineAtMs = deadlineAtMs
-  }
-
-  propose(): void {
-    this.#proposer.propose(this.#data, this)
-  }
-
-  committed(_index: number, reply: unknown): void {
-    const replies = reply as readonly unknown[]
-    assert(replies.length === this.#commands.length, 'an entry has one reply for each command')
-    this.#client.deliverReplies(this.#commands, replies)
-  }
-
-  failed(error: PlatformError): void {
-    const mayRetry = this.#client.mayRetry(error, this.#deadlineAtMs)
-    const retried: Submitted[] = []
-    for (const command of this.#commands) {
-      if (mayRetry && command.isRetriable) retried.push(command)
-      else command.reject(error)
-    }
-    const rejectedCount = this.#commands.length - retried.length
-    if (retried.length > 0) {
-      const next = rejectedCount === 0 ? this : new EntryWaiter(this.#client, this.#proposer, retried, this.#deadlineAtMs)
-      this.#client.scheduleRetry(() => next.propose())
-    }
-    this.#client.settled(rejectedCount)
-  }
 }
 
 const stopping = (): PlatformError => new PlatformError(ERROR_CODES.stopping, 'the meta service of this node is stopping; ask another node')

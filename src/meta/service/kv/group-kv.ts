@@ -67,9 +67,9 @@ export class GroupKv extends KvWrites implements KvShard {
   }
 
   transaction(transaction: KvTransaction, options: KvWriteOptions = {}): Promise<KvTransactionReply> {
-    return this.#withDeadline(options, async () => {
+    return this.#withDeadline(options, async (deadlineAtMs) => {
       checkTransaction(transaction)
-      const reply = await this.#submit(transactKv(transaction), options.attempt)
+      const reply = await this.#submit(transactKv(transaction), options.attempt, deadlineAtMs)
       if (reply.kind === 'tooLarge') {
         const text = `a transaction replaces, deletes and returns at most ${KV_LIMITS.affectedBytesMax} bytes, and deletes at most ${KV_LIMITS.affectedPairsMax} keys of a span`
         throw new PlatformError(ERROR_CODES.tooLarge, `${text}; split the transaction`)
@@ -80,15 +80,15 @@ export class GroupKv extends KvWrites implements KvShard {
   }
 
   openSession(options: KvCallOptions = {}): Promise<number> {
-    return this.#withDeadline(options, () => this.#group.submit(openClientSession(this.#clock.realtime())))
+    return this.#withDeadline(options, (deadlineAtMs) => this.#group.submit(openClientSession(this.#clock.realtime()), deadlineAtMs))
   }
 
-  async #submit<Reply>(command: Command<Reply>, attempt: KvAttempt | undefined): Promise<Reply> {
-    if (attempt === undefined) return this.#group.submit(command)
+  async #submit<Reply>(command: Command<Reply>, attempt: KvAttempt | undefined, deadlineAtMs: number): Promise<Reply> {
+    if (attempt === undefined) return this.#group.submit(command, deadlineAtMs)
     const { session, sequence } = attempt
     if (!(Number.isSafeInteger(sequence) && sequence >= 1 && Number.isSafeInteger(session) && session >= 1))
       throw new PlatformError(ERROR_CODES.invalid, 'sessions and sequences are counted from 1')
-    const reply = await this.#group.submit(inClientSession(session, sequence, this.#clock.realtime(), command))
+    const reply = await this.#group.submit(inClientSession(session, sequence, this.#clock.realtime(), command), deadlineAtMs)
     if (reply.kind === 'done') return reply.reply
     const why = reply.kind === 'expired' ? 'has ended' : `has advanced past sequence ${sequence}`
     const text = `client session ${session} ${why}: whether an earlier attempt was done is unknown`
@@ -104,10 +104,10 @@ export class GroupKv extends KvWrites implements KvShard {
     return page
   }
 
-  #withDeadline<T>({ deadlineMs }: KvCallOptions, call: () => Promise<T>): Promise<T> {
-    if (deadlineMs === undefined && this.#group.waitsIndefinitely) return call()
+  #withDeadline<T>({ deadlineMs }: KvCallOptions, call: (deadlineAtMs: number) => Promise<T>): Promise<T> {
+    if (deadlineMs === undefined && this.#group.waitsIndefinitely) return call(Number.POSITIVE_INFINITY)
     const waitMs = deadlineMs ?? DEADLINE_MS
-    return withTimeout(this.#clock, waitMs, call(), () => timeoutError(waitMs))
+    return withTimeout(this.#clock, waitMs, call(this.#clock.monotonic() + waitMs), () => timeoutError(waitMs))
   }
 }
 
