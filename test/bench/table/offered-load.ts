@@ -7,7 +7,7 @@ import { median } from './row.ts'
 export type Operation = () => Promise<boolean>
 
 const CLOSED_LOOP_WIDTH = 128
-/** Bounds the generator's sockets and memory. Operations beyond it are not offered. */
+/** The clients' send buffers. In publishes, this is twice what the broker reads before it applies backpressure. */
 const OUTSTANDING_MAX = 8192
 /** Operations between two reads of the responses. */
 const BURST_MAX = 512
@@ -24,21 +24,41 @@ export async function capacityOf(operation: Operation, seconds: number): Promise
   return (1000 * succeeded) / (performance.now() - startMs)
 }
 
-/** Starts `rate` operations per second. Resolves with the actual rates when the time is over, while operations may be outstanding. */
-export async function offer(operation: Operation, rate: number, seconds: number): Promise<Readonly<Record<'offered' | 'useful', number>>> {
-  const startMs = performance.now()
-  const elapsed = (): number => (performance.now() - startMs) / 1000
-  let [started, ended, succeeded] = [0, 0, 0]
-  const onEnded = (isSuccess: boolean): void => {
-    ended++
-    if (isSuccess) succeeded++
+/**
+ * Operations arrive on a fixed schedule, whatever the broker does. No client can send faster than TCP lets it, so under backpressure
+ * the excess overflows the send buffers and fails, as in a real producer.
+ */
+export class OfferedLoad {
+  readonly #operation: Operation
+  readonly #rate: number
+  #outstanding = 0
+  #succeeded = 0
+
+  constructor(operation: Operation, rate: number) {
+    this.#operation = operation
+    this.#rate = rate
   }
-  while (elapsed() < seconds) {
-    const due = Math.min(rate * elapsed(), started + BURST_MAX, ended + OUTSTANDING_MAX)
-    for (; started < due; started++) void operation().then(onEnded)
-    await sleep(1)
+
+  /** Resolves with rates per second, while operations may be outstanding. `offered` falls short only if the generator is too slow. */
+  async run(seconds: number): Promise<Readonly<Record<'offered' | 'sent' | 'useful', number>>> {
+    const startMs = performance.now()
+    let [sent, overflowed, elapsed] = [0, 0, 0]
+    this.#succeeded = 0
+    while (elapsed < seconds) {
+      await sleep(1)
+      elapsed = (performance.now() - startMs) / 1000
+      const due = Math.floor(this.#rate * elapsed) - overflowed
+      for (const last = Math.min(due, sent + BURST_MAX); sent < last && this.#outstanding < OUTSTANDING_MAX; sent++) void this.#send()
+      if (this.#outstanding === OUTSTANDING_MAX) overflowed += due - sent
+    }
+    return { offered: (sent + overflowed) / elapsed, sent: sent / elapsed, useful: this.#succeeded / elapsed }
   }
-  return { offered: started / elapsed(), useful: succeeded / elapsed() }
+
+  async #send(): Promise<void> {
+    this.#outstanding++
+    if (await this.#operation()) this.#succeeded++
+    this.#outstanding--
+  }
 }
 
 /** The median in ms of a few sequential operations; Infinity if one fails. */

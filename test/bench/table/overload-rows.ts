@@ -5,9 +5,10 @@ import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import { generate } from 'mqtt-packet'
 import { SendMessageRequest } from '#contract/proto/generated/rocketmq'
+import { FRAME_BODY } from '../../../src/protocol/amqp/codec/frame.ts'
 import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
-import { connectAmqp, endpointAt, openChannel } from '../../cluster/amqp/amqp-nodes.ts'
+import { FrameClient, frame, headerFrame, methodFrame, publishFrame } from '../../cluster/amqp/frame-client.ts'
 import { until } from '../../cluster/eventually.ts'
 import { readResponse, requestFrame, WireClient } from '../../cluster/kafka/wire-client.ts'
 import { processorUs, residentKiB } from '../../cluster/process-figures.ts'
@@ -19,7 +20,7 @@ import { sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { BulkClient } from '../kafka/bulk-client.ts'
 import { LoadClient } from '../load-client.ts'
 import { BUILDS, ONE_CORE } from './contenders.ts'
-import { capacityOf, latencyOf, type Operation, offer } from './offered-load.ts'
+import { capacityOf, latencyOf, OfferedLoad, type Operation } from './offered-load.ts'
 import { gather } from './peer.ts'
 import type { Figures, Readings, Row } from './row.ts'
 import { inScope } from './scope.ts'
@@ -72,13 +73,34 @@ const kafkaPublishes: Source = async (scope, { kafka }, index) => {
   const client = await BulkClient.connect(scope, kafka)
   const version = 11
   const topics = [{ name: TOPIC, partitions: [{ index: 0, records: sentBatch([{ value: PAYLOAD }]) }] }]
-  const frame = requestFrame(PRODUCE, { acks: -1, timeoutMs: 30_000, topics }, { version, correlationId: 1 })
-  return () => client.call(frame, (response) => readResponse(PRODUCE, version, response).topics[0]?.partitions[0]?.error === 0)
+  const request = requestFrame(PRODUCE, { acks: -1, timeoutMs: 30_000, topics }, { version, correlationId: 1 })
+  return () => client.call(request, (response) => readResponse(PRODUCE, version, response).topics[0]?.partitions[0]?.error === 0)
 }
 
-const amqpPublishes: Source = async (_scope, { amqp }) => {
-  const channel = await openChannel(await connectAmqp(endpointAt(amqp)))
-  return () => new Promise((resolve) => channel.publish('amq.topic', TOPIC, PAYLOAD, { persistent: true }, (error) => resolve(!error)))
+/** The frames are encoded once. amqplib would copy each message, and send it in a later turn. */
+const amqpPublishes: Source = async (scope, { amqp }) => {
+  const client = await FrameClient.open(scope, amqp)
+  client.send(methodFrame(1, { name: 'confirm.select', nowait: false }))
+  await client.expect('confirm.select-ok')
+  const persistent = Buffer.from([0x10, 0, 2])
+  const frames = Buffer.concat([publishFrame(TOPIC, 'amq.topic'), headerFrame(PAYLOAD.length, persistent), frame(FRAME_BODY, 1, PAYLOAD)])
+  const unconfirmed = new Map<number, (isStored: boolean) => void>()
+  const confirm = (first: number, last: number, isStored: boolean): void => {
+    for (const [tag, resolve] of unconfirmed) {
+      if (tag > last) return
+      if (tag >= first && unconfirmed.delete(tag)) resolve(isStored)
+    }
+  }
+  client.socket.on('data', () => {
+    for (const method of client.methods.splice(0))
+      if (method.name === 'basic.ack' || method.name === 'basic.nack')
+        confirm(method.multiple ? 0 : method.deliveryTag, method.deliveryTag, method.name === 'basic.ack')
+  })
+  let sent = 0
+  return () => {
+    client.socket.write(frames)
+    return new Promise((resolve) => unconfirmed.set(++sent, resolve))
+  }
 }
 
 const rocketmqPublishes: Source = async (scope, { rocketmq }) => {
@@ -129,8 +151,11 @@ async function overload(scope: TestScope, executable: string, source: Source, se
   let peak = 0
   for (const factor of FACTORS) {
     const replay = await LoadClient.connect(node.port, `replay-${factor}`, { clean: false })
-    const startUs = processorUs(node)
-    const { offered, useful } = await offer(operation, factor * capacity, seconds)
+    const load = new OfferedLoad(operation, factor * capacity)
+    // While its buffers fill, the node works on thousands of messages that it acknowledges only later.
+    await load.run(seconds / 2)
+    const [startUs, replayedBefore] = [processorUs(node), replay.received]
+    const { offered, sent, useful } = await load.run(seconds)
     const endMs = performance.now()
     const cpuUs = processorUs(node) - startUs
     replay.destroy()
@@ -138,11 +163,13 @@ async function overload(scope: TestScope, executable: string, source: Source, se
     peak = Math.max(peak, useful)
     figures[`useful per second at ${factor}×`] = useful
     figures[`useful per CPU second at ${factor}×`] = (useful * seconds * 1e6) / cpuUs
+    figures[`multiple offered at ${factor}×`] = offered / capacity
+    figures[`node's CPU % at ${factor}×`] = cpuUs / seconds / 1e4
     if (factor !== FACTORS.at(-1)) continue
-    figures['multiple offered at 10×'] = offered / capacity
+    figures['multiple sent at 10×'] = sent / capacity
     figures['% of peak at 10×'] = (100 * useful) / peak
     figures['seconds until normal latency'] = (performance.now() - endMs) / 1000
-    if (source !== logins) figures['replayed per second at 10×'] = replay.received / seconds
+    if (source !== logins) figures['replayed per second at 10×'] = (replay.received - replayedBefore) / seconds
   }
   return { ...figures, 'peak resident MiB': residentKiB(node).peak / 1024 }
 }
