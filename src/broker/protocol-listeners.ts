@@ -26,7 +26,7 @@ export class ProtocolListeners implements Component, ConnectionSource {
     const logger = ports.logger.scope('broker')
     const { security } = shared.scopes
     const { refusals } = shared.observers
-    const { connections } = shared.network
+    const { connections, logins } = shared.network
     this.name = `${protocol} listeners`
     this.protocol = protocol
     this.#connections = served
@@ -43,8 +43,12 @@ export class ProtocolListeners implements Component, ConnectionSource {
     const rejected = metrics.counter('robustmq_protocol_connections_rejected_total', 'Connections over a limit, by protocol.', labels)
 
     const network = frontend.inWorkers ? ports.network : (ports.network.servedHere ?? ports.network)
-    this.#listeners = new ListenerSet({ ...ports, network, logger }, frontend.endpoints, frontend.packetBytesMax, ({ admission }) =>
-      security.needsPassword(admission),
+    this.#listeners = new ListenerSet(
+      { ...ports, network, logger },
+      frontend.endpoints,
+      frontend.packetBytesMax,
+      ({ admission }) => security.needsPassword(admission),
+      () => logins.hasBacklog || this.#acceptor.hasBacklog,
     )
     this.#acceptor = new Acceptor(
       this.#listeners,

@@ -6,6 +6,7 @@ import type { Clock } from '#base/port/clock'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { RateLimit } from '#base/rate-limit'
 import type { Limit } from '../metric/operation-metrics.ts'
+import { SLOW_LOGIN_MS } from '../security/login-queue.ts'
 import type { ListenerSet } from './listener-set.ts'
 
 export interface AcceptLimits {
@@ -75,6 +76,11 @@ export class Acceptor<L extends ListenerSettings> {
     this.#limits = limits
     this.#clock = clock
     this.#rate = new RateLimit(clock)
+  }
+
+  /** Whether a new connection would be rejected by the node's limit, or wait long for the connect rate. */
+  get hasBacklog(): boolean {
+    return this.#connections >= this.#connectionsMax || this.#stormEndMs - this.#clock.monotonic() > SLOW_LOGIN_MS
   }
 
   start(): Promise<void> {

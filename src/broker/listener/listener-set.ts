@@ -30,6 +30,7 @@ export class ListenerSet<L extends ListenerSettings> {
   readonly #webSocketBytesMax: number
   /** Whether the listener currently requires a password from every client. */
   readonly #needsPassword: (settings: ListenerSettings) => boolean
+  readonly #hasLoginBacklog: () => boolean
   readonly #open: OpenListener[] = []
   readonly #watch: CertificateWatch
   /** Node accepts one connection per event-loop turn, so a run of connections must suspend coalescing (D-1400). */
@@ -40,7 +41,9 @@ export class ListenerSet<L extends ListenerSettings> {
     settings: readonly L[],
     packetBytesMax: number,
     needsPassword: (settings: ListenerSettings) => boolean,
+    hasLoginBacklog: () => boolean = () => false,
   ) {
+    this.#hasLoginBacklog = hasLoginBacklog
     this.#ports = { network, files, clock }
     this.#watch = new CertificateWatch(clock)
     this.#logger = logger
@@ -98,7 +101,8 @@ export class ListenerSet<L extends ListenerSettings> {
       const quic = { ...must(settings.quic, 'a QUIC listener has its limits'), requiresCertificate: verifyClient !== 'none' }
       return { settings, listener: network.listener({ ...secured, ...quic, transport, alpn }), certificates }
     }
-    const options: ListenOptions = transport === 'tls' ? { ...secured, transport, alpn } : { ...secured, transport, webSocket }
+    const queued = { ...secured, hasLoginBacklog: this.#hasLoginBacklog }
+    const options: ListenOptions = transport === 'tls' ? { ...queued, transport, alpn } : { ...queued, transport, webSocket }
     // The process that serves the connections reloads the certificates.
     return { settings, listener: network.listener(options), certificates: network.servesElsewhere === true ? undefined : certificates }
   }

@@ -57,6 +57,10 @@ export class LoginQueue {
     return [...this.#lanes.values()].reduce((sum, lane) => sum + lane.waiting, 0)
   }
 
+  get hasBacklog(): boolean {
+    return [...this.#lanes.values()].some((lane) => lane.hasBacklog)
+  }
+
   /** Runs `step` when the lane has capacity. A step must not wait for its client, or a slow client would hold a slot. */
   async run<T>(laneName: string, client: LoginClient, step: () => Promise<T>, waitingMax = WAITING_MAX): Promise<T | Dropped> {
     if (client.hasLeft) return this.#drop('left')
@@ -102,6 +106,11 @@ class Lane {
     return this.#waiters.length
   }
 
+  get hasBacklog(): boolean {
+    const [oldest] = this.#waiters
+    return oldest !== undefined && this.#clock.monotonic() - oldest.sinceMs >= SLOW_LOGIN_MS
+  }
+
   /** Nothing waits unless something runs. */
   get isIdle(): boolean {
     return this.#running.size === 0
@@ -139,7 +148,7 @@ class Lane {
   #startNext(): void {
     const [oldest] = this.#waiters
     if (oldest === undefined) return
-    const isInOrder = this.#clock.monotonic() - oldest.sinceMs < SLOW_LOGIN_MS || oldest.client.cannotRetry === true
+    const isInOrder = !this.hasBacklog || oldest.client.cannotRetry === true
     const { client, resolve } = (isInOrder ? this.#waiters.shift() : this.#waiters.pop()) as Waiter
     const turn = client.hasLeft ? 'left' : this.#start()
     this.#share.run(() => resolve(turn))

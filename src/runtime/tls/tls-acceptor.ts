@@ -6,15 +6,19 @@ import { createServer, type Server, type TLSSocket } from 'node:tls'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate, TlsMaterial, VerifyClient } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
+import { NodeClock } from '../node-clock.ts'
 import { RateLimitedLog } from '../rate-limited-log.ts'
 import { HANDSHAKE_MS_MAX, lowerHighWater, remoteOf } from '../socket/socket.ts'
 import { clientCertificateOf } from './client-certificate.ts'
+import { HandshakeQueue } from './handshake-queue.ts'
 import { type CertificateId, certificateId, isRevoked } from './revocation-list.ts'
 import { contextFor, type Identities, prepareIdentities } from './tls-material.ts'
 
 const LOG_INTERVAL_MS = 60_000
 /** Content type of the record with which every TLS connection begins. */
 const HANDSHAKE_RECORD = 0x16
+/** A waiting socket is not read beyond the size of one TLS record. */
+const HELLO_BYTES_MAX = 16 * 1024
 
 export interface TlsAcceptorOptions {
   readonly tls: TlsMaterial
@@ -23,6 +27,7 @@ export interface TlsAcceptorOptions {
   readonly alpn: readonly string[]
   /** Sent to a peer that does not speak TLS, before it is disconnected. */
   readonly plaintextResponse?: string
+  readonly hasLoginBacklog?: () => boolean
 }
 
 export type Admission = { readonly kind: 'admitted'; readonly certificate: ClientCertificate | undefined } | { readonly kind: 'refused' }
@@ -35,6 +40,8 @@ export class TlsAcceptor {
   readonly server: Server
   readonly #verifyClient: VerifyClient
   readonly #failureLog: RateLimitedLog
+  readonly #overloadLog: RateLimitedLog
+  readonly #handshakes: HandshakeQueue
   readonly #unexpectedHeader: RateLimitedLog
   readonly #plaintextResponse: string | undefined
   readonly #logger: Logger
@@ -43,10 +50,12 @@ export class TlsAcceptor {
   #identities: Identities
 
   /** Throws configInvalid. */
-  constructor({ tls, verifyClient, alpn, plaintextResponse }: TlsAcceptorOptions, logger: Logger) {
+  constructor({ tls, verifyClient, alpn, plaintextResponse, hasLoginBacklog }: TlsAcceptorOptions, logger: Logger) {
     this.#verifyClient = verifyClient
     this.#logger = logger
     this.#failureLog = new RateLimitedLog(logger, 'info', 'a TLS handshake failed', LOG_INTERVAL_MS)
+    this.#overloadLog = new RateLimitedLog(logger, 'warn', 'a connection was closed: too many TLS handshakes are waiting', LOG_INTERVAL_MS)
+    this.#handshakes = new HandshakeQueue(new NodeClock(), hasLoginBacklog)
     this.#unexpectedHeader = new RateLimitedLog(logger, 'warn', UNEXPECTED_PROXY_HEADER, LOG_INTERVAL_MS)
     this.#plaintextResponse = plaintextResponse
     this.#identities = prepareIdentities(tls)
@@ -63,7 +72,7 @@ export class TlsAcceptor {
   }
 
   /**
-   * Starts the handshake once the first bytes have arrived. Node keeps a TLS connection's first read buffer for its lifetime: 64 KiB
+   * Queues the handshake once the first bytes have arrived. Node keeps a TLS connection's first read buffer for its lifetime: 64 KiB
    * if it reads the socket itself, but 1 KiB if given bytes already read (D-154).
    */
   take(socket: Socket): void {
@@ -78,9 +87,38 @@ export class TlsAcceptor {
       const first = socket.read() as Buffer
       const isAnswered = this.#plaintextResponse !== undefined && first[0] !== HANDSHAKE_RECORD
       if (isAnswered || resemblesProxyHeader(first)) return this.#refusePlaintext(socket, first)
-      socket.unshift(first)
-      socket.off('error', failed).off('close', stopTimer)
-      this.server.emit('connection', socket)
+      const start = (input: Buffer): void => {
+        socket.unshift(input)
+        socket.off('error', failed).off('close', stopTimer)
+        this.server.emit('connection', socket)
+      }
+      // Anything else fails at once, with OpenSSL's reason.
+      if (first[0] === HANDSHAKE_RECORD) this.#enqueue(socket, first, start)
+      else start(first)
+    })
+  }
+
+  /** Keeps reading meanwhile, in order to notice the client's close. */
+  #enqueue(socket: Socket, first: Buffer, start: (input: Buffer) => void): void {
+    let input = first
+    const read = (): void => {
+      const more = input.length < HELLO_BYTES_MAX ? (socket.read() as Buffer | null) : null
+      if (more !== null) input = Buffer.concat([input, more])
+    }
+    const hungUp = (): void => this.#fail(socket, 'socket hang up')
+    socket.on('readable', read).on('end', hungUp)
+    this.#handshakes.add({
+      get hasLeft() {
+        return socket.destroyed
+      },
+      start: () => {
+        socket.off('readable', read).off('end', hungUp)
+        start(input)
+      },
+      refuse: () => {
+        this.#overloadLog.log({ remote: remoteOf(socket), port: socket.localPort })
+        socket.destroy()
+      },
     })
   }
 

@@ -216,6 +216,16 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     return { front, client, accepted, errors, secure }
   }
 
+  it('no handshake begins for a client that gave up before it was served', async (context) => {
+    const { front, client, accepted, errors } = await meet(context)
+    let handshakes = 0
+    front.server.on('connection', () => handshakes++)
+    await once(client.end(Buffer.from([0x16, 3, 1])), 'finish')
+    front.take(accepted)
+    await once(accepted, 'close')
+    assert.deepEqual([handshakes, errors], [0, ['socket hang up']])
+  })
+
   it('D-154 the handshake begins with bytes that were read before', async (context) => {
     const { front, accepted, secure } = await meet(context)
     const readBefore: number[] = []
