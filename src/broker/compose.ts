@@ -99,7 +99,8 @@ export interface MessagingServices extends Omit<Messaging, 'publisher' | 'retain
 }
 
 /** The open connections, the incarnation that owns them, and the budgets for their time and memory. */
-export interface NetworkServices extends Pick<NodeResources, 'identity' | 'membership' | 'heapBudget' | 'stalls' | 'logins'> {
+export interface NetworkServices
+  extends Pick<NodeResources, 'identity' | 'membership' | 'heapBudget' | 'stalls' | 'logins' | 'spoolBudget'> {
   readonly memoryBudget: MemoryBudget
   readonly connections: ConnectionRegistry
   /** The connected clients that have a session, by client id. */
@@ -211,7 +212,7 @@ const claimsOf = (tenancy: BrokerTenancy, config: () => Config): TenantClaims =>
 
 function composeNetwork(
   { ports: { clock }, nodes, meta }: BrokerDeps,
-  { node: { identity, membership, heapBudget, stalls, logins, diskAlarm }, memoryBudget }: BrokerState,
+  { node: { identity, membership, heapBudget, stalls, logins, spoolBudget, diskAlarm }, memoryBudget }: BrokerState,
   { publisher, delayed, fanOut }: Messaging,
 ): NetworkServices {
   const clients = new ConnectedClients(clock)
@@ -222,6 +223,7 @@ function composeNetwork(
     memoryBudget,
     stalls,
     logins,
+    spoolBudget,
     clients,
     allClients: new AllClients(TENANT, nodes, meta, clients),
     connections: new ConnectionRegistry(clock),

@@ -12,6 +12,7 @@ import { DiskAlarm } from './alarm/disk-alarm.ts'
 import { HeapBudget } from './alarm/heap-budget.ts'
 import { MemoryAlarm } from './alarm/memory-alarm.ts'
 import { Membership } from './membership.ts'
+import { SpoolBudget } from './network/input-spool.ts'
 import { MemoryBudget } from './network/memory-budget.ts'
 import { WriteStalls } from './network/write-stall.ts'
 import { LoginQueue } from './security/login-queue.ts'
@@ -40,6 +41,7 @@ export class NodeResources {
   readonly memoryBudget: MemoryBudget
   readonly stalls: WriteStalls
   readonly logins: LoginQueue
+  readonly spoolBudget = new SpoolBudget()
   /** Undefined while messages are not traced. */
   readonly telemetry: Telemetry | undefined
   /** Undefined on a single node. */

@@ -32,6 +32,11 @@ export interface ChannelHandler {
   onDrain(): void
   /** The peer half-closed and may still read. The handler ends the channel after responding. Not all transports report this. */
   onEnd(): void
+  /**
+   * The connection broke during a pause. Input that had arrived can still be read, unless something is written. Without this method,
+   * the channel closes instead.
+   */
+  onBroken?(): void
   onClose(error: Error | undefined): void
 }
 
@@ -58,6 +63,8 @@ export interface Channel {
   /** Stops reading, which applies backpressure. Data from the current chunk may still be delivered. */
   pause(): void
   resume(): void
+  /** Checks now whether a paused connection is broken, without sending anything. */
+  probe?(): void
   /** Sends all further events to `handler`, which must not retain chunks if the first handler did not. Not during `accept`. */
   setHandler(handler: ChannelHandler): void
   /** Sends what is queued, then closes. `graceMs` bounds the wait for a peer that does not read. */
@@ -104,6 +111,8 @@ interface ListenAddress {
   readonly port: number
   /** The owner's connection limit. Connections far beyond it are dropped before the handshake. Absent for no limit. */
   readonly connectionsMax?: number
+  /** Whether accepted connections wait long for their logins. Fewer TLS handshakes are then started. */
+  readonly hasLoginBacklog?: () => boolean
   /** Absent unless client addresses are taken from proxies. */
   readonly proxy?: ProxyOptions
 }

@@ -167,13 +167,17 @@ export class ClientScope implements Expiring {
       this.#deps.history.ended(this.#deps.clock.realtime(), clientId, false, reason, this.#entry.name)
   }
 
-  /** The client has left while its messages wait for the tenant's rates. Returns false if they must be discarded. */
-  drain(): boolean {
-    if (this.countsAs !== 'connected' || this.#isClosed) return true
+  /** The client has left while its messages wait. It stops counting towards the tenant's `connections`, unless too many do so. */
+  drain(): void {
+    if (this.countsAs !== 'connected' || this.#isClosed) return
     this.#closeAccounts()
     if (this.#quota?.beginDrain() === true) this.countsAs = 'draining'
-    else this.logRefusal("unacknowledged messages are discarded: too many closed connections wait for the tenant's rates")
-    return this.countsAs === 'draining'
+  }
+
+  /** The connection has ended with input that a pause held back. */
+  reportLostInput(): void {
+    this.#deps.limits.unread_input.add(1)
+    this.logRefusal('unacknowledged messages may be lost: the connection of a throttled client ended before they were read')
   }
 
   // ---- messages

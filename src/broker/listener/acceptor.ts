@@ -6,7 +6,6 @@ import type { Clock } from '#base/port/clock'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { RateLimit } from '#base/rate-limit'
 import type { Limit } from '../metric/operation-metrics.ts'
-import { SLOW_LOGIN_MS } from '../security/login-queue.ts'
 import type { ListenerSet } from './listener-set.ts'
 
 export interface AcceptLimits {
@@ -35,6 +34,7 @@ const REFUSALS = Object.freeze({
 
 /** A connection that would be delayed longer is rejected, because its client is likely to time out. */
 const WAIT_MS_MAX = 5_000
+const LONG_WAIT_MS = 1_000
 /** Delayed connections resume in batches, up to this much late, so that their sessions share one read, write and fsync. */
 const GROUP_MS = 50
 /** Batching continues this long after the last delay. Otherwise a gap in a connection storm would let the next clients in one by one. */
@@ -80,7 +80,7 @@ export class Acceptor<L extends ListenerSettings> {
 
   /** Whether a new connection would be rejected by the node's limit, or wait long for the connect rate. */
   get hasBacklog(): boolean {
-    return this.#connections >= this.#connectionsMax || this.#stormEndMs - this.#clock.monotonic() > SLOW_LOGIN_MS
+    return this.#connections >= this.#connectionsMax || this.#stormEndMs - this.#clock.monotonic() > LONG_WAIT_MS
   }
 
   start(): Promise<void> {

@@ -33,6 +33,7 @@ export const LIMITS = Object.freeze([
   'disk_free',
   'memory_high',
   'heap',
+  'unread_input',
 ] as const)
 
 export type Limit = (typeof LIMITS)[number]

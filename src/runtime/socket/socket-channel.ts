@@ -97,7 +97,18 @@ export class SocketChannel implements Channel {
   pause(): void {
     if (this.#ending) return
     pauseSocket(this.#socket)
-    if (!this.#socket.destroyed) this.#probe ??= new PauseProbe(this.#socket)
+    if (!this.#socket.destroyed) this.#probe ??= new PauseProbe(this.#socket, (error) => this.#onBroken(error))
+  }
+
+  probe(): void {
+    this.#probe?.probe()
+  }
+
+  #onBroken(error: Error): void {
+    if (this.#error !== undefined) return
+    this.#error = error
+    if (this.#handler?.onBroken === undefined) this.destroy()
+    else this.#handler.onBroken()
   }
 
   resume(): void {

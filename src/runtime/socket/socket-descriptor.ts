@@ -5,11 +5,23 @@ import type { Socket } from 'node:net'
 import { type Gathered, isOnePiece } from '#base/binary/gathered'
 
 const NO_DESCRIPTOR = -1
+const NOTHING = Buffer.alloc(0)
 
 /** The non-blocking descriptor of a plain socket. NO_DESCRIPTOR for TLS and on Windows. */
 export function descriptorOf(socket: Socket): number {
   const descriptor = (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd
   return 'encrypted' in socket || descriptor === undefined || descriptor < 0 ? NO_DESCRIPTOR : descriptor
+}
+
+/** Why a write would fail, if the connection is broken. Sends nothing. The socket must be open. */
+export function writeErrorOf(descriptor: number): Error | undefined {
+  try {
+    if (descriptor !== NO_DESCRIPTOR) writeSync(descriptor, NOTHING)
+    return undefined
+  } catch (error) {
+    const failure = error as NodeJS.ErrnoException
+    return failure.code === 'EAGAIN' ? undefined : failure
+  }
 }
 
 /**

@@ -90,6 +90,10 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     this.#inner.resume()
   }
 
+  probe(): void {
+    this.#inner.probe?.()
+  }
+
   end(graceMs: number, reason: CloseReason = 'done'): void {
     this.#close(closePayload(CLOSE_CODE[reason]), graceMs)
   }
@@ -116,6 +120,12 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   /** The peer half-closed, so no close frame is sent. */
   onEnd(): void {
     this.#inner.end(CLOSE_MS_MAX)
+  }
+
+  onBroken(): void {
+    const owner = this.#owner()
+    if (owner.onBroken === undefined) this.destroy()
+    else owner.onBroken()
   }
 
   onClose(error: Error | undefined): void {

@@ -19,6 +19,7 @@ const message = (topic: string, payload: string, qos: 0 | 1 = 1): Packet => ({
   dup: false,
   retain: false,
 })
+const LOST_INPUT = 'robustmq_limits_reached_total{limit="unread_input"}'
 const willOn = (topic: string) => ({ topic, payload: Buffer.from('off'), qos: 1, retain: false }) as const
 
 async function publish(client: RawClient, topic: string, payload: string): Promise<number> {
@@ -38,7 +39,8 @@ async function watch(port: number, topic: string): Promise<(last: string) => Pro
 
 describe('overload', { concurrency: true }, () => {
   test('a throttled client', async (context) => {
-    const { port } = await ServerProcess.start({ directory: temporaryDirectory(context), settings: ['mqtt.max_message_rate=1'], context })
+    const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings: ['mqtt.max_message_rate=1'], context })
+    const { port } = server
     /** The client is then paused for a quarter of an hour. */
     const throttled = async (id: string, keepalive: number): Promise<RawClient> => {
       const { client } = await RawClient.connect(port, id, { keepalive, will: willOn(id) })
@@ -55,17 +57,38 @@ describe('overload', { concurrency: true }, () => {
       assert.deepEqual(await upTo('off'), ['last', 'off'])
     })
 
-    await context.test('gets a PINGRESP behind a backlog that is not read, and its close is noticed', async () => {
-      const [upTo, client] = [await watch(port, 'b'), await throttled('b', 3)]
-      client.send(message('t', 'x'.repeat(500_000)))
+    await context.test('gets a PINGRESP behind a backlog that fits no buffer, and the loss at its close is reported', async () => {
+      const client = await throttled('b', 3)
+      const packet = generate(message('t', 'x'.repeat(500_000), 0))
+      for (let count = 0; count < 100; count++) client.sendBytes(packet)
       assert.deepEqual([await client.drain(), client.closed], [[], false])
+      await client.next('pingresp')
       client.destroy()
-      assert.deepEqual(await upTo('off'), ['off'])
+      await server.untilWritten('unacknowledged messages may be lost')
+      assert.equal(await metric(server, LOST_INPUT), 1)
     })
 
     await context.test('that falls silent times out', async () => {
       assert.deepEqual(await (await throttled('c', 2)).untilClosed(), [])
     })
+  })
+
+  test('the backlog of a throttled client that has closed is published at the allowed rate', async (context) => {
+    const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings: ['mqtt.max_message_rate=100'], context })
+    const upTo = await watch(server.port, 't')
+    const { client } = await RawClient.connect(server.port, 'device', { keepalive: 2, will: willOn('t') })
+    const payloads = Array.from({ length: 400 }, (_, at) => String(at).padEnd(1_500))
+    const startMs = performance.now()
+    await client.sendAndFlush(Buffer.concat(payloads.map((payload) => generate(message('t', payload, 0)))))
+    client.destroy()
+    await upTo('off')
+    assert.deepEqual(
+      (await upTo(payloads.at(-1) ?? '')).filter((payload) => payload !== 'off'),
+      payloads,
+    )
+    assert.ok(performance.now() - startMs > 2_000)
+    assert.equal(await metric(server, LOST_INPUT), 0)
+    await untilMetric(server, 'robustmq_connections', (count) => count === 1)
   })
 
   test('logins that were abandoned while the node was busy cause no will message', async (context) => {

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { TenantFixture } from '../tenants/tenant-fixture.ts'
 import { runQuotaRules } from './quota-rules.ts'
 
-const SAMPLE = /large batch|closed connection|(mqtt|kafka) publish|MQTT delayed|HTTP page/
+const SAMPLE = /large batch|acks=0|closed connection|(mqtt|kafka) publish|MQTT delayed|HTTP page/
 
 test('quotas contain a tenant', { concurrency: 16 }, async (context) =>
   runQuotaRules(context, (settings) => TenantFixture.start(context, { settings }), SAMPLE),

@@ -152,6 +152,30 @@ const OTHER_RULES: Readonly<Record<string, (tenant: Tenant) => Promise<void>>> =
     await assert.rejects((await KAFKA.connect(node, login)).publish(NAME, 'x'), /error 19/)
   },
 
+  async 'a reconnecting acks=0 producer waits for its debt, and loses nothing'(tenant) {
+    const { node, login } = tenant
+    await KAFKA.createTopic(node, NAME)
+    const reader = await (await MQTT.connect(node, login)).subscribe(NAME)
+    await setQuotas(tenant, { byte_rate: '1KiB' })
+    const produce = async (value: string, version: number): Promise<void> => {
+      const { wire } = await KAFKA.connect(node, login)
+      const topics = [{ name: NAME, partitions: [{ index: 0, records: sentBatch([value]) }] }]
+      wire.send(PRODUCE, { acks: 0, timeoutMs: 1, topics }, version)
+      wire.socket.end()
+    }
+    const untilCounted = (count: number) => until(async () => (await useOf(tenant, 'connections')).used === count, POLL)
+    await produce(LARGE.repeat(8), 9)
+    await until(() => reader.values.length > 0)
+    await untilCounted(1)
+    await produce(LARGE.repeat(8), 9)
+    await produce('small', 7)
+    // The close behind the large request is not visible yet.
+    await untilCounted(2)
+    assert.equal(reader.values.length, 1)
+    await setQuotas(tenant, {})
+    await until(() => reader.values.length === 3)
+  },
+
   async 'a closed connection stops counting, and its throttled messages still arrive'(tenant) {
     const reader = await (await MQTT.connect(tenant.node, tenant.login)).subscribe(NAME)
     await setQuotas(tenant, { byte_rate: '1KiB' })

@@ -25,6 +25,7 @@ import { AclPermissions, type PermissionDeps } from '../security/acl-permissions
 import { respondRaw, saslMessageIn } from '../security/sasl.ts'
 import type { KafkaPermissions } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
+import { DebtHold } from './debt-hold.ts'
 import type { Dispatcher, Response, TracedCaller } from './dispatcher.ts'
 import { type ConnectionControl, RequestReceiver, type RequestReceiverDeps, SMALL_BYTES } from './request-receiver.ts'
 import { ResponseSender, type ResponseSenderDeps } from './response-sender.ts'
@@ -85,12 +86,13 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
   readonly #released: () => void
   readonly #receiver: RequestReceiver
   readonly #sender: ResponseSender
+  readonly #debtHold: DebtHold
   readonly #inFlight: InFlightRequest[] = []
   readonly #onClosed = new Set<() => void>()
   readonly #acceptedMs: number
   /** When a request last started or completed. */
   #activeMs: number
-  /** Time of the client's EOF; Infinity until then. */
+  /** Time of the client's EOF, or of a later wait for debt; Infinity before EOF. */
   #eofMs = Number.POSITIVE_INFINITY
   #watchedMs = Number.POSITIVE_INFINITY
   #clientId: string | undefined
@@ -117,6 +119,7 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
     this.permissions = new AclPermissions(deps, this.login, this)
     this.#receiver = new RequestReceiver(deps, channel, this)
     this.#sender = new ResponseSender(deps, channel, this)
+    this.#debtHold = new DebtHold(deps.clock, () => this.#afterDebtWait())
     this.#acceptedMs = this.#activeMs = deps.clock.monotonic()
     this.#updateDeadline()
   }
@@ -204,6 +207,7 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
 
   /** Answers the requests in flight, and ends long polls early. */
   async shutDown(): Promise<void> {
+    if (this.#debtHold.isActive) this.#startHeldRequests()
     if (this.#inFlight.length === 0 && this.#sender.unreadBytes === 0) this.destroy()
     this.#stopReceiving()
     this.#endWaits()
@@ -214,6 +218,13 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
       this.#onShutDown = resolve
     })
     timeout.cancel()
+  }
+
+  /** Their producer will not send them again. */
+  #startHeldRequests(): void {
+    this.#debtHold.end()
+    while (this.#canStartRequest()) this.#startRequest()
+    if (this.#receiver.frames.bytes > 0) this.scope?.reportLostInput()
   }
 
   destroy(): void {
@@ -262,6 +273,12 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
     this.proceed()
   }
 
+  /** What has arrived is still processed, but the client's kernel may have had more. */
+  onBroken(): void {
+    if (this.#debtHold.isActive || this.#receiver.isThrottled) this.scope?.reportLostInput()
+    this.scope?.drain()
+  }
+
   onClose(): void {
     this.#sender.close()
     this.onEnd()
@@ -281,7 +298,20 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
     if (isOver) {
       this.#stopReceiving()
       this.#send()
-    } else this.#receiver.updateBackpressure()
+    } else this.#receiver.updateBackpressure(this.#waitsForDebt())
+  }
+
+  #waitsForDebt(): boolean {
+    const waits = !this.#receiver.hasReserved && this.#debtHold.check(this.scope, this.#receiver.frames)
+    if (waits && this.#isClosed) this.scope?.drain()
+    return waits
+  }
+
+  /** The wait counts towards no timeout. */
+  #afterDebtWait(): void {
+    this.#activeMs = this.#deps.clock.monotonic()
+    this.#eofMs = Math.max(this.#eofMs, this.#activeMs)
+    this.proceed()
   }
 
   /** One chunk may hold thousands of requests. */
@@ -307,7 +337,7 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
       const hasRoom = this.#inFlight.length < IN_FLIGHT_MAX && this.#receiver.inFlightBytes < IN_FLIGHT_BYTES_MAX && !requestPool.isFull
       if (!last.overlaps || !hasRoom || !dispatcher.overlaps(key)) return false
     }
-    return this.#sender.hasCapacity(key === FETCH_KEY)
+    return !this.#waitsForDebt() && this.#sender.hasCapacity(key === FETCH_KEY)
   }
 
   /** Once for each request, as soon as its size has come. */
@@ -410,6 +440,8 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
   #stopReceiving(): void {
     if (this.#isEnding) return
     this.#isEnding = true
+    if (this.#debtHold.isActive && this.#receiver.frames.bytes > 0) this.scope?.reportLostInput()
+    this.#debtHold.end()
     this.#receiver.close()
     this.#releaseIfOver()
   }

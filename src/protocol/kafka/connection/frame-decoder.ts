@@ -40,6 +40,11 @@ export class FrameDecoder {
     return first.readInt32BE(0) < 2 ? -1 : first.readInt16BE(SIZE_BYTES)
   }
 
+  /** What has arrived of the next frame, without its size. Later frames may follow. */
+  peek(): Buffer {
+    return (this.#complete[0] ?? this.#open.subarray(0, this.#openBytes)).subarray(SIZE_BYTES)
+  }
+
   /** Keeps nothing of the chunk. */
   add(chunk: Buffer): void {
     this.#bytes += chunk.length

@@ -56,6 +56,10 @@ export class RequestReceiver implements PoolUser {
     return this.#inFlightBytes
   }
 
+  get hasReserved(): boolean {
+    return this.#reservedBytes > 0
+  }
+
   get stalledSinceMs(): number {
     const holds = this.#reservedBytes + this.#inFlightBytes > SMALL_BYTES
     return holds && !(this.#waitsForNode && this.#inFlightBytes > 0) ? this.#sinceMs : Number.POSITIVE_INFINITY
@@ -97,9 +101,10 @@ export class RequestReceiver implements PoolUser {
     this.#pool.change(-bytes)
   }
 
-  /** Pauses or resumes the channel, after frames have come or were taken. */
-  updateBackpressure(): void {
-    const isPaused = this.frames.bytes > SMALL_BYTES && (this.frames.nextKey !== undefined || this.isThrottled || !this.#reserve())
+  /** Pauses or resumes the channel, after frames have come or were taken. `isHeld`: the next request must reserve no memory yet. */
+  updateBackpressure(isHeld: boolean): void {
+    const isPaused =
+      this.frames.bytes > SMALL_BYTES && (this.frames.nextKey !== undefined || this.isThrottled || isHeld || !this.#reserve())
     if (isPaused === this.#isPaused) return
     this.#isPaused = isPaused
     if (isPaused) this.#channel.pause()

@@ -136,7 +136,7 @@ export class ProduceService {
     for (const topic of byTopic) for (const entry of topic.entries) entries.push(entry)
     const completion = new Completion()
     const timer = this.#deps.ports.clock.after(request.timeoutMs, completion.reach)
-    this.#store(entries, request.transactionalId, call, completion)
+    this.#store(entries, request, call, completion)
     await completion.reached
     timer.cancel()
     const throttleMs = call.caller.throttle(scopeOf(call.caller).throttleMs)
@@ -148,26 +148,35 @@ export class ProduceService {
   }
 
   /** Completes the request once every entry has a result. */
-  #store(entries: readonly Entry[], transactionalId: string | null, call: Call, { reached, reach, fail }: Completion): void {
+  #store(entries: readonly Entry[], { acks, transactionalId }: Omit<Request, 'topics'>, call: Call, completion: Completion): void {
+    const { reached, reach, fail } = completion
     const connection = this.#connectionOf(call.caller)
     if (this.#deps.liveness?.hasMetadata === false) for (const entry of entries) entry.refusal ??= CUT_OFF
     const added =
       transactionalId === null || call.version < IMPLICIT_ADD_VERSION ? undefined : this.#addedOf(connection, transactionalId, entries)
+    // With acks=0, the connection has waited before it started the request.
+    const owes = acks !== 0 && scopeOf(call.caller).hasInheritedDebt
     const isReady =
       (added === undefined || this.#notAdded(entries, added).length === 0) &&
       !isBlocked(call.caller) &&
-      !scopeOf(call.caller).hasInheritedDebt &&
+      !owes &&
       entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
-    const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, added, call.caller, reached), reached])
+    const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, added, call.caller, owes, reached), reached])
     const due = isReady && connection.unappended === 0 ? undefined : Promise.all([connection.last, prepared])
     connection.last = this.#appendAll(entries, call, due, reach).catch(fail)
   }
 
   /** Waits out alarms and debt, resolves topics, creates logs and adds partitions to the transaction. Failures are recorded on the entries. */
-  async #prepare(entries: readonly Entry[], added: AddedPartitions | undefined, caller: Caller, expired: Promise<void>): Promise<void> {
+  async #prepare(
+    entries: readonly Entry[],
+    added: AddedPartitions | undefined,
+    caller: Caller,
+    owes: boolean,
+    expired: Promise<void>,
+  ): Promise<void> {
     const { ports, topics } = this.#deps
     const open = entries.filter(({ refusal }) => refusal === undefined)
-    const blocker = await waitForAdmission(ports.clock, caller, expired)
+    const blocker = await waitForAdmission(ports.clock, caller, owes, expired)
     if (blocker !== undefined) {
       for (const entry of open) entry.refusal = blocker
       return
@@ -363,9 +372,9 @@ function isBlocked(caller: Caller): boolean {
 }
 
 /** A throttle time does not reach a client's next connection, so its first request waits here, even if the client has left. */
-async function waitForAdmission(clock: Clock, caller: Caller, expired: Promise<void>): Promise<BatchRefusal | undefined> {
+async function waitForAdmission(clock: Clock, caller: Caller, owes: boolean, expired: Promise<void>): Promise<BatchRefusal | undefined> {
   const scope = scopeOf(caller)
-  for (const untilMs = clock.monotonic() + DEBT_WAIT_MS_MAX; scope.hasInheritedDebt; await sleep(clock, scope.throttleMs))
+  for (const untilMs = clock.monotonic() + DEBT_WAIT_MS_MAX; owes && scope.hasInheritedDebt; await sleep(clock, scope.throttleMs))
     if (clock.monotonic() + scope.throttleMs > untilMs) return RATE_QUOTA
   if (isBlocked(caller)) await unblocked(caller, expired)
   return isBlocked(caller) ? RESOURCE_ALARM : undefined

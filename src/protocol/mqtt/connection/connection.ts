@@ -123,7 +123,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     this.#listener = listener
     this.#reader = new PacketReader(this, context.readerLimits, context.propertyCursor)
     this.#out = new Outgoing(context, channel, listener.traffic, this)
-    this.#inbound = new Inbound(context.clock, channel, this)
+    this.#inbound = new Inbound(context, channel, this)
     this.#keepAlive = new KeepAlive(context.clock, context.deadlines, context.config.connectTimeout, this)
     if (context.traces.size > 0) context.traces.tapIfMatching(this.traced)
   }
@@ -195,7 +195,24 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     this.#context.changes.run(() => this.#finishInput())
   }
 
-  onClose(_error: Error | undefined): void {
+  onSpooledEnd(): void {
+    this.scope?.drain()
+  }
+
+  /** What has arrived is still handled, at the allowed rate. */
+  onBroken(): void {
+    this.#out.discard()
+    this.scope?.drain()
+    this.#checkCutOff()
+  }
+
+  /** A reset drops the input that the client's kernel still had. */
+  #checkCutOff(): void {
+    if (!this.#isInputOver && this.#inbound.ahead?.blocksSocket === true) this.#inbound.reportLoss(this.scope)
+  }
+
+  onClose(error: Error | undefined): void {
+    if (error !== undefined) this.#checkCutOff()
     this.#closed = true
     this.#out.discard()
     if (this.#ended) this.#unregister()
@@ -236,6 +253,8 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   }
 
   sendPingresp(): void {
+    // A failed write would discard the socket's unread input.
+    this.#channel.probe?.()
     this.#out.sendPingresp()
   }
 
@@ -657,10 +676,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   /** After end of input, closes the connection once all packets are handled and, if the client still reads, acknowledged. */
   #finishInput(): void {
     if (!this.#isInputOver || this.#ended) return
-    if (this.#holdsMessage && this.scope?.isInDebt === true && !this.scope.drain()) {
-      this.#endQuietly()
-      return
-    }
+    if (this.#holdsMessage && this.scope?.isInDebt === true) this.scope.drain()
     const { isPaused, keptBytes } = this.#reader
     // A queued connection with no further packets is closed without opening its session.
     if (isPaused && (keptBytes > 0 || this.#holdsMessage || (!this.#closed && this.#waitsFor === undefined))) return
@@ -703,6 +719,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   #end(): void {
     if (this.#ended) return
     this.#ended = true
+    if (this.#cause !== 'client' && (this.#holdsMessage || this.#inbound.ahead?.holdsInput === true)) this.#inbound.reportLoss(this.scope)
     this.#inbound.end(this.scope)
     if (this.#session !== undefined) reportDisconnected(this.#session, this.#cause, this.#channel.remote)
     this.#authentication?.end()

@@ -1,19 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Charges a connection's input to its scope after each chunk, and translates a pause into a paused socket.
-import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import type { ClientScope } from '#broker'
-import { ReadAhead, type ThrottledClient } from './read-ahead.ts'
+import { ReadAhead, type ReadAheadDeps, type ThrottledClient } from './read-ahead.ts'
 
 interface InboundClient extends ThrottledClient {
   resumeReading(): void
-  onData(chunk: Buffer): void
 }
 
 export class Inbound {
   /** Created by the first pause. */
   ahead: ReadAhead | undefined
-  readonly #clock: Clock
+  readonly #deps: ReadAheadDeps
   readonly #channel: Channel
   readonly #connection: InboundClient
   /** PUBLISH packets that are not charged yet. */
@@ -22,9 +20,10 @@ export class Inbound {
   #held = false
   #isSuspended = false
   #ended = false
+  #hasLostInput = false
 
-  constructor(clock: Clock, channel: Channel, connection: InboundClient) {
-    this.#clock = clock
+  constructor(deps: ReadAheadDeps, channel: Channel, connection: InboundClient) {
+    this.#deps = deps
     this.#channel = channel
     this.#connection = connection
   }
@@ -57,7 +56,7 @@ export class Inbound {
     this.#held = false
     if (this.#isSuspended) return
     this.flush()
-    if (!this.#held && !this.#isSuspended) this.#channel.resume()
+    if (!this.#held && !this.#isSuspended) this.ahead?.source.resume()
   }
 
   /** Handles the input that was read ahead. */
@@ -77,16 +76,22 @@ export class Inbound {
     if (!this.#held) this.release()
   }
 
+  /** Once per connection. */
+  reportLoss(scope: ClientScope | undefined): void {
+    if (!this.#hasLostInput) scope?.reportLostInput()
+    this.#hasLostInput = true
+  }
+
   /** Messages in the same chunk as the DISCONNECT count too. */
   end(scope: ClientScope | undefined): void {
     this.#ended = true
-    this.ahead?.endPause()
+    this.ahead?.discard()
     if (this.#messages > 0 && scope !== undefined) this.charge(scope, 0)
   }
 
   #pause(): void {
     if (this.#ended) return
-    this.ahead ??= new ReadAhead(this.#clock, this.#channel, this.#connection)
+    this.ahead ??= new ReadAhead(this.#deps, this.#channel, this.#connection)
     this.ahead.pause()
   }
 }

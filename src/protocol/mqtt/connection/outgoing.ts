@@ -430,7 +430,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   /** Whether more is queued than messages can account for: the client sends requests without reading the replies. */
   get overfull(): boolean {
     const bytesMax = this.#context.config.writeQueueBytes + REPLY_BYTES_MAX
-    if (this.#queuedBytes + this.#writer.size <= bytesMax) return false
+    if (this.#finished || this.#queuedBytes + this.#writer.size <= bytesMax) return false
     this.#setQueued(this.#channel.queuedBytes())
     return this.#queuedBytes + this.#writer.size > bytesMax
   }
