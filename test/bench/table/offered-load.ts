@@ -6,21 +6,28 @@ import { median } from './row.ts'
 /** A login or a publish. Resolves with whether it has succeeded. */
 export type Operation = () => Promise<boolean>
 
-const CLOSED_LOOP_WIDTH = 128
+const CLOSED_LOOP_WIDTHS = [128, 512, 2048] as const
 /** The clients' send buffers. In publishes, this is twice what the broker reads before it applies backpressure. */
 const OUTSTANDING_MAX = 8192
 /** Operations between two reads of the responses. */
 const BURST_MAX = 512
 const LATENCY_SAMPLES = 9
 
-/** Successes per second when each operation follows an earlier one's response. */
+/** The best of several passes: the node needs to warm up, and its batches grow with the outstanding operations. */
 export async function capacityOf(operation: Operation, seconds: number): Promise<number> {
+  let best = 0
+  for (const width of CLOSED_LOOP_WIDTHS) best = Math.max(best, await closedLoopRate(operation, width, seconds))
+  return best
+}
+
+/** Successes per second when each operation follows an earlier one's response. */
+async function closedLoopRate(operation: Operation, width: number, seconds: number): Promise<number> {
   const startMs = performance.now()
   let succeeded = 0
   const repeat = async (): Promise<void> => {
     while (performance.now() < startMs + 1000 * seconds) if (await operation()) succeeded++
   }
-  await Promise.all(Array.from({ length: CLOSED_LOOP_WIDTH }, repeat))
+  await Promise.all(Array.from({ length: width }, repeat))
   return (1000 * succeeded) / (performance.now() - startMs)
 }
 

@@ -143,9 +143,7 @@ async function overload(scope: TestScope, executable: string, source: Source, se
   await gather(SLOW.consumers, (index) => addSlowConsumer(scope, node.port, index))
   for (const factor of FACTORS) await subscribeAndLeave(node.port, `replay-${factor}`, 1, TOPIC)
 
-  // The first pass warms the node up.
-  await capacityOf(operation, seconds)
-  const capacity = await capacityOf(operation, seconds / 2)
+  const capacity = await capacityOf(operation, seconds)
   const normalMs = await latencyOf(operation)
   const figures: Record<string, number> = { 'capacity per second': capacity }
   let peak = 0
