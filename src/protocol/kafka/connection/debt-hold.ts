@@ -4,10 +4,10 @@
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { ClientScope } from '#broker'
-import { isFlexible, readHeader } from '../codec/api.ts'
-import { PRODUCE } from '../produce/produce-api.ts'
+import { readHeader } from '../codec/api.ts'
 import type { FrameDecoder } from './frame-decoder.ts'
 
+const PRODUCE = Object.freeze({ key: 0, flexibleFrom: 9 })
 /** The tenant's quota may be raised meanwhile. */
 const RECHECK_MS = 1_000
 
@@ -49,7 +49,7 @@ function isUnacknowledged(frames: FrameDecoder): boolean {
   try {
     const { header, reader } = readHeader(frames.peek())
     if (header.key !== PRODUCE.key) return false
-    reader.isFlexible = isFlexible(PRODUCE, header.version)
+    reader.isFlexible = header.version >= PRODUCE.flexibleFrom
     reader.skipTags()
     // The transactional id precedes `acks`.
     reader.string()
