@@ -87,7 +87,7 @@ export const FULL_AREAS = {
   },
   transform: {
     debian: [...CLIENTS, 'postgresql', 'python3-avro', 'python3-protobuf', 'protobuf-compiler', 'libprotobuf-dev', 'chromium'],
-    npm: ROCKETMQ_CLIENT,
+    npm: { ...ROCKETMQ_CLIENT, 'sparkplug-payload': '1.0.3' },
     steps: [files('transform')],
   },
   tenants: { debian: [...CLIENTS, 'chromium', 'openssl'], npm: ROCKETMQ_CLIENT, steps: [files('tenants')] },

@@ -316,6 +316,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   '@node-rs/bcrypt': ['src/runtime/node-hashing.ts'],
   '@node-rs/argon2': ['src/runtime/node-hashing.ts'],
   '@marcbachmann/cel-js': ['src/search/expression.ts', 'src/search/cel-', 'src/search/function/functions.ts'],
+  cborg: ['src/schema/format/cbor.ts'],
   'lossless-json': ['src/base/value/', 'src/console/'],
   jose: ['src/base/token/'],
   'openid-client': ['src/server/admin/sso/issuer-client.ts'],

@@ -3,8 +3,8 @@
 //
 //   payload := value  |  0x00, id u32, value          The second is what serializers for Kafka write.
 import { parseValue } from '#base/value/json'
-import type { Value } from '#base/value/value'
-import { Payload, type PayloadError, payloadError } from './payload.ts'
+import type { PayloadFormat } from './format/formats.ts'
+import { type Decoded, Payload, type PayloadError, payloadError } from './payload.ts'
 import { type CompiledSchema, PAYLOAD_BYTES_MAX, type PayloadSchema, type UsedSchema } from './schema-language.ts'
 import type { SchemaType } from './schema-languages.ts'
 import { LimitExceeded } from './work-budget.ts'
@@ -32,8 +32,10 @@ export interface Candidates<Schema> {
   readonly plain: readonly Schema[]
 }
 
-/** The stored schemas. A `choice` is the value of a `decode` setting: 'auto', a subject, or 'SUBJECT:VERSION'. */
+/** The stored schemas. A `choice` is the value of a `decode` setting: 'auto', a format, a subject, or 'SUBJECT:VERSION'. */
 export interface SchemaCatalog {
+  /** The built-in format that the choice names. A subject of the same name takes precedence (D-2972). */
+  formatOf(choice: string): PayloadFormat | undefined
   /** Why nothing can be decoded with the choice. */
   problemWith(choice: string): string | undefined
   /** A string says which schema is missing. */
@@ -45,8 +47,6 @@ export interface SchemaCatalog {
   /** Throws if a schema that it refers to is gone. */
   textOf(version: SchemaRef): SchemaText
 }
-
-export type Decoded = { readonly value: Value } | PayloadError
 
 export const frameIdOf = (bytes: Buffer, start = 0, end = bytes.length): number | undefined =>
   end - start >= FRAME_BYTES && bytes[start] === 0 ? bytes.readUInt32BE(start + 1) : undefined

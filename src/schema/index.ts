@@ -2,7 +2,6 @@
 export { canonicalJson } from './canonical-json.ts'
 export {
   type Candidates,
-  type Decoded,
   decodePayload,
   FRAME_BYTES,
   frameIdOf,
@@ -10,11 +9,14 @@ export {
   type SchemaRef,
   type SchemaText,
 } from './decode.ts'
-export { Payload, type PayloadError, type PayloadErrorReason, payloadError } from './payload.ts'
+export { isPayloadFormat, loadFormat, type PayloadFormat } from './format/formats.ts'
+export { birthFiltersOf, birthTopicOf, definitionsOf, isBirthTopic } from './format/sparkplug-births.ts'
+export { type Decoded, Payload, type PayloadError, type PayloadErrorReason, payloadError } from './payload.ts'
 export { floatValue } from './scalars.ts'
 export {
   type Compilation,
   type CompiledSchema,
+  compileAtOnce,
   DEPTH_MAX,
   PAYLOAD_BYTES_MAX,
   type SchemaCompiler,

@@ -13,6 +13,8 @@ export interface PayloadError {
   readonly problem: string
 }
 
+export type Decoded = { readonly value: Value } | PayloadError
+
 export const payloadError = (reason: PayloadErrorReason, problem: string): PayloadError => ({ reason, problem })
 
 /** The budget grows with the payload, so that a burst of small messages cannot each claim the maximum. */

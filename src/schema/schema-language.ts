@@ -40,6 +40,14 @@ export type SchemaCompiler = (text: string, used: readonly UsedSchema[]) => Comp
 /** Work that can be suspended. Each step yields its weight: an estimate of the bytes that it has allocated, which also stands for its time. */
 export type Compilation<T> = Generator<number, T, void>
 
+/** Compiles without yielding: in a worker thread, or for a small built-in schema. */
+export function compileAtOnce<T>(steps: Compilation<T>): T {
+  for (;;) {
+    const step = steps.next()
+    if (step.done) return step.value
+  }
+}
+
 /** The weight of a parsed character, and of a compiled keyword, type, field or instruction. */
 export const WEIGHT = Object.freeze({ character: 20, element: 256 })
 

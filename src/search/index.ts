@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+export { type Birth, BirthIndex, type BirthIndexDeps } from './birth-index.ts'
 export { compileExpression, type Expression, ExpressionFailure } from './expression.ts'
 export { isTimeZone } from './function/time-zone.ts'
 export { SearchEvaluator } from './search-evaluator.ts'

@@ -4,29 +4,43 @@ import { BoundedMap } from '#base/collection/bounded-map'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Value } from '#base/value/value'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { PageReader } from '#contract/client/page-reader'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import {
   type Candidates,
   type CompiledSchema,
+  compileAtOnce,
   decodePayload,
   frameIdOf,
+  loadFormat,
+  type PayloadFormat,
   SCHEMA_LANGUAGES,
   type SchemaCatalog,
   type SchemaRef,
   type SchemaText,
 } from '#schema'
+import type { BirthIndex } from './birth-index.ts'
 
 const COMPILED_KEPT_MAX = 64
 
+export type DecodePlan = SchemaPlan | FormatPlan
+
+interface FormatPlan {
+  readonly format: PayloadFormat
+  /** The positions of the records to which each Sparkplug birth's definitions apply. */
+  readonly births: ReadonlyMap<string, readonly Position[]>
+}
+
 /** The schemas for the records of one job. */
-export interface DecodePlan {
+interface SchemaPlan {
   /** Serial numbers, by `keyOf`. A record without an entry cannot be decoded. */
   readonly candidates: ReadonlyMap<string, Candidates<number>>
   readonly schemas: readonly SchemaText[]
 }
 
 /** Undefined for a payload that cannot be decoded. */
-export type DecodeMessage = (topic: string, payload: Buffer) => Value | undefined
+export type DecodeMessage = (topic: string, payload: Buffer, position: Position) => Value | undefined
 
 const keyOf = (topic: string, frameId: number | undefined): string => `${frameId} ${topic}`
 
@@ -53,11 +67,35 @@ export function planDecoding(catalog: SchemaCatalog, choice: string, batches: re
   }
 }
 
+export function planFormat(format: PayloadFormat, index: BirthIndex | undefined, log: LogId, batches: readonly RecordBatch[]): DecodePlan {
+  const births = new Map<string, Position[]>()
+  for (const page = new PageReader(batches); index !== undefined && page.next(); ) {
+    const { position } = page.record
+    const definitions = index.definitionsAt({ topic: page.topic, log, position, timeMs: page.batch.appendTimeMs })
+    if (definitions === undefined) continue
+    const positions = births.get(definitions) ?? []
+    positions.push(position)
+    births.set(definitions, positions)
+  }
+  return { format, births }
+}
+
+async function prepareFormat({ format, births }: FormatPlan): Promise<DecodeMessage> {
+  const decode = await loadFormat(format)
+  const byPosition = new Map([...births].flatMap(([definitions, positions]) => positions.map((position) => [position, definitions])))
+  return (topic, payload, position) => {
+    const decoded = decode(payload, { topic, definitions: byPosition.get(position) })
+    return 'value' in decoded ? decoded.value : undefined
+  }
+}
+
 export class JobDecoder {
   /** By serial number. Undefined for a schema that does not compile. */
   readonly #compiled = new BoundedMap<number, CompiledSchema | undefined>(COMPILED_KEPT_MAX)
 
-  async prepare({ candidates, schemas }: DecodePlan): Promise<DecodeMessage> {
+  async prepare(plan: DecodePlan): Promise<DecodeMessage> {
+    if ('format' in plan) return await prepareFormat(plan)
+    const { candidates, schemas } = plan
     const compiled = new Map<number, CompiledSchema | undefined>()
     for (const schema of schemas) {
       if (!this.#compiled.has(schema.serial)) this.#compiled.set(schema.serial, await compile(schema))
@@ -78,10 +116,7 @@ export class JobDecoder {
 async function compile({ type, text, used }: SchemaText): Promise<CompiledSchema | undefined> {
   const steps = (await SCHEMA_LANGUAGES[type].load())(text, used)
   try {
-    for (;;) {
-      const step = steps.next()
-      if (step.done) return step.value
-    }
+    return compileAtOnce(steps)
   } catch {
     // Its messages count as skipped.
     return undefined

@@ -6,10 +6,11 @@ import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { EngineClient } from '#contract/client/engine-client'
+import type { EngineClient, LogId } from '#contract/client/engine-client'
 import type { InvalidQuery, SearchQuery, SearchRange, SeriesQuery } from '#contract/client/search-client'
-import type { SchemaCatalog } from '#schema'
-import { planDecoding } from './job-decoder.ts'
+import type { PayloadFormat, SchemaCatalog } from '#schema'
+import type { BirthIndex } from './birth-index.ts'
+import { type DecodePlan, planDecoding, planFormat } from './job-decoder.ts'
 import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
 import type { Criteria, Grouping, JobRecords, Matches, SearchJob, SearchJobResults, Shown, Sums } from './search-job.ts'
 import { type Bookmark, writeToken } from './search-token.ts'
@@ -20,6 +21,7 @@ export interface ScanDeps {
   readonly store: LogSource & Pick<EngineClient, 'confirm' | 'logsOf'>
   readonly thread: Pick<SearchWorker, 'run'>
   readonly schemas: () => SchemaCatalog
+  readonly birthsOf: (filter: string) => BirthIndex
 }
 
 /** A request ends with the slice that exhausts either limit. */
@@ -44,6 +46,8 @@ export class Scan {
   readonly #query: SearchQuery
   readonly #criteria: Criteria
   readonly #budget: Budget
+  readonly #format: PayloadFormat | undefined
+  readonly #births: BirthIndex | undefined
   /** The time of the budget runs from the first read: starting the thread is no part of it. */
   #endsMs: number | undefined
   #turnEndsMs = 0
@@ -63,6 +67,8 @@ export class Scan {
     this.#query = query
     this.#criteria = { where, value, by, fromMs: range.fromMs, toMs: range.toMs }
     this.#budget = budget
+    this.#format = query.decode === undefined ? undefined : deps.schemas().formatOf(query.decode)
+    this.#births = this.#format === 'sparkplug' ? deps.birthsOf(filter) : undefined
   }
 
   /** Undefined when all walks are done. */
@@ -102,7 +108,7 @@ export class Scan {
     }
     try {
       if (leftMs + READ_GRACE_MS <= 0) throw slowRead()
-      const slice = await withTimeout(clock, leftMs + READ_GRACE_MS, walk.peek(), slowRead)
+      const slice = await withTimeout(clock, leftMs + READ_GRACE_MS, this.#peek(walk), slowRead)
       this.#hasAdvanced ||= slice.offset !== walk.offset || walk.isDone
       this.#bytes += bytesOf(slice.batches)
       walk.offset = slice.offset
@@ -126,9 +132,20 @@ export class Scan {
     return this.#run({ kind: 'sum', criteria: this.#criteria, records: this.#recordsOf(walk, slice), grouping })
   }
 
+  async #peek(walk: LogWalk): Promise<Slice> {
+    const slice = await walk.peek()
+    if (slice.batches.length > 0) await this.#births?.cover(walk.log.id, slice.end)
+    return slice
+  }
+
+  #planDecoding(log: LogId, batches: Slice['batches']): DecodePlan | undefined {
+    if (this.#format !== undefined) return planFormat(this.#format, this.#births, log, batches)
+    const { decode } = this.#query
+    return decode === undefined ? undefined : planDecoding(this.#deps.schemas(), decode, batches)
+  }
+
   /** Copies a slice into its own buffer, which can be transferred to the worker. */
   #recordsOf({ log }: LogWalk, { batches, end }: Slice): JobRecords {
-    const { decode } = this.#query
     const copy = Buffer.allocUnsafeSlow(bytesOf(batches))
     let at = 0
     for (const { bytes } of batches) at += bytes.copy(copy, at)
@@ -136,7 +153,7 @@ export class Scan {
       log: log.id,
       batches: copy,
       end,
-      decoding: decode === undefined ? undefined : planDecoding(this.#deps.schemas(), decode, batches),
+      decoding: this.#planDecoding(log.id, batches),
     }
   }
 

@@ -68,7 +68,7 @@ export class SearchEvaluator {
       return true
     })
     for (const { position, topic, payload } of isFromEnd ? candidates.slice(-count) : candidates.slice(0, count)) {
-      const value = decode?.(topic, payload)
+      const value = decode?.(topic, payload, position)
       const json = value === undefined ? undefined : Buffer.from(stringifyValue(value))
       // A copy, because a view would take its whole buffer to the other thread.
       if (json !== undefined) matches.decoded.set(position, { json: new Uint8Array(json.subarray(0, payloadBytesMax)), bytes: json.length })
@@ -206,7 +206,10 @@ class CurrentMessage implements ExpressionInput {
 
   get json(): unknown {
     if (this.#json === UNPARSED)
-      this.#json = this.#decodePayload === undefined ? valueOrUndefined(this.payload) : this.#decodePayload(this.topic, this.payload)
+      this.#json =
+        this.#decodePayload === undefined
+          ? valueOrUndefined(this.payload)
+          : this.#decodePayload(this.topic, this.payload, this.record.position)
     return this.#json
   }
 

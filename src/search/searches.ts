@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node's search service: admits queries, assigns budgets and owns the worker thread.
+import { withTimeout } from '#base/async/deadline'
+import { BoundedMap } from '#base/collection/bounded-map'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -16,6 +18,8 @@ import type {
   Series,
   SeriesQuery,
 } from '#contract/client/search-client'
+import { birthFiltersOf } from '#schema'
+import { BirthIndex, type TopicPlace } from './birth-index.ts'
 import { MessageSearch } from './message-search.ts'
 import { type Budget, Scan, type ScanDeps } from './scan.ts'
 import { readToken } from './search-token.ts'
@@ -31,6 +35,7 @@ export interface Budgets {
 
 /** Concurrent searches per node. A dashboard queries all its panels in parallel. */
 export const REQUESTS_MAX = 32
+const BIRTH_INDEXES_MAX = 4
 const MIB = 1024 * 1024
 /** Grafana times out after 30 s, so an error that names the cause must arrive sooner. */
 const BUDGETS: Budgets = {
@@ -51,6 +56,7 @@ export class Searches implements SearchClient, Component {
   readonly #decode: (headers: Buffer) => MessageProperties
   readonly #budgets: Budgets
   readonly #quota: QuotaGuard | undefined
+  readonly #births = new BoundedMap<string, BirthIndex>(BIRTH_INDEXES_MAX)
   #requests = 0
   #isStopped = false
 
@@ -61,7 +67,7 @@ export class Searches implements SearchClient, Component {
     budgets = BUDGETS,
   ) {
     this.#thread = new SearchWorker(clock, threads)
-    this.#deps = { clock, store, thread: this.#thread, schemas }
+    this.#deps = { clock, store, thread: this.#thread, schemas, birthsOf: (filter) => this.#birthsOf(filter) }
     this.#decode = properties
     this.#budgets = budgets
     this.#quota = quota
@@ -84,6 +90,23 @@ export class Searches implements SearchClient, Component {
       // Only the token of a search for messages can lack an end.
       Number.isFinite(scan.range.toMs) ? await buildSeries(this.#deps.clock, scan, query) : INVALID_TOKEN,
     )
+  }
+
+  /** The definitions of the Sparkplug birth before a message that `filter` matches. Rejects with notReady. */
+  async definitionsAt(filter: string, message: TopicPlace): Promise<string | undefined> {
+    const births = this.#birthsOf(filter)
+    const slow = (): Error => new PlatformError(ERROR_CODES.notReady, 'they are still being indexed; try again')
+    await withTimeout(this.#deps.clock, this.#budgets.part.timeMs, births.catchUp(), slow)
+    return births.definitionsAt(message)
+  }
+
+  /** Filters within one Sparkplug namespace share an index, since the panels of a dashboard query many devices. */
+  #birthsOf(filter: string): BirthIndex {
+    const namespace = filter.replace(/(?<=(?:^|\/)spBv1\.0\/).*/, '#')
+    const index =
+      this.#births.get(namespace) ?? new BirthIndex({ ...this.#deps, isStopped: () => this.#isStopped }, birthFiltersOf(namespace))
+    this.#births.set(namespace, index)
+    return index
   }
 
   async #execute<T>(query: SearchQuery, budget: Budget, work: (scan: Scan) => Promise<T>): Promise<T | InvalidQuery> {

@@ -31,7 +31,7 @@ export const DECODE = z
   .max(600)
   .transform((text) => text.trim() || undefined)
   .optional()
-  .describe('Decode Avro or Protobuf with this schema: "reading", its version "reading:3", or "auto".')
+  .describe('Decode "cbor" or "sparkplug", or Avro or Protobuf with a schema: "reading", its version "reading:3", or "auto".')
 export const AFTER = z.string().max(16_384).optional()
 export const TIME_FORMS = 'RFC 3339, a date, seconds or milliseconds since 1970, "now" or "now-1h"'
 export const SEARCH_FAILURES = [ERROR_CODES.tooLarge, ERROR_CODES.quotaExceeded, ERROR_CODES.notReady]

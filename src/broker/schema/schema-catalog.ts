@@ -1,6 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Chooses the stored schemas with which connectors and searches decode a payload.
-import type { Candidates, CompiledSchema, SchemaCatalog, SchemaRef, SchemaText } from '#schema'
+import {
+  type Candidates,
+  type CompiledSchema,
+  isPayloadFormat,
+  type PayloadFormat,
+  type SchemaCatalog,
+  type SchemaRef,
+  type SchemaText,
+} from '#schema'
 import { type SchemaRegistry, VERSIONS_CHECKED } from './schema-registry.ts'
 import type { SchemaVersion } from './schema-versions.ts'
 
@@ -21,8 +29,12 @@ export class StoredSchemaCatalog implements SchemaCatalog {
     this.#subjectOf = subjectOf
   }
 
+  formatOf(choice: string): PayloadFormat | undefined {
+    return isPayloadFormat(choice) && this.#registry.isStarted && !this.#registry.subjects.has(choice) ? choice : undefined
+  }
+
   problemWith(choice: string): string | undefined {
-    const resolved = choice === AUTO ? undefined : this.#resolve(choice)
+    const resolved = choice === AUTO || isPayloadFormat(choice) ? undefined : this.#resolve(choice)
     return typeof resolved === 'string' ? resolved : undefined
   }
 

@@ -6,8 +6,9 @@ import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import { stringifyValue, valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
-import type { FoundMessage, SearchClient } from '#contract/client/search-client'
+import type { FoundMessage } from '#contract/client/search-client'
 import type { SchemaCatalog } from '#schema'
+import type { Searches } from '#search'
 import type { Definition } from '../definition/definition.ts'
 import { decodeRecord, outputsOf, viewOf } from '../definition/transform.ts'
 import { RecordError } from '../sink/record-error.ts'
@@ -24,7 +25,7 @@ const ALL_STORED = Object.freeze({ fromMs: 0, toMs: Number.POSITIVE_INFINITY, fr
 
 export interface PreviewDeps {
   readonly schemas: SchemaCatalog
-  readonly searches: Pick<SearchClient, 'find'>
+  readonly searches: Pick<Searches, 'find' | 'definitionsAt'>
   readonly share: LoopShare
 }
 
@@ -76,7 +77,7 @@ async function previewMessage(definition: Definition, id: string, message: Found
   let input = payload.toString('utf8', 0, INPUT_SHOWN_MAX)
   try {
     if (message.payloadBytes > payload.length) throw new RecordError(`a preview reads payloads of up to ${PAYLOAD_BYTES_MAX} bytes`)
-    const decoded = await decodedOf(definition, record, deps)
+    const decoded = await decodedOf(definition, record, deps, message)
     if (decoded !== undefined) input = stringifyValue(decoded).slice(0, INPUT_SHOWN_MAX)
     const results = await resultsOf(definition, record, decoded, deps)
     const outcome = results.length > 0 ? 'matched' : 'filtered'
@@ -87,8 +88,17 @@ async function previewMessage(definition: Definition, id: string, message: Found
   }
 }
 
-async function decodedOf({ decode }: Definition, record: SinkRecord, { schemas }: PreviewDeps): Promise<Value | undefined> {
-  const decoded = decode === undefined || isDeletion(record) ? undefined : await decodeRecord(schemas, decode, record)
+/** A sample is decoded as if it followed all stored messages. */
+async function decodedOf(
+  { decode, filters }: Definition,
+  record: SinkRecord,
+  { schemas, searches }: PreviewDeps,
+  stored?: FoundMessage,
+): Promise<Value | undefined> {
+  const { topic } = record
+  const place = { topic, log: stored?.log, position: stored?.offset ?? 0, timeMs: stored?.storedMs ?? Number.POSITIVE_INFINITY }
+  const findBirth = () => searches.definitionsAt(filters.find((filter) => matches(filter, topic)) ?? topic, place)
+  const decoded = decode === undefined || isDeletion(record) ? undefined : await decodeRecord(schemas, decode, record, findBirth)
   if (typeof decoded === 'string') throw new RecordError(`decode: ${decoded}`)
   return decoded?.value
 }

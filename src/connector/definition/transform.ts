@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns one message into what a sink gets, by `decode`, `each`, `where` and `set`. A failure anywhere fails the whole message.
 import type { LoopShare } from '#base/async/loop-share'
+import { isPlatformError } from '#base/error'
 import { stringifyValue } from '#base/value/json'
 import type { Value } from '#base/value/value'
-import { type CompiledSchema, decodePayload, frameIdOf, type SchemaCatalog } from '#schema'
+import { type CompiledSchema, type Decoded, decodePayload, frameIdOf, loadFormat, type PayloadFormat, type SchemaCatalog } from '#schema'
 import { WorkBudget } from '#search'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
@@ -21,8 +22,33 @@ export interface Output extends Pick<SinkRecord, 'payload' | 'json' | 'whole' | 
   readonly index: number | undefined
 }
 
-/** A string says why the schema is unavailable, which is not the message's fault. Throws a RecordError. */
-export async function decodeRecord(catalog: SchemaCatalog, choice: string, record: SinkRecord): Promise<{ value: Value } | string> {
+/** Finds the definitions of the Sparkplug birth before the record. */
+type FindBirth = () => Promise<string | undefined> | undefined
+
+/** A string says why the schema or the births are unavailable, which is not the message's fault. Throws a RecordError. */
+export async function decodeRecord(
+  catalog: SchemaCatalog,
+  choice: string,
+  record: SinkRecord,
+  findBirth: FindBirth,
+): Promise<{ value: Value } | string> {
+  const format = catalog.formatOf(choice)
+  const decoded = await (format === undefined ? decodeBySchema(catalog, choice, record) : decodeFormat(format, record, findBirth))
+  if (typeof decoded === 'string' || 'value' in decoded) return decoded
+  throw new RecordError(`decode: ${decoded.problem}`)
+}
+
+async function decodeFormat(format: PayloadFormat, { topic, payload }: SinkRecord, findBirth: FindBirth): Promise<Decoded | string> {
+  const decode = await loadFormat(format)
+  try {
+    return decode(payload, { topic, definitions: format === 'sparkplug' ? await findBirth() : undefined })
+  } catch (error) {
+    if (isPlatformError(error)) return `the Sparkplug births cannot be read: ${error.message}`
+    throw error
+  }
+}
+
+async function decodeBySchema(catalog: SchemaCatalog, choice: string, record: SinkRecord): Promise<Decoded | string> {
   const selected = catalog.select(choice, record.topic, frameIdOf(record.payload))
   if (typeof selected === 'string') return selected
   const plain: CompiledSchema[] = []
@@ -31,9 +57,7 @@ export async function decodeRecord(catalog: SchemaCatalog, choice: string, recor
     if (typeof compiled === 'string') return compiled
     plain.push(compiled)
   }
-  const decoded = decodePayload(record.payload, { framed: selected.framed && plain.pop(), plain })
-  if ('value' in decoded) return decoded
-  throw new RecordError(`decode: ${decoded.problem}`)
+  return decodePayload(record.payload, { framed: selected.framed && plain.pop(), plain })
 }
 
 /** Leaves a deletion without fields if they need a payload, so that it does not become a dead letter. */

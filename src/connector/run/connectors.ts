@@ -22,6 +22,7 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
+import { birthFiltersOf } from '#schema'
 import { checkResolvedHosts } from '../definition/confinement.ts'
 import {
   type ConnectorTable,
@@ -44,6 +45,7 @@ import type { Selection } from './hold/filter-change.ts'
 import { allCursorsOf, cursorsOf, ProgressStore, publisherOf } from './progress-store.ts'
 import type { RetainedStore } from './retained-before.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
+import { BirthStore } from './sparkplug/birth-store.ts'
 import { initialProgress, requireKnownStart } from './start-offsets.ts'
 
 /** A connector's entry in the cluster metadata. */
@@ -267,7 +269,7 @@ export class Connectors implements Component {
     await this.progress.save(definition.name, 0, progress, this.#ownIncarnation)
   }
 
-  /** Deletes a connector's progress, and its origin marks. Marks that a log without a leader keeps are harmless. */
+  /** Deletes a connector's progress, births and origin marks. Marks that a log without a leader keeps are harmless. */
   async forget(name: string): Promise<void> {
     const saved = await this.progress.read(name)
     const filters = saved === undefined ? [] : allCursorsOf(saved.progress).map(({ filter }) => filter)
@@ -276,9 +278,13 @@ export class Connectors implements Component {
     await this.holds.forget(name)
     if (saved === undefined) return
     if (backlog > 0) this.#logger.log('warn', 'a connector was deleted with a backlog', { connector: name, backlog })
+    const births = new BirthStore(this.#host.kv, publisherOf(saved.created))
+    births.clear().catch(ignoreFailure)
     // The owner may still write until its lease ends.
     this.#ports.clock.after(FORGET_DELAY_MS, () => {
-      if (!this.#isStopped) this.#host.store.forgetOrigins(publisherOf(saved.created)).catch(ignoreFailure)
+      if (this.#isStopped) return
+      births.clear().catch(ignoreFailure)
+      this.#host.store.forgetOrigins(publisherOf(saved.created)).catch(ignoreFailure)
     })
   }
 
@@ -335,6 +341,8 @@ export class Connectors implements Component {
     ]
     this.#host.storeWhole('connectors', [
       ...new Set(readers.flatMap(({ table, filters }) => (table['store_qos0'] === false ? [] : filters))),
+      // Births have QoS 0, and are needed even if the filter selects only data.
+      ...new Set(readers.flatMap(({ table, filters }) => (table['decode'] === 'sparkplug' ? filters.flatMap(birthFiltersOf) : []))),
     ])
     this.#host.storeAuthors([...new Set(readers.flatMap(({ table, filters }) => (needsAuthor(table) ? filters : [])))])
   }
@@ -420,6 +428,7 @@ export class Connectors implements Component {
         scopes,
         quota,
         schemas: this.#host.schemas,
+        kv: this.#host.kv,
         decompress: this.#host.decompress,
         connectionsOf: this.#host.connectionsOf,
         amqp: this.#host.amqp,

@@ -11,6 +11,7 @@ import { matches } from '#base/topic-filter'
 import type { Value } from '#base/value/value'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { KvClient } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
 import type { SchemaCatalog } from '#schema'
@@ -33,6 +34,7 @@ import { Replay } from './replay.ts'
 import type { RetainedStore } from './retained-before.ts'
 import { RetryWaits } from './retry-waits.ts'
 import type { Run, RunStats } from './run.ts'
+import { BirthTracker } from './sparkplug/birth-tracker.ts'
 import type { Origin, RecordContext, StoredRecord } from './stored-record.ts'
 
 /** Maximum concurrent writes. */
@@ -84,6 +86,7 @@ export interface RunServices {
   readonly publisher: number
   readonly catchUp?: CatchUp | undefined
   readonly schemas: SchemaCatalog
+  readonly kv: KvClient
   /** Replaces `store` for reading the connector's topics. */
   readonly readStore?: ReadStore | undefined
   /** Clients can read dead letters, so a refused record blocks the connector instead of becoming one. */
@@ -119,6 +122,7 @@ export class SinkRun implements Run, ReaderOwner {
   readonly #sink: Sink
   readonly #share: LoopShare
   readonly #schemaWaits: RetryWaits
+  #births: BirthTracker | undefined
   /** Why `decode` cannot proceed. */
   #schemaProblem: LastError | undefined
   /** Resolves after the first successful connection check or the first write. */
@@ -197,6 +201,11 @@ export class SinkRun implements Run, ReaderOwner {
   }
 
   start(): void {
+    const { name, filters, decode } = this.#definition
+    if (decode === 'sparkplug') {
+      this.#births = new BirthTracker(name, filters, this.#services)
+      this.#births.start(() => this.#services.schemas.formatOf(decode) !== undefined)
+    }
     this.#connecting = this.#delivery.reach()
     this.#reader.resume()
   }
@@ -218,7 +227,11 @@ export class SinkRun implements Run, ReaderOwner {
     if (this.#definition.sink.isLocal === true) await waitAtMost(clock, DRAIN_MS_MAX, this.#drain())
     for (const lane of this.#lanes) lane.stop()
     this.#delivery.stop()
-    await waitAtMost(clock, STOP_MS_MAX, Promise.all([this.#connecting, ...this.#lanes.map((lane) => lane.settled())]))
+    await waitAtMost(
+      clock,
+      STOP_MS_MAX,
+      Promise.all([this.#connecting, this.#births?.stop(), ...this.#lanes.map((lane) => lane.settled())]),
+    )
     await waitAtMost(clock, CLOSE_MS_MAX, this.#sink.close())
   }
 
@@ -313,7 +326,7 @@ export class SinkRun implements Run, ReaderOwner {
     const { schemas, ports } = this.#services
     try {
       while (decode !== undefined && !isDeletion(record) && !this.#schemaWaits.isStopped) {
-        const decoded = await decodeRecord(schemas, decode, record)
+        const decoded = await decodeRecord(schemas, decode, record, () => this.#births?.definitionsAt(record))
         if (typeof decoded !== 'string') return decoded.value
         this.#schemaProblem = { message: `decode: ${decoded}`, atMs: ports.clock.realtime() }
         this.endPage()

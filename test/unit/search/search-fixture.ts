@@ -23,6 +23,8 @@ const SCANNED_MAX = 300
 export class MemoryLogs extends LocalLogs {
   readonly records: Stored[][] = []
   reads = 0
+  /** How `add` takes a payload. */
+  encoding: BufferEncoding = 'utf8'
   /** By how much `positionAt` is early. */
   earlyMs = 100
   /** Awaited by each read. */
@@ -56,7 +58,7 @@ export class MemoryLogs extends LocalLogs {
       if (bytes >= bytesMax) break
       next++
       if (!filters.some((filter) => matches(filter, topic))) continue
-      const source = Buffer.from(payload)
+      const source = Buffer.from(payload, this.encoding)
       builder.append(builder.topic(topic), 1, 0, 0, -1, Buffer.alloc(0), source, 0, source.length)
       const batch = builder.build()
       batch.stamp(offset, timeMs, 1)

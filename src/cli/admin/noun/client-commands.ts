@@ -48,7 +48,7 @@ const SESSION_FILTERS = [
   option('away', 'query.connected', 'Only offline sessions', 'no'),
 ]
 
-const DECODE = option('decode SCHEMA', 'query.decode', 'Decode Avro or Protobuf with this schema, or auto')
+const DECODE = option('decode SCHEMA', 'query.decode', 'An Avro or Protobuf schema, auto, cbor or sparkplug')
 
 export const CLIENT_COMMANDS: readonly Command[] = [
   command('clients list', 'GET /clients', 'List connected MQTT clients; `connections list` covers all protocols', {

@@ -61,7 +61,7 @@ export function SearchPage({ api, route: { path, query } }: PageProps) {
           <Field name="topic" label="Topic or filter" value={messages.topic} placeholder="plant/#" isRequired />
           <Field name="from" label="From" value={messages.from} placeholder="now-1h, 2026-01-31" />
           <Field name="to" label="To" value={messages.to} placeholder="now, 2026-01-31T09:30:00Z" />
-          <Field name="decode" label="Decode with schema" value={messages.decode} placeholder="reading, reading:3 or auto" />
+          <Field name="decode" label="Decode with schema" value={messages.decode} placeholder="reading:3, auto, cbor or sparkplug" />
         </div>
         <Field name="where" label="Condition" value={messages.where} placeholder='payload.temp > 30 && topic.endsWith("/oven")' />
         <div class="question">

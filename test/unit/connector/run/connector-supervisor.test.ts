@@ -7,6 +7,7 @@ import { ConnectorSupervisor, type SupervisorDeps } from '../../../../src/connec
 import type { Progress, SavedProgress } from '../../../../src/connector/run/progress-store.ts'
 import { HTTP_SINK } from '../../../../src/connector/sink/http/http-sink.ts'
 import { RemoteConnection } from '../../../../src/connector/source/mqtt/remote-connection.ts'
+import { recordOf } from '../sink-record.ts'
 
 const HOLDS = { sync: async () => {}, keeps: () => true }
 const TABLE = { type: 'republish', filter: 'in', topic: 'out', start: 'earliest' }
@@ -47,14 +48,14 @@ test('another node takes over a connector that a live node has given up, but not
 })
 
 /** Takes over a connector, and resolves with the offsets that it claims. Without `revision`, the claim fails and nothing runs. */
-async function acquire(table: Record<string, unknown>, progress: object | undefined, given: Record<string, unknown>, revision?: number) {
+async function takeOver(table: Record<string, unknown>, progress: object | undefined, given: Record<string, unknown>, revision?: number) {
   const read = async () => progress && { progress, revision: 1, created: 1 }
   const saves: Progress[] = []
   const save = async (_name: string, _revision: number, next: Progress) => {
     saves.push(next)
     return revision
   }
-  const clock = { monotonic: () => 0, realtime: () => 0, after: () => ({ cancel() {} }) }
+  const clock = { monotonic: () => 0, realtime: () => 0, endOfTurn() {}, after: () => ({ cancel() {} }) }
   const ports = { clock, random: { stream() {} }, sources: {} }
   const services = { ...given, ports, logger: { log() {} }, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
   const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, epochBase: () => 0 }
@@ -62,8 +63,10 @@ async function acquire(table: Record<string, unknown>, progress: object | undefi
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   supervisor.set(table as never)
   await supervisor.reconcile()
-  return Object.fromEntries(saves[0]?.places ?? [])
+  return { supervisor, places: Object.fromEntries(saves[0]?.places ?? []) }
 }
+
+const acquire = async (...args: Parameters<typeof takeOver>) => (await takeOver(...args)).places
 
 test('a changed filter keeps the backlog of a log that was created during a pause', async () => {
   const logs = [{ id: 1 }, { id: 2 }, { id: 3, topic: 'more' }].map((log) => ({ ...log, storage: 'segment' }))
@@ -100,4 +103,15 @@ test('only a connector that an earlier release has saved keeps its CSV unescaped
     await acquire(table, progress, { store: { logs: () => [], confirm: async () => new Map() } }, 2)
   const escapes = open.mock.calls.map(({ arguments: [settings] }) => (settings as Record<string, unknown>)['escape_formulas'])
   assert.deepEqual(escapes, [undefined, undefined, false])
+})
+
+test('only a connector that an earlier release has saved reads a time without an offset as UTC', async () => {
+  const secondsIn = async (hasCurrentDefaults: boolean, settings = {}) => {
+    const table = { ...TABLE, set: { at: 'int(timestamp(payload.at))' }, ...settings }
+    const { supervisor } = await takeOver(table, { filters: ['in'], places: [], hasCurrentDefaults }, { store: { logs: () => [] } }, 2)
+    return supervisor.definition?.compute?.(recordOf('in', { at: '1970-01-01T02:00:00.000' }))['at']
+  }
+  assert.equal(await secondsIn(false), 7200)
+  assert.equal(await secondsIn(false, { time_zone: 'Europe/Berlin' }), 3600)
+  await assert.rejects(secondsIn(true), /no UTC offset/)
 })
