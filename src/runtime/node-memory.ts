@@ -13,7 +13,7 @@ const BULK = { bytes: 6 * 1024 * 1024, lastsMs: 5_000 } as const
 /** Growth allowed between full collections in bulk mode, capped by machine size and clamped as a percentage of the heap. */
 const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin: 30, percentMax: 400 } as const
 const HOLD_MS = 1_000
-export const IS_TESTED_VERSION = [20, 22, 24].includes(Number.parseInt(process.versions.node, 10))
+export const IS_TESTED_VERSION = [20, 22, 24, 26].includes(Number.parseInt(process.versions.node, 10))
 
 /** V8's heap sizing flags are not a stable interface, so untested Node.js versions keep their defaults. */
 function tuneHeap(flag: string): void {
