@@ -7,14 +7,14 @@
 //   --quiet      prints only problems, and the progress of long work
 //   --fresh      installs the packages again, whatever is there
 //   --packages   stops before compiling the sources: for a container image, where packages make a layer of their own
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build, isBuilt } from './set-up/build.mjs'
 import { recordCommit } from './set-up/commit.mjs'
 import { removeLinkToTemporaryClone } from './set-up/git-install.mjs'
 import { install, isInstalled } from './set-up/install.mjs'
 import { withLock } from './set-up/lock.mjs'
-import { SetUpProblem } from './set-up/problem.mjs'
+import { reportProblem, SetUpProblem } from './set-up/problem.mjs'
 import { compileWhereNoBinary, isRocksdbProven, provideRocksdb } from './set-up/rocksdb.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
@@ -41,6 +41,11 @@ async function main(flags) {
   })
 }
 
+/** npm scripts use `exec`, which cmd.exe lacks. npm has node_modules/.bin on the PATH. */
+function provideExec() {
+  writeFileSync(new URL('../node_modules/.bin/exec.cmd', import.meta.url), '@node scripts/set-up/windows-exec.mjs %*\r\n')
+}
+
 function requireNode(version) {
   const wanted = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')).engines.node.replace('>=', '')
   const [major, minor] = version.split('.').map(Number)
@@ -54,8 +59,7 @@ function requireNode(version) {
 
 try {
   await main(process.argv.slice(2))
+  if (process.platform === 'win32') provideExec()
 } catch (error) {
-  if (!(error instanceof SetUpProblem)) throw error
-  process.stderr.write(`\nset-up failed: ${error.message}\n${error.advice}\n`)
-  process.exitCode = 1
+  reportProblem(error)
 }

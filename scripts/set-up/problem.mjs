@@ -9,3 +9,10 @@ export class SetUpProblem extends Error {
     this.advice = advice
   }
 }
+
+/** Prints a SetUpProblem and sets the exit code. Rethrows any other error. */
+export function reportProblem(error) {
+  if (!(error instanceof SetUpProblem)) throw error
+  process.stderr.write(`\nset-up failed: ${error.message}\n${error.advice}\n`)
+  process.exitCode = 1
+}
