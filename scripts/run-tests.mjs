@@ -21,8 +21,8 @@ const SLOW_GROUPS = ['cluster', 'soak']
 const TIMEOUT_SLOW_MS = 600_000
 /** Allows for tests that must first start a three-node cluster. */
 const TIMEOUT_MS = process.env['TEST_NODES'] === undefined ? 240_000 : TIMEOUT_SLOW_MS
-/** Timeouts by area. One upgrade test builds and runs the program of every data format. */
-const TIMEOUTS_MS = { quick: TIMEOUT_MS, upgrade: 2 * TIMEOUT_SLOW_MS }
+/** Timeouts by area. One upgrade test builds and runs the program of every data format, and the arm64 test may compile RocksDB. */
+const TIMEOUTS_MS = { quick: TIMEOUT_MS, upgrade: 2 * TIMEOUT_SLOW_MS, arm64: 4 * TIMEOUT_SLOW_MS }
 
 class UsageError extends Error {}
 

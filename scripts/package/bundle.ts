@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { build, type Metafile, type Plugin } from 'esbuild'
+import type { Target } from './target.ts'
 
 export interface Bundle {
   readonly script: string
@@ -17,8 +18,6 @@ const PROGRAM = 'dist/roles/robustmq.cjs'
 const THREADS: readonly string[] = ['dist/roles/config-thread.js', 'dist/roles/search-thread.js']
 const COMMIT = 'dist/program/COMMIT'
 const PAGES = 'dist/console'
-/** The path of the working RocksDB binary after set-up. */
-const ROCKSDB = 'node_modules/rocksdb/build/Release/leveldown.node'
 
 /** Packages try to load others that may be absent. Node.js would warn of that. */
 const REQUIRE = `require = ((builtIn) => (name) => {
@@ -29,18 +28,19 @@ const REQUIRE = `require = ((builtIn) => (name) => {
 /** Silences deprecation warnings from dependencies. Node.js hides them in an installation, but not in a single binary. */
 const NO_DEPRECATION = 'process.noDeprecation = true;'
 
-export async function bundleProgram(root: string): Promise<Bundle> {
+export async function bundleProgram(root: string, target: Target): Promise<Bundle> {
   const assets = new Map([[COMMIT, readFileSync(path.join(root, COMMIT))]])
   for (const page of readdirSync(path.join(root, PAGES))) assets.set(`${PAGES}/${page}`, readFileSync(path.join(root, PAGES, page)))
-  const program = await bundle(root, PROGRAM, assets)
-  for (const thread of THREADS) assets.set(thread, Buffer.from((await bundle(root, thread, assets)).script))
+  const program = await bundle(root, target, PROGRAM, assets)
+  for (const thread of THREADS) assets.set(thread, Buffer.from((await bundle(root, target, thread, assets)).script))
   return { ...program, assets }
 }
 
-async function bundle(root: string, entry: string, assets: Map<string, Buffer>): Promise<Omit<Bundle, 'assets'>> {
+async function bundle(root: string, target: Target, entry: string, assets: Map<string, Buffer>): Promise<Omit<Bundle, 'assets'>> {
   const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints: [entry],
+    nodePaths: [target.modules],
     bundle: true,
     platform: 'node',
     format: 'cjs',
@@ -49,7 +49,7 @@ async function bundle(root: string, entry: string, assets: Map<string, Buffer>):
     minifySyntax: true,
     legalComments: 'none',
     banner: { js: `${NO_DEPRECATION}\n${REQUIRE}` },
-    plugins: [lazyProtobuf(), singleModules(root), nativeLibraries(root, assets)],
+    plugins: [lazyProtobuf(), singleModules(root), nativeLibraries(root, target, assets)],
     // Only code paths of an npm installation use a module's URL.
     logOverride: { 'empty-import-meta': 'silent' },
     logLevel: 'warning',
@@ -77,13 +77,17 @@ function singleModules(root: string): Plugin {
 }
 
 /** Native libraries become assets. Their imports are redirected to `loadPackedLibrary`. */
-function nativeLibraries(root: string, assets: Map<string, Buffer>): Plugin {
+function nativeLibraries(root: string, target: Target, assets: Map<string, Buffer>): Plugin {
   const loader = JSON.stringify(path.join(root, 'dist/src/runtime/program/addon-copy.js'))
   return {
     name: 'native libraries',
-    setup({ onLoad }) {
+    setup({ onLoad, onResolve }) {
+      // These addons have a package for each platform, and the build machine's may not be the target's.
+      onResolve({ filter: /^@node-rs\/\w+-linux-/ }, ({ path: name }) =>
+        name.includes(`-linux-${target.architecture}-`) ? undefined : { external: true },
+      )
       onLoad({ filter: /\/rocksdb\/binding\.js$/ }, () => ({
-        contents: `module.exports = require(${JSON.stringify(path.join(root, ROCKSDB))})`,
+        contents: `module.exports = require(${JSON.stringify(target.rocksdb)})`,
       }))
       onLoad({ filter: /\.node$/ }, ({ path: file }) => {
         const name = path.basename(file)

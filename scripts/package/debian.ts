@@ -4,10 +4,13 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, linkSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { requiredGlibc } from '../../src/runtime/program/glibc.ts'
 import { REFERENCE_PAGE } from '../config-reference.ts'
 
 export interface DebianContent {
   readonly version: string
+  /** In the terms of `process.arch`. */
+  readonly architecture: string
   readonly executable: string
   /** The licences of everything in the executable. */
   readonly licenses: string
@@ -21,13 +24,13 @@ const DATA_PATH = '/var/lib/robustmq'
 
 /** Writes the package into `directory`, beside the executable, and returns its path. */
 export function writeDebianPackage(root: string, directory: string, content: DebianContent): string {
-  const architecture = ARCHITECTURES[process.arch] ?? process.arch
+  const architecture = ARCHITECTURES[content.architecture] ?? content.architecture
   const file = path.join(directory, `robustmq_${content.version}_${architecture}.deb`)
   const tree = mkdtempSync(path.join(directory, 'debian-'))
   try {
     chmodSync(tree, 0o755)
     const kib = writeTree(tree, root, content)
-    const control = controlOf(content.version, architecture, kib)
+    const control = controlOf(content, architecture, kib)
     put(tree, 'DEBIAN/control', control)
     put(tree, 'DEBIAN/conffiles', `/${CONFIGURATION}\n`)
     for (const name of SCRIPTS) put(tree, `DEBIAN/${name}`, readFileSync(path.join(root, 'deploy/debian', name)), 0o755)
@@ -58,12 +61,19 @@ function writeTree(tree: string, root: string, { version, executable, licenses }
   return Math.ceil(statSync(executable).size / 1024) + 1024
 }
 
-const controlOf = (version: string, architecture: string, kib: number): string => `Package: robustmq
+/** The addons are embedded uncompressed, so the executable also shows what they need. */
+function librariesOf(executable: string): string {
+  const binary = readFileSync(executable)
+  const atomic = binary.includes('libatomic.so.1') ? ['libatomic1'] : []
+  return [...atomic, `libc6 (>= 2.${requiredGlibc(binary)})`, 'libgcc-s1 | libgcc1', 'libstdc++6 (>= 8)'].join(', ')
+}
+
+const controlOf = ({ version, executable }: DebianContent, architecture: string, kib: number): string => `Package: robustmq
 Version: ${version}
 Architecture: ${architecture}
 Maintainer: ${maintainer()}
 Installed-Size: ${kib}
-Depends: adduser, libc6 (>= 2.28), libgcc-s1 | libgcc1, libstdc++6 (>= 8)
+Depends: adduser, ${librariesOf(executable)}
 Section: net
 Priority: optional
 Description: clustered MQTT broker and log engine

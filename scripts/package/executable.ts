@@ -5,19 +5,20 @@ import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, wr
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Bundle } from './bundle.ts'
+import type { Target } from './target.ts'
 
 /** The executable section that holds the program, and the fuse that tells Node.js to load it. */
 const SECTION = 'NODE_SEA_BLOB'
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2'
 
-/** Writes `file` atomically, embedding the Node.js that runs this script. */
-export function writeExecutable(root: string, file: string, bundle: Bundle): void {
+/** Writes `file` atomically. */
+export function writeExecutable(root: string, file: string, bundle: Bundle, target: Target): void {
   const directory = mkdtempSync(path.join(tmpdir(), 'robustmq-package-'))
   const draft = `${file}.draft`
   try {
-    const blob = writeBlob(directory, bundle)
+    const blob = writeBlob(directory, bundle, target)
     mkdirSync(path.dirname(file), { recursive: true })
-    copyFileSync(process.execPath, draft)
+    copyFileSync(target.node, draft)
     chmodSync(draft, 0o755)
     runNode(root, 'node_modules/postject/dist/cli.js', draft, SECTION, blob, '--sentinel-fuse', FUSE)
     renameSync(draft, file)
@@ -28,7 +29,7 @@ export function writeExecutable(root: string, file: string, bundle: Bundle): voi
 }
 
 /** The script and its assets in the form that Node.js reads. Stack traces name the script as the configuration does. */
-function writeBlob(directory: string, { script, assets }: Bundle): string {
+function writeBlob(directory: string, { script, assets }: Bundle, target: Target): string {
   const put = (name: string, bytes: Buffer | string): string => {
     const file = path.join(directory, name)
     mkdirSync(path.dirname(file), { recursive: true })
@@ -39,8 +40,8 @@ function writeBlob(directory: string, { script, assets }: Bundle): string {
     main: put('robustmq.cjs', script),
     output: 'blob',
     disableExperimentalSEAWarning: true,
-    // The code cache speeds up startup.
-    useCodeCache: true,
+    // The code cache speeds up startup, but is valid only on the architecture that made it.
+    useCodeCache: target.architecture === process.arch,
     assets: Object.fromEntries([...assets].map(([name, bytes]) => [name, put(`assets/${name}`, bytes)])),
   }
   runNode(directory, '--experimental-sea-config', put('configuration.json', JSON.stringify(configuration)))

@@ -10,6 +10,10 @@ const OF_NODE: readonly string[] = [
   '../share/doc/node/LICENSE',
   '../share/doc/nodejs/copyright',
 ]
+/** Licences of the libraries that a package compiles into its binary. */
+const VENDORED: Readonly<Record<string, readonly string[]>> = {
+  rocksdb: ['deps/rocksdb/rocksdb/LICENSE.Apache', 'deps/rocksdb/rocksdb/LICENSE.leveldb', 'deps/snappy/snappy-1.1.7/COPYING'],
+}
 const RULE = '-'.repeat(78)
 
 /** `packages` are directories below `root`. */
@@ -28,10 +32,13 @@ export const licensesOf = (root: string, packages: readonly string[]): string =>
 const join = (texts: readonly string[]): string => `${texts.map((text) => text.trim()).join(`\n\n${RULE}\n\n`)}\n`
 
 function ofPackage(directory: string): string {
-  const { name, version, license } = JSON.parse(readFileSync(path.join(directory, 'package.json'), 'utf8')) as Readonly<
-    Record<string, string>
-  >
+  const {
+    name = '',
+    version,
+    license,
+  } = JSON.parse(readFileSync(path.join(directory, 'package.json'), 'utf8')) as Readonly<Record<string, string>>
   const texts = readdirSync(directory).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
+  texts.push(...(VENDORED[name] ?? []))
   const title = `${name} ${version}${license === undefined ? '' : `, ${license}`}`
   return [title, ...texts.map((file) => readFileSync(path.join(directory, file), 'utf8'))].join('\n\n')
 }

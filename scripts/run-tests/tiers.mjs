@@ -40,6 +40,7 @@ export const AREAS = {
   transform: ['cluster/transform/', 'cluster/link/'],
   archives: ['cluster/archives/'],
   tenants: ['cluster/tenants/'],
+  arm64: ['cluster/install/arm64'],
   packaging: ['cluster/install/'],
   operation: ['cluster/', 'soak/'],
   quick: [''],

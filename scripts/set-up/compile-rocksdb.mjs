@@ -6,11 +6,12 @@ import path from 'node:path'
 import { findProgram, npmDirectory, run } from './command.mjs'
 import { SetUpProblem } from './problem.mjs'
 
-/** Measured with gcc 12 on one slow core; only the first estimate uses it. */
-const SECONDS_PER_FILE = 1.9
+/** Measured with gcc 12 on a busy x64 core; only the first estimate uses it. */
+const SECONDS_PER_FILE = 7.8
 /** The peak memory of one compiler process. */
 const COMPILER_BYTES = 1024 ** 3
 const PROGRESS_MS = 15_000
+const ALTERNATIVE = 'On Linux arm64 with glibc, a package built on another machine needs no compiler: see docs/start/installation.md#arm64.'
 
 /** Leaves build/Release/leveldown.node in `directory`, the root of the rocksdb package. */
 export async function compileRocksdb(directory, say) {
@@ -28,6 +29,7 @@ export async function compileRocksdb(directory, say) {
   const jobs = Math.max(1, Math.min(availableParallelism(), Math.floor(totalmem() / COMPILER_BYTES)))
   const minutes = Math.max(1, Math.round((fileCount * SECONDS_PER_FILE) / jobs / 60))
   say(`set-up: building RocksDB from source with ${tools.compiler}, about ${minutes} min; ${fileCount} files`)
+  say(ALTERNATIVE)
   await step([...gyp, 'build', '-j', String(jobs)], { directory, env }, progress(fileCount, say))
   say('set-up: RocksDB is built')
   const output = path.join(directory, 'build/Release')
@@ -39,10 +41,9 @@ async function step(command, { directory, env }, onLine) {
   if (result.code === 0) return
   throw new SetUpProblem(
     `RocksDB could not be built from source\n\n${result.excerpt}\n`,
-    [
-      'If the Node headers could not be downloaded, install them and name the place: npm_config_nodedir=/usr npm start.',
-      'Where no compiler is wanted: Linux x64, macOS and Windows x64 have a ready-made binary.',
-    ].join('\n'),
+    ['If the Node headers could not be downloaded, install them and name the place: npm_config_nodedir=/usr npm start.', ALTERNATIVE].join(
+      '\n',
+    ),
   )
 }
 
@@ -55,13 +56,14 @@ function requireTools() {
   const missing = [...(python ? [] : ['python3']), ...(make ? [] : ['make']), ...(compiler === undefined ? ['g++'] : [])]
   if (missing.length === 0) return { compiler }
   throw new SetUpProblem(
-    `RocksDB has no ready-made binary that works here (Node ${process.version}, ${process.platform} ${process.arch}). Compiling it once, in about ten minutes, needs ${missing.join(', ')}`,
+    `RocksDB has no ready-made binary that works here (Node ${process.version}, ${process.platform} ${process.arch}). Compiling it once, in about 30 CPU minutes, needs ${missing.join(', ')}`,
     [
       'Debian, Ubuntu: sudo apt-get install -y python3 make g++',
       'Fedora, RHEL:   sudo dnf install -y python3 make gcc-c++',
       'Alpine:         sudo apk add python3 make g++ linux-headers',
       'macOS:          xcode-select --install',
-      'Then run the command again. Linux x64, macOS and Windows x64 need none of this.',
+      'Then run the command again.',
+      ALTERNATIVE,
     ].join('\n'),
   )
 }

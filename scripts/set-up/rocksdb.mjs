@@ -14,6 +14,8 @@ import { SetUpProblem } from './problem.mjs'
 const PACKAGE = 'node_modules/rocksdb'
 const COMPILED = `${PACKAGE}/build/Release/leveldown.node`
 const KEPT = '.native'
+/** Filled by `npm run build:arm64`, possibly on another machine. */
+const PREBUILDS = 'prebuilds'
 /** Records the verified pairs of Node and binary. It is in node_modules, so that a reinstall removes it. */
 const STAMP = 'node_modules/.robustmq-rocksdb.json'
 const PROBE_TIMEOUT_MS = 60_000
@@ -71,8 +73,8 @@ async function compileAndKeep(root, say) {
 
 /** Restores a previously compiled binary. Returns false if there is none. */
 function restoreKept(root) {
-  const kept = path.join(root, KEPT, nativeName(root))
-  if (!existsSync(kept)) return false
+  const kept = [KEPT, PREBUILDS].map((directory) => path.join(root, directory, nativeName(root))).find(existsSync)
+  if (kept === undefined) return false
   mkdirSync(path.dirname(path.join(root, COMPILED)), { recursive: true })
   copyFileSync(kept, path.join(root, COMPILED))
   return true

@@ -11,6 +11,9 @@ const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'socat', 'systemd', 'redis-server']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
+/** The Node.js that .github/workflows/release.yml embeds in the packages. */
+const RELEASE_NODE = '24.21.0'
+
 const SEED_RANGES = 4
 const SEEDS_PER_RANGE = 25
 
@@ -94,7 +97,16 @@ export const FULL_AREAS = {
   archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, steps: [files('operation')] },
   packaging: { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, conda: { helm: 'kubernetes-helm' }, steps: [files('packaging')] },
-  'node-versions': { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, steps: [onNode('22.23.3'), onNode('24.21.0', 'one-file')] },
+  arm64: {
+    debian: ['g++-aarch64-linux-gnu', 'binutils', 'qemu-user'],
+    arm64Node: RELEASE_NODE,
+    steps: [{ ...files('arm64'), node: RELEASE_NODE }],
+  },
+  'node-versions': {
+    debian: [...INSTALLATION, 'libatomic1'],
+    npm: ROCKETMQ_CLIENT,
+    steps: [onNode('22.23.3'), onNode(RELEASE_NODE, 'one-file'), onNode('26.15.1', 'one-file')],
+  },
 }
 
 /** What `.ci/run` adds to the quick tier. Its files also belong to the areas above, so it runs only when named. */

@@ -68,10 +68,12 @@ export function installNpm(packages) {
 }
 
 /** Installs another version of Node.js from its npm package, and returns the directory of the executable. */
-export function installNode(version) {
-  const name = `node-${process.platform}-${process.arch}`
-  const prefix = path.join(CACHE, `node-${version}`)
+export function installNode(version, architecture = process.arch) {
+  const name = `node-${process.platform}-${architecture}`
+  const prefix = path.join(CACHE, `${name}-${version}`)
   const directory = path.join(prefix, 'node_modules', name, 'bin')
-  if (!existsSync(directory)) execFileSync('npm', ['install', '--silent', '--prefix', prefix, `${name}@${version}`], { stdio: 'inherit' })
+  // Without --force, npm refuses a package for another architecture.
+  if (!existsSync(directory))
+    execFileSync('npm', ['install', '--silent', '--force', '--prefix', prefix, `${name}@${version}`], { stdio: 'inherit' })
   return directory
 }

@@ -8,11 +8,12 @@ import { installConda, installDebian, installNode, installNpm } from './programs
 const RESULT_LINE = /^(ok {2}|FAIL) (\S+) \((.*), ([\d.]+) s\)$/
 
 /** Returns the environment that finds the installed programs. */
-export function install({ debian = [], conda = {}, npm = {} }) {
+export function install({ debian = [], conda = {}, npm = {}, arm64Node }) {
   installDebian(debian)
   const PATH = [process.env['PATH'], ...installConda(conda)].join(path.delimiter)
   const NODE_PATH = installNpm(npm).join(path.delimiter)
-  return { ...process.env, PATH, ...(NODE_PATH && { NODE_PATH }) }
+  const ARM64_NODE = arm64Node && path.join(installNode(arm64Node, 'arm64'), 'node')
+  return { ...process.env, PATH, ...(NODE_PATH && { NODE_PATH }), ...(ARM64_NODE && { ARM64_NODE }) }
 }
 
 /** Resolves with whether every process succeeded. */

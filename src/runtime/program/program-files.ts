@@ -42,7 +42,10 @@ export const programArguments = (option: string): readonly string[] =>
   isSingleBinary() ? [option] : [...process.execArgv, process.argv[1] ?? '', option]
 
 /** The npm prefix for packages that the operator adds. It is separate, so that npm leaves the program's own packages alone. */
-export const addonDirectory = (): string => (isSingleBinary() ? `${process.execPath}-addons` : fileURLToPath(locate('addons')))
+export const addonDirectory = (): string => (isSingleBinary() ? `${process.execPath}-addons` : programPath('addons'))
+
+/** The path of a file in an installation. The single binary has no such files. */
+export const programPath = (name: string): string => fileURLToPath(locate(name))
 
 /** This file runs from dist/src/runtime/program. */
 const locate = (name: string): URL => new URL(`../../../../${name}`, import.meta.url)

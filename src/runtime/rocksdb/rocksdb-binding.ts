@@ -2,8 +2,9 @@
 // Loads RocksDB lazily, so that the CLI works on systems where it cannot be loaded.
 //
 // A binary compiled or patched at install time is in the rocksdb package's build/Release. If install scripts did not run, a patched
-// temporary copy is loaded (see rocksdb-elf). The single binary embeds a working one.
-import { readFileSync } from 'node:fs'
+// temporary copy is loaded (see rocksdb-elf). The single binary embeds a working one. The binary for Linux arm64 comes from our own
+// `prebuilds` directory. It is linked as if patched, and takes the same two routes.
+import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import * as path from 'node:path'
@@ -11,7 +12,8 @@ import type level from 'level-rocksdb'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadCopy, writeLibrary } from '../program/addon-copy.ts'
-import { isSingleBinary } from '../program/program-files.ts'
+import { requiredGlibc, systemGlibc } from '../program/glibc.ts'
+import { isSingleBinary, programPath } from '../program/program-files.ts'
 import { bindToOwnSymbols } from './rocksdb-elf.ts'
 
 /** Where the binding looks first, in its package or in the directory that ROCKSDB_PREBUILD names. */
@@ -59,7 +61,7 @@ export function installMarkedBinary(): void {
 }
 
 const packageRequire = (): NodeJS.Require => createRequire(createRequire(import.meta.url).resolve('rocksdb/package.json'))
-const packageDirectory = (): string => path.dirname(packageRequire().resolve('./package.json'))
+export const packageDirectory = (): string => path.dirname(packageRequire().resolve('./package.json'))
 const requireBinding = (): unknown => packageRequire()('./binding.js')
 
 function findBinary(): string {
@@ -67,11 +69,26 @@ function findBinary(): string {
   try {
     return finder.resolve(packageDirectory())
   } catch (cause) {
-    const text =
-      `RocksDB has no prebuilt binary for ${process.platform} ${process.arch}. Compile it once, which takes about ten minutes: install python3, make and g++, ` +
-      `then run: cd ${packageDirectory()} && CXXFLAGS="-include cstdint" npx node-gyp rebuild`
-    throw new PlatformError(ERROR_CODES.platformUnsupported, text, { cause: cause as Error })
+    const file = programPath(prebuildName(process.platform, process.arch))
+    if (!existsSync(file)) throw mustCompile(`This installation has no RocksDB binary for ${process.platform} ${process.arch}`, cause)
+    const [required, present] = [requiredGlibc(readFileSync(file)), systemGlibc()]
+    if (present !== undefined && present >= required) return file
+    const found = present === undefined ? 'another C library' : `2.${present}`
+    throw mustCompile(`The prebuilt RocksDB binary needs glibc 2.${required}, and this system has ${found}`, cause)
   }
+}
+
+/** Where this package keeps a binary that the rocksdb package lacks. scripts/set-up/rocksdb.mjs looks for the same name. */
+export function prebuildName(platform: string, architecture: string): string {
+  const { version } = packageRequire()('./package.json') as { readonly version: string }
+  return `prebuilds/rocksdb-${version}-${platform}-${architecture}-glibc.node`
+}
+
+function mustCompile(reason: string, cause: unknown): PlatformError {
+  const text =
+    `${reason}. Choose another package (docs/start/installation.md#platforms), or compile RocksDB once, in about 30 CPU minutes: ` +
+    `install python3, make and g++, then run: cd ${packageDirectory()} && CXXFLAGS="-include cstdint" npx node-gyp rebuild`
+  return new PlatformError(ERROR_CODES.platformUnsupported, text, { cause: cause as Error })
 }
 
 /** Undefined if no patch is needed: the binary was compiled locally, or the platform keeps library symbols separate. */

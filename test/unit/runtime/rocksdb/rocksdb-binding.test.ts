@@ -2,12 +2,24 @@
 // The ready-made RocksDB binary runs on Node.js 22 and later only when its symbols bind to itself.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { prebuildName } from '../../../../src/runtime/rocksdb/rocksdb-binding.ts'
 import { bindToOwnSymbols } from '../../../../src/runtime/rocksdb/rocksdb-elf.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../../', import.meta.url))
@@ -56,8 +68,8 @@ function installWithoutScripts(directory: string): string {
     if (name !== 'rocksdb') symlinkSync(join(ROOT, 'node_modules', name), join(modules, name))
   }
   cpSync(PACKAGE, join(modules, 'rocksdb'), { recursive: true, filter: (name) => !/rocksdb\/(build|deps)$/.test(name) })
-  cpSync(join(ROOT, 'dist/src'), join(directory, 'dist/src'), { recursive: true })
-  cpSync(join(ROOT, 'package.json'), join(directory, 'package.json'))
+  for (const name of ['dist/src/base', 'dist/src/runtime', 'package.json', 'scripts/preinstall.mjs', 'scripts/set-up'])
+    cpSync(join(ROOT, name), join(directory, name), { recursive: true })
   return directory
 }
 
@@ -89,5 +101,27 @@ test('RocksDB is loaded from an installation that can only be read, and nothing 
 
   chmodSync(join(installed, 'node_modules/rocksdb'), 0o755)
   assert.equal(run(join(directory, 'absent'), 'install'), 'value')
+  assert.deepEqual(readdirSync(join(installed, 'node_modules/rocksdb/build/Release')), ['leveldown.node'])
+})
+
+test('our own prebuilt binary is used where the rocksdb package has none, if the C library suits it', { skip: !hasBinary }, (context) => {
+  const installed = installWithoutScripts(scratch(context))
+  rmSync(join(installed, 'node_modules/rocksdb/prebuilds'), { recursive: true })
+  const node = (...words: readonly string[]) => spawnSync(process.execPath, words, { cwd: installed, encoding: 'utf8', env: { PATH: '' } })
+  const open = (preamble = '') => node('--input-type=module', '-e', preamble + OPEN, installed, installed)
+
+  const refusal = node('scripts/preinstall.mjs')
+  assert.equal(refusal.status, 1)
+  assert.match(refusal.stderr, /needs python3, make, g\+\+.*needs no compiler/s)
+
+  const prebuild = join(installed, prebuildName('linux', 'x64'))
+  mkdirSync(dirname(prebuild))
+  writeFileSync(prebuild, 'GLIBC_2.9\0GLIBC_2.999\0')
+  assert.match(open().stderr, /needs glibc 2\.999, and this system has 2\.\d+/)
+
+  cpSync(PREBUILT, prebuild)
+  assert.match(open('process.report.getReport = () => ({ header: {} })').stderr, /this system has another C library/)
+  assert.equal(open().stdout, 'value')
+  assert.equal(node('scripts/preinstall.mjs').status, 0)
   assert.deepEqual(readdirSync(join(installed, 'node_modules/rocksdb/build/Release')), ['leveldown.node'])
 })
