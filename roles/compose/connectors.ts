@@ -49,6 +49,10 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
     storeWhole: (owner, filters) => router.forceDurable(owner, filters),
     storeAuthors: (filters) => router.storeAuthors(filters),
+    watchConnections: (listener) => {
+      broker.shared.observers.events.onConnection = listener
+    },
+    isFinalized: () => meta.supportsFormat10,
     connectionsOf: (protocol, clientId) => broker.directory.idsOf(protocol, clientId),
     scopes: broker.shared.scopes,
     quota: broker.shared.quota,
@@ -61,6 +65,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   broker.otherReaders.push(...connectorReaders(connectors, sites, nodes))
   const service = new ConnectorService(connectors, ports.clock, nodes, {
     schemas: host.schemas,
+    isFinalized: host.isFinalized,
     searches,
     quota: broker.shared.quota,
     publishAdviceOf: (topic) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),

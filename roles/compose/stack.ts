@@ -64,7 +64,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
     broker,
     topics: topics.settings,
     settings: [broker.shared.messaging.views, topics.rollout, topics.settings, connectors.definitions, sites.definitions],
-    components: [topics.handovers, ...broker.components, holds, connectors, sites, searches, topics.changes],
+    components: [topics.handovers, connectors.connectionEvents, ...broker.components, holds, connectors, sites, searches, topics.changes],
     routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,

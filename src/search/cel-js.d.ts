@@ -22,6 +22,11 @@ declare module '@marcbachmann/cel-js' {
     debugType(value: unknown): unknown
   }
 
+  /** The `args` of the node that a list macro expands to. */
+  export interface Comprehension {
+    readonly iterCtx: { iterType: { matchesValueType(): boolean } }
+  }
+
   export interface Compiled {
     (context: object): unknown
     readonly ast: ASTNode

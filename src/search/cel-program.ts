@@ -3,12 +3,14 @@
 //
 // cel-js has neither a cost limit nor a way to replace built-in overloads, so this file wraps its evaluator and the handlers of its syntax nodes. Those are
 // internals of the pinned version (cel-js.d.ts); the tests of expressions fail when an upgrade changes them.
-import type { ASTNode, Compiled, Evaluator, Handler } from '@marcbachmann/cel-js'
+
+import type { ASTNode, Compiled, Comprehension, Evaluator, Handler } from '@marcbachmann/cel-js'
 import { messageOf } from '#base/error'
 import { parseValue } from '#base/value/json'
 import { type Numeric, plainDecimal } from '#base/value/number'
 import { operandOf } from '#base/value/operand'
 import { isExactNumber, isValueObject } from '#base/value/value'
+import { gapSubstitutesIn } from './cel-gaps.ts'
 import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, truncated, unboxed } from './cel-numbers.ts'
 import { calledBy, nodesIn } from './cel-syntax.ts'
 import { type FunctionCall, functionCallOf } from './function/functions.ts'
@@ -20,20 +22,27 @@ const ERROR_STEPS = 2000
 const NUMBER_STEPS = 4
 /** Thrown for an absent member or a null operand. Shared, since many messages lack a member and a stack trace is expensive. */
 const MISSING = new Error('no such value')
+/** Thrown for a member of a payload that is text or bytes. That is no gap in the data, so it gets no substitute. */
+const NO_MEMBERS = new Error('the payload has no members')
 const MISSING_STEPS = 100
 /** The operators and methods that hold for a repeated property if they hold for any of its values. */
 const EXISTENTIAL: readonly unknown[] = ['==', 'in', 'startsWith', 'endsWith', 'contains', 'like']
+const NUMBER_TYPES: readonly string[] = ['int', 'uint', 'double']
+/** Replaces the checked type of a macro's variable, because even a list of ints can have a null for a gap. */
+const ANY_TYPE = { matchesValueType: () => true }
 
 export class CelProgram {
   /** The budget of the evaluation in progress. */
   budget = new WorkBudget()
   readonly timeZone: string | undefined
   readonly #compiled: Compiled
+  readonly #substitutes: ReadonlyMap<ASTNode, false | null>
 
   constructor(compiled: Compiled, timeZone: string | undefined) {
     this.timeZone = timeZone
     this.#compiled = compiled
     const { ast } = compiled
+    this.#substitutes = new Map(gapSubstitutesIn(ast))
     this.#wrapHandlers(ast)
     const { evaluate } = ast
     // The evaluator is reachable only as an argument. The first evaluation replaces this hook.
@@ -52,8 +61,7 @@ export class CelProgram {
         ? Buffer.from(budget.copy(result, libraryScalar) as Uint8Array)
         : budget.copy(result, resultScalar)
     } catch (error) {
-      const { code } = error as { readonly code?: string }
-      if (error === MISSING || code === 'no_such_key' || code === 'index_out_of_bounds') return undefined
+      if (isMissing(error)) return undefined
       throw error
     }
   }
@@ -62,11 +70,19 @@ export class CelProgram {
     const { tryEval, debugType } = evaluator
     evaluator.run = (node, context) => {
       this.budget.charge(1)
-      return node.evaluate(evaluator, node, context)
+      const substitute = this.#substitutes.size === 0 ? undefined : this.#substitutes.get(node)
+      if (substitute === undefined) return node.evaluate(evaluator, node, context)
+      try {
+        return node.evaluate(evaluator, node, context) ?? substitute
+      } catch (error) {
+        if (!isMissing(error) || error === NO_MEMBERS) throw error
+        this.budget.charge(error === MISSING ? MISSING_STEPS : ERROR_STEPS)
+        return substitute
+      }
     }
     evaluator.tryEval = (node, context) => {
       const result = tryEval.call(evaluator, node, context)
-      if (result instanceof Error) this.budget.charge(result === MISSING ? MISSING_STEPS : ERROR_STEPS)
+      if (result instanceof Error) this.budget.charge(result === MISSING || result === NO_MEMBERS ? MISSING_STEPS : ERROR_STEPS)
       return result
     }
     // cel-js tells types by `constructor`, which a payload may have as a key.
@@ -76,6 +92,7 @@ export class CelProgram {
   #wrapHandlers(node: ASTNode): void {
     for (const inner of nodesIn(node.args)) this.#wrapHandlers(inner)
     const target = node.meta.alternate ?? node
+    if (target.op === 'comprehension') (target.args as Comprehension).iterCtx.iterType = ANY_TYPE
     if (target.handle !== undefined) target.handle = this.#overAllValues(target, this.#handlerOf(target, target.handle))
   }
 
@@ -84,7 +101,7 @@ export class CelProgram {
     const method = node.op === 'rcall' ? calledBy(node) : undefined
     if (node.op !== '!=' && !EXISTENTIAL.includes(method ?? node.op)) return compare
     const operands = nodesIn(node.args)
-    const at = operands.findIndex(isPropertyAccess)
+    const at = operands.findIndex((operand) => isAccessTo('properties', operand))
     const access = operands[at]
     const read = access?.handle
     if (access === undefined || read === undefined) return compare
@@ -110,7 +127,8 @@ export class CelProgram {
       return (args, ...rest) => this.#callAdded(call, args as unknown[]) ?? builtIn(this.budget.copy(args, libraryScalar), ...rest)
     const name = calledBy(node)
     if (name !== undefined) return (args, ...rest) => this.#call(name, args as unknown[], (converted) => builtIn(converted, ...rest))
-    if (op === '.' || op === '[]') return (container, key) => this.#member(container, key)
+    const isOfPayload = isAccessTo('payload', node)
+    if (op === '.' || op === '[]') return (container, key) => this.#member(container, key, isOfPayload)
     if (op === '!_' || op === '-_' || op === '?:')
       return (value, ...rest) => {
         if (value === null) throw MISSING
@@ -133,10 +151,10 @@ export class CelProgram {
     return keys
   }
 
-  #member(container: unknown, key: unknown): unknown {
+  #member(container: unknown, key: unknown, isOfPayload: boolean): unknown {
     const found = this.#lookUp(container, key)
-    if (found === undefined) throw MISSING
-    return found
+    if (found !== undefined) return found
+    throw isOfPayload && (typeof container === 'string' || container instanceof Uint8Array) ? NO_MEMBERS : MISSING
   }
 
   #lookUp(container: unknown, key: unknown): unknown {
@@ -200,6 +218,8 @@ export class CelProgram {
       if ('error' in parsed) throw new SyntaxError(parsed.error)
       return parsed.value
     }
+    if (NUMBER_TYPES.includes(name) && typeof first === 'string' && first.trim() === '')
+      throw new TypeError(`${name}(): an empty string is not a number`)
     const converted = isNumeric(first) ? CONVERSIONS[name]?.(first, builtIn) : undefined
     if (converted !== undefined) return converted
     if (name === 'type' && isExactNumber(first)) return builtIn([0])
@@ -214,9 +234,14 @@ const CONVERSIONS: Readonly<Record<string, (number: Numeric, builtIn: Handler) =
   string: (number) => String(operandOf(number)),
 }
 
-function isPropertyAccess({ op, args }: ASTNode): boolean {
+function isMissing(error: unknown): boolean {
+  const { code } = error as { readonly code?: string }
+  return error === MISSING || error === NO_MEMBERS || code === 'no_such_key' || code === 'index_out_of_bounds'
+}
+
+function isAccessTo(variable: string, { op, args }: ASTNode): boolean {
   const [container] = nodesIn(args)
-  return (op === '.' || op === '[]') && container?.op === 'id' && container.args === 'properties'
+  return (op === '.' || op === '[]') && container?.op === 'id' && container.args === variable
 }
 
 const libraryScalar = (value: unknown): unknown => (isExactNumber(value) ? operandOf(value) : value)

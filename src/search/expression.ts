@@ -8,10 +8,11 @@ import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
 import { LinearRegex } from '#base/text/linear-regex'
 import type { MessageProperties } from '#contract/client/message-client'
-import { payloadOf } from '#contract/record/payload'
+import { type PayloadType, payloadOf } from '#contract/record/payload'
+import type { RecordAuthor } from '#contract/record/record-author'
 import { ARITHMETIC, areEqual, truncated } from './cel-numbers.ts'
 import { CelProgram } from './cel-program.ts'
-import { calledBy, nodesIn } from './cel-syntax.ts'
+import { calledBy, hasChainedMacros, isListMacro, nodesIn, variableUsesIn } from './cel-syntax.ts'
 import type { CallContext } from './function/cel-function.ts'
 import { addedFunctionsIn, declareFunctions, functionCallOf, qualifiedNamesOf } from './function/functions.ts'
 import type { Timestamp } from './function/time-zone.ts'
@@ -31,6 +32,7 @@ export interface ExpressionInput {
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
+  readonly author?: RecordAuthor | undefined
 }
 
 /** Why an expression has no value for a message. */
@@ -54,6 +56,12 @@ export interface Expression {
   readonly defects: readonly string[]
   /** The identifiers that the expression references. */
   readonly variables: ReadonlySet<string>
+  /** It reads a member or the elements of the payload, which therefore must be JSON. */
+  readonly readsMembers: boolean
+  /** It uses the payload as a whole, so the result can depend on the payload's type. */
+  readonly readsWholePayload: boolean
+  /** Release 0.2.0 refuses `filter(…).map(…)`. */
+  readonly chainsMacros: boolean
   /** The functions that it calls and release 0.2.0 lacks. */
   readonly addedFunctions: readonly string[]
 }
@@ -63,23 +71,40 @@ export interface ExpressionOptions {
   readonly isMemoryBounded?: boolean
   /** Declares the variable `item`. */
   readonly hasItem?: boolean
+  /** Declares the variables `clientid` and `username`. */
+  readonly hasAuthor?: boolean
+  /** Reading a payload of another type is an error. By default, `payload` is the first of JSON, text and bytes that fits. */
+  readonly payloadType?: PayloadType | undefined
   /** The zone of times without an offset. By default, `timestamp()` refuses those. */
   readonly timeZone?: string | undefined
 }
 
 const LIMITS = { maxAstNodes: 500, maxDepth: 32 }
-const VARIABLES: readonly (readonly [name: string, type: string, read: (message: ExpressionInput) => unknown])[] = [
+
+/** `read` returns an error for a value that the expression must not use. */
+type Variable = readonly [name: string, type: string, read: (message: ExpressionInput) => unknown]
+
+const VARIABLES: readonly Variable[] = [
   ['id', 'string', ({ id }) => id],
   ['topic', 'string', ({ topic }) => topic],
-  ['payload', 'dyn', (message) => message.json ?? payloadOf(message)],
-  ['item', 'dyn', ({ item }) => item],
   ['properties', 'map', ({ properties }) => propertyMapOf(properties.userProperties ?? [])],
   ['timestamp', 'double', ({ timeMs }) => timeMs],
   ['qos', 'int', ({ qos }) => BigInt(qos)],
   ['retain', 'bool', ({ retain }) => retain],
 ]
-/** Macros that iterate over a list. Nesting them has quadratic cost. */
-const MACROS: readonly unknown[] = ['all', 'exists', 'exists_one', 'map', 'filter']
+const ITEM: Variable = ['item', 'dyn', ({ item }) => item]
+const AUTHOR: readonly Variable[] = [
+  ['clientid', 'dyn', ({ author }) => author?.clientId ?? null],
+  ['username', 'dyn', ({ author }) => author?.userName ?? null],
+]
+const NOT_JSON = new TypeError('the payload is not JSON')
+const NOT_TEXT = new TypeError('the payload is not UTF-8')
+const PAYLOADS: Readonly<Record<PayloadType | 'guessed', Variable>> = {
+  guessed: ['payload', 'dyn', (message) => message.json ?? payloadOf(message)],
+  json: ['payload', 'dyn', ({ json }) => (json === undefined ? NOT_JSON : json)],
+  text: ['payload', 'string', textIn],
+  bytes: ['payload', 'bytes', ({ payload }) => payload],
+}
 /** Functions whose output can be quadratic in their input, or worse. */
 const MULTIPLYING: readonly unknown[] = ['map', 'join', 'bind']
 /** Functions whose output is up to twice their input. */
@@ -98,7 +123,8 @@ let prepared: Environment | undefined
 
 /** Rejects with configInvalid for an invalid expression, and with platformUnsupported without the CEL package. */
 export async function compileExpression(text: string, options: ExpressionOptions = {}): Promise<Expression> {
-  const declared = VARIABLES.filter(([name]) => name !== 'item' || options.hasItem === true)
+  const { payloadType = 'guessed', hasItem = false, hasAuthor = false } = options
+  const declared = [...VARIABLES, PAYLOADS[payloadType], ...(hasItem ? [ITEM] : []), ...(hasAuthor ? AUTHOR : [])]
   const { Environment } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
   prepared ??= prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }))
   const environment = prepared.clone()
@@ -117,15 +143,14 @@ export async function compileExpression(text: string, options: ExpressionOptions
   }
   refuseUnsupported(compiled.ast, text, false)
   if (options.isMemoryBounded === true) copiesIn(compiled.ast, text)
-  const variables = new Set(namesIn(compiled.ast))
+  const uses = variableUsesIn(compiled.ast)
+  const variables = new Set(uses.map(({ name }) => name))
   const needed = declared.filter(([name]) => variables.has(name))
   const program: CelProgram = new CelProgram(compiled, options.timeZone)
   const defects = literalDefects(compiled.ast, environment, patterns, program)
   const evaluate = (message: ExpressionInput, budget = new WorkBudget()): unknown => {
     try {
-      const context: Record<string, unknown> = {}
-      for (const [name, , read] of needed) context[name] = read(message)
-      return program.run(context, budget)
+      return program.run(contextOf(needed, message), budget)
     } catch (error) {
       return new ExpressionFailure(summaryOf(error), budget.isExhausted)
     }
@@ -133,9 +158,33 @@ export async function compileExpression(text: string, options: ExpressionOptions
   return Object.assign(evaluate, {
     variables,
     defects,
+    readsMembers: uses.some(({ name, isContainer }) => name === 'payload' && isContainer),
+    readsWholePayload: uses.some(({ name, isContainer }) => name === 'payload' && !isContainer),
+    chainsMacros: hasChainedMacros(compiled.ast),
     addedFunctions: addedFunctionsIn(compiled.ast),
     type: compiled.check().type ?? 'dyn',
   })
+}
+
+function textIn(message: ExpressionInput): string | Error {
+  const text = payloadOf(message)
+  return typeof text === 'string' ? text : NOT_TEXT
+}
+
+/** An unusable variable fails only when it is read, so that a condition on the topic can exclude payloads of another type. */
+function contextOf(variables: readonly Variable[], message: ExpressionInput): object {
+  const context: Record<string, unknown> = {}
+  for (const [name, , read] of variables) {
+    const value = read(message)
+    if (value instanceof Error)
+      Object.defineProperty(context, name, {
+        get() {
+          throw value
+        },
+      })
+    else context[name] = value
+  }
+  return context
 }
 
 /** Declares the added functions, and the overloads that payload numbers need: they are doubles, and people write payload.temp * 2. */
@@ -196,8 +245,6 @@ const negativeLiteralOf = ({ op, args }: ASTNode): unknown => (op === 'value' ? 
 /** cel-js quotes the expression after the first line, and may quote a whole payload in it. */
 const summaryOf = (error: unknown): string => messageOf(error).slice(0, 200).split('\n', 1)[0] ?? ''
 
-const namesIn = ({ op, args }: ASTNode): readonly string[] => (op === 'id' ? [String(args)] : nodesIn(args).flatMap(namesIn))
-
 const refusal = (text: string, why: string): PlatformError => new PlatformError(ERROR_CODES.configInvalid, `'${text}': ${why}`)
 
 function refuseUnsupported(node: ASTNode, text: string, isInMacro: boolean): void {
@@ -205,9 +252,10 @@ function refuseUnsupported(node: ASTNode, text: string, isInMacro: boolean): voi
   if (name === 'matches') throw refusal(text, 'use like() in place of matches(), whose time has no bound')
   const meant = name === undefined || functionCallOf(node) !== undefined ? [] : qualifiedNamesOf(name)
   if (meant.length > 0) throw refusal(text, `${name}() is not a method: use ${meant.join('() or ')}()`)
-  const isMacro = node.op === 'rcall' && MACROS.includes(name)
+  const isMacro = isListMacro(node)
   if (isMacro && isInMacro) throw refusal(text, `${name}() cannot be nested in another list macro`)
-  for (const inner of nodesIn(node.args)) refuseUnsupported(inner, text, isInMacro || isMacro)
+  // A macro's body runs for each element, so nesting there has quadratic cost. Its receiver is evaluated once.
+  for (const [at, inner] of nodesIn(node.args).entries()) refuseUnsupported(inner, text, isInMacro || (isMacro && at > 0))
 }
 
 /** How many copies of the message the evaluation of a node can hold at a time. Throws configInvalid when those are too many. */

@@ -8,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import type { InvalidQuery, SearchQuery, SearchRange, SeriesQuery } from '#contract/client/search-client'
+import { isUnparsed } from '#contract/record/payload'
 import type { PayloadFormat, SchemaCatalog } from '#schema'
 import type { BirthIndex } from './birth-index.ts'
 import { type DecodePlan, planDecoding, planFormat } from './job-decoder.ts'
@@ -65,7 +66,7 @@ export class Scan {
       .map((log) => new LogWalk(deps.store, log, filter, range, from?.offsets.get(log.id)))
     this.#deps = deps
     this.#query = query
-    this.#criteria = { where, value, by, fromMs: range.fromMs, toMs: range.toMs }
+    this.#criteria = { where, value, by, payloadType: query.payloadType, fromMs: range.fromMs, toMs: range.toMs }
     this.#budget = budget
     this.#format = query.decode === undefined ? undefined : deps.schemas().formatOf(query.decode)
     this.#births = this.#format === 'sparkplug' ? deps.birthsOf(filter) : undefined
@@ -82,6 +83,8 @@ export class Scan {
   async check(): Promise<InvalidQuery | undefined> {
     const criteria = this.#criteria
     const { decode } = this.#query
+    if (decode !== undefined && isUnparsed(criteria.payloadType))
+      return { mistakeIn: 'decode', message: `gives JSON, so the payload type cannot be ${criteria.payloadType}` }
     const message = decode === undefined ? undefined : this.#deps.schemas().problemWith(decode)
     if (message !== undefined) return { mistakeIn: 'decode', message }
     if (criteria.where === undefined && criteria.value === undefined && criteria.by.length === 0) return undefined

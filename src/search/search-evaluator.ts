@@ -44,10 +44,11 @@ export class SearchEvaluator {
     }
   }
 
-  async #check({ where, value, by }: Criteria): Promise<InvalidQuery | undefined> {
+  async #check(criteria: Criteria): Promise<InvalidQuery | undefined> {
+    const { where, value, by } = criteria
     for (const [part, text] of [['where', where] as const, ['value', value] as const, ...by.map((one) => ['by', one] as const)]) {
       try {
-        const message = (await this.#compile(text))?.defects[0]
+        const message = (await this.#compile(text, criteria))?.defects[0]
         if (message !== undefined) return { mistakeIn: part, message }
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.configInvalid)) throw error
@@ -78,7 +79,7 @@ export class SearchEvaluator {
 
   async #sum(criteria: Criteria, records: JobRecords, { everyMs, isByTopic }: Grouping): Promise<Sums> {
     const sums: Sums = { scanned: 0, skipped: 0, cells: [] }
-    const by = await this.#compileAll(criteria.by)
+    const by = await this.#compileGroups(criteria)
     /** The newest cell of each group: times do not fall within a log. */
     const open = new Map<string, Cell>()
     await this.#forEachMatch(criteria, records, sums, (message, value) => {
@@ -111,10 +112,10 @@ export class SearchEvaluator {
     tally: Tally,
     take: (message: CurrentMessage, value: Operand) => boolean,
   ): Promise<DecodeMessage | undefined> {
-    const where = await this.#compile(criteria.where)
-    const measure = await this.#compile(criteria.value)
+    const where = await this.#compile(criteria.where, criteria)
+    const measure = await this.#compile(criteria.value, criteria)
     const decode = records.decoding && (await this.#decoder.prepare(records.decoding))
-    const readsPayload = [where, measure, ...(await this.#compileAll(criteria.by))].some((one) => one?.variables.has('payload'))
+    const readsPayload = [where, measure, ...(await this.#compileGroups(criteria))].some((one) => one?.variables.has('payload'))
     for (const batch of batchesIn(records.batches)) {
       if (batch.appendTimeMs < criteria.fromMs || batch.appendTimeMs >= criteria.toMs) continue
       const message = new CurrentMessage(records.log, batch, this.#decode, decode)
@@ -130,17 +131,18 @@ export class SearchEvaluator {
     return decode
   }
 
-  async #compileAll(texts: readonly string[]): Promise<readonly Expression[]> {
-    return (await Promise.all(texts.map((text) => this.#compile(text)))) as readonly Expression[]
+  async #compileGroups(criteria: Criteria): Promise<readonly Expression[]> {
+    return (await Promise.all(criteria.by.map((text) => this.#compile(text, criteria)))) as readonly Expression[]
   }
 
-  async #compile(text: string | undefined): Promise<Expression | undefined> {
+  async #compile(text: string | undefined, { payloadType }: Criteria): Promise<Expression | undefined> {
     if (text === undefined) return undefined
-    let expression = this.#expressions.get(text)
+    const key = `${payloadType} ${text}`
+    let expression = this.#expressions.get(key)
     if (expression === undefined) {
-      expression = await compileExpression(text, { isMemoryBounded: true })
+      expression = await compileExpression(text, { isMemoryBounded: true, payloadType })
       if (expression.variables.has('properties')) this.#decode = await this.#loadDecoder()
-      this.#expressions.set(text, expression)
+      this.#expressions.set(key, expression)
     }
     return expression
   }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Jobs and results exchanged with the search worker. Jobs are self-contained, so the worker keeps no query state.
+
 import type { Operand } from '#base/value/operand'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { InvalidQuery } from '#contract/client/search-client'
+import type { PayloadType } from '#contract/record/payload'
 import type { DecodePlan } from './job-decoder.ts'
 
 /** The same for all jobs of a request. */
@@ -10,6 +12,7 @@ export interface Criteria {
   readonly where: string | undefined
   readonly value: string | undefined
   readonly by: readonly string[]
+  readonly payloadType: PayloadType | undefined
   readonly fromMs: number
   readonly toMs: number
 }

@@ -12,6 +12,8 @@ export interface Connector {
   readonly written: number
   readonly deadLetters: number
   readonly lost: number
+  readonly inputs?: Readonly<Record<string, number>>
+  readonly whereErrors?: number
   readonly lag?: { readonly records: number }
   readonly lastError?: { readonly message: string }
 }

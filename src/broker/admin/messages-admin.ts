@@ -34,6 +34,7 @@ import {
   coverageOf,
   DECODE,
   FILTER,
+  PAYLOAD_TYPE,
   problemIn,
   SEARCH_FAILURES,
   TIME_FORMS,
@@ -242,6 +243,7 @@ const READ_QUERY = z.object({
   to: z.string().optional().describe('End of the time range, exclusive.'),
   where: WHERE,
   decode: DECODE,
+  payloadType: PAYLOAD_TYPE,
   order: z.enum(['oldest', 'newest']).optional().describe('Which come first. By default the newest, unless `from` says where to begin.'),
   after: AFTER.describe('`meta.next` of an earlier page: goes on behind it, outside a search also with what has been published since.'),
   payload: PAYLOAD_FORM,
@@ -264,7 +266,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
       failures: SEARCH_FAILURES,
     },
     async ({ query, isAbandoned }) => {
-      const { topic, limit, to, where, decode, order, after, payload } = query
+      const { topic, limit, to, where, decode, payloadType, order, after, payload } = query
       const nowMs = clock.realtime()
       const start = startOf(query, nowMs)
       if (to === undefined && where === undefined && decode === undefined && order === undefined) {
@@ -274,7 +276,17 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
       }
       const range = rangeOf(start, query, nowMs)
       const found = accepted(
-        await searches.find({ filter: topic, range, where, decode, after, limit, payloadBytesMax: SHOWN_BYTES_MAX, isAbandoned }),
+        await searches.find({
+          filter: topic,
+          range,
+          where,
+          decode,
+          payloadType,
+          after,
+          limit,
+          payloadBytesMax: SHOWN_BYTES_MAX,
+          isAbandoned,
+        }),
       )
       return { data: await showAll(found.messages, payload, share), meta: coverageOf(found) }
     },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route for time series, and the parameters that it shares with message search.
+
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -8,6 +9,7 @@ import { parseSpan, parseTime } from '#base/text/time-text'
 import { isValidFilter } from '#base/topic-filter'
 import { AGGREGATES, type Coverage, type InvalidQuery, type SearchClient, type SeriesPoint } from '#contract/client/search-client'
 import { type ApiRoute, FLAG_PARAM, JSON_VALUE, RequestProblem, TIME, tenantRoute } from '#contract/http/route'
+import { PAYLOAD_TYPES } from '#contract/record/payload'
 
 const HOUR_MS = 3_600_000
 const BY_MAX = 3
@@ -32,6 +34,10 @@ export const DECODE = z
   .transform((text) => text.trim() || undefined)
   .optional()
   .describe('Decode "cbor" or "sparkplug", or Avro or Protobuf with a schema: "reading", its version "reading:3", or "auto".')
+export const PAYLOAD_TYPE = z
+  .enum(PAYLOAD_TYPES)
+  .optional()
+  .describe('How expressions read the payload. By default, as the first of these that fits.')
 export const AFTER = z.string().max(16_384).optional()
 export const TIME_FORMS = 'RFC 3339, a date, seconds or milliseconds since 1970, "now" or "now-1h"'
 export const SEARCH_FAILURES = [ERROR_CODES.tooLarge, ERROR_CODES.quotaExceeded, ERROR_CODES.notReady]
@@ -94,6 +100,7 @@ const SERIES_QUERY = z.object({
     .describe('A series for each `topic`, or for each value of an expression such as `payload.site`. May be repeated.'),
   top: z.coerce.number().int().min(1).max(TOP_MAX).optional().describe('Only the groups with the highest values over the whole range.'),
   decode: DECODE,
+  payloadType: PAYLOAD_TYPE,
   partial: FLAG_PARAM.optional().describe(
     'A series that is too much for one request comes in parts, which the caller adds up. Else it is refused.',
   ),
@@ -125,7 +132,7 @@ export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
       failures: SEARCH_FAILURES,
     },
     async ({ query, isAbandoned }) => {
-      const { topic, from, to, every, where, decode, value, fn, after } = query
+      const { topic, from, to, every, where, decode, payloadType, value, fn, after } = query
       const nowMs = clock.realtime()
       const toMs = timeIn('to', to, nowMs)
       const fromMs = from === undefined ? Math.max(0, toMs - HOUR_MS) : timeIn('from', from, nowMs)
@@ -133,7 +140,7 @@ export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
       const aggregate = fn ?? (value === undefined ? 'count' : 'avg')
       if (value === undefined && aggregate !== 'count') throw problemIn('fn', `${aggregate} needs a \`value\`, such as payload.temp`)
       const question = { filter: topic, range: { fromMs, toMs, fromOffset: 0, isNewestFirst: false }, where, decode, after, isAbandoned }
-      const series = accepted(await searches.series({ ...question, ...groupingOf(query), value, aggregate, everyMs: every }))
+      const series = accepted(await searches.series({ ...question, ...groupingOf(query), payloadType, value, aggregate, everyMs: every }))
       const { points, range, everyMs } = series
       return {
         data: rowsOf(points),

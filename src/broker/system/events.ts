@@ -65,6 +65,8 @@ export class BrokerEvents implements RefusalListener {
   readonly #watchers = new Set<EventWatcher>()
   /** Recorded even without watchers. */
   readonly history = new ClientHistory()
+  /** Gets every connect and disconnect, whatever the settings and the rate. */
+  onConnection: ((event: { readonly clientId: string } & EventFields) => void) | undefined
 
   constructor(clock: Clock, publisher: Pick<SystemPublisher, 'publish'>, node: number, suppressed: Counter, settings: EventSettings) {
     this.#clock = clock
@@ -110,6 +112,10 @@ export class BrokerEvents implements RefusalListener {
     if (kind === 'clientDisconnected' || kind === 'sessionExpired')
       this.history.ended(this.#clock.realtime(), clientId, kind === 'sessionExpired', fields['reason'])
     if (this.#watchers.size > 0) this.#notifyWatchers(TOPIC[kind], clientId, fields)
+    if (this.onConnection !== undefined && (kind === 'clientConnected' || kind === 'clientDisconnected')) {
+      const event = kind === 'clientConnected' ? 'connected' : 'disconnected'
+      this.onConnection({ event, node: this.#node, timeMs: Math.floor(this.#clock.realtime()), clientId, ...fields })
+    }
     if (!this.#settings[kind]) return
     const nowMs = this.#clock.realtime()
     const window = this.#windowOf(kind)

@@ -10,7 +10,9 @@ import type { Effect } from '#contract/change/effect'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
+import type { RecordAuthor } from '#contract/record/record-author'
 import { type ConnectorTable, type Definition, filtersOf, readDefinition, secretsOf } from '../definition/definition.ts'
+import { finalizingProblem, withEarlierMeaning } from '../definition/previous-release.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
@@ -18,10 +20,11 @@ import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import type { Edit } from '../run/hold/connector-holds.ts'
 import { selectionOf } from '../run/hold/filter-change.ts'
-import type { Totals } from '../run/progress-store.ts'
+import { hasCurrentDefaults, type Totals } from '../run/progress-store.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { settingEffects } from './connector-changes.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
+import { definitionHints } from './rule-hints.ts'
 
 export interface ConnectorState extends Totals {
   readonly name: string
@@ -36,7 +39,8 @@ export interface ConnectorState extends Totals {
   readonly settings: ConnectorTable
 }
 
-export interface ConnectorServiceDeps extends Omit<PreviewDeps, 'share'> {
+export interface ConnectorServiceDeps extends Pick<PreviewDeps, 'schemas' | 'searches'> {
+  readonly isFinalized: () => boolean
   readonly quota?: QuotaGuard | undefined
   /** Names the consumers that one would expect to get a local topic, and that do not. */
   readonly publishAdviceOf: (topic: string) => readonly string[]
@@ -137,14 +141,18 @@ export class ConnectorService {
     const nested = nest(given)
     const type = String(nested['type'])
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
-    const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
+    const parsed = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
+    const saved = parsed.repeatsMessage === true ? await this.#connectors.progress.read(name) : undefined
+    const definition = hasCurrentDefaults(saved?.progress) ? parsed : withEarlierMeaning(parsed)
+    const unfinalized = this.#finalizingProblem(table, definition)
+    if (unfinalized !== undefined) throw new PlatformError(ERROR_CODES.conflict, unfinalized)
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) this.#refuseDefects(definition)
     await this.#connectors.checkHosts(table)
     return { before, table, definition }
   }
 
-  /** Creates or updates a connector. Rejects with configInvalid or quotaExceeded. */
+  /** Creates or updates a connector. Rejects with configInvalid, conflict or quotaExceeded. */
   async set(name: string, given: ConnectorTable): Promise<void> {
     const { entries, holds } = this.#connectors
     const { before, table, definition } = await this.#validate(name, given)
@@ -202,17 +210,19 @@ export class ConnectorService {
   }
 
   /** What the sink would be sent for each output of a message. Secrets are left out, as they are by `previewStored`. */
-  preview(given: ConnectorTable, topic: string, payload: Buffer): Promise<Previewed<unknown>> {
+  preview(given: ConnectorTable, topic: string, payload: Buffer, author: RecordAuthor): Promise<Previewed<unknown>> {
     return this.#dryRun(
       given,
+      author,
       (definition, deps) => previewSample(definition, { topic, payload, timeMs: this.#clock.realtime() }, deps),
       (output) => [output],
     )
   }
 
-  previewStored(given: ConnectorTable, count: number): Promise<Previewed<PreviewedMessage>> {
+  previewStored(given: ConnectorTable, count: number, author: RecordAuthor): Promise<Previewed<PreviewedMessage>> {
     return this.#dryRun(
       given,
+      author,
       (definition, deps) => previewStored(definition, count, deps),
       ({ outputs }) => outputs,
     )
@@ -220,6 +230,7 @@ export class ConnectorService {
 
   async #dryRun<Result>(
     given: ConnectorTable,
+    author: RecordAuthor,
     run: (definition: Definition, deps: PreviewDeps) => Promise<readonly Result[]>,
     outputsOf: (result: Result) => readonly unknown[],
   ): Promise<Previewed<Result>> {
@@ -228,8 +239,18 @@ export class ConnectorService {
     const share = new LoopShare(this.#clock)
     const definition = await readDefinition('preview', table, secrets, share)
     this.#refuseDefects(definition)
-    const results = (await withReferences(await run(definition, { ...this.#cluster, share }), table, secrets)) as readonly Result[]
-    return { results, hints: this.#hintsOf(definition, table, results.flatMap(outputsOf)) }
+    const hints = new Set([this.#finalizingProblem(table, definition) ?? [], definitionHints(definition, author)].flat())
+    const warn = (hint: string): void => void (hints.size < HINTS_MAX && hints.add(definition.redact(hint)))
+    const results = (await withReferences(
+      await run(definition, { ...this.#cluster, share, author, warn }),
+      table,
+      secrets,
+    )) as readonly Result[]
+    return { results, hints: [...this.#hintsOf(definition, table, results.flatMap(outputsOf)), ...hints] }
+  }
+
+  #finalizingProblem(table: ConnectorTable, definition: Definition): string | undefined {
+    return this.#cluster.isFinalized() ? undefined : finalizingProblem(table, definition, this.#cluster.schemas)
   }
 
   /** Advice on the local topics of the outputs. A transform's constant topic counts even if there is no output. */

@@ -40,6 +40,15 @@ const CONNECTOR = z
       .number()
       .int()
       .describe('Messages that retention removed before they could be forwarded, or that were given up with their filter.'),
+    inputs: z
+      .object({
+        forwarded: z.number().int().describe('All outputs were written.'),
+        filtered: z.number().int().describe('`where` or `each` left no output.'),
+        deadLettered: z.number().int().describe('The input or one of its outputs became a dead letter.'),
+      })
+      .optional()
+      .describe('The finished inputs by outcome, without replays. Absent for bridges and links.'),
+    whereErrors: z.number().int().optional().describe('Failed evaluations of `where`. See `lastError`.'),
     settings: SETTINGS.describe('As it was created. Secrets are left out.'),
   })
   .meta({ id: 'Connector' })
@@ -48,6 +57,8 @@ const PREVIEW = z.strictObject({
   settings: SETTINGS,
   topic: z.string().min(1).default('test').describe('Topic of the message.'),
   payload: z.string().max(65_536).default('').describe('Payload of the message.'),
+  clientId: z.string().max(1024).default('sample-client').describe('Client id of the publisher.'),
+  userName: z.string().max(1024).default('sample-user').describe('User name of the publisher.'),
   last: z.number().int().min(1).max(1000).optional().describe('Run on this many of the newest stored messages instead.'),
 })
 
@@ -106,6 +117,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
         summary: 'Create or change a connector; it keeps its offsets',
         role: 'admin',
         body: z.strictObject({ settings: SETTINGS }),
+        failures: [ERROR_CODES.conflict],
         risk: 'data-loss',
         preview: ({ params: { name }, body: { settings } }) => withField('body.settings', () => service.effectsOfSet(name, settings)),
         reply: CONNECTOR,
@@ -160,15 +172,15 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
         outputs: z.array(JSON_VALUE).optional().describe('With `each`: the first outputs.'),
         messages: z.array(PREVIEWED_MESSAGE).optional().describe('With `last`: the newest first.'),
         counts: z.object({ matched: z.number().int(), filtered: z.number().int(), failed: z.number().int() }).optional(),
-        hints: z.array(z.string()).readonly().optional().describe('Why the outputs may not reach the consumers that they are meant for.'),
+        hints: z.array(z.string()).readonly().optional().describe('Why the outputs may not be as intended, or not reach their consumers.'),
       }),
     },
-    async ({ body: { settings, topic, payload, last } }) => {
+    async ({ body: { settings, topic, payload, last, ...author } }) => {
       if (last !== undefined) {
-        const { results, hints } = await withField('body.settings', () => service.previewStored(settings, last))
+        const { results, hints } = await withField('body.settings', () => service.previewStored(settings, last, author))
         return { ...storedPreviewOf(results), ...(hints.length > 0 && { hints }) }
       }
-      const { results, hints } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload)))
+      const { results, hints } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload), author))
       const outputs = results.filter((result) => result !== undefined) as z.input<typeof JSON_VALUE>[]
       return {
         isCarried: results.length > 0,

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dry runs of a connector: on a sample, or on the newest stored messages. Nothing is sent or published.
+
 import type { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
-import { stringifyValue, valueOrUndefined } from '#base/value/json'
-import type { Value } from '#base/value/value'
+import { stringifyValue } from '#base/value/json'
+import { isValueObject, type Value } from '#base/value/value'
 import type { FoundMessage } from '#contract/client/search-client'
+import { jsonOf } from '#contract/record/payload'
+import type { RecordAuthor } from '#contract/record/record-author'
 import type { SchemaCatalog } from '#schema'
 import type { Searches } from '#search'
 import type { Definition } from '../definition/definition.ts'
@@ -14,6 +17,7 @@ import { decodeRecord, outputsOf, viewOf } from '../definition/transform.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
+import { guessHint } from './rule-hints.ts'
 
 /** The outputs that are shown for one message, and the characters of its payload. */
 const OUTPUTS_SHOWN_MAX = 20
@@ -27,6 +31,9 @@ export interface PreviewDeps {
   readonly schemas: SchemaCatalog
   readonly searches: Pick<Searches, 'find' | 'definitionsAt'>
   readonly share: LoopShare
+  /** Stands in for every publisher: messages are stored with theirs only once a connector needs it. */
+  readonly author: RecordAuthor
+  readonly warn: (hint: string) => void
 }
 
 export interface PreviewedMessage {
@@ -46,7 +53,7 @@ type Sample = Pick<SinkRecord, 'topic' | 'payload' | 'timeMs'> & Partial<SinkRec
 export async function previewSample(definition: Definition, sample: Sample, deps: PreviewDeps): Promise<readonly unknown[]> {
   const { filters } = definition
   if (filters.length > 0 && !filters.some((filter) => matches(filter, sample.topic))) return []
-  const record = recordOf(sample)
+  const record = recordOf(definition, sample, deps)
   return await resultsOf(definition, record, await decodedOf(definition, record, deps), deps)
 }
 
@@ -73,7 +80,7 @@ export async function previewStored(definition: Definition, limit: number, deps:
 
 async function previewMessage(definition: Definition, id: string, message: FoundMessage, deps: PreviewDeps): Promise<PreviewedMessage> {
   const { topic, payload, storedMs: timeMs, qos, retain, properties } = message
-  const record = recordOf({ id, topic, payload, timeMs, qos, retain, properties })
+  const record = recordOf(definition, { id, topic, payload, timeMs, qos, retain, properties }, deps)
   let input = payload.toString('utf8', 0, INPUT_SHOWN_MAX)
   try {
     if (message.payloadBytes > payload.length) throw new RecordError(`a preview reads payloads of up to ${PAYLOAD_BYTES_MAX} bytes`)
@@ -103,24 +110,43 @@ async function decodedOf(
   return decoded?.value
 }
 
-async function resultsOf(definition: Definition, record: SinkRecord, decoded: Value | undefined, { share }: PreviewDeps) {
+async function resultsOf(definition: Definition, record: SinkRecord, decoded: Value | undefined, { share, warn }: PreviewDeps) {
+  const isGuessed = definition.payloadType === undefined
+  const onWhereError = (reason: string): void => {
+    if (isGuessed) warn(`${reason}; such a message is filtered out, and with payload_type it is a dead letter`)
+  }
   const results: unknown[] = []
-  for (const output of await outputsOf(definition, record, { decoded, share })) {
+  for (const output of await outputsOf(definition, record, { decoded, share, onWhereError })) {
     await share.enter()
-    const result = resultOf(definition, viewOf(record, output))
+    const view = viewOf(record, output)
+    const result = resultOf(definition, view)
+    const isJson = decoded !== undefined || output.index !== undefined || isValueObject(view.json) || Array.isArray(view.json)
+    if (isGuessed && results.length === 0 && differsWithType(definition, view, isJson, result)) warn(guessHint('the output'))
     results.push(results.length < OUTPUTS_SHOWN_MAX ? result : undefined)
   }
   return results
 }
 
-const recordOf = (sample: Sample): SinkRecord => ({
+/** Whether the result would be another if text stayed text. */
+function differsWithType(definition: Definition, record: SinkRecord, isJson: boolean, result: unknown): boolean {
+  const typed: SinkRecord = isJson ? { ...record, payloadType: 'json' } : { ...record, payloadType: 'text', json: undefined }
+  try {
+    return stringifyValue(resultOf(definition, typed)) !== stringifyValue(result)
+  } catch (error) {
+    if (error instanceof RecordError) return true
+    throw error
+  }
+}
+
+const recordOf = ({ payloadType }: Definition, sample: Sample, { author }: PreviewDeps): SinkRecord => ({
   id: 'cluster-0-0',
   properties: {},
   qos: 0,
   retain: false,
-  json: valueOrUndefined(sample.payload),
+  payloadType,
+  json: jsonOf({ payload: sample.payload, payloadType }),
   fields: {},
-  author: { clientId: 'sample-client', userName: 'sample-user' },
+  author,
   ...sample,
 })
 

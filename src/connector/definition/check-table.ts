@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates a connector's table without running the connector.
+
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { PAYLOAD_TYPES } from '#contract/record/payload'
 import { compileExpression } from '#search'
 import { type ConnectorTable, schemaOf, TYPES } from './definition.ts'
 import { referenceErrorIn, resolveSecrets, type SecretStores } from './secrets.ts'
@@ -33,13 +35,14 @@ export async function checkTable(table: ConnectorTable, environment: SecretStore
   return [...mistakes, ...known, ...(await checkExpressions(table))]
 }
 
-async function checkExpressions({ each, where, set }: ConnectorTable): Promise<readonly SettingError[]> {
+async function checkExpressions({ each, where, set, payload_type: stated }: ConnectorTable): Promise<readonly SettingError[]> {
+  const payloadType = PAYLOAD_TYPES.find((type) => type === stated)
   const computed = typeof set === 'object' && set !== null ? Object.entries(set) : []
   const mistakes: SettingError[] = []
   for (const [key, text] of [...Object.entries({ each, where }), ...computed.map(([name, one]) => [`set.${name}`, one] as const)]) {
     if (typeof text !== 'string') continue
     try {
-      await compileExpression(text, { hasItem: each !== undefined && key !== 'each' })
+      await compileExpression(text, { hasItem: each !== undefined && key !== 'each', hasAuthor: true, payloadType })
     } catch (error) {
       if (isPlatformError(error, ERROR_CODES.configInvalid)) mistakes.push({ key, problem: `: ${messageOf(error)}` })
       // Without the CEL package, expressions cannot be checked. The connector reports the missing package when it starts.

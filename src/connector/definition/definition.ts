@@ -9,6 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { AUDIT_FILTER } from '#contract/client/audit'
+import { isUnparsed, PAYLOAD_TYPES } from '#contract/record/payload'
 import { isTimeZone } from '#search'
 import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { TopicRoutes } from '../bridge/topic-routes.ts'
@@ -17,11 +18,11 @@ import { filtersIn } from '../link/routes.ts'
 import { DURATION } from '../sink/setting.ts'
 import type { SinkType } from '../sink/sink.ts'
 import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
-import { hasAuthorPlaceholder, parseTemplate, TEMPLATE, type Template } from '../sink/template.ts'
+import { hasAuthorPlaceholder, hasPayloadPlaceholder, parseTemplate, TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { checkConfinement } from './confinement.ts'
-import { compileExpressions, type Expressions } from './expressions.ts'
+import { compileExpressions, type Expressions, readsAuthor } from './expressions.ts'
 import { roleRefusal } from './role-grant.ts'
 import { resolveTable, type SecretStores, stringsIn } from './secrets.ts'
 import { formatSettingError, settingErrorsIn } from './setting-error.ts'
@@ -29,6 +30,9 @@ import { templateDefects } from './template-defects.ts'
 import { toleratingDeletions } from './transform.ts'
 
 export type ConnectorTable = Readonly<Record<string, unknown>>
+
+/** Has the connects and disconnects of MQTT clients while a sink's filter names it. */
+export const CONNECTIONS_TOPIC = '$SYS/connections'
 
 const FILTER = z.string().refine(isValidFilter, 'expected a topic filter: "+" and "#" alone in their level, "#" in the last')
 
@@ -45,6 +49,10 @@ const COMMON_SCHEMA = z.strictObject({
   filter: z
     .union([FILTER, z.array(FILTER).min(1).max(100)])
     .describe('Which topics: a topic filter, or a list of them. "$audit" exports the audit log.'),
+  payload_type: z
+    .enum(PAYLOAD_TYPES)
+    .optional()
+    .describe('How payloads are read. Errors in `where` are then dead letters. By default, each is the first of these that fits.'),
   where: EXPRESSION.optional().describe('Only messages for which this CEL expression is true: payload.temp > 30.'),
   set: z
     .record(z.string().regex(/^\w{1,64}$/, 'expected a name of letters, digits and "_"'), EXPRESSION)
@@ -101,6 +109,8 @@ interface CommonDefinition extends Expressions {
   readonly filters: readonly string[]
   /** Which schema decodes the payloads. */
   readonly decode: string | undefined
+  /** With `each`: a template inserts the whole message in every output. */
+  readonly repeatsMessage?: boolean
   /** Set for a bridge or link, whose `filters` are the local ones. */
   readonly remoteFilters?: readonly string[]
 }
@@ -147,8 +157,10 @@ export const fileConnectors = ({ connector, link }: Pick<Config, 'connector' | '
 ]
 
 /** Whether a connector calls `timestamp()` and leaves the zone of times without an offset open. */
-export const lacksTimeZone = ({ each, where, set, time_zone: zone }: ConnectorTable): boolean =>
-  zone === undefined && [each, where, ...Object.values(set ?? {})].some((text) => typeof text === 'string' && /\btimestamp\s*\(/.test(text))
+export const lacksTimeZone = (table: ConnectorTable): boolean =>
+  table['time_zone'] === undefined && expressionsIn(table).some((text) => /\btimestamp\s*\(/.test(text))
+
+const expressionsIn = ({ each, where, set }: ConnectorTable): readonly string[] => stringsIn({ each, where, set })
 
 /** All keys that a connector of the type has; undefined when there is no such type. */
 export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
@@ -177,13 +189,28 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   if (refusal !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, redact(refusal))
   const own = kind.schema.shape
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
-  const { filter = [], decode, each, where, set = {}, time_zone: timeZone } = data as Partial<z.output<typeof SINK_SCHEMA>>
-  const compiled = await compileExpressions({ each, where, set, timeZone }, share).catch((cause: unknown) => {
+  const {
+    filter = [],
+    decode,
+    each,
+    where,
+    set = {},
+    time_zone: timeZone,
+    payload_type: payloadType,
+  } = data as Partial<z.output<typeof SINK_SCHEMA>>
+  if (decode !== undefined && isUnparsed(payloadType))
+    throw new PlatformError(ERROR_CODES.configInvalid, 'payload_type: expected "json", because decode gives JSON')
+  const compiled = await compileExpressions({ each, where, set, timeZone, payloadType }, share).catch((cause: unknown) => {
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })
-  const defects = [...compiled.defects, ...templateDefects(data, { fieldNames: Object.keys(set), hasItem: each !== undefined })]
-  if (source !== undefined && needsAuthor(table)) defects.push('${clientid} and ${username} are only available in sinks')
-  const common = { ...compiled, name, filters: [filter].flat(), decode, settings, redact, defects }
+  const defects = [
+    ...compiled.defects,
+    ...templateDefects(data, { fieldNames: Object.keys(set), hasItem: each !== undefined, payloadType }),
+  ]
+  if (source !== undefined && (stringsIn(table).some(hasAuthorPlaceholder) || readsAuthor(compiled)))
+    defects.push('${clientid} and ${username} are only available in sinks')
+  const repeatsMessage = each !== undefined && stringsIn(table).some(hasPayloadPlaceholder)
+  const common = { ...compiled, name, filters: [filter].flat(), decode, repeatsMessage, settings, redact, defects }
   const definition =
     sink !== undefined
       ? sinkDefinition(common, sink, data as z.output<typeof SINK_SCHEMA>)
@@ -240,13 +267,18 @@ function unbatchedDefects({ batch_records = 1, batch_time = 0 }: z.output<typeof
   )
 }
 
-/** Filters that no stored message can match. Below $SYS, only the states that bridges publish are stored. */
+/** Filters that no stored message can match. Below $SYS, only connection events and the states of bridges are stored. */
 function filterDefects(filters: readonly string[]): readonly string[] {
   return filters.flatMap((filter) => {
     if (filter === AUDIT_FILTER && filters.length > 1)
       return `filter: ${AUDIT_FILTER} cannot be combined with topics: use a connector of its own`
     if (filter.startsWith(`${AUDIT_FILTER}/`))
       return `filter: ${filter} matches no audit entry: use the filter ${AUDIT_FILTER} to export the audit log`
+    if (filter === CONNECTIONS_TOPIC) return []
+    if (/^\$(?:SYS\/)?events\/client[_/](?:dis)?connected$/.test(filter))
+      return `filter: ${filter} is not stored by the broker: use ${CONNECTIONS_TOPIC}, which has connects and disconnects in order`
+    if (/^\$events\/(?:client|session|message|delivery)[_/]/.test(filter))
+      return `filter: ${filter} is an event topic of EMQX, to which this broker does not publish`
     if (/^\$SYS(?:$|\/(?!broker\/connection\/))/.test(filter))
       return `filter: ${filter} is not stored, so a connector cannot read it: subscribe to events and statistics with an MQTT client`
     if (/^\$(?:share|exclusive|delayed)\//.test(filter))
@@ -276,4 +308,5 @@ export const exportsAudit = (table: ConnectorTable): boolean =>
 export const isAuditFilter = (filters: readonly string[]): boolean => filters.length === 1 && filters[0] === AUDIT_FILTER
 
 /** Reads the unparsed table, because every broker must know the answer, even one that lacks the connector's secrets. */
-export const needsAuthor = (table: ConnectorTable): boolean => stringsIn(table).some(hasAuthorPlaceholder)
+export const needsAuthor = (table: ConnectorTable): boolean =>
+  stringsIn(table).some(hasAuthorPlaceholder) || expressionsIn(table).some((text) => /(?<![\w."'])(?:clientid|username)\b/.test(text))

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds placeholders that parse but can never have a value.
+
 import { isValueObject } from '#base/value/value'
+import { isUnparsed, type PayloadType } from '#contract/record/payload'
 import { NAMES, type Placeholder, placeholderName, type Template } from '../sink/template.ts'
 
 /** Operators, calls, defaults and wildcards of other template languages. Keys such as `Temp (C)`, `pm2-5` and `m/s` are none of these. */
@@ -11,6 +13,7 @@ interface Defined {
   /** The keys of `set`. */
   readonly fieldNames: readonly string[]
   readonly hasItem: boolean
+  readonly payloadType?: PayloadType | undefined
 }
 
 /** Checks every template within parsed settings. */
@@ -26,12 +29,14 @@ export function templateDefects(settings: unknown, defined: Defined, path: reado
   return defects.map((defect) => `${path.join('.')}: ${defect}`)
 }
 
-function defectOf([name, ...keys]: Placeholder, { fieldNames, hasItem }: Defined): string | undefined {
+function defectOf([name, ...keys]: Placeholder, { fieldNames, hasItem, payloadType }: Defined): string | undefined {
   const [first] = keys
   if (keys.some((key) => EXPRESSION.test(key))) return 'is an expression: compute it in `set` and use ${fields.NAME}'
   switch (name) {
     case 'payload':
-      return undefined
+      return first !== undefined && isUnparsed(payloadType)
+        ? `does not exist: a payload of the type ${payloadType} has no members`
+        : undefined
     case 'item':
       return hasItem ? undefined : 'needs `each`'
     case 'fields':

@@ -9,7 +9,7 @@ import { WorkBudget } from '#search'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
-import type { Expressions } from './expressions.ts'
+import type { Expressions, OnWhereError } from './expressions.ts'
 
 export const ELEMENTS_MAX = 10_000
 /** The evaluation steps of all elements of a message. Each expression also keeps its own limit. */
@@ -17,7 +17,7 @@ const STEPS_MAX = 4_000_000
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 
 /** What an output has in place of its input's members. */
-export interface Output extends Pick<SinkRecord, 'payload' | 'json' | 'whole' | 'fields'> {
+export interface Output extends Pick<SinkRecord, 'payload' | 'payloadType' | 'json' | 'whole' | 'parent' | 'fields'> {
   /** The element's index; undefined without `each`. */
   readonly index: number | undefined
 }
@@ -72,34 +72,44 @@ export const toleratingDeletions = (compute: Expressions['compute']): Expression
     }
   })
 
-/** `only` selects the output of a replayed dead letter, to which `where` does not apply again. Throws a RecordError. */
+interface OutputOptions {
+  readonly decoded: Value | undefined
+  readonly share: LoopShare
+  /** Selects the output of a replayed dead letter, to which `where` does not apply again. */
+  readonly only?: number | undefined
+  readonly onWhereError?: OnWhereError
+}
+
+/** Throws a RecordError. */
 export async function outputsOf(
-  { accepts, compute, elementsOf }: Expressions,
+  { accepts, compute, elementsOf, payloadType, repeatsMessage = false }: Expressions & { readonly repeatsMessage?: boolean },
   record: SinkRecord,
-  { decoded, share, only }: { readonly decoded: Value | undefined; readonly share: LoopShare; readonly only?: number | undefined },
+  { decoded, share, only, onWhereError }: OutputOptions,
 ): Promise<readonly Output[]> {
-  const message = decoded === undefined ? record : viewOf(record, { json: decoded, payload: record.payload, fields: {}, index: undefined })
+  const json = decoded === undefined ? record.json : decoded
+  const message = viewOf(record, { json, payload: record.payload, payloadType, fields: {}, index: undefined })
+  const decodedPayload = (): Buffer => (decoded === undefined ? record.payload : Buffer.from(stringifyValue(decoded)))
   if (elementsOf === undefined) {
-    if (only === undefined && !accepts(message)) return []
-    const payload = decoded === undefined ? record.payload : Buffer.from(stringifyValue(decoded))
-    return [{ index: undefined, payload, json: message.json, fields: compute?.(message) ?? record.fields }]
+    if (only === undefined && !accepts(message, undefined, onWhereError)) return []
+    return [{ index: undefined, payload: decodedPayload(), payloadType, json, fields: compute?.(message) ?? record.fields }]
   }
   const elements = isDeletion(record) ? [] : elementsOf(message)
   if (elements.length > ELEMENTS_MAX)
     throw new RecordError(`each: the list has ${elements.length} elements, and the limit is ${ELEMENTS_MAX}`)
-  const whole = elements.length === 0 ? undefined : (message.json ?? null)
+  const parent = repeatsMessage ? { ...message, payload: decodedPayload() } : undefined
+  const shared = { whole: json ?? null, parent, payloadType: payloadType && ('json' as const) }
   const outputs: Output[] = []
   let [steps, bytes] = [0, 0]
-  const input = { ...viewOf(record, { json: message.json, payload: record.payload, fields: {}, index: undefined }), item: null as Value }
+  const input = { ...message, item: null as Value }
   for (const [index, item] of elements.entries()) {
     const turn = share.enter()
     if (turn !== undefined) await turn
     const [ofWhere, ofSet] = [new WorkBudget(), new WorkBudget()]
     input.item = item
-    if (only === undefined ? accepts(input, ofWhere) : index === only) {
+    if (only === undefined ? accepts(input, ofWhere, onWhereError) : index === only) {
       const payload = Buffer.from(stringifyValue(item))
-      outputs.push({ index, payload, json: item, whole, fields: compute?.(input, ofSet) ?? record.fields })
-      bytes += payload.length
+      outputs.push({ index, payload, json: item, ...shared, fields: compute?.(input, ofSet) ?? record.fields })
+      bytes += parent?.payload.length ?? payload.length
     }
     steps += ofWhere.spent + ofSet.spent
     if (steps > STEPS_MAX) throw new RecordError(`each: the elements together exceed the limit of ${STEPS_MAX} evaluation steps`)

@@ -16,6 +16,7 @@ export interface LastError {
 export class ConnectorStatus {
   /** Applied to every reason, because the other system may quote the connector's secrets. */
   readonly redact: Redact
+  whereErrors = 0
   readonly #name: string
   readonly #clock: Clock
   readonly #logger: Logger
@@ -54,6 +55,12 @@ export class ConnectorStatus {
     }
     this.#trouble = trouble
     this.#lastError = { message: reason, atMs: this.#clock.realtime() }
+  }
+
+  /** Does not hide why the connector is retrying or blocked. */
+  whereFailed(reason: string): void {
+    this.whereErrors++
+    if (this.#trouble === undefined) this.refused(reason)
   }
 
   /** A record was refused. */

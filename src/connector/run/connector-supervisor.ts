@@ -11,6 +11,7 @@ import type { MessagePlace, ReaderState } from '#contract/client/message-readers
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type ConnectorTable, type Definition, isAuditFilter, lacksTimeZone, readDefinition } from '../definition/definition.ts'
+import { finalizingProblem, withEarlierMeaning } from '../definition/previous-release.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
@@ -20,7 +21,16 @@ import { AuditStore } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
 import { type EditDeps, hasEndedHold, reportGivenUp, withFilters, withLinkRoutes } from './hold/edited-progress.ts'
 import { LinkRun } from './link-run.ts'
-import { addTotals, isSameIncarnation, isUnchanged, type Progress, type ProgressStore, publisherOf, type Totals } from './progress-store.ts'
+import {
+  addTotals,
+  hasCurrentDefaults,
+  isSameIncarnation,
+  isUnchanged,
+  type Progress,
+  type ProgressStore,
+  publisherOf,
+  type Totals,
+} from './progress-store.ts'
 import type { LinkProgress, Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
@@ -42,6 +52,7 @@ export interface SupervisorDeps extends EditDeps {
   readonly acquireDelay: () => number
   /** Grows with each restore, whose logs may know a source by a later revision than its metadata has reached. */
   readonly epochBase: () => number
+  readonly isFinalized: () => boolean
   readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
 }
 
@@ -176,7 +187,13 @@ export class ConnectorSupervisor {
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
     const definition = await this.#read(table, glance?.progress)
-    this.#problem = undefined
+    const unfinalized = finalizingProblem(table, definition, this.#deps.services.schemas)
+    const mustWait = unfinalized !== undefined && !this.#deps.isFinalized()
+    // A waiting connector saves where it begins, so that it misses nothing that is published meanwhile.
+    if (mustWait && glance === undefined)
+      await progress.save(key, 0, await initialProgress(this.#deps, definition), this.#deps.incarnation())
+    this.#problem = mustWait ? unfinalized : undefined
+    if (mustWait) return
     const found = await progress.read(key)
     if (
       hasCurrentDefaults(found?.progress) !== hasCurrentDefaults(glance?.progress) ||
@@ -203,15 +220,16 @@ export class ConnectorSupervisor {
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
   }
 
-  #read(table: ConnectorTable, saved: Progress | undefined): Promise<Definition> {
+  async #read(table: ConnectorTable, saved: Progress | undefined): Promise<Definition> {
     const defaults = hasCurrentDefaults(saved) ? undefined : sinkTypeOf(String(table['type']))?.earlierDefaults
     const zone = assumesUtc(table, saved) ? { time_zone: 'UTC' } : undefined
-    return readDefinition(
+    const definition = await readDefinition(
       this.#name,
       { ...defaults, ...zone, ...table },
       this.#deps.secrets,
       new LoopShare(this.#deps.services.ports.clock),
     )
+    return hasCurrentDefaults(saved) ? definition : withEarlierMeaning(definition)
   }
 
   /** A connector that runs on every node has a progress record per node. */
@@ -312,15 +330,13 @@ export class ConnectorSupervisor {
   }
 }
 
-const totalsOf = ({ run, before }: Ownership): Totals => addTotals(before, run.stats())
+const totalsOf = ({ run, before }: Ownership): Totals => addTotals(before, { ...run.stats(), ...run.accounts?.() })
 
 function count(owned: Ownership, atMs: number): void {
   const { written } = owned.run.stats()
   if (atMs > owned.counted.atMs) owned.rate = ((written - owned.counted.written) * 1000) / (atMs - owned.counted.atMs)
   owned.counted = { atMs, written }
 }
-
-const hasCurrentDefaults = (saved: Progress | undefined): boolean => saved === undefined || saved.hasCurrentDefaults === true
 
 /** Release 0.2.0 accepted times without an offset, so its connectors must not start to refuse them (D-2971). */
 const assumesUtc = (table: ConnectorTable, saved: Progress | undefined): boolean => !hasCurrentDefaults(saved) && lacksTimeZone(table)

@@ -25,6 +25,7 @@ import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type Shar
 import { birthFiltersOf } from '#schema'
 import { checkResolvedHosts } from '../definition/confinement.ts'
 import {
+  CONNECTIONS_TOPIC,
   type ConnectorTable,
   type Definition,
   exportsAudit,
@@ -37,6 +38,7 @@ import { type SecretStores, withoutSecrets } from '../definition/secrets.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
+import { type ConnectionEvent, ConnectionEvents } from './connection-events.ts'
 import { configurationProblems, deliveryProblems, lagProblems, linkProblems } from './connector-health.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
@@ -80,6 +82,9 @@ export interface ConnectorHost {
   storeWhole(owner: 'connectors' | 'sites', filters: readonly string[]): void
   /** Messages that match one of these filters are stored with their publisher's client id and user name. */
   storeAuthors(filters: readonly string[]): void
+  /** Replaces the listener for connects and disconnects. */
+  watchConnections(listener: ((event: ConnectionEvent) => void) | undefined): void
+  readonly isFinalized: () => boolean
   readonly scopes: RunServices['scopes']
   readonly quota?: RunServices['quota']
   readonly schemas: RunServices['schemas']
@@ -121,6 +126,7 @@ export class Connectors implements Component {
   readonly #retentionMs: number
   readonly #messageBytesMax: number
   readonly #counters: RunCounters
+  #events: ConnectionEvents | undefined
   #file: ReturnType<typeof fileConnectors>
   #known: ReadonlyMap<string, KnownConnector> = new Map()
   #fileSelections: ReadonlyMap<string, Selection> = new Map()
@@ -159,6 +165,7 @@ export class Connectors implements Component {
     this.#counters = {
       written: metrics.counter('robustmq_connector_messages_total', 'Messages that connectors on this node have forwarded.'),
       deadLetters: metrics.counter('robustmq_connector_dead_letters_total', 'Messages that connectors have dead-lettered.'),
+      whereErrors: metrics.counter('robustmq_connector_where_errors_total', 'Failed evaluations of the conditions of connectors.'),
       lost: metrics.counter(
         'robustmq_connector_lost_total',
         'Messages that retention removed before connectors could forward them, or that were given up with a filter.',
@@ -178,6 +185,11 @@ export class Connectors implements Component {
       await this.holds.watch(() => this.#holdsChanged())
     }
     return { name: 'connector definitions', start, stop: async () => {} }
+  }
+
+  /** Stops after the protocols and before the engine, so that the disconnects of a shutdown are stored. */
+  get connectionEvents(): Component {
+    return { name: 'connection events', start: async () => {}, stop: async () => await this.#events?.stop() }
   }
 
   async start(): Promise<void> {
@@ -345,6 +357,12 @@ export class Connectors implements Component {
       ...new Set(readers.flatMap(({ table, filters }) => (table['decode'] === 'sparkplug' ? filters.flatMap(birthFiltersOf) : []))),
     ])
     this.#host.storeAuthors([...new Set(readers.flatMap(({ table, filters }) => (needsAuthor(table) ? filters : [])))])
+    this.#host.watchConnections(readers.some(({ filters }) => filters.includes(CONNECTIONS_TOPIC)) ? this.#storeEvent : undefined)
+  }
+
+  readonly #storeEvent = (event: ConnectionEvent): void => {
+    this.#events ??= new ConnectionEvents({ ...this.#ports, logger: this.#logger }, this.#host.scopes.connector, this.#counters.lost)
+    this.#events.add(event)
   }
 
   get #hasWork(): boolean {
@@ -412,6 +430,7 @@ export class Connectors implements Component {
       audit: this.#host.audit,
       holds: this.holds,
       ...this.#ownership(),
+      isFinalized: this.#host.isFinalized,
       epochBase: () => this.#idHistory.length * EPOCHS_PER_RESTORE,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {

@@ -15,6 +15,7 @@ import { readLimit } from '#contract/client/stripe-lineage'
 import { authorOf } from '#contract/record/record-author'
 import { LogFollower, type ShardStore } from '#messaging'
 import { PassedRecords } from '../link/cursor.ts'
+import { type InputCounts, sumInputs } from './input-counts.ts'
 import { LogProgress } from './log-progress.ts'
 import type { CatchUp } from './progress-store.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'
@@ -110,6 +111,10 @@ export class LogReader {
   /** Excludes deleted logs. */
   get progress(): readonly LogProgress[] {
     return [...this.#progress.values()].filter(({ log }) => this.#store.describe(log) !== undefined)
+  }
+
+  get inputs(): InputCounts {
+    return sumInputs(Array.from(this.#progress.values(), ({ inputs }) => inputs))
   }
 
   /** Records in the logs that are still to be read, including those of other topics in the same logs and those behind an open transaction. */

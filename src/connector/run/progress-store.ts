@@ -12,6 +12,7 @@ import type { KvClient, KvItem, KvRevision, KvSpan } from '#contract/client/kv-c
 import { type BrokerIdentity, SESSION_UIDS_END } from '#contract/record/session'
 import type { Cursor, Offsets } from '../link/cursor.ts'
 import { afterRecovery, type LinkState } from '../link/link-state.ts'
+import { type InputCounts, sumInputs } from './input-counts.ts'
 
 /** Since the connector was created. */
 export interface Totals {
@@ -20,6 +21,10 @@ export interface Totals {
   readonly deadLetters: number
   /** Removed by retention before they were read, or given up with their filter. */
   readonly lost: number
+  /** Absent for bridges and links. Release 0.2.0 drops both members. */
+  readonly inputs?: InputCounts
+  /** Evaluations of `where` that failed. */
+  readonly whereErrors?: number
 }
 
 /** The cursor of a filter that an edit has removed. */
@@ -71,15 +76,19 @@ export const addTotals = (a: Totals, b: Totals): Totals => ({
   written: a.written + b.written,
   deadLetters: a.deadLetters + b.deadLetters,
   lost: a.lost + b.lost,
+  ...((a.inputs ?? b.inputs) && { inputs: sumInputs([a.inputs, b.inputs]), whereErrors: (a.whereErrors ?? 0) + (b.whereErrors ?? 0) }),
 })
 
-/** Whether two records differ at most in offsets that have moved past other topics. */
+/** Whether two records differ at most in offsets that have moved past other topics, or past filtered inputs that would be counted again. */
 export const isUnchanged = (a: Progress, b: Progress): boolean =>
   a.totals.written === b.totals.written &&
   a.totals.deadLetters === b.totals.deadLetters &&
   a.totals.lost === b.totals.lost &&
+  (a.isSource !== true || a.totals.inputs?.filtered === b.totals.inputs?.filtered) &&
   a.link?.sequence === b.link?.sequence &&
   a.link?.peer?.sequence === b.link?.peer?.sequence
+
+export const hasCurrentDefaults = (saved: Progress | undefined): boolean => saved === undefined || saved.hasCurrentDefaults === true
 
 /** Where each filter resumes. */
 export const cursorsOf = ({ filters, places, link, catchUp, isSource }: Progress): readonly Cursor[] =>

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The common interface of running sink and source connectors.
+
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { LinkState } from '../link/link-state.ts'
 import type { DegradedState, LastError } from './connector-status.ts'
+import type { Totals } from './progress-store.ts'
 
 export interface RunStats {
   readonly trouble: DegradedState | undefined
@@ -47,6 +49,8 @@ export interface Run {
   /** The resume offset in each log. All earlier records are finished or filtered out. */
   offsets(): readonly (readonly [LogId, Position])[]
   stats(): RunStats
+  /** Absent for bridges and links, which have no expressions. */
+  accounts?(): Pick<Totals, 'inputs' | 'whereErrors'>
   /** Absent for a source. Undefined if the run does not read the message's topic. */
   stateOf?(place: MessagePlace): ReaderState | undefined
   /** The request handler of an HTTP source. */

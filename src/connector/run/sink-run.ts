@@ -52,6 +52,7 @@ const SCHEMA_RETRY_MS = 1_000
 export interface RunCounters {
   readonly written: Counter
   readonly deadLetters: Counter
+  readonly whereErrors: Counter
   readonly lost: Pick<Counter, 'add'>
 }
 
@@ -258,7 +259,7 @@ export class SinkRun implements Run, ReaderOwner {
     return {
       trouble: this.#schemaProblem === undefined ? this.#status.trouble : 'blocked',
       lastError: this.#schemaProblem ?? this.#status.lastError,
-      written: Math.max(0, this.#written - this.#deadLetters.count),
+      written: this.#written,
       deadLetters: this.#deadLetters.count,
       deadLettersInARow: this.#deadLettersInARow,
       lost: this.#lost,
@@ -270,6 +271,10 @@ export class SinkRun implements Run, ReaderOwner {
         oldestMs !== undefined &&
         (this.#reader.isAtRisk || this.#services.ports.clock.realtime() - oldestMs > this.#services.retentionMs * AT_RISK),
     }
+  }
+
+  accounts() {
+    return { inputs: this.#reader.inputs, whereErrors: this.#status.whereErrors }
   }
 
   stateOf({ log, position, topic }: MessagePlace): ReaderState | undefined {
@@ -286,10 +291,16 @@ export class SinkRun implements Run, ReaderOwner {
   }
 
   take(record: StoredRecord): Promise<void> | undefined {
-    const { accepts, compute, decode, elementsOf } = this.#definition
+    const { accepts, compute, decode, elementsOf, payloadType } = this.#definition
+    record.payloadType = payloadType
     if (decode !== undefined || elementsOf !== undefined) return this.#takeOutputs(record)
     try {
-      if (record.origin.isReplay !== true && !accepts(record)) return undefined
+      // With a payload type, a dead letter may be one that `where` could not decide.
+      const isAccepted = record.origin.isReplay === true && payloadType === undefined
+      if (!isAccepted && !accepts(record, undefined, this.#onWhereError)) {
+        record.origin.skip?.(record)
+        return undefined
+      }
       if (compute !== undefined) record.fields = compute(record)
       this.#assignKey(record)
     } catch (error) {
@@ -300,6 +311,11 @@ export class SinkRun implements Run, ReaderOwner {
     return undefined
   }
 
+  readonly #onWhereError = (reason: string): void => {
+    this.#status.whereFailed(reason)
+    this.#services.counters.whereErrors.add(1)
+  }
+
   /** Enqueues all outputs of a message, or else the message as a dead letter. */
   async #takeOutputs(record: StoredRecord): Promise<void> {
     const { elementsOf } = this.#definition
@@ -308,7 +324,8 @@ export class SinkRun implements Run, ReaderOwner {
       const decoded = await this.#decode(record)
       if (this.#schemaWaits.isStopped) return
       // A dead letter without an index may never have reached `where`.
-      const derived = record.derive(await outputsOf(this.#definition, record, { decoded, share: this.#share, only: record.index }))
+      const options = { decoded, share: this.#share, only: record.index, onWhereError: this.#onWhereError }
+      const derived = record.derive(await outputsOf(this.#definition, record, options))
       for (const output of derived) this.#assignKey(output)
       if (elementsOf !== undefined) this.#sink.checkTogether?.(derived)
       outputs = derived
@@ -317,7 +334,9 @@ export class SinkRun implements Run, ReaderOwner {
       record.failure = error.message
     }
     record.forgetJson()
-    if (!this.#schemaWaits.isStopped) for (const output of outputs) this.#enqueue(output)
+    if (this.#schemaWaits.isStopped) return
+    if (outputs.length === 0) record.origin.skip?.(record)
+    for (const output of outputs) this.#enqueue(output)
   }
 
   /** Waits while the schema is missing. Throws a RecordError. */
@@ -371,14 +390,16 @@ export class SinkRun implements Run, ReaderOwner {
   }
 
   #finished(records: readonly StoredRecord[]): void {
+    let written = 0
     for (const record of records) {
       record.origin.finish(record)
+      if (!record.isRefused) written++
       this.#deadLettersInARow = record.isRefused ? this.#deadLettersInARow + 1 : 0
       this.#bufferedBytes -= record.sizeBytes
     }
     this.#buffered -= records.length
-    this.#written += records.length
-    this.#services.counters.written.add(records.length)
+    this.#written += written
+    this.#services.counters.written.add(written)
     if (this.freeBytes > this.#bufferedBytes) this.#reader.resume()
   }
 }

@@ -39,6 +39,7 @@ export class SourceRun implements Run {
   /** The current attempt has had a healthy connection. */
   #hasWorked = false
   #written = 0
+  #filtered = 0
   #lost = 0
   #waiting = 0
   #backlog: number | undefined
@@ -95,6 +96,16 @@ export class SourceRun implements Run {
     const { count: deadLetters } = this.#deadLetters
     const [written, lost, buffered] = [this.#written, this.#lost, this.#backlog ?? this.#waiting]
     return { trouble, lastError, written, deadLetters, lost, buffered, unread: 0, oldestMs: undefined, isAtRisk: false }
+  }
+
+  accounts() {
+    const inputs = { forwarded: this.#written, filtered: this.#filtered, deadLettered: this.#deadLetters.count }
+    return { inputs, whereErrors: this.#status.whereErrors }
+  }
+
+  readonly #onWhereError = (reason: string): void => {
+    this.#status.whereFailed(reason)
+    this.#services.counters.whereErrors.add(1)
   }
 
   get #scope(): SourceScope {
@@ -197,14 +208,16 @@ export class SourceRun implements Run {
   /** The log that the message goes to; undefined when it is not published. */
   #take(message: ReceivedMessage, sequence: number, receiver: Receiver, owner: PublishOwner, tag: number): LogId | undefined {
     const { ports, mayWrite, frame, messageBytesMax } = this.#services
-    const { source, settings, accepts, compute } = this.#definition
+    const { source, settings, accepts, compute, payloadType } = this.#definition
+    message.payloadType = payloadType
     const refusal = this.#alarm()
     if (refusal !== undefined || !mayWrite()) {
       receiver.settled(tag, false, refusal)
       return undefined
     }
     try {
-      if (!accepts(message)) {
+      if (!accepts(message, undefined, this.#onWhereError)) {
+        this.#filtered++
         receiver.settled(tag, true)
         return undefined
       }

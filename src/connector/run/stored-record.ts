@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A record buffered for a sink. The payload is a copy, so that a waiting record does not pin a log page in memory.
 
-import { valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
+import { jsonOf, type PayloadType } from '#contract/record/payload'
 import type { RecordAuthor } from '#contract/record/record-author'
 import type { Output } from '../definition/transform.ts'
 import type { InputPlace, SinkRecord } from '../sink/sink.ts'
@@ -26,6 +26,8 @@ export interface Origin {
   /** Called in log order. */
   start(record: StoredRecord): void
   finish(record: StoredRecord): void
+  /** Called instead of `start` for an input without an output. */
+  skip?(record: StoredRecord): void
   /** All records before this position are finished. Undefined for replayed dead letters. */
   readonly finishedUpTo?: Position
   /** The records are replayed dead letters. */
@@ -52,11 +54,14 @@ export class StoredRecord implements SinkRecord {
   readonly publisher: number | undefined
   readonly author: RecordAuthor | undefined
   fields = NOTHING
+  /** Must be set before `json` is read. */
+  payloadType: PayloadType | undefined
   /** Set for an output of `decode` or `each`: the stored message, which is what a dead letter keeps. */
   original: StoredRecord | undefined
   /** The element of `each`. In a replayed dead letter, the one that was refused. */
   index: number | undefined
   whole: Value | undefined
+  parent: SinkRecord | undefined
   isJson: boolean | undefined
   /** Hash of the ordering key. */
   keyHash = 0
@@ -68,6 +73,8 @@ export class StoredRecord implements SinkRecord {
   isDone = false
   /** Dead-lettered. */
   isRefused = false
+  /** The inputs without an output between this record and the next buffered one of its log. */
+  filteredAfter = 0
   readonly #frame: RecordContext
   /** The memory that a message's outputs share, which the last of them accounts for. */
   #sharedBytes = 0
@@ -120,11 +127,13 @@ export class StoredRecord implements SinkRecord {
 
   /** The records that a sink gets for this message. */
   derive(outputs: readonly Output[]): readonly StoredRecord[] {
-    return outputs.map(({ index, payload, json, whole, fields }, at) => {
+    return outputs.map(({ index, payload, payloadType, json, whole, parent, fields }, at) => {
       const record = new StoredRecord(this.#frame, this.origin, this.position, this.topic, payload, this.headers, this)
       record.original = this
       record.index = index
       record.whole = whole
+      record.parent = parent
+      record.payloadType = payloadType
       record.fields = fields
       record.#json = json
       if (at === outputs.length - 1) record.#sharedBytes = this.sizeBytes * (whole === undefined ? 1 : PARSED_FACTOR)
@@ -133,7 +142,7 @@ export class StoredRecord implements SinkRecord {
   }
 
   get json(): Value | undefined {
-    if (this.#json === UNPARSED) this.#json = valueOrUndefined(this.payload)
+    if (this.#json === UNPARSED) this.#json = jsonOf(this)
     return this.#json
   }
 
@@ -145,6 +154,6 @@ export class StoredRecord implements SinkRecord {
   /** Approximate memory use. */
   get sizeBytes(): number {
     const authorBytes = (this.author?.clientId?.length ?? 0) + (this.author?.userName?.length ?? 0)
-    return OVERHEAD_BYTES + this.#sharedBytes + authorBytes + this.payload.length + this.headers.length
+    return OVERHEAD_BYTES + this.#sharedBytes + authorBytes + (this.parent ?? this).payload.length + this.headers.length
   }
 }

@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { parseValue, trimJson } from '#base/value/json'
 import { DEPTH_MAX, JsonScan } from '#base/value/json-scan'
 import type { Value } from '#base/value/value'
-import { payloadOf } from '#contract/record/payload'
+import { isUnparsed, payloadOf } from '#contract/record/payload'
 import type { Refusal, SinkRecord } from './sink.ts'
 
 /** The message is the dead letter's reason. */
@@ -16,16 +16,17 @@ export class RecordError extends PlatformError {
 }
 
 /** The payload as JSON. Throws a RecordError that says why it is not. */
-export function requireJson({ json, payload }: SinkRecord): Value {
+export function requireJson({ json, payload, payloadType }: SinkRecord): Value {
   if (json !== undefined) return json
+  if (isUnparsed(payloadType)) throw new RecordError(`a payload of the type ${payloadType} has no members`)
   const parsed = parseValue(payload)
   if ('error' in parsed) throw new RecordError(`the payload cannot be read as JSON: ${parsed.error}`)
   return parsed.value
 }
 
 /** Throws a RecordError when only a limit kept the payload from being parsed, so that JSON is never silently treated as text. */
-export function requireWithinLimits({ json, payload }: SinkRecord): void {
-  if (json !== undefined || payload.length <= DEPTH_MAX) return
+export function requireWithinLimits({ json, payload, payloadType }: SinkRecord): void {
+  if (json !== undefined || isUnparsed(payloadType) || payload.length <= DEPTH_MAX) return
   const { exceeded } = new JsonScan(trimJson(payload.toString()))
   if (exceeded !== undefined && typeof payloadOf({ payload }) === 'string')
     throw new RecordError(`the payload cannot be read as JSON: ${exceeded}`)

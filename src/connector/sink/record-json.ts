@@ -7,7 +7,7 @@ import type { LoopShare } from '#base/async/loop-share'
 import { isValidJson, outlineJson } from '#base/text/json-outline'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { RawJson, stringifyValue, trimJson } from '#base/value/json'
-import { payloadOf } from '#contract/record/payload'
+import { isUnparsed, payloadOf } from '#contract/record/payload'
 import { requireWithinLimits } from './record-error.ts'
 import type { SinkRecord } from './sink.ts'
 
@@ -35,6 +35,7 @@ function envelope({ id, topic, timeMs, qos, retain, properties, fields }: SinkRe
 /** `recordJson` in one line. A JSON payload is embedded verbatim but for line breaks, which in valid JSON can only stand between tokens. */
 export function recordJsonText(record: SinkRecord): string {
   const payload = payloadOf(record)
+  if (isUnparsed(record.payloadType)) return stringifyValue(envelope(record, payload))
   const text = typeof payload === 'string' ? trimJson(payload) : ''
   // Validated but not parsed, so the limits of parsing do not apply.
   const isJson = record.isJson ?? isValidJson(bytesOf(text, record), EMBEDDED_DEPTH_MAX)

@@ -20,6 +20,7 @@ import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/sour
 import type { Value } from '#base/value/value'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
+import type { PayloadType } from '#contract/record/payload'
 import type { RecordAuthor } from '#contract/record/record-author'
 import type { OutgoingMessage } from '#messaging'
 
@@ -54,6 +55,10 @@ export interface SinkRecord {
   readonly publisher?: number | undefined
   /** Known only if a connector needed it when the message was published. */
   readonly author?: RecordAuthor | undefined
+  /** The connector's `payload_type`. */
+  readonly payloadType?: PayloadType | undefined
+  /** With `each`: the message that the element came from, if a template inserts all of it. */
+  readonly parent?: SinkRecord | undefined
   /** The lazily parsed payload; undefined when it is not JSON. */
   readonly json: Value | undefined
   /** With `each`: the parsed message that the element came from. */

@@ -69,6 +69,11 @@ export function parseTemplate(text: string): Template {
 export const hasAuthorPlaceholder = (text: string): boolean =>
   [...text.matchAll(PLACEHOLDER)].some(([, path = '']) => ['clientid', 'username'].includes(pathOf(path.trim())[0] ?? ''))
 
+export const isWholePayload = (placeholder: Placeholder): boolean => placeholder.length === 1 && placeholder[0] === 'payload'
+
+export const hasPayloadPlaceholder = (text: string): boolean =>
+  [...text.matchAll(PLACEHOLDER)].some(([, path]) => path?.trim() === 'payload')
+
 /** Brackets that hold neither an index nor a quoted key are part of a key, as in `power[kW]`. */
 function pathOf(text: string): string[] {
   const segments = [...text.matchAll(SEGMENT)]
@@ -94,7 +99,9 @@ export function valueAt([name, ...keys]: Placeholder, record: SinkRecord): unkno
     case 'topic':
       return keys.length === 0 ? record.topic : memberAt(record.topic.split('/'), keys)
     case 'payload':
-      return keys.length === 0 ? payloadOf(record) : memberAt(record.whole === undefined ? requireJson(record) : record.whole, keys)
+      return keys.length === 0
+        ? payloadOf(record.parent ?? record)
+        : memberAt(record.whole === undefined ? requireJson(record) : record.whole, keys)
     case 'item':
       return memberAt(record.json, keys)
     case 'time':
@@ -124,7 +131,7 @@ export function fillTemplate(
 ): string {
   let text = texts[0] as string
   for (const [at, placeholder] of places.entries()) {
-    if (text.length > GROWTH_MAX + 2 * record.payload.length)
+    if (text.length > GROWTH_MAX + 2 * (record.parent ?? record).payload.length)
       throw new RecordError('the template exceeds the limit of twice the payload plus 1 MiB')
     text += write(valueAt(placeholder, record), placeholder) + (texts[at + 1] as string)
   }

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A message received from a remote system. Templates and expressions treat it like a stored record.
-import { valueOrUndefined } from '#base/value/json'
+
 import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
+import { jsonOf, type PayloadType } from '#contract/record/payload'
 import type { SinkRecord } from '../sink/sink.ts'
 
 const NOTHING: Readonly<Record<string, unknown>> = Object.freeze({})
@@ -20,6 +21,8 @@ export class ReceivedMessage implements SinkRecord {
   /** Undefined when it does not expire. */
   readonly expirySeconds: number | undefined
   fields = NOTHING
+  /** Must be set before `json` is read. */
+  payloadType: PayloadType | undefined
   #json: Value | undefined | typeof UNPARSED = UNPARSED
 
   constructor(
@@ -38,7 +41,7 @@ export class ReceivedMessage implements SinkRecord {
   }
 
   get json(): Value | undefined {
-    if (this.#json === UNPARSED) this.#json = valueOrUndefined(this.payload)
+    if (this.#json === UNPARSED) this.#json = jsonOf(this)
     return this.#json
   }
 }

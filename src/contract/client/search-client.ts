@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queries over stored messages: filtered searches and time-series aggregation.
+
 import type { Value } from '#base/value/value'
+import type { PayloadType } from '../record/payload.ts'
 import type { MessageExcerpt } from './message-client.ts'
 
 /** The range to scan. Times are append times in ms since 1970. */
@@ -20,6 +22,8 @@ export interface SearchQuery {
   readonly where: string | undefined
   /** Which schema decodes the payloads. Found messages then have their payload as JSON. */
   readonly decode?: string | undefined
+  /** How expressions read the payload. Undefined lets each payload's content decide. */
+  readonly payloadType?: PayloadType | undefined
   /** The `next` cursor of the previous page. Its range overrides `range`, so that "the last hour" does not drift. */
   readonly after: string | undefined
   /** Whether the caller has stopped waiting. */

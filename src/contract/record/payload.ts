@@ -1,8 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads as values, for templates and expressions.
+import { valueOrUndefined } from '#base/value/json'
+import type { Value } from '#base/value/value'
 
-/** A string if the payload is valid UTF-8, otherwise the bytes. */
-export function payloadOf({ payload }: { readonly payload: Buffer }): string | Buffer {
+export const PAYLOAD_TYPES = ['json', 'text', 'bytes'] as const
+export type PayloadType = (typeof PAYLOAD_TYPES)[number]
+
+interface TypedPayload {
+  readonly payload: Buffer
+  /** Undefined lets each payload's content decide. */
+  readonly payloadType?: PayloadType | undefined
+}
+
+/** Whether payloads of the type are never parsed as JSON. */
+export const isUnparsed = (type: PayloadType | undefined): boolean => type === 'text' || type === 'bytes'
+
+/** A string if the payload is valid UTF-8 and not declared as bytes, otherwise the bytes. */
+export function payloadOf({ payload, payloadType }: TypedPayload): string | Buffer {
+  if (payloadType === 'bytes') return payload
   const text = payload.toString()
   return text.includes('\ufffd') && !payload.equals(Buffer.from(text)) ? payload : text
 }
+
+/** Undefined if the payload is not JSON, or is declared as something else. */
+export const jsonOf = ({ payload, payloadType }: TypedPayload): Value | undefined =>
+  isUnparsed(payloadType) ? undefined : valueOrUndefined(payload)

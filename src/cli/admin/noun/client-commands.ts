@@ -48,6 +48,7 @@ const SESSION_FILTERS = [
   option('away', 'query.connected', 'Only offline sessions', 'no'),
 ]
 
+const PAYLOAD_TYPE = option('payload-type TYPE', 'query.payloadType', 'How expressions read the payload: json, text or bytes')
 const DECODE = option('decode SCHEMA', 'query.decode', 'An Avro or Protobuf schema, auto, cbor or sparkplug')
 
 export const CLIENT_COMMANDS: readonly Command[] = [
@@ -310,6 +311,7 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
       END,
       option('order FIRST', 'query.order', 'Sort order (default newest, with --from oldest)', ['newest', 'oldest']),
       DECODE,
+      PAYLOAD_TYPE,
       PAYLOAD,
     ],
     columns: MESSAGE_COLUMNS,
@@ -335,6 +337,7 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
       option('by EXPRESSION', 'query.by', 'A series for each topic, or each value: payload.site; up to three', 'list'),
       option('top N', 'query.top', 'Only the groups with the highest values', 'number'),
       DECODE,
+      PAYLOAD_TYPE,
     ],
     columns: columns('TIME time time', 'TOPIC topic', 'GROUP group', 'VALUE value number', 'MESSAGES count number'),
   }),

@@ -47,6 +47,8 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     options: [
       option('topic TOPIC', 'body.topic', 'Topic of the message (default test)'),
       option('payload TEXT', 'body.payload', 'Payload of the message'),
+      option('client-id ID', 'body.clientId', 'Client id of the publisher (default sample-client)'),
+      option('publisher USER', 'body.userName', 'User name of the publisher (default sample-user)'),
       option('last N', 'body.last', 'Run on the newest stored messages instead', 'number'),
     ],
   }),

@@ -4,7 +4,7 @@ import { parseValue, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
 import { utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
-import { fillTemplate, type Placeholder, quotedPlaces, type Template, textOf } from '../template.ts'
+import { fillTemplate, isWholePayload, quotedPlaces, type Template, textOf } from '../template.ts'
 
 interface Body {
   readonly contentType: string
@@ -36,15 +36,16 @@ const ENCODINGS: readonly (readonly [contentType: RegExp, Encode])[] = [
 /** `contentType` is the configured one, if any. */
 export function requestBody(template: Template, record: SinkRecord, contentType: string | undefined): Body {
   const { texts, places } = template
-  if (places.length === 1 && places.every(isPayload) && texts.join('').trim() === '')
-    return { contentType: contentType ?? payloadType(record), content: record.payload }
+  const message = record.parent ?? record
+  if (places.length === 1 && places.every(isWholePayload) && texts.join('').trim() === '')
+    return { contentType: contentType ?? payloadType(message), content: message.payload }
   const encode = looksLikeJson(template) ? asJson : (ENCODINGS.find(([type]) => type.test(contentType ?? ''))?.[1] ?? asJson)
   const quoted = quotedPlaces(template)
   let at = 0
   const content = fillTemplate(template, record, (value, placeholder) => {
     const isQuoted = quoted[at++] === true
-    const isDocument = encode === asJson && !isQuoted && isPayload(placeholder) && record.json !== undefined
-    return isDocument ? trimJson(record.payload.toString()).replaceAll(/[\r\n]+/g, ' ') : encode(value, isQuoted)
+    const isDocument = encode === asJson && !isQuoted && isWholePayload(placeholder) && message.json !== undefined
+    return isDocument ? trimJson(message.payload.toString()).replaceAll(/[\r\n]+/g, ' ') : encode(value, isQuoted)
   })
   return { contentType: contentType ?? JSON_TYPE, content }
 }
@@ -58,8 +59,6 @@ export function bodyDefects(template: Template, contentType = JSON_TYPE): string
   if (['""', '1'].some((value) => 'value' in parseValue(sample(value)))) return []
   return ['body: the template is not valid JSON; correct it, or set another content-type in headers']
 }
-
-const isPayload = (placeholder: Placeholder): boolean => placeholder.length === 1 && placeholder[0] === 'payload'
 
 const looksLikeJson = ({ texts }: Template): boolean => /^\s*(\{|\[\s*["{[])/.test(texts[0] as string)
 

@@ -75,7 +75,8 @@ function fieldValue(template: Template, record: SinkRecord): string | undefined 
   const value = valueAt(placeholder, record)
   if (value === undefined || value === null) return undefined
   if (form === '"$"') return quoted(value)
-  if (form === '$') return placeholder.join() === 'payload' ? barePayload(value, placeholder) : inferred(value, placeholder)
+  const isGuessed = placeholder.join() === 'payload' && (record.parent ?? record).payloadType !== 'text'
+  if (form === '$') return isGuessed ? barePayload(value, placeholder) : inferred(value, placeholder)
   const integer = integerIn(value, 64, form === '$i')
   if (integer === undefined) throw misfit(placeholder, value, `is not ${form === '$i' ? 'a signed' : 'an unsigned'} 64-bit integer`)
   return `${integer}${template.texts[1]}`

@@ -55,7 +55,7 @@ function parameterEncoder(placeholder: Placeholder, type: ParameterType): (value
   const arrayLiteral = columnEncoder(placeholder, { name: type.name, rule: { kind: 'other' } })
   const isPayload = placeholder[0] === 'payload' && placeholder.length === 1
   return (value, record) => {
-    const array = isPayload ? record.json : value
+    const array = isPayload ? (record.parent ?? record).json : value
     return Array.isArray(array) ? array.map(element) : arrayLiteral(value)
   }
 }

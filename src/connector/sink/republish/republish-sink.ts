@@ -9,7 +9,7 @@ import { MarkedWriter } from '../marked-writer.ts'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { type LocalTopics, type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE } from '../template.ts'
-import { isDeletion, payloadFor, requiredText } from '../template-bytes.ts'
+import { isDeletion, optionalInJson, payloadFor, requiredText } from '../template-bytes.ts'
 import { LEVELS_MAX, STRIP_PREFIX, topicFor } from '../topic-name.ts'
 
 /** A user property for each rule that a message has passed: 'CLUSTER/NAME'. */
@@ -106,7 +106,7 @@ function outputOf(settings: Settings, record: SinkRecord, cluster: string, name:
   const { payload, retain } = settings
   return {
     topic: topicFor(settings.topic, record, settings.strip_prefix),
-    payload: payloadFor(payload, record),
+    payload: payloadFor(payload, record, optionalInJson),
     properties: propertiesOf(settings, record, cluster, name),
     qos: 1,
     retain,

@@ -13,7 +13,14 @@ const NAME = SHORT_STRING.min(1)
 
 const TARGET_KEYS = ['to_queue', 'to_exchange', 'topic'] as const
 /** The settings that have an effect only with another one. */
-const NEEDED_KEYS = { to_routing_key: 'to_exchange', payload: 'topic', where: 'topic', set: 'topic', client_cert: 'client_key' } as const
+const NEEDED_KEYS = {
+  to_routing_key: 'to_exchange',
+  payload: 'topic',
+  payload_type: 'topic',
+  where: 'topic',
+  set: 'topic',
+  client_cert: 'client_key',
+} as const
 
 export const RABBITMQ_SETTINGS = z
   .strictObject({

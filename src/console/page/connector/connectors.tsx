@@ -124,9 +124,10 @@ const stateText = ({ state, node, lastError }: Connector) => (
   </>
 )
 
-const deadLettersText = ({ name, deadLetters, lost }: Connector) => (
+const deadLettersText = ({ name, deadLetters, lost, whereErrors = 0 }: Connector) => (
   <>
     {deadLetters > 0 ? <a href={linkTo(['connectors', name])}>{formatCount(deadLetters)}</a> : 0}
     {lost > 0 && <div class="bad">{formatCount(lost)} lost</div>}
+    {whereErrors > 0 && <div class="bad">{formatCount(whereErrors)} condition errors</div>}
   </>
 )

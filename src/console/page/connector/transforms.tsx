@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Transforms page: edits a `republish` connector, and shows what it makes of the newest stored messages while the user types.
+
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
@@ -8,6 +9,7 @@ import { usePolled } from '../../api/use-polled.ts'
 import { Field, listIn, SelectField, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatCount, formatTime } from '../../component/format.ts'
+import { PayloadTypeField } from '../../component/payload-type-field.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
@@ -18,7 +20,7 @@ import type { Settings } from './settings-fields.tsx'
 
 const PREVIEWED = 100
 const DEBOUNCE_MS = 300
-const TEXT_KEYS = ['decode', 'each', 'where', 'topic', 'payload'] as const
+const TEXT_KEYS = ['payload_type', 'decode', 'each', 'where', 'topic', 'payload'] as const
 
 type PreviewedMessage = NonNullable<Preview['messages']>[number]
 
@@ -28,6 +30,8 @@ const RULE_COLUMNS: readonly Column<Connector>[] = [
   { title: 'To', kind: 'text', render: ({ settings }) => String(settings['topic']) },
   { title: 'State', render: ({ state }) => state },
   { title: 'Published', kind: 'number', isWide: true, render: ({ written }) => formatCount(written) },
+  { title: 'Filtered out', kind: 'number', isWide: true, render: ({ inputs }) => formatCount(inputs?.filtered ?? 0) },
+  { title: 'Condition errors', kind: 'number', isWide: true, render: ({ whereErrors = 0 }) => formatCount(whereErrors) },
   {
     title: 'Dead letters',
     kind: 'number',
@@ -91,6 +95,7 @@ function Editor({ api, existing, onSave }: EditorProps) {
           <Field name="filter" label="Topics" value={text('filter')} placeholder="raw/+" isRequired />
           <Field name="decode" label="Decode with schema" value={text('decode')} placeholder="reading, reading:3 or auto" />
           <Field name="each" label="For each element of" value={text('each')} placeholder="payload.samples" />
+          <PayloadTypeField name="payload_type" value={text('payload_type')} />
         </div>
         <Field name="where" label="Condition" value={text('where')} placeholder="payload.temp > 30" />
         <TextAreaField name="set" label="Fields" rows={3} value={lines.join('\n')} note="One per line: f = payload.temp * 1.8 + 32" />

@@ -9,6 +9,7 @@ import { linesOf, type SearchState, useSearch } from '../../api/use-search.ts'
 import { Field, SelectField } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatCount, formatDuration } from '../../component/format.ts'
+import { PayloadTypeField } from '../../component/payload-type-field.tsx'
 import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
@@ -31,7 +32,14 @@ const GROUPINGS = [
 function criteriaIn(query: URLSearchParams) {
   const text = (name: string, otherwise = ''): string => query.get(name) ?? otherwise
   return {
-    messages: { topic: text('topic'), from: text('from', 'now-1h'), to: text('to', 'now'), where: text('where'), decode: text('decode') },
+    messages: {
+      topic: text('topic'),
+      from: text('from', 'now-1h'),
+      to: text('to', 'now'),
+      where: text('where'),
+      decode: text('decode'),
+      payloadType: text('payloadType'),
+    },
     chart: { value: text('value'), fn: text('fn', 'avg'), by: text('by') },
   }
 }
@@ -65,6 +73,7 @@ export function SearchPage({ api, route: { path, query } }: PageProps) {
         </div>
         <Field name="where" label="Condition" value={messages.where} placeholder='payload.temp > 30 && topic.endsWith("/oven")' />
         <div class="question">
+          <PayloadTypeField name="payloadType" value={messages.payloadType} />
           <Field name="value" label="Value to plot" value={chart.value} placeholder="payload.temp; without one, messages are counted" />
           <SelectField name="fn" label="Aggregate" value={chart.fn} options={AGGREGATES} />
           <SelectField name="by" label="Lines" value={chart.by} options={GROUPINGS} />

@@ -756,7 +756,11 @@ function reportConnected(
   context.events.emit('clientConnected', clientId, { remote, userName, version, cleanStart, sessionPresent, keepAliveSeconds })
 }
 
-function reportDisconnected({ context: { metrics, events }, clientId }: SessionCore, reason: DisconnectCause, remote: string): void {
+function reportDisconnected(
+  { context: { metrics, events }, clientId, access }: SessionCore,
+  reason: DisconnectCause,
+  remote: string,
+): void {
   metrics.disconnects[reason].add(1)
-  events.emit('clientDisconnected', clientId, { reason, remote })
+  events.emit('clientDisconnected', clientId, { reason, remote, userName: access.principal.userName })
 }
