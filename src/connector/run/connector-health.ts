@@ -52,4 +52,6 @@ export function linkProblems(name: string, { link }: Pick<ConnectorSupervisor, '
 export const lossProblems = (subject: string, { lostAtMs }: Pick<LinkProgress, 'lostAtMs'>, nowMs: number): readonly string[] =>
   lostAtMs === undefined || nowMs - lostAtMs > LOSS_ALARM_MS
     ? []
-    : [`retention has removed unsent messages of ${subject}: robustmq ctl links list shows how many`]
+    : [
+        `retention has removed unsent messages of ${subject}, and any deletions of retained messages among them: robustmq ctl links list shows how many`,
+      ]

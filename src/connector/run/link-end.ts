@@ -14,6 +14,7 @@ import type { KeptPayloads } from '../link/partial-batches.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { ReadStore } from './log-reader.ts'
 import { addTotals, NO_TOTALS, type Totals } from './progress-store.ts'
+import { retainedOf } from './retained-before.ts'
 import { RouteSender, type SenderOptions, type Session } from './route-sender.ts'
 import type { LinkProgress, RunStats } from './run.ts'
 import type { RunServices } from './sink-run.ts'
@@ -208,8 +209,7 @@ export class LinkEnd implements LinkProgress {
     const { name, scope, routes } = this.#options
     const retainedOfTwoWay: InboxDeps['retainedOfTwoWay'] = async (topic) => {
       if (!routes.some(({ filter }) => matches(filter, topic))) return undefined
-      const read = await retained.reader(topic)
-      const [value] = (await read(undefined, 1, expiryTime(ports.clock))).values
+      const value = await retainedOf(retained, topic, expiryTime(ports.clock))
       return value && { properties: frame.decode(value.headers), timeMs: value.storedAtMs }
     }
     const local = { scope, publisher, messageBytesMax, encode: frame.encode }

@@ -21,6 +21,11 @@ interface RetainedDeps {
   readonly retained: RetainedStore
 }
 
+export async function retainedOf(retained: RetainedStore, topic: string, nowMs: number): Promise<RetainedValue | undefined> {
+  const read = await retained.reader(topic)
+  return (await read(undefined, 1, nowMs)).values[0]
+}
+
 /** Yields each topic once. A log without an offset is read from its start. */
 export async function* retainedBefore(
   { clock, store, retained }: RetainedDeps,

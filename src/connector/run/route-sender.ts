@@ -21,8 +21,9 @@ import { hasPassed } from '../sink/loop-detection.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { Refusal, Sink, SinkRecord, WriteOutcome } from '../sink/sink.ts'
 import { parseTemplate } from '../sink/template.ts'
-import { mayHold } from './log-reader.ts'
+import { mayHold, type ReadStore } from './log-reader.ts'
 import { retainedBefore } from './retained-before.ts'
+import { RetainedInGaps } from './retained-in-gaps.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type Origin, StoredRecord } from './stored-record.ts'
 
@@ -55,7 +56,7 @@ export interface SenderOptions {
   readonly progressed: () => void
 }
 
-/** One of the retained messages with which a route begins. */
+/** One of the retained messages with which a route begins, or which fill a gap that retention has left. */
 class InitialRecord extends StoredRecord {}
 
 /** A route as it was when the sender began. */
@@ -74,6 +75,8 @@ export class RouteSender implements Sink {
   readonly #routes: readonly SentRoute[]
   readonly #sleeper: Sleeper
   readonly #compressions = new WeakMap<LinkConnection, BatchCompression>()
+  /** By log: the start of the first gap whose retained messages are unacknowledged. Neither offsets nor floors may pass it. */
+  readonly #openGaps = new Map<LogId, Position>()
   #needsRetained: boolean
   #unfinishedRetained = 0
   #isStopped = false
@@ -107,7 +110,8 @@ export class RouteSender implements Sink {
       accepts: (record) =>
         record.publisher !== services.publisher && !this.#wasSent(record as StoredRecord) && mayRead?.(record as StoredRecord) !== false,
     }
-    this.run = new SinkRun(definition, this.#startOffsets(), { ...services, catchUp: undefined })
+    const readStore = this.#withGapsFilled(services.readStore ?? services.store)
+    this.run = new SinkRun(definition, this.#startOffsets(), { ...services, readStore, catchUp: undefined })
   }
 
   get states(): readonly RouteState[] {
@@ -116,7 +120,7 @@ export class RouteSender implements Sink {
       const { initial } = route
       const places: Offsets = offsets
         .filter(([log]) => this.#reads(route, log))
-        .map(([log, next]) => [log, Math.max(next, route.places.get(log) ?? 0)])
+        .map(([log, next]) => [log, Math.max(this.#beforeOpenGap(log, next), route.places.get(log) ?? 0)])
       return {
         ...initial,
         places,
@@ -169,6 +173,38 @@ export class RouteSender implements Sink {
 
   async close(): Promise<void> {}
 
+  /** Queues the retained messages that a page lacks ahead of its records, which keeps each topic in order. */
+  #withGapsFilled(store: ReadStore): ReadStore {
+    const gaps = new RetainedInGaps({ ...this.#services, clock: this.#services.ports.clock })
+    const read: ReadStore['read'] = async (request) => {
+      const { log, from } = request
+      const page = await store.read(request)
+      let count = 0
+      for await (const values of gaps.missingFrom(request, page)) {
+        if (this.#isStopped) break
+        for (const value of values.filter(({ position, topic }) => !this.#routeOf(topic).sent.has(log, position, topic)))
+          void this.run.take(this.#recordOf(value, count++ < MARKED_RETAINED_MAX))
+        if (count > 0 && this.#unfinishedRetained > 0) this.#openGaps.set(log, this.#beforeOpenGap(log, from))
+        await this.#endRetainedPage()
+      }
+      return page
+    }
+    return {
+      read,
+      lineage: store.lineage,
+      ...(store.idlePollMs !== undefined && { idlePollMs: store.idlePollMs }),
+      logs: () => store.logs(),
+      describe: (log) => store.describe(log),
+      extent: (log) => store.extent(log),
+      heldBack: (log) => store.heldBack?.(log) ?? 0,
+      onceGrown: (listener) => store.onceGrown?.(listener),
+    }
+  }
+
+  #beforeOpenGap(log: LogId, position: Position): Position {
+    return Math.min(position, this.#openGaps.get(log) ?? position)
+  }
+
   #startOffsets(): Offsets {
     const logs = new Set(this.#routes.flatMap(({ places }) => [...places.keys()]))
     const startIn = (log: LogId): Position =>
@@ -206,7 +242,7 @@ export class RouteSender implements Sink {
     let end = start
     for (; end < records.length && builder.takes((records[end] as SinkRecord).payload); end++) {
       try {
-        if (this.#add(builder, records[end] as SinkRecord, peer)) sent.push(end)
+        if (this.#add(builder, records[end] as StoredRecord, peer)) sent.push(end)
       } catch (error) {
         if (!(error instanceof RecordError)) throw error
         refused.push({ index: end, reason: error.message })
@@ -223,11 +259,15 @@ export class RouteSender implements Sink {
   }
 
   /** Skips a message that has expired, or that came through the receiver. */
-  #add(builder: BatchBuilder, record: SinkRecord, peer: string): boolean {
+  #add(builder: BatchBuilder, record: StoredRecord, peer: string): boolean {
     const { payload, properties, qos, retain, timeMs, expiryMs = 0 } = record
     const nowMs = lifetimeBase(this.#services.ports.clock, expiryMs)
     if ((expiryMs !== 0 && expiryMs <= nowMs) || hasPassed(properties, peer)) return false
+    // A replay bypasses `accepts`, and the permission may have been revoked since.
+    if (record.origin.isReplay === true && this.#options.mayRead?.(record) === false)
+      throw new RecordError('the ACL rules do not let the site read the topic')
     const input = record.input && { ...record.input, source: `${record.input.source}/${this.#routeOf(record.topic).initial.id}` }
+    if (input !== undefined) input.floor = this.#beforeOpenGap(record.origin.log, input.floor)
     const topic = renamed(this.#options.routes, record.topic)
     const lifetimeMs = expiryMs === 0 ? 0 : Math.ceil(expiryMs - nowMs)
     builder.add({
@@ -262,8 +302,7 @@ export class RouteSender implements Sink {
     try {
       for await (const values of retainedBefore({ clock: ports.clock, store, retained }, [filter], places)) {
         for (const value of values) void this.run.take(this.#recordOf(value, count++ < MARKED_RETAINED_MAX))
-        this.run.endPage()
-        while (!this.#isStopped && this.run.freeBytes <= 0 && this.#unfinishedRetained > 0) await this.#sleeper.sleep(UNTIL_WOKEN_MS)
+        await this.#endRetainedPage()
         if (this.#isStopped) break
       }
       return true
@@ -271,6 +310,12 @@ export class RouteSender implements Sink {
       if (!isPlatformError(error)) throw error
       return false
     }
+  }
+
+  /** Waits while the buffer is full. */
+  async #endRetainedPage(): Promise<void> {
+    this.run.endPage()
+    while (!this.#isStopped && this.run.freeBytes <= 0 && this.#unfinishedRetained > 0) await this.#sleeper.sleep(UNTIL_WOKEN_MS)
   }
 
   #recordOf(value: RetainedValue, isMarked: boolean): StoredRecord {
@@ -282,7 +327,9 @@ export class RouteSender implements Sink {
       ...(isMarked && isUnique && { finishedUpTo: 0 }),
       start: () => void this.#unfinishedRetained++,
       finish: () => {
-        if (--this.#unfinishedRetained === 0) this.#sleeper.wake()
+        if (--this.#unfinishedRetained > 0) return
+        this.#openGaps.clear()
+        this.#sleeper.wake()
       },
     }
     return new InitialRecord(this.#services.frame, origin, position, topic, payload, headers, { ...value, timeMs, retain: true })
