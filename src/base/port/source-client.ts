@@ -69,6 +69,8 @@ export interface SocketAddress {
 export interface WebSocketAddress {
   /** 'ws://…' or 'wss://…'. */
   readonly url: string
+  /** The URL of an HTTP proxy to tunnel through. */
+  readonly proxy?: string | undefined
   readonly subprotocol: string
   /** In PEM. `ca` replaces the CAs that Node.js trusts by default. */
   readonly ca: string | undefined

@@ -73,7 +73,7 @@ function urlProblems({ type, url }: Table): readonly string[] {
 }
 
 function endpointsIn(table: Table): readonly (readonly [key: string, Endpoint])[] {
-  return ['url', 'fallback_urls', 'brokers'].flatMap((key) =>
+  return ['url', 'fallback_urls', 'proxy', 'brokers'].flatMap((key) =>
     stringsIn(table[key]).flatMap((text) => {
       const url = PLAIN_URL.exec(text)
       const [scheme, servers] = key === 'brokers' ? ['kafka', text] : [url?.[1], url?.[3]]

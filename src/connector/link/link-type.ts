@@ -9,6 +9,7 @@ import { BYTE_RATE_MIN } from './frames.ts'
 import { ROUTES, renamed } from './routes.ts'
 
 const BATCH_MS_MAX = 3_600_000
+const PROXY_URL = /^\w+:\/\/(?:[^/?#]*@)?[^/?#@,]+\/?$/
 
 const BYTE_RATE = z.union([z.string(), z.number()]).transform((given, check): number => {
   const bytes = typeof given === 'number' ? given : (parseSize(given.replace(/\/s$/, '')) ?? 0)
@@ -28,6 +29,10 @@ const SETTINGS = z.strictObject({
   batch_time: DURATION.refine((ms) => ms <= BATCH_MS_MAX, 'expected at most 1h')
     .optional()
     .describe('How long routes of priority 0 collect messages, which compress better together. By default they do not wait.'),
+  proxy: serverUrl(['http', 'https'], 'http://proxy.example:3128')
+    .refine((url) => URL.canParse(url) && PROXY_URL.test(url), 'expected one host and no path; in a password write / ? # as %2F %3F %23')
+    .optional()
+    .describe('An HTTP proxy that leads to the hub: http://USER:PASSWORD@HOST:PORT. Variables such as HTTPS_PROXY do not apply.'),
   ca: CA_CERTIFICATE,
   ...CLIENT_CERTIFICATE,
 })
@@ -52,7 +57,8 @@ export const LINK: Omit<SinkType, 'open'> = {
   type: 'link',
   summary: 'Exchanges messages with another RobustMQ cluster over one WebSocket, each exactly once.',
   schema: SETTINGS,
-  secrets: ['password', 'client_key'],
+  secrets: ['password', 'client_key', 'proxy'],
+  addedSettings: ['proxy'],
   defects: defectsOf,
   batch: () => ({ records: 5000, waitMs: 0 }),
   preview: ({ up }: LinkSettings, { topic, payload, qos, retain }) => ({

@@ -113,6 +113,7 @@ export class LinkRun implements Run {
     const { ports, frame } = this.#services
     const {
       url,
+      proxy,
       username,
       password,
       up,
@@ -125,7 +126,7 @@ export class LinkRun implements Run {
     } = this.#settings
     const hello = { link: this.#name, cluster: frame.cluster, run: this.#runId, username, password, up, down, byteRate, batchMs }
     const socket = ports.sources.webSocket(
-      { url, subprotocol: LINK_SUBPROTOCOL, ca, cert, key },
+      { url, proxy, subprotocol: LINK_SUBPROTOCOL, ca, cert, key },
       {
         opened: () => connection.send({ type: 'hello', ...hello }),
         received: (chunk) => connection.received(chunk),

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // An outbound WebSocket, as a byte stream.
 
+import type { Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import { WebSocket } from 'ws'
 import { urlEndpoint } from '#base/allowed-hosts'
 import { messageOf } from '#base/error'
 import type { Dialer } from '#base/port/dialer'
 import type { OutgoingSocket, SocketHandler, WebSocketAddress } from '#base/port/source-client'
+import { openTunnel, serverNameOf } from './proxy-tunnel.ts'
 
 const HANDSHAKE_MS_MAX = 20_000
 /** Time allowed for the closing handshake. */
@@ -15,25 +18,39 @@ const QUEUED_BYTES_MAX = 32 * 1024
 
 /** The handler is never called before this returns. Writes before `opened` are dropped. */
 export function openWebSocket(
-  { url, subprotocol, ca, cert, key }: WebSocketAddress,
+  { url, proxy, subprotocol, ca, cert, key }: WebSocketAddress,
   handler: SocketHandler,
   dialer?: Dialer,
 ): OutgoingSocket {
   let socket: WebSocket | undefined
+  let tunnel: Socket | undefined
   let reason: string | undefined
-  try {
-    const options = { ca, cert, key, handshakeTimeout: HANDSHAKE_MS_MAX, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false }
-    socket = new WebSocket(url, subprotocol, { ...options, ...dialer?.options(urlEndpoint(new URL(url))) })
-  } catch (error) {
-    // A malformed URL or key, or a refused host.
-    queueMicrotask(() => handler.closed(messageOf(error)))
+  const tunnelling = new AbortController()
+  const open = async (): Promise<void> => {
+    const endpoint = urlEndpoint(new URL(url))
+    const options = {
+      ...{ ca, cert, key, handshakeTimeout: HANDSHAKE_MS_MAX, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false },
+      ...dialer?.options(endpoint),
+    }
+    if (proxy !== undefined) tunnel = await openTunnel(new URL(proxy), endpoint, tunnelling.signal, dialer)
+    tunnelling.signal.throwIfAborted()
+    const carrier =
+      tunnel !== undefined && url.startsWith('wss:')
+        ? connectTls({ socket: tunnel, host: endpoint.host, servername: serverNameOf(endpoint), ca, cert, key })
+        : tunnel
+    socket = new WebSocket(url, subprotocol, { ...options, ...(carrier && { createConnection: () => carrier }) })
+    socket.on('open', () => handler.opened())
+    socket.on('message', (chunk: Buffer) => handler.received(chunk))
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      reason ??= error.message || error.code
+    })
+    socket.on('close', () => handler.closed(reason))
   }
-  socket?.on('open', () => handler.opened())
-  socket?.on('message', (chunk: Buffer) => handler.received(chunk))
-  socket?.on('error', (error: NodeJS.ErrnoException) => {
-    reason ??= error.message || error.code
+  // A malformed URL or key, a refused host, or a failure of the proxy.
+  open().catch((error: unknown) => {
+    tunnel?.destroy()
+    handler.closed(messageOf(error))
   })
-  socket?.on('close', () => handler.closed(reason))
   const onSent = (): void => {
     if (socket?.bufferedAmount === 0) handler.drained()
   }
@@ -45,6 +62,7 @@ export function openWebSocket(
     pause: () => socket?.pause(),
     resume: () => socket?.resume(),
     destroy: () => {
+      if (socket === undefined) tunnelling.abort()
       socket?.close()
       setTimeout(() => socket?.terminate(), CLOSE_MS_MAX).unref()
     },
