@@ -99,6 +99,15 @@ groups:
           summary: "a connector is failing on {{ $labels.instance }}"
           description: "`robustmq ctl alarms` identifies the connector."
 
+      - alert: RobustmqSiteSilent
+        expr: robustmq_alarm{alarm="site_silent"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a site has no contact with the hub {{ $labels.instance }}"
+          description: "`robustmq ctl links list` shows which."
+
       - alert: RobustmqSiteLink
         expr: robustmq_alarm{alarm="site_link"} == 1
         for: 5m

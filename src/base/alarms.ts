@@ -35,6 +35,8 @@ export const ALARM_KINDS = Object.freeze({
   connector: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   connector_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   site_link: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
+  // After an outage of the hub, its sites get the time to reconnect.
+  site_silent: { severity: 'warning', raiseMs: 20_000, clearMs: 0 },
   archive: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   external_store: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   blocked_readers: { severity: 'critical', raiseMs: 0, clearMs: 0 },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes that list and replay a connector's dead letters.
+// Routes that list and replay the dead letters of a connector or a site.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -8,7 +8,6 @@ import { decodeUtf8Start } from '#base/text/utf8'
 import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
 import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import { NAME } from './connector-name.ts'
-import type { ConnectorService } from './connector-service.ts'
 
 const LIMIT_MAX = 1000
 /** Listed payloads are truncated to this size. */
@@ -26,14 +25,30 @@ const DEAD_LETTER = z
   })
   .meta({ id: 'DeadLetter' })
 
-export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[] => {
-  const common = { tag: 'Connectors', params: z.object({ name: NAME }) } as const
+/** Both methods resolve with undefined for an unknown name. */
+interface DeadLetterService {
+  deadLetters<T>(name: string, limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[] | undefined>
+  replay(name: string, id: string | undefined): Promise<number | undefined>
+}
+
+interface DeadLetterOwner {
+  readonly noun: string
+  readonly tag: string
+  readonly path: `/${string}`
+  readonly name: z.ZodType<string, string>
+}
+
+const CONNECTOR: DeadLetterOwner = { noun: 'connector', tag: 'Connectors', path: '/connectors/{name}', name: NAME }
+
+export const deadLetterRoutes = (service: DeadLetterService, owner = CONNECTOR): readonly ApiRoute[] => {
+  const common = { tag: owner.tag, params: z.object({ name: owner.name }) } as const
+  const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no ${owner.noun} '${name}'`)
   return [
     tenantRoute(
       {
         ...common,
         method: 'get',
-        path: '/connectors/{name}/dead-letters',
+        path: `${owner.path}/dead-letters`,
         returnsMessages: true,
         summary: 'List dead letters, newest first',
         role: 'viewer',
@@ -43,7 +58,7 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
       },
       async ({ params: { name }, query: { limit } }) => {
         const letters = await service.deadLetters(name, limit, toResponse)
-        if (letters === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no connector '${name}'`)
+        if (letters === undefined) throw unknown(name)
         return { data: [...letters] }
       },
     ),
@@ -51,15 +66,19 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
       {
         ...common,
         method: 'post',
-        path: '/connectors/{name}/replay',
+        path: `${owner.path}/replay`,
         summary: 'Replay one dead letter, or all',
         role: 'operator',
         risk: 'none',
         body: z.strictObject({ id: z.string().max(200).optional().describe('The message id. Omit it to replay all.') }),
         reply: z.object({ count: z.number().int().describe('Messages queued for replay. Those rejected again remain dead letters.') }),
-        failures: [ERROR_CODES.notReady, ERROR_CODES.conflict],
+        failures: [ERROR_CODES.notFound, ERROR_CODES.notReady, ERROR_CODES.conflict],
       },
-      async ({ params: { name }, body: { id } }) => ({ count: await service.replay(name, id) }),
+      async ({ params: { name }, body: { id } }) => {
+        const count = await service.replay(name, id)
+        if (count === undefined) throw unknown(name)
+        return { count }
+      },
     ),
   ]
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The status of this cluster's links to hubs, and of the sites that link to it.
 
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Effect } from '#contract/change/effect'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
@@ -13,6 +15,7 @@ import { LINK } from '../link/link-type.ts'
 import { filtersIn } from '../link/routes.ts'
 import { countBacklog } from '../run/backlog.ts'
 import type { Connectors } from '../run/connectors.ts'
+import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import type { ReadStore } from '../run/log-reader.ts'
 import { NO_TOTALS, type Totals } from '../run/progress-store.ts'
 import type { RunStats } from '../run/run.ts'
@@ -20,6 +23,7 @@ import type { RunStats } from '../run/run.ts'
 /** How long one request may read the logs to count the backlogs of offline sites. */
 const COUNT_MS_MAX = 1_000
 const COUNT_PAGES_MAX = 8
+const REPLAY_MS = 30_000
 
 export type LinkSide = 'edge' | 'hub'
 
@@ -54,6 +58,8 @@ interface LiveLink extends Pick<LinkState, 'received' | 'contactMs'> {
 type LinkRequests = {
   /** By the name of the link's progress. */
   readonly live: (names: readonly string[]) => Promise<readonly (readonly [name: string, LiveLink | string])[]>
+  /** Undefined unless the site is connected to that node. */
+  readonly replay: (site: string, id: string | undefined) => Promise<number | undefined>
 }
 
 type Listed = Pick<LinkStatus, 'name' | 'side' | 'peer'> & {
@@ -75,7 +81,10 @@ export class LinkService {
     this.#sites = sites
     this.#store = store
     this.#clock = clock
-    this.#nodes = nodes.share<LinkRequests>('links', { live: async (names) => this.#live(new Set(names)) })
+    this.#nodes = nodes.share<LinkRequests>('links', {
+      live: async (names) => this.#live(new Set(names)),
+      replay: async (site, id) => await sites.sessionOf(site)?.end.replay(id),
+    })
   }
 
   /** Links first, then sites, each by name. */
@@ -108,6 +117,24 @@ export class LinkService {
 
   removeSite(site: string): Promise<boolean> {
     return this.#sites.remove(site)
+  }
+
+  /** The messages that a site has refused, newest first. Undefined if there is no such site. */
+  async deadLetters<T>(site: string, limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[] | undefined> {
+    if (!this.#sites.entries.entries.has(site)) return undefined
+    return await this.#connectors.deadLetterReader(connectorNameOf(site)).newest(limit, excerptOf)
+  }
+
+  /** Sends a site one of its dead letters again, or all. Resolves with their number, or undefined if there is no such site. */
+  async replay(site: string, id: string | undefined): Promise<number | undefined> {
+    const entry = this.#sites.entries.entries.get(site)
+    if (entry === undefined) return undefined
+    if (entry.down.length === 0) throw new PlatformError(ERROR_CODES.conflict, `the site '${site}' has no route in \`down\``)
+    const { answers } = await this.#nodes.all('live', [[connectorNameOf(site)]])
+    const owner = answers.find(({ value }) => value.length > 0)
+    const count = owner && (await this.#nodes.at(owner.node, 'replay', [site, id], REPLAY_MS))
+    if (count !== undefined) return count
+    throw new PlatformError(ERROR_CODES.notReady, `the site '${site}' is offline: try again when it is connected`)
   }
 
   #listed(): readonly Listed[] {

@@ -5,7 +5,10 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
+import { deadLetterRoutes } from './dead-letters-admin.ts'
 import type { DirectionStatus, LinkService, LinkStatus } from './link-service.ts'
+
+const SITE_NAME = z.string().min(1).max(1024)
 
 const DIRECTION = z
   .object({
@@ -55,7 +58,7 @@ export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
       tag: 'Links',
       summary: 'Forget a site and its backlog',
       role: 'admin',
-      params: z.object({ name: z.string().min(1).max(1024) }),
+      params: z.object({ name: SITE_NAME }),
       failures: [ERROR_CODES.notFound],
       risk: 'data-loss',
       preview: async ({ params: { name } }) => {
@@ -68,6 +71,7 @@ export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
       if (!(await service.removeSite(name))) throw unknown(name)
     },
   ),
+  ...deadLetterRoutes(service, { noun: 'site', tag: 'Links', path: '/links/sites/{name}', name: SITE_NAME }),
 ]
 
 const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no site '${name}'`)

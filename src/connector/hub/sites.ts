@@ -21,6 +21,7 @@ import { cursorsOf, type SavedProgress } from '../run/progress-store.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import { SharedScan } from './shared-scan.ts'
 import { connectorNameOf, readSiteEntry, type SiteEntry } from './site-entry.ts'
+import { SitePresence } from './site-presence.ts'
 import { type SiteConnection, SiteSession } from './site-session.ts'
 
 const SITES_MAX = 10_000
@@ -66,6 +67,7 @@ export class Sites implements Component {
   readonly #logger: Logger
   readonly #scan: SharedScan
   readonly #partialBatches: PartialBatches
+  readonly #presence: SitePresence
   readonly #self: number
   readonly #nodes: ClusterQueryClient<SiteRequests>
   /** By site: the connection that is being admitted or served. `done` resolves once the site is released. */
@@ -74,7 +76,8 @@ export class Sites implements Component {
   readonly #clones = new Map<string, number>()
   #isOpen = false
 
-  constructor({ clock, logger }: Pick<Ports, 'clock' | 'logger'>, connectors: Connectors, host: ConnectorHost, nodes: ClusterQueries) {
+  constructor(ports: Pick<Ports, 'clock' | 'logger' | 'metrics'>, connectors: Connectors, host: ConnectorHost, nodes: ClusterQueries) {
+    const { clock, logger } = ports
     this.#connectors = connectors
     this.#host = host
     this.#clock = clock
@@ -84,6 +87,12 @@ export class Sites implements Component {
     this.#self = nodes.self
     this.#nodes = nodes.share<SiteRequests>('sites', { release: (site, run) => this.#release(site, run) })
     this.entries = host.tables.table('sites', readSiteEntry)
+    this.#presence = new SitePresence(ports, {
+      ...host,
+      progress: connectors.progress,
+      sites: () => this.entries.entries,
+      isConnectedHere: (site) => this.sessionOf(site) !== undefined,
+    })
   }
 
   /** Starts before clients are served: from then on messages of QoS 0 have to be stored for the sites. */
@@ -98,12 +107,18 @@ export class Sites implements Component {
     return [...this.#claims.values()].flatMap(({ session }) => session ?? [])
   }
 
+  sessionOf(site: string): SiteSession | undefined {
+    return this.#claims.get(site)?.session
+  }
+
   async start(): Promise<void> {
     this.#isOpen = true
+    this.#presence.start()
   }
 
   async stop(): Promise<void> {
     this.#isOpen = false
+    this.#presence.stop()
     for (const { peer } of this.#claims.values()) peer.connection.refuse('the node is stopping', true)
     await Promise.all([...this.#claims.values()].map(({ done }) => done))
   }
@@ -140,6 +155,7 @@ export class Sites implements Component {
     await this.#nodes.all('release', [site, undefined], { withinMs: RELEASE_MS_MAX })
     await this.#connectors.forget(connectorNameOf(site))
     await this.entries.remove(site)
+    await this.#presence.announce(site, 'removed')
     return true
   }
 
@@ -154,6 +170,7 @@ export class Sites implements Component {
       ...this.sessions.flatMap(({ peer, end }) => lossProblems(`the site '${peer.site}'`, end, nowMs)),
     ]
     alarms.report('site_link', summarize(problems))
+    alarms.report('site_silent', summarize(this.#presence.problems()))
   }
 
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
@@ -202,7 +219,9 @@ export class Sites implements Component {
     if (session === undefined) return connection.refuse('the site has just connected to another node', true)
     Object.assign(this.#claims.get(site) ?? {}, { session })
     this.#logger.log('info', 'a site has connected', { site, address })
+    void this.#presence.announce(site, 'connected')
     await session.run()
+    void this.#presence.announce(site, 'offline')
     this.#logger.log('info', 'a site has disconnected', { site, reason: connection.end?.reason })
   }
 

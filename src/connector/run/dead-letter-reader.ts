@@ -70,6 +70,16 @@ export class DeadLetterReader {
     return locations
   }
 
+  /** The newest first. They are read one at a time, because a thousand whole payloads may not fit in memory. */
+  async newest<T>(limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[]> {
+    const excerpts: T[] = []
+    for (const location of [...(await this.locations()).values()].slice(-limit).reverse()) {
+      const letter = await this.letterAt(location)
+      if (letter !== undefined) excerpts.push(excerptOf(letter))
+    }
+    return excerpts
+  }
+
   /** Undefined when retention has removed it meanwhile. */
   async letterAt({ log, position: wanted }: RecordLocation): Promise<DeadLetter | undefined> {
     let found: DeadLetter | undefined

@@ -3,6 +3,12 @@
 import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digits, ".", "_" and "-"')
+const SITE = operand('SITE', 'path.name', 'User name of the site')
+const DEAD_LETTER_ID = { ...operand('ID', 'body.id', 'Id of the dead letter (default all)'), isOptional: true }
+const DEAD_LETTER_LIST = {
+  options: [option('limit N', 'query.limit', 'Maximum number of entries (default 100)', 'number')],
+  columns: columns('ID id', 'REFUSED refusedAt time', 'TOPIC topic', 'PAYLOAD payload', 'REASON reason'),
+}
 const KEYS = 'Keys of a [[connector]] table of the configuration'
 
 export const CONNECTOR_COMMANDS: readonly Command[] = [
@@ -32,11 +38,10 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
   command('connectors resume', 'POST /connectors/{name}/resume', 'Resume a connector, or retry immediately', { operands: [NAME] }),
   command('connectors dead-letters', 'GET /connectors/{name}/dead-letters', 'List dead letters, newest first', {
     operands: [NAME],
-    options: [option('limit N', 'query.limit', 'Maximum number of entries (default 100)', 'number')],
-    columns: columns('ID id', 'REFUSED refusedAt time', 'TOPIC topic', 'PAYLOAD payload', 'REASON reason'),
+    ...DEAD_LETTER_LIST,
   }),
   command('connectors replay', 'POST /connectors/{name}/replay', 'Replay one dead letter, or all', {
-    operands: [NAME, { ...operand('ID', 'body.id', 'Id of the dead letter (default all)'), isOptional: true }],
+    operands: [NAME, DEAD_LETTER_ID],
   }),
   riskyCommand('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
     operands: [NAME],
@@ -72,8 +77,15 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
       'PROBLEM problem',
     ),
   }),
+  command('links dead-letters', 'GET /links/sites/{name}/dead-letters', 'List the messages that a site has refused, newest first', {
+    operands: [SITE],
+    ...DEAD_LETTER_LIST,
+  }),
+  command('links replay', 'POST /links/sites/{name}/replay', 'Send a site one of its dead letters again, or all', {
+    operands: [SITE, DEAD_LETTER_ID],
+  }),
   riskyCommand('links forget', 'DELETE /links/sites/{name}', 'Forget a site and its backlog', {
-    operands: [operand('SITE', 'path.name', 'User name of the site')],
+    operands: [SITE],
     done: 'the site {name} is forgotten',
   }),
 ]
