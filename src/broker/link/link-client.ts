@@ -55,6 +55,7 @@ export interface LinkDeps {
 const permanent = (reason: string): LinkRefusal => ({ reason, isRetriable: false })
 const transient = (reason: string): LinkRefusal => ({ reason, isRetriable: true })
 const WRONG_PASSWORD = permanent('wrong user name or password')
+const NO_PASSWORDS = permanent("the listener's authenticators exclude passwords")
 
 export class LinkClient implements Departing, ScopeClient {
   readonly channel: Channel
@@ -185,6 +186,7 @@ export class LinkClient implements Departing, ScopeClient {
   ): Promise<Account | LinkRefusal> {
     const { userName } = claimed
     if (userName === undefined) return permanent('a link needs a user name, or a certificate that names a user')
+    if (!this.#scopes.security.takesLinkPasswords(this.#admission)) return NO_PASSWORDS
     const verdict = await this.#scopes.security.login({ ...claimed, userName, password: Buffer.from(password) }, this.#admission, this)
     if (verdict.kind === 'accepted') return verdict.account
     const isWrong = verdict.kind === 'refused' || verdict.kind === 'distrusted'

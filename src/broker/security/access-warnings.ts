@@ -2,7 +2,7 @@
 // Logs where the file and the stored settings together give more or less access than either suggests. Each warning is logged when it
 // begins to apply, whichever request or reload has caused it.
 import { hasExternalSources } from '#base/config/authentication'
-import { isKafkaOn } from '#base/config/listener'
+import { allowsAuthenticator, isKafkaOn } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import { listNames } from '#contract/change/rule-effects'
@@ -34,6 +34,7 @@ export class AccessWarnings {
       ...(this.#hadUsers && !hasUsers && effective.allowAnonymous ? [PASSWORDS_UNCHECKED] : []),
       ...(this.#isDefaultTenant ? anonymousWarnings(config, effective, hasUsers) : []),
       ...kafkaWarnings(config, effective),
+      ...linkWarnings(effective),
     ]
     if (config.roles.includes('broker'))
       for (const warning of warnings) if (!this.#active.includes(warning)) this.#logger.log('warn', warning)
@@ -53,6 +54,12 @@ function* anonymousWarnings({ security, defaultUser }: Config, effective: Securi
   if (kafkaAdmissions.some((own) => own.allowAnonymous === true || (own.identity ?? 'none') !== 'none')) return
   const remedy = security.allowAnonymous ? 'run robustmq ctl anonymous allow' : 'set security.allow_anonymous = true'
   yield `there are no users, and anonymous clients are refused; create a user, or ${remedy}`
+}
+
+function* linkWarnings({ linkAuthenticators, admissions, users }: SecuritySettings): Generator<string> {
+  if (linkAuthenticators !== 'any' || admissions.every((admission) => allowsAuthenticator(admission, 'password'))) return
+  if (users.some(({ link }) => link === true))
+    yield 'links can use passwords on WebSocket listeners whose authenticators exclude them; set security.link_authenticators = "listener"'
 }
 
 function* kafkaWarnings(config: Config, effective: SecuritySettings): Generator<string> {

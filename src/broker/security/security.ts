@@ -53,6 +53,7 @@ export const securitySettings = (
 ): SecuritySettings => ({
   ...security,
   ...(security.kafkaAclScope === 'auto' && { kafkaAclScope: isUpgraded ? 'kafka' : 'all' }),
+  ...(security.linkAuthenticators === 'auto' && { linkAuthenticators: isUpgraded ? 'any' : 'listener' }),
   certificateIdentity: tls.identity,
   admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
   kafkaAdmissions: kafka.listener.map(admissionOf),
@@ -229,6 +230,10 @@ export class Security {
     if (certificate === undefined || identity === 'none') return undefined
     const userName = identity === 'cn' ? certificate.commonName : certificate.subject
     return userName === undefined || userName === '' ? undefined : this.#certified(userNameOf(userName))
+  }
+
+  takesLinkPasswords(admission: ListenerAdmission): boolean {
+    return this.#settings.linkAuthenticators === 'any' || allowsAuthenticator(admission, 'password')
   }
 
   /** The name under which this tenant knows the user that a client has named. */

@@ -21,6 +21,11 @@ const RESTRICTIONS: readonly (readonly [holds: (config: Config) => boolean, lift
     ({ security }) => security.kafkaAclScope === 'all',
     'on an upgraded installation, allow ACLs restrict only Kafka clients (security.kafka_acl_scope)',
   ],
+  [({ security }) => security.linkAuthenticators !== 'any', 'links can use passwords on every listener (security.link_authenticators)'],
+  [
+    ({ security }) => security.linkAuthenticators === 'listener',
+    "on an upgraded installation, links ignore a listener's authenticators (security.link_authenticators)",
+  ],
   [({ security }) => !security.allowReplay, 'MQTT subscribers can replay stored messages (security.allow_replay)'],
   [({ security }) => security.bindSessions, "any client can take over another user's session (security.bind_sessions)"],
   [({ security }) => security.loginAttemptsMax > 0, 'password guessing is not throttled (security.login_attempts_max)'],

@@ -168,6 +168,12 @@ export const SECURITY = section('Client authentication and authorization.', {
     reload: true,
     text: 'The protocols in which a topic with Kafka ACLs is closed to the clients that they do not allow. "auto" is "kafka" on an installation created by 0.2.0 or earlier, otherwise "all".',
   }),
+  linkAuthenticators: choice({
+    default: 'auto',
+    values: ['auto', 'listener', 'any'],
+    reload: true,
+    text: 'With "listener", the authenticators of a [[listener]] apply to links too. With "any", a link may use a password on every listener. "auto" is "any" on an installation created by 0.2.0 or earlier, otherwise "listener".',
+  }),
   protectKafkaTopics: boolean({
     default: false,
     reload: true,
