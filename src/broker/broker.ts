@@ -154,7 +154,7 @@ export class Broker implements Component {
 
   async stop(): Promise<void> {
     const { deadlines, memoryBudget } = this.shared.network
-    const { delayed, shares } = this.shared.messaging
+    const { delayed, shares, publisher } = this.shared.messaging
     const { security } = this.shared.scopes
     await this.shared.moves.stop()
     if (this.#ownNode === undefined) {
@@ -165,6 +165,7 @@ export class Broker implements Component {
     this.node.security.watchers.delete(this.#managedSecurity.scheduleApply)
     this.#managedSecurity.stop()
     deadlines.stop()
+    await publisher.stopLingering()
     await delayed.stop()
     await shares.stop()
     await this.#ownNode?.telemetry?.exporter.close()

@@ -95,7 +95,7 @@ interface BrokerState {
 
 /** Topics, consumers and subscriptions. Only a `ClientScope` can append to a topic. */
 export interface MessagingServices extends Omit<Messaging, 'publisher' | 'retainedQuota'>, Pick<BrokerState, 'producerSequences'> {
-  readonly publisher: Pick<Messaging['publisher'], 'traffic' | 'retainedWrites' | 'nextIndexOf'>
+  readonly publisher: Pick<Messaging['publisher'], 'traffic' | 'retainedWrites' | 'nextIndexOf' | 'stopLingering'>
 }
 
 /** The open connections, the incarnation that owns them, and the budgets for their time and memory. */

@@ -92,6 +92,7 @@ export function composeMessaging(
   )
   const lagTracker = new LagTracker(config.metaAddrs.length > 0)
   const publisher = new Publisher(store, clock, () => router.invalidate(), retainedQuota, lagTracker, metrics.answered, ports.memory)
+  publisher.qos0BatchMs = config.engine.qos0BatchTime
   const { mqtt } = config
   const delayed = new DelayedMessages(meta, host.submitDelayed, sequences, ports, logger, mqtt, mayPublishDelayed, host.quota)
   const durableLogs = durableLogsOf(store)

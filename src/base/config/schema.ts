@@ -187,6 +187,12 @@ export const SCHEMA = section('', {
       values: ['always'],
       text: 'Fsync policy. The only policy, "always", syncs stored messages before they are acknowledged.',
     }),
+    qos0BatchTime: duration({
+      default: '0s',
+      min: '0s',
+      max: '1m',
+      text: 'How long stored QoS 0 messages may wait to share one disk write, which spares flash storage. Subscribers get them that much later, and a crash loses those that wait.',
+    }),
     walBytes: size({
       default: 'auto',
       min: '16MiB',

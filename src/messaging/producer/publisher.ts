@@ -2,7 +2,8 @@
 // The publish path: the messages of one event-loop turn become one batch and one append per log. The next batch grows while appends
 // are in flight, so batch size adapts to disk latency. The batch of an external log grows until the next upload.
 
-import type { Clock } from '#base/port/clock'
+import { waitAtMost } from '#base/async/deadline'
+import type { Clock, Timer } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import type { LogIntake } from '#contract/client/log-intake'
@@ -30,6 +31,7 @@ const BATCH_BYTES_MAX = 64 * 1024
 const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
 /** In-flight appends per log before the next batch is held back. */
 const APPENDS_MAX = 2
+const STOP_MS_MAX = 5_000
 /** The last log of a shard whose switch from memory to a stored log has failed. */
 const SWITCH_FAILED: LogId = -2
 
@@ -70,6 +72,8 @@ class Lane {
 }
 
 export class Publisher {
+  /** How long a batch for a durable log may stay open while nobody waits for its outcome (D-2993). */
+  qos0BatchMs = 0
   readonly retainedWrites = new RetainedWrites()
   readonly traffic: TopicTraffic
   readonly #store: PublisherStore
@@ -85,6 +89,9 @@ export class Publisher {
   #open: Lane[] = []
   /** Set during `together`: the lanes to submit afterwards. */
   #fullLanes: Set<Lane> | undefined
+  /** The lanes that wait for `qos0BatchMs`. They share a timer, and so one fsync. */
+  readonly #lingering = new Set<Lane>()
+  #lingerTimer: Timer | undefined
   #scheduled = false
   #pendingBytes = 0
   readonly #lagTracker: LagTracker
@@ -180,6 +187,14 @@ export class Publisher {
     }
   }
 
+  /** Stores the batches that wait for `qos0BatchMs`, before the node stops. */
+  async stopLingering(): Promise<void> {
+    this.qos0BatchMs = 0
+    const outcomes = Array.from(this.#lingering, ({ owners }) => new Promise((published) => owners.add({ published }, 0)))
+    this.#submitLingering()
+    if (outcomes.length > 0) await waitAtMost(this.#clock, STOP_MS_MAX, Promise.all(outcomes))
+  }
+
   /** For an unstored message with an ordering key, or a will message, which with one stripe follows all of its client's messages. */
   #mayOvertake({ isOrdered }: Shard, { publisher }: Draft): boolean {
     if (isOrdered) return this.#keyOrder.mayOvertake(publisher)
@@ -270,13 +285,29 @@ export class Publisher {
     this.#open = []
     for (const lane of open) {
       lane.queued = false
-      if (lane.appends < APPENDS_MAX && lane.builder.recordCount > 0) this.#submit(lane)
+      if (lane.appends >= APPENDS_MAX || lane.builder.recordCount === 0) continue
+      // Every SUBSCRIBE waits for the retained writes.
+      if (this.qos0BatchMs > 0 && !lane.isInMemory && lane.owners.count + lane.retained === 0) this.#linger(lane)
+      else this.#submit(lane)
     }
+  }
+
+  #linger(lane: Lane): void {
+    lane.startedMs = 0
+    this.#lingering.add(lane)
+    this.#lingerTimer ??= this.#clock.after(this.qos0BatchMs, () => this.#submitLingering())
+  }
+
+  #submitLingering(): void {
+    this.#lingerTimer?.cancel()
+    this.#lingerTimer = undefined
+    for (const lane of this.#lingering) this.#submit(lane)
   }
 
   /** Appends the open batch, or fails it with `refusal`. */
   #submit(lane: Lane, refusal?: AppendOutcome): void {
     const { owners, retained, retainedBytes, retainedWrite, switched } = lane
+    if (this.#lingering.size > 0) this.#lingering.delete(lane)
     if (this.#lagTracker.any && this.#lagTracker.has(lane.log)) lane.builder.keep()
     lane.builder.followsForwarded = switched !== undefined
     const number = lane.batch++

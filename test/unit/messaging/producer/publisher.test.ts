@@ -16,17 +16,21 @@ const EMPTY = Buffer.alloc(0)
 function setUp(laggards = new LagTracker()) {
   const store = new FakeShardStore()
   const turns: (() => void)[] = []
+  const timers: (() => void)[] = []
   const clock = {
     monotonic: () => 0,
     realtime: () => 0,
-    after: () => ({ cancel: () => undefined }),
+    after: (_: number, fire: () => void) => {
+      timers.push(fire)
+      return { cancel: () => undefined }
+    },
     endOfTurn: (fire: () => void) => void turns.push(fire),
     endOfJob: (fire: () => void) => void turns.push(fire),
   }
   const router = new ShardRouter(store, resolverOf([{ filter: 'own/#', model: 'independent' }]))
   const publisher = new Publisher(store, clock, () => router.invalidate(), undefined, laggards)
   const settled: string[] = []
-  const publish = (text: string, options: Partial<OutgoingMessage> = {}): void => {
+  const publish = (text: string, options: Partial<OutgoingMessage> = {}, isAwaited = true): void => {
     const message = {
       topic: 't',
       qos: 1,
@@ -38,12 +42,13 @@ function setUp(laggards = new LagTracker()) {
       payload: Buffer.from(text),
       ...options,
     }
-    publisher.append(router.shard(message.topic), Draft.of(message), { published: (_tag, { kind }) => settled.push(`${text} ${kind}`) }, 0)
+    const owner = { published: (_tag: number, { kind }: AppendOutcome) => settled.push(`${text} ${kind}`) }
+    publisher.append(router.shard(message.topic), Draft.of(message), isAwaited ? owner : undefined, 0)
   }
   const endTurn = (): void => {
     for (const fire of turns.splice(0)) fire()
   }
-  return { store, router, publisher, publish, endTurn, settled, laggards }
+  return { store, router, publisher, publish, endTurn, settled, laggards, timers }
 }
 
 function payloads(batch: RecordBatch): string[] {
@@ -53,6 +58,31 @@ function payloads(batch: RecordBatch): string[] {
   while (cursor.next()) texts.push(payloadOf(batch, cursor))
   return texts
 }
+
+const LINGER_ENDS: Record<string, readonly [end: (rig: ReturnType<typeof setUp>) => unknown, stored: string[]]> = {
+  'its time is over': [({ timers }) => timers[0]?.(), ['a', 'b']],
+  'a message needs an acknowledgement': [({ publish }) => publish('c'), ['a', 'b', 'c']],
+  'a message is retained': [({ publish }) => publish('c', { qos: 0, retain: true }, false), ['a', 'b', 'c']],
+  'the node stops': [({ publisher }) => publisher.stopLingering(), ['a', 'b']],
+}
+
+for (const [when, [end, stored]] of Object.entries(LINGER_ENDS))
+  test(`a batch of stored QoS 0 messages stays open until ${when}`, () => {
+    const rig = setUp()
+    const appended = () => rig.store.appends.map(({ batch }) => payloads(batch))
+    rig.publisher.qos0BatchMs = 1000
+    rig.router.forceDurable('link', ['t'])
+    for (const text of ['a', 'unstored', 'b']) {
+      rig.publish(text, { qos: 0, topic: text === 'unstored' ? 'u' : 't' }, false)
+      rig.endTurn()
+    }
+    assert.deepEqual(appended(), [['unstored']])
+    end(rig)
+    rig.endTurn()
+    assert.deepEqual(appended(), [['unstored'], stored])
+    rig.timers[0]?.()
+    assert.equal(appended().length, 2)
+  })
 
 test('the messages of a turn are one batch for each log', () => {
   const { store, publish, endTurn } = setUp()
