@@ -38,6 +38,8 @@ export class SitePresence {
   readonly #offline = new Map<string, number>()
   /** What each site's topic was found to say since this node last wrote it. */
   readonly #verified = new Map<string, SiteState>()
+  /** What this node last wrote. A quota may have kept it from being retained, which repeating would not change. */
+  readonly #announced = new Map<string, SiteState>()
   /** The sites that the current round of sweeps has yet to check. */
   #unchecked: string[] = []
   #timer: Timer | undefined
@@ -67,7 +69,8 @@ export class SitePresence {
       author: { clientId: undefined, address: `connector ${connectorNameOf(site)}` },
     }
     const scope = this.#deps.scopes.connector
-    if (scope.refusal() === undefined) await scope.submitAll([message])
+    const [outcome] = scope.refusal() === undefined ? await scope.submitAll([message]) : []
+    if (outcome?.kind === 'appended') this.#announced.set(site, state)
     this.#verified.delete(site)
   }
 
@@ -85,7 +88,9 @@ export class SitePresence {
 
   async #sweep(): Promise<void> {
     if (this.#unchecked.length === 0)
-      this.#unchecked = [...new Set([...this.#deps.sites().keys(), ...this.#offline.keys(), ...this.#verified.keys()])]
+      this.#unchecked = [
+        ...new Set([...this.#deps.sites().keys(), ...this.#offline.keys(), ...this.#verified.keys(), ...this.#announced.keys()]),
+      ]
     for (const site of this.#unchecked.splice(-SITES_PER_SWEEP)) if (this.#timer !== undefined) await this.#check(site).catch(ignoreFailure)
     if (this.#timer !== undefined) this.start()
   }
@@ -98,7 +103,9 @@ export class SitePresence {
     else this.#offline.delete(site)
     if (this.#verified.get(site) === state) return
     const published = await retainedOf(retained, stateTopicOf(site), expiryTime(this.#clock))
-    if ((published?.payload.toString() ?? '') !== PAYLOADS[state]) {
+    if (state === 'removed') this.#announced.delete(site)
+    const current = published?.payload.toString() ?? PAYLOADS[this.#announced.get(site) ?? 'removed']
+    if (current !== PAYLOADS[state]) {
       const confirmed = this.#stateOf(site, await progress.read(connectorNameOf(site)))
       if (confirmed === state && this.#timer !== undefined) await this.announce(site, state)
     } else if (state === 'removed') this.#verified.delete(site)

@@ -132,7 +132,7 @@ test('a jump of the time expires no backlog during the hold', async () => {
   const session = () => ({ connection: { transfer }, peer: 'hub' })
   const options = { name: 'l', routes: [{ filter: 'a/#' }], batchMs: 0, redact: String, session, progressed() {} }
   const route = { id: 1, filter: 'a/#', renaming: '#', start: [], places: [], needsRetained: false }
-  const record = { topic: 'a/1', payload: Buffer.of(1), properties: {}, qos: 1, retain: false, timeMs: 0 }
+  const record = { topic: 'a/1', payload: Buffer.of(1), properties: {}, qos: 1, retain: false, timeMs: 0, origin: { log: 1 } }
   const records = [500, 61_000, 1e9 + 5_000].map((expiryMs) => ({ ...record, expiryMs }))
   await new RouteSender(0, [route], options as never, services as never).write(records as never)
   assert.deepEqual(lifetimes, [60_000, 5_000])
