@@ -40,6 +40,8 @@ import { initialProgress } from './start-offsets.ts'
 const LEASE_MS = 5_000
 /** An idle connector still saves its offsets at this interval. Otherwise retention of unrelated records would count as loss. */
 const IDLE_SAVE_MS = 60_000
+/** The interval while only a link's last contact changes, which is not worth wearing an edge's flash storage. */
+const CONTACT_SAVE_MS = 900_000
 
 export interface SupervisorDeps extends EditDeps {
   readonly progress: ProgressStore
@@ -291,7 +293,7 @@ export class ConnectorSupervisor {
     const key = this.#progressKey(owned.table)
     const askedAtMs = this.#nowMs()
     count(owned, askedAtMs)
-    const isIdle = owner !== undefined && isUnchanged(next, saved) && askedAtMs - owned.savedAtMs < IDLE_SAVE_MS
+    const isIdle = owner !== undefined && isUnchanged(next, saved) && !isIdleSaveDue(next, saved, askedAtMs - owned.savedAtMs)
     const revision = isIdle
       ? (await this.#deps.progress.read(key))?.revision
       : await this.#deps.progress.save(key, owned.revision, next, owned.incarnation)
@@ -331,6 +333,12 @@ export class ConnectorSupervisor {
 }
 
 const totalsOf = ({ run, before }: Ownership): Totals => addTotals(before, { ...run.stats(), ...run.accounts?.() })
+
+function isIdleSaveDue(next: Progress, saved: Progress, elapsedMs: number): boolean {
+  if (elapsedMs < IDLE_SAVE_MS) return false
+  const withoutContact = ({ link }: Progress): string => JSON.stringify({ ...link, contactMs: 0 })
+  return next.link === undefined || elapsedMs >= CONTACT_SAVE_MS || withoutContact(next) !== withoutContact(saved)
+}
 
 function count(owned: Ownership, atMs: number): void {
   const { written } = owned.run.stats()
