@@ -181,15 +181,7 @@ export class ConnectorService {
   /** The newest first. Undefined when there is no such connector. */
   async deadLetters<T>(name: string, limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[] | undefined> {
     if (!this.#connectors.known.has(name)) return undefined
-    const box = this.#connectors.deadLetterReader(name)
-    const places = [...(await box.locations()).values()].slice(-limit).reverse()
-    const excerpts: T[] = []
-    // One at a time: a thousand whole payloads may not fit in memory.
-    for (const place of places) {
-      const letter = await box.letterAt(place)
-      if (letter !== undefined) excerpts.push(excerptOf(letter))
-    }
-    return excerpts
+    return await this.#connectors.deadLetterReader(name).newest(limit, excerptOf)
   }
 
   /** Sends the dead letter of a record through the connector again, or all. Resolves with their number, rejects with notReady when the connector does not run. */

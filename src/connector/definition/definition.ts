@@ -142,7 +142,7 @@ type TwoWayType = Omit<SinkType, 'open' | 'batch'>
 
 export const TWO_WAY_TYPES: readonly TwoWayType[] = Object.freeze([MQTT_BRIDGE, LINK])
 
-const twoWayTypeOf = (type: unknown): TwoWayType | undefined => TWO_WAY_TYPES.find((known) => known.type === type)
+export const twoWayTypeOf = (type: unknown): TwoWayType | undefined => TWO_WAY_TYPES.find((known) => known.type === type)
 
 /** The settings of a type whose values are masked. */
 export const secretsOf = (type: string): readonly string[] => (sinkTypeOf(type) ?? sourceTypeOf(type) ?? twoWayTypeOf(type))?.secrets ?? []

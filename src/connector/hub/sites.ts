@@ -113,7 +113,7 @@ export class Sites implements Component {
 
   async start(): Promise<void> {
     this.#isOpen = true
-    this.#presence.start()
+    if (this.#connectors.runsHere) this.#presence.start()
   }
 
   async stop(): Promise<void> {
@@ -155,7 +155,7 @@ export class Sites implements Component {
     await this.#nodes.all('release', [site, undefined], { withinMs: RELEASE_MS_MAX })
     await this.#connectors.forget(connectorNameOf(site))
     await this.entries.remove(site)
-    await this.#presence.announce(site, 'removed')
+    if (this.#connectors.runsHere) await this.#presence.announce(site, 'removed')
     return true
   }
 

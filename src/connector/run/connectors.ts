@@ -33,6 +33,7 @@ import {
   filtersOf,
   needsAuthor,
   secretsOf,
+  twoWayTypeOf,
 } from '../definition/definition.ts'
 import { type SecretStores, withoutSecrets } from '../definition/secrets.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
@@ -113,13 +114,14 @@ export class Connectors implements Component {
   readonly progress: ProgressStore
   readonly holds: ConnectorHolds
   readonly secrets: SecretStores
+  /** Whether this node is a broker. */
+  readonly runsHere: boolean
   readonly #host: ConnectorHost
   readonly #fileAppends = new Semaphore(1)
   readonly #inflatedBatches = new Semaphore(Number.POSITIVE_INFINITY, { bytesMax: INFLATED_BYTES_MAX })
   readonly #ports: Ports
   readonly #logger: Logger
   readonly #storage: StorageType
-  readonly #runsHere: boolean
   readonly #supervisors = new Map<string, ConnectorSupervisor>()
   /** The incarnation of a standalone node. Its boot epoch counts as fenced in a cluster that the node's data becomes part of. */
   readonly #ownIncarnation: BrokerIdentity
@@ -144,7 +146,7 @@ export class Connectors implements Component {
     this.#logger = ports.logger.scope('connector')
     const { defaultStorage } = config.engine
     this.#storage = defaultStorage === 'memory' ? 'segment' : defaultStorage
-    this.#runsHere = config.roles.includes('broker')
+    this.runsHere = config.roles.includes('broker')
     this.#ownIncarnation = { node: config.nodeId, bootEpoch: 0 }
     this.entries = host.tables.table('connectors', readEntry)
     this.progress = new ProgressStore(host.kv)
@@ -236,7 +238,8 @@ export class Connectors implements Component {
 
   rollbackRisks(): readonly string[] {
     return [...this.#known].flatMap(([name, { table }]) => {
-      const added = sinkTypeOf(String(table['type']))?.addedSettings?.filter((key) => table[key] !== undefined) ?? []
+      const type = sinkTypeOf(String(table['type'])) ?? twoWayTypeOf(table['type'])
+      const added = type?.addedSettings?.filter((key) => table[key] !== undefined) ?? []
       return added.length === 0 ? [] : `${PREVIOUS_RELEASE} rejects the connector '${name}' while it has ${added.join(', ')}`
     })
   }
@@ -330,7 +333,7 @@ export class Connectors implements Component {
       ),
     )
     this.#declareStorage()
-    if (!this.#runsHere || !this.#isStarted || this.#isStopped) return
+    if (!this.runsHere || !this.#isStarted || this.#isStopped) return
     for (const name of known.keys())
       if (!this.#supervisors.has(name)) this.#supervisors.set(name, new ConnectorSupervisor(name, this.#supervisorDeps()))
     for (const [name, supervisor] of this.#supervisors) {
@@ -366,7 +369,7 @@ export class Connectors implements Component {
   }
 
   get #hasWork(): boolean {
-    return this.#runsHere && this.#isStarted && !this.#isStopped && (this.#supervisors.size > 0 || this.holds.selections.length > 0)
+    return this.runsHere && this.#isStarted && !this.#isStopped && (this.#supervisors.size > 0 || this.holds.selections.length > 0)
   }
 
   /** Only one process of a node writes its exports, because two connectors may append to the same file. */
