@@ -58,7 +58,7 @@ async function takeOver(table: Record<string, unknown>, progress: object | undef
   const clock = { monotonic: () => 0, realtime: () => 0, endOfTurn() {}, after: () => ({ cancel() {} }) }
   const ports = { clock, random: { stream() {} }, sources: {} }
   const services = { ...given, ports, logger: { log() {} }, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
-  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, epochBase: () => 0 }
+  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, epochBase: () => 0, isFinalized: () => true }
   const deps = { ...cluster, holds: HOLDS, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   supervisor.set(table as never)
