@@ -115,11 +115,11 @@ describe('overload', { concurrency: true }, () => {
         tomlTable('archive', { name: 'lake', type: 'directory', path }) +
         tomlTable('topic', { filter: 'status', storage: 'external', archive: 'lake' })
       const server = await ServerProcess.start({ directory: temporaryDirectory(context), config, context })
-      const connect = async (): Promise<RawClient> => {
-        const will = { ...willOn('status'), properties: { willDelayInterval } }
+      const connect = async (payload = 'off', reasonCode = 0): Promise<RawClient> => {
+        const will = { ...willOn('status'), payload: Buffer.from(payload), properties: { willDelayInterval } }
         const options = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 }, will } as const
         const { client, connack } = await RawClient.connect(server.port, 'device', options)
-        assert.equal(connack.reasonCode, 0)
+        assert.equal(connack.reasonCode, reasonCode)
         return client
       }
       const [upTo, first] = [await watch(server.port, 'status'), await connect()]
@@ -131,12 +131,16 @@ describe('overload', { concurrency: true }, () => {
 
       if (willDelayInterval === 0) (await connect()).destroy()
       await server.untilWritten('could not be settled')
-      const device = await connect()
+      // A takeover cancels a delayed will message, and queues any other.
+      const queued = Array.from({ length: willDelayInterval === 0 ? 15 : 0 }, (_, at) => `off ${at}`)
+      for (const payload of queued) await connect(payload)
+      await connect('never published', willDelayInterval === 0 ? 0x88 : 0)
+      const device = await connect('off 14')
       assert.deepEqual([await publish(device, 'status', 'early'), await publish(device, 'readings', '1')], [0x97, 0])
 
       rmSync(path)
       renameSync(`${path}.away`, path)
       await until(async () => (await publish(device, 'status', 'back')) === 0)
-      assert.deepEqual(await upTo('back'), ['on', 'off', 'back'])
+      assert.deepEqual(await upTo('back'), ['on', 'off', ...queued, 'back'])
     })
 })
