@@ -10,6 +10,8 @@ export interface GrpcService {
   /** Methods with one request, and one or more responses. */
   readonly methods: readonly string[]
   readonly bidirectionalMethods: readonly string[]
+  /** Methods of either kind whose calls stay open while they wait. */
+  readonly longLivedMethods: readonly string[]
   /** A larger request fails with RESOURCE_EXHAUSTED before it is read. */
   readonly requestBytesMax: number
   /** Concurrent calls per connection. Clients queue further ones. */
@@ -45,4 +47,6 @@ export interface GrpcCall {
 export interface GrpcSession extends ChannelHandler {
   /** Sends GOAWAY, and closes the channel when the open calls have ended. */
   drain(): void
+  /** Allows this many concurrent calls besides the long-lived ones that are open now, within `callsMax`. */
+  limitCalls(count: number): void
 }

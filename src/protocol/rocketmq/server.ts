@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Assembles RocketMQ's MessagingService. Only a node that opens a RocketMQ port loads this module and its imports.
+
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
 import type { ServeGrpc } from '#base/port/grpc'
 import type { Endpoint } from '#broker'
 import { ClientRequest, QueryRouteRequest, QueryRouteResponse, StatusResponse } from '#contract/proto/generated/rocketmq'
+import { CALL_WINDOW } from './connection/call-window.ts'
 import { type ConnectionDeps, RocketmqConnection } from './connection/connection.ts'
 import { Telemetry } from './connection/telemetry.ts'
 import { composeConsumption } from './consume/compose-consumption.ts'
@@ -25,7 +27,6 @@ export interface RocketmqServer {
 const UNSUPPORTED_METHODS = ['PullMessage', 'UpdateOffset', 'GetOffset', 'QueryOffset', 'SyncLiteSubscription']
 /** A client's presence follows from its telemetry stream, so these are only acknowledged. */
 const PRESENCE_METHODS = ['Heartbeat', 'NotifyClientTermination']
-const CALLS_MAX = 1024
 /** Requests up to this far beyond the body limit are read, so that they get RocketMQ's status and not gRPC's. */
 const REQUEST_MARGIN_BYTES = 16 * 1024 * 1024
 
@@ -54,8 +55,9 @@ export function createServer(context: RocketmqContext, groups: Groups, serveGrpc
     name: 'apache.rocketmq.v2.MessagingService',
     methods: methods.map(({ name }) => name),
     bidirectionalMethods: ['Telemetry'],
+    longLivedMethods: ['Telemetry', 'ReceiveMessage'],
     requestBytesMax: config().rocketmq.messageBytesMax + REQUEST_MARGIN_BYTES,
-    callsMax: CALLS_MAX,
+    callsMax: CALL_WINDOW.max,
   }
   const pool = shared.network.memoryBudget.createPool(2 * service.requestBytesMax)
   ports.metrics.gauge('robustmq_rocketmq_buffered_bytes', 'Memory held by RocketMQ requests and responses.', () => pool.bytes)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements the gRPC port with grpc-js. Each channel has a server of its own, because grpc-js does not tell a handler which injected
 // connection a call came from.
-import { constants, type ServerHttp2Stream } from 'node:http2'
+import { constants, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
 import { Duplex, Readable } from 'node:stream'
 import { Server, ServerCredentials, type ServerDuplexStream, type ServerWritableStream, status } from '@grpc/grpc-js'
 import type { GrpcCall, GrpcHandler, ServeGrpc } from '#base/port/grpc'
@@ -40,11 +40,14 @@ export const serveGrpc: ServeGrpc = (channel, service, handler) => {
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
   const socket = new ChannelStream(channel)
   const bidirectionalPaths = new Set(service.bidirectionalMethods.map(pathOf))
+  const limit = new CallLimit(service.callsMax, service.longLivedMethods.map(pathOf))
   for (const http2 of http2ServersOf(server)) {
     widenWindows(http2, WINDOW_BYTES)
+    http2.on('session', (session) => limit.attach(session))
     interceptStreams(http2, (stream, headers, serve) => {
       if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') return refuseCompression(stream)
       serve()
+      limit.onStream(stream, headers[':path'] ?? '')
       meterRequests(stream, bidirectionalPaths.has(headers[':path'] ?? ''), handler)
     })
   }
@@ -60,6 +63,44 @@ export const serveGrpc: ServeGrpc = (channel, service, handler) => {
       server.forceShutdown()
     },
     drain: () => injector.destroy(),
+    limitCalls: (count) => limit.set(count),
+  }
+}
+
+/** Changes a connection's SETTINGS_MAX_CONCURRENT_STREAMS. */
+class CallLimit {
+  readonly #max: number
+  readonly #longLivedPaths: readonly string[]
+  #session: ServerHttp2Session | undefined
+  #longLived = 0
+  #unsent: number | undefined
+
+  constructor(max: number, longLivedPaths: readonly string[]) {
+    this.#max = max
+    this.#longLivedPaths = longLivedPaths
+  }
+
+  attach(session: ServerHttp2Session): void {
+    this.#session = session.on('localSettings', () => this.#send())
+  }
+
+  onStream(stream: ServerHttp2Stream, path: string): void {
+    if (!this.#longLivedPaths.includes(path)) return
+    this.#longLived++
+    stream.on('close', () => this.#longLived--)
+  }
+
+  set(count: number): void {
+    this.#unsent = count
+    this.#send()
+  }
+
+  /** Sends one change at a time, because Node destroys a session that has ten unacknowledged ones. */
+  #send(): void {
+    const session = this.#session
+    if (this.#unsent === undefined || session === undefined || session.destroyed || session.pendingSettingsAck) return
+    session.settings({ maxConcurrentStreams: Math.min(this.#longLived + this.#unsent, this.#max) })
+    this.#unsent = undefined
   }
 }
 

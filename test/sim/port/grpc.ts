@@ -48,6 +48,7 @@ export const serveSimulatedGrpc: ServeGrpc = (channel, service, handler) => {
     onClose: () => {
       for (const call of calls) call.close()
     },
+    limitCalls: () => {},
     drain: () => {},
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One HTTP/2 connection: authenticates its calls, dispatches them, and accounts for their memory.
+
 import { hostOf } from '#base/address'
 import { assert, must } from '#base/assert'
 import { InputCadence } from '#base/async/coalescing'
@@ -15,6 +16,7 @@ import { PROTOCOL_NAME, type RocketmqContext } from '../context.ts'
 import type { Method } from '../method.ts'
 import { CODE, StatusError, statusOf } from '../status.ts'
 import { summarize } from './call-summary.ts'
+import { CallWindow } from './call-window.ts'
 import { type Credentials, credentialsOf, Login, tenantOf } from './login.ts'
 import { OpenCall } from './open-call.ts'
 import type { Telemetry } from './telemetry.ts'
@@ -50,6 +52,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   readonly #deps: ConnectionDeps
   readonly #channel: Channel
   readonly #session: GrpcSession
+  readonly #window: CallWindow
   /** By client id. */
   readonly #logins = new Map<string, Login>()
   readonly #calls = new Set<OpenCall>()
@@ -74,6 +77,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     this.#deps = deps
     this.#channel = channel
     this.#session = channel instanceof ChannelView ? channel : deps.serve(channel, this)
+    this.#window = new CallWindow(deps.ports.clock, (calls) => this.#session.limitCalls(calls))
     this.#loginTimer = deps.ports.clock.after(LOGIN_TIMEOUT_MS, () => channel.destroy())
     deps.pool.register(this)
   }
@@ -98,6 +102,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   onClose(error: Error | undefined): void {
     this.#isClosed = true
     this.#loginTimer.cancel()
+    this.#window.stop()
     for (const { login } of this.#calls) login.hasLeft = true
     this.#session.onClose(error)
     for (const call of this.#calls) call.close()
@@ -123,7 +128,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     if (change < 0 || this.#bufferedBytes === 0) this.#bufferedSinceMs = this.#deps.ports.clock.monotonic()
     this.#bufferedBytes += change
     if (this.#bufferedBytes === 0) this.#bufferedSinceMs = Number.POSITIVE_INFINITY
-    this.#deps.pool.change(change)
+    this.#changePool(change)
   }
 
   get stalledSinceMs(): number {
@@ -266,11 +271,20 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     if (change > 0 && pool.isFull && this.#bufferedBytes + this.#requestBytes + change > RESERVED_BYTES)
       throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of requests and responses are in flight')
     this.#requestBytes += change
-    pool.change(change)
+    this.#changePool(change)
     if (!isStream) return
     this.#streamBytes += change
     const isOver = this.#streamBytes > STREAM_BYTES_MAX
     this.#streamsOverSinceMs = isOver ? Math.min(this.#streamsOverSinceMs, ports.clock.monotonic()) : Number.POSITIVE_INFINITY
+  }
+
+  /** Backpressure starts at half of the pool, which leaves memory for the calls that are already on their way. */
+  #changePool(change: number): void {
+    const { pool } = this.#deps
+    pool.change(change)
+    if (change <= 0 || pool.bytes <= pool.bytesMax / 2 || this.#bufferedBytes + this.#requestBytes <= RESERVED_BYTES) return
+    const host = this.#host ?? this
+    if (!host.#isClosed) host.#window.onPressure()
   }
 
   #logRefusal(what: string, fields: Readonly<Record<string, string | number | undefined>>, clientId = this.clientId): void {

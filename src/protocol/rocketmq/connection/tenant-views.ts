@@ -112,4 +112,6 @@ export class ChannelView implements Channel, GrpcSession {
   onDrain(): void {}
   onEnd(): void {}
   onClose(): void {}
+
+  limitCalls(): void {}
 }
