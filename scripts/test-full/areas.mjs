@@ -93,10 +93,15 @@ export const FULL_AREAS = {
     npm: { ...ROCKETMQ_CLIENT, 'sparkplug-payload': '1.0.3' },
     steps: [files('transform')],
   },
+  helm: {
+    debian: ['openssl', 'iproute2', 'curl', 'kcat'],
+    conda: { helm: 'kubernetes-helm', etcd: 'etcd', kubectl: 'kubernetes-client=1.34', 'kube-apiserver': 'kubernetes-server=1.34' },
+    steps: [files('helm')],
+  },
   tenants: { debian: [...CLIENTS, 'chromium', 'openssl'], npm: ROCKETMQ_CLIENT, steps: [files('tenants')] },
   archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, steps: [files('operation')] },
-  packaging: { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, conda: { helm: 'kubernetes-helm' }, steps: [files('packaging')] },
+  packaging: { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, steps: [files('packaging')] },
   arm64: {
     debian: ['g++-aarch64-linux-gnu', 'binutils', 'qemu-user'],
     arm64Node: RELEASE_NODE,
