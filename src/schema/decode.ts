@@ -3,8 +3,8 @@
 //
 //   payload := value  |  0x00, id u32, value          The second is what serializers for Kafka write.
 import { parseValue } from '#base/value/json'
-import type { PayloadFormat } from './format/formats.ts'
 import { type Decoded, Payload, type PayloadError, payloadError } from './payload.ts'
+import type { PayloadFormat } from './payload-formats.ts'
 import { type CompiledSchema, PAYLOAD_BYTES_MAX, type PayloadSchema, type UsedSchema } from './schema-language.ts'
 import type { SchemaType } from './schema-languages.ts'
 import { LimitExceeded } from './work-budget.ts'

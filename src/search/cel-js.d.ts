@@ -40,7 +40,6 @@ declare module '@marcbachmann/cel-js' {
       readonly homogeneousAggregateLiterals: boolean
       readonly limits: { readonly maxAstNodes: number; readonly maxDepth: number }
     })
-    clone(): Environment
     registerType(name: string, type: new () => object): this
     registerConstant(name: string, type: string, value: unknown): this
     registerVariable(name: string, type: string): this

@@ -118,16 +118,12 @@ const LITERAL_COPIES = 0.01
 const PATTERNS_MAX = 100
 const PATTERN_COMPILE_STEPS = 200_000
 
-/** The declarations that all expressions share. */
-let prepared: Environment | undefined
-
 /** Rejects with configInvalid for an invalid expression, and with platformUnsupported without the CEL package. */
 export async function compileExpression(text: string, options: ExpressionOptions = {}): Promise<Expression> {
   const { payloadType = 'guessed', hasItem = false, hasAuthor = false } = options
   const declared = [...VARIABLES, PAYLOADS[payloadType], ...(hasItem ? [ITEM] : []), ...(hasAuthor ? AUTHOR : [])]
   const { Environment } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
-  prepared ??= prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }))
-  const environment = prepared.clone()
+  const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }))
   for (const [name, type] of declared) environment.registerVariable(name, type)
   const patterns = new Map<string, LinearRegex>()
   environment.registerFunction('string.like(string): bool', (value: string, pattern: string) =>

@@ -15,12 +15,12 @@ const OPTIONS = { allowBigInt: true, allowIndefinite: true, allowUndefined: true
 const BYTE = { chunkedBytes: 0x5f, chunkedText: 0x7f, break: 0xff } as const
 const TAG = { epochTime: 1, bignum: 2, negativeBignum: 3, decimal: 4 } as const
 /** Tags whose content means the same without them: dates as text, encoding hints, URIs, UUIDs, sets, maps and the file signature. */
-const TRANSPARENT_TAGS = new Set([0, 21, 22, 23, 24, 32, 33, 34, 35, 36, 37, 64, 258, 259, 1004, 55799])
+const TRANSPARENT_TAGS: ReadonlySet<number> = new Set([0, 21, 22, 23, 24, 32, 33, 34, 35, 36, 37, 64, 258, 259, 1004, 55799])
 /** Converting to decimal digits takes more than linear time. */
 const BIGNUM_BYTES_MAX = 128
 /** A decimal with more places is written with an exponent. */
 const PLACES_MAX = 30n
-const STEPS = { token: 2 * VALUE_STEPS, member: 20, tag: 200 } as const
+const STEPS = { token: 4 * VALUE_STEPS, member: 20, tag: 200 } as const
 
 const malformed = (problem: string): MalformedPayload => new MalformedPayload(`it is not valid CBOR: ${problem}`)
 const isNumber = (value: unknown) => typeof value === 'number' || isExactNumber(value)

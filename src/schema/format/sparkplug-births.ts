@@ -53,20 +53,22 @@ export const definitionsOf = (birth: Decoded): string => JSON.stringify('value' 
 const listOf = (parent: DecodedMetrics | null): readonly Definition[] =>
   parent?.metrics?.map(({ name, alias, type, value }) => [name, String(alias ?? ''), type, listOf(value)]) ?? []
 
-const tables = new Map<string, MetricTable>()
-let cachedCharacters = 0
+export class MetricTableCache {
+  readonly #tables = new Map<string, MetricTable>()
+  #characters = 0
 
-export function metricTableOf(definitions: string): MetricTable {
-  let table = tables.get(definitions)
-  if (table !== undefined) return table
-  if (cachedCharacters > CACHED_CHARACTERS.max) {
-    tables.clear()
-    cachedCharacters = 0
+  of(definitions: string): MetricTable {
+    const cached = this.#tables.get(definitions)
+    if (cached !== undefined) return cached
+    if (this.#characters > CACHED_CHARACTERS.max) {
+      this.#tables.clear()
+      this.#characters = 0
+    }
+    const table = tableOf(JSON.parse(definitions))
+    this.#tables.set(definitions, table)
+    this.#characters += definitions.length + CACHED_CHARACTERS.perEntry
+    return table
   }
-  table = tableOf(JSON.parse(definitions))
-  tables.set(definitions, table)
-  cachedCharacters += definitions.length + CACHED_CHARACTERS.perEntry
-  return table
 }
 
 function tableOf(definitions: readonly Definition[]): MetricTable {

@@ -2,18 +2,18 @@
 // Sparkplug B payloads, in the JSON shape of Eclipse Tahu's JavaScript library. Every metric gets its name, type and value.
 import type { Value, ValueObject } from '#base/value/value'
 import type { PayloadError } from '../payload.ts'
-import { PROTOBUF } from '../protobuf/protobuf-schema.ts'
-import { compileAtOnce } from '../schema-language.ts'
+import { compileAtOnce, type SchemaCompiler } from '../schema-language.ts'
 import { LimitExceeded, type WorkBudget } from '../work-budget.ts'
 import { type FormatContext, type FormatReader, MalformedPayload } from './payload-format.ts'
-import { birthTopicOf, isStateTopic, type MetricTable, metricTableOf } from './sparkplug-births.ts'
+import { birthTopicOf, isStateTopic, type MetricTable, MetricTableCache } from './sparkplug-births.ts'
 import { arrayOf, integerOf, typeNameOf } from './sparkplug-types.ts'
 import { SPARKPLUG_PROTO, type WireDataSet, type WireProperties, type WireValue } from './sparkplug-wire.ts'
 
 const COPIED = ['alias', 'timestamp', 'isHistorical', 'isTransient', 'metadata'] as const
 
-export async function loadSparkplug(): Promise<FormatReader> {
-  const schema = compileAtOnce((await PROTOBUF.load())(SPARKPLUG_PROTO, []))
+export function sparkplugReader(compileProtobuf: SchemaCompiler): FormatReader {
+  const tables = new MetricTableCache()
+  const schema = compileAtOnce(compileProtobuf(SPARKPLUG_PROTO, []))
   return (payload, context) => {
     if (isStateTopic(context.topic)) {
       const state = payload.json()
@@ -22,7 +22,7 @@ export async function loadSparkplug(): Promise<FormatReader> {
     const error = schema.check(payload)
     if (error !== undefined) refuse(error)
     const wire = schema.decode(payload) as { metrics: WireValue[] }
-    const table = context.definitions === undefined ? undefined : metricTableOf(context.definitions)
+    const table = context.definitions === undefined ? undefined : tables.of(context.definitions)
     const resolver = new MetricResolver(payload.budget, context)
     return { ...wire, metrics: wire.metrics.map((metric) => resolver.metric(metric, table)) }
   }
@@ -76,6 +76,9 @@ class MetricResolver {
     if (sets !== undefined) return sets.items.map((item) => this.#properties(item))
     if (template === undefined) return wire.single ?? wire.real ?? wire.flag ?? wire.text ?? null
     return {
+      version: '',
+      templateRef: '',
+      isDefinition: false,
       ...template,
       metrics: template.metrics.map((metric) => this.metric(metric, members)),
       parameters: template.parameters.map((parameter) => ({ name: parameter.name ?? '', ...this.#typed(parameter) })),

@@ -4,9 +4,11 @@ import { floatValue } from '#schema'
 import { integerValue } from '../cel-numbers.ts'
 import { bytesArg, type CelFunction, type CelFunctions, integerArg, listArg, rangeArg, stringArg } from './cel-function.ts'
 
+type Rearrange = (bytes: Buffer) => Buffer
+
 const INTEGER_SIZES = [1, 2, 3, 4, 5, 6, 7, 8]
 /** Each rearranges a number in place, from the named order to big-endian. Modbus devices often swap the 16-bit words. */
-const BYTE_ORDERS = new Map<unknown, (bytes: Buffer) => Buffer>([
+const BYTE_ORDERS: ReadonlyMap<unknown, Rearrange> = new Map<unknown, Rearrange>([
   ['be', (bytes) => bytes],
   ['le', (bytes) => bytes.reverse()],
   ['be-swap', (bytes) => bytes.reverse().swap16()],

@@ -8,7 +8,9 @@ import { COLLECTION_FUNCTIONS } from './collections.ts'
 import { MATH_FUNCTIONS } from './math.ts'
 import { TIME_FUNCTIONS } from './time.ts'
 
-const FUNCTIONS = new Map(Object.entries({ ...BYTES_FUNCTIONS, ...COLLECTION_FUNCTIONS, ...MATH_FUNCTIONS, ...TIME_FUNCTIONS }))
+const FUNCTIONS: ReadonlyMap<string, CelFunction> = new Map(
+  Object.entries({ ...BYTES_FUNCTIONS, ...COLLECTION_FUNCTIONS, ...MATH_FUNCTIONS, ...TIME_FUNCTIONS }),
+)
 const NAMESPACES = ['base64', 'hex', 'math']
 
 export interface FunctionCall {

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The built-in payload formats, each loaded on first use.
-import { type Decoded, Payload, payloadError } from '../payload.ts'
-import { PAYLOAD_BYTES_MAX } from '../schema-language.ts'
-import { LimitExceeded } from '../work-budget.ts'
-import { type FormatContext, type FormatReader, MalformedPayload } from './payload-format.ts'
+
+import { type FormatContext, type FormatReader, MalformedPayload } from './format/payload-format.ts'
+import { type Decoded, Payload, payloadError } from './payload.ts'
+import { PAYLOAD_BYTES_MAX } from './schema-language.ts'
+import { SCHEMA_LANGUAGES } from './schema-languages.ts'
+import { LimitExceeded } from './work-budget.ts'
 
 const LOADERS = {
-  cbor: async () => (await import('./cbor.ts')).readCbor,
-  sparkplug: async () => await (await import('./sparkplug.ts')).loadSparkplug(),
+  cbor: async () => (await import('./format/cbor.ts')).readCbor,
+  sparkplug: async () => (await import('./format/sparkplug.ts')).sparkplugReader(await SCHEMA_LANGUAGES.protobuf.load()),
 } satisfies Record<string, () => Promise<FormatReader>>
 
 export type PayloadFormat = keyof typeof LOADERS
