@@ -247,7 +247,7 @@ const managementServers = (
 /** Status, history and runtime configuration, which need a real process. */
 function composeProcessAdmin(
   ports: Ports,
-  { nodeId, clusterName, roles, zone }: Config,
+  { nodeId, clusterName, roles, zone, engine }: Config,
   view: AdminView & PlacementView,
   nodes: ClusterQueries,
   tables: ClusterTables,
@@ -256,7 +256,7 @@ function composeProcessAdmin(
   const { process } = view
   if (process === undefined) return { routes: [], watchers: [] }
   const runtime = new RuntimeConfig(ports.clock, tables, process.config)
-  const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic)
+  const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic, engine.qos0BatchTime > 0)
   const info = { ...view, ...process, nodeId, clusterName, roles, zone, resources: () => history.resources() }
   const differences = differencesRoute(nodes, () => ({ roles, settings: process.settings() }), view.agreedLimits ?? (() => new Map()))
   return {

@@ -191,7 +191,7 @@ export const SCHEMA = section('', {
       default: '0s',
       min: '0s',
       max: '1m',
-      text: 'How long stored QoS 0 messages may wait to share one disk write, which spares flash storage. Subscribers get them that much later, and a crash loses those that wait.',
+      text: 'How long stored QoS 0 messages may wait to share one disk write, which spares flash storage. Subscribers get them that much later, and a crash loses those that wait. Above 0, the chart history is also saved only hourly.',
     }),
     walBytes: size({
       default: 'auto',

@@ -38,6 +38,8 @@ const FILE = 'chart-history'
 const FILE_VERSION = 1
 const SAMPLE_MS = 2000
 const SAVE_MS = 60_000
+/** The file is rewritten whole, which is most of what an idle node writes. */
+const FLASH_SAVE_MS = 3_600_000
 const CPU_WINDOW_MS = 10_000
 
 interface HistoryFile {
@@ -88,13 +90,13 @@ export class NodeHistory implements Component {
   #isSaveFailing = false
 
   /** `traffic` is undefined on a meta-only node. */
-  constructor(ports: HistoryPorts, traffic: TrafficCounters | undefined) {
+  constructor(ports: HistoryPorts, traffic: TrafficCounters | undefined, sparesFlash = false) {
     this.#ports = ports
     this.#traffic = traffic
     this.#tasks = [
       new PeriodicTask(ports.clock, SAMPLE_MS, async () => this.#sample()),
       new PeriodicTask(ports.clock, SAMPLE_MS, () => this.#measureDisk().catch(ignoreFailure)),
-      new PeriodicTask(ports.clock, SAVE_MS, () => this.#save()),
+      new PeriodicTask(ports.clock, sparesFlash ? FLASH_SAVE_MS : SAVE_MS, () => this.#save()),
     ]
   }
 
