@@ -3,6 +3,7 @@
 // released when the instance stops.
 
 import { Alarms } from '#base/alarms'
+import type { TimerGrid } from '#base/async/timer-grid'
 import type { Config } from '#base/config/schema'
 import { tenantConfig } from '#base/config/tenant-config'
 import { PlatformError } from '#base/error'
@@ -25,7 +26,7 @@ import type { MetaService } from '#meta'
 import { AllNodes, type TenantRoutes, type TenantRpc } from '#server'
 import { Node } from '../node.ts'
 import { tenantPorts } from '../wiring/tenant-ports.ts'
-import { lazyRoutes } from '../wiring/tenant-routes.ts'
+import { lazyRoutes, type RouteHints } from '../wiring/tenant-routes.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
 
 /** What the node shares with its tenants. */
@@ -36,6 +37,8 @@ export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'aud
   readonly tenants: TenantDirectory
   readonly node: Broker['node']
   readonly quotas: QuotaExchange
+  readonly timers: TimerGrid
+  readonly routeHints: RouteHints
   /** Each is called when its tenant has changed. */
   readonly watchers: Map<Tenant['id'], () => void>
   /** Undefined on a standalone node. */
@@ -56,7 +59,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const onStopped = new Set<() => void>()
   let isClosed = false
   const hosts = (): readonly string[] => host.tenants.numbered(id)?.settings.connectorHosts ?? []
-  const ports = tenantPorts(host.ports, name, () => isClosed, hosts)
+  const ports = tenantPorts(host, name, () => isClosed, hosts)
   const [meta, engine, rpc] = [host.meta.openTenant(id), host.engine.openTenant(id), host.cluster?.rpc.open(id)]
   const cluster = host.cluster && rpc && { ...host.cluster.deps, ...rpc, liveness: livenessOf(host.cluster, onStopped) }
   const nodes = new AllNodes(config.nodeId, ports.clock, cluster)
@@ -82,7 +85,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     stack,
     quota,
     alarms,
-    routes: lazyRoutes(ports.clock, stack.routes, (route) => withMeteredReads(route, stack.broker.shared.scopes.http)),
+    routes: lazyRoutes(ports.clock, stack.routes, host.routeHints, (route) => withMeteredReads(route, stack.broker.shared.scopes.http)),
     start: async () => void (await lifecycle.start(components)),
     stop: () => (stopping ??= stop()),
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),

@@ -23,10 +23,11 @@ import type { TransactionBarrier, TransactionPause } from '#contract/client/tran
 import type { ApiRoute } from '#contract/http/route'
 import { quotaEffects, type TopicSettings } from '#messaging'
 import { TenantRpc } from '#server'
+import { tenantTimers } from '../wiring/tenant-ports.ts'
 import { composeQuotas } from './quotas.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
 
-export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers'> {
+export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers' | 'timers' | 'routeHints'> {
   /** The broker of `default`. */
   readonly broker: Broker
   readonly topics: TopicSettings
@@ -51,7 +52,15 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
   const watchers: TenantHost['watchers'] = new Map()
   tenants.watch((id) => watchers.get(id)?.())
   const { exchange, monitor, logSizes } = composeQuotas(config, { ...deps, nodes, cluster, defaultBytes })
-  const host = { ...deps, node: broker.node, quotas: exchange, watchers, cluster: cluster && sharedCluster(cluster) }
+  const host = {
+    ...deps,
+    node: broker.node,
+    quotas: exchange,
+    timers: tenantTimers(ports.clock),
+    routeHints: new Map<string, number>(),
+    watchers,
+    cluster: cluster && sharedCluster(cluster),
+  }
   const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
   const eraser = new TenantEraser(ports, {
     table: tenants,

@@ -22,11 +22,16 @@ export const NO_METRICS: Metrics = Object.freeze({
   histogram: () => NO_SERIES,
 })
 
-export const tenantPorts = (ports: Ports, tenant: string, isClosed: () => boolean, hosts: () => readonly string[]): Ports => ({
+export const tenantPorts = (
+  { ports, timers }: { readonly ports: Ports; readonly timers: TimerGrid },
+  tenant: string,
+  isClosed: () => boolean,
+  hosts: () => readonly string[],
+): Ports => ({
   ...ports,
   ...confinedPorts(ports, hosts),
   authenticationSources: ports.sources,
-  clock: closableClock(ports.clock, gridOf(ports.clock), isClosed),
+  clock: closableClock(ports.clock, timers, isClosed),
   logger: loggerOf(ports.logger, tenant),
   metrics: NO_METRICS,
   // Both are reserved for the node's operator.
@@ -74,13 +79,7 @@ const loggerOf = (logger: Logger, tenant: string): Logger => ({
 /** Longer delays end on a grid, so that the periodic tasks of many tenants share their wake-ups of the event loop. */
 const GRID = { fromMs: 250, stepMs: 50 } as const
 
-const GRIDS = new WeakMap<Clock, TimerGrid>()
-
-function gridOf(clock: Clock): TimerGrid {
-  const grid = GRIDS.get(clock) ?? new TimerGrid(clock, GRID.stepMs)
-  GRIDS.set(clock, grid)
-  return grid
-}
+export const tenantTimers = (clock: Clock): TimerGrid => new TimerGrid(clock, GRID.stepMs)
 
 const closableClock = (clock: Clock, grid: TimerGrid, isClosed: () => boolean): Clock => ({
   monotonic: () => clock.monotonic(),

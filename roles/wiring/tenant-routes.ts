@@ -5,23 +5,25 @@ import type { Clock } from '#base/port/clock'
 import { type ApiRoute, buildRoutes, type RouteSource, routeName } from '#contract/http/route'
 
 const IDLE_MS = 5_000
+
 /** The index of the source that last yielded each route. Instances list their sources alike, so one search serves all. */
-const SOURCE_HINTS = new Map<string, number>()
+export type RouteHints = Map<string, number>
 
 export function lazyRoutes(
   clock: Pick<Clock, 'after'>,
   sources: readonly RouteSource[],
+  hints: RouteHints,
   wrap: (route: ApiRoute) => ApiRoute,
 ): Pick<ReadonlyMap<string, ApiRoute>, 'get'> {
   const cache = idleCache(clock, IDLE_MS, () => new Map<string, ApiRoute>())
   return {
     get(name) {
       const built = cache()
-      for (const index of [SOURCE_HINTS.get(name) ?? 0, ...sources.keys()]) {
+      for (const index of [hints.get(name) ?? 0, ...sources.keys()]) {
         if (built.has(name)) break
         for (const route of buildRoutes(sources.slice(index, index + 1))) {
           built.set(routeName(route), wrap(route))
-          SOURCE_HINTS.set(routeName(route), index)
+          hints.set(routeName(route), index)
         }
       }
       return built.get(name)

@@ -12,7 +12,7 @@ import { after, beforeEach, type TestContext, test } from 'node:test'
 import { AllowedHosts } from '#base/allowed-hosts'
 import type { Ports } from '#base/port/ports'
 import { NodeBackends, NodeSources } from '#runtime'
-import { tenantPorts } from '../../../roles/wiring/tenant-ports.ts'
+import { tenantPorts, tenantTimers } from '../../../roles/wiring/tenant-ports.ts'
 import { readDefinition } from '../../../src/connector/definition/definition.ts'
 import { S3_SINK } from '../../../src/connector/sink/files/s3-sink.ts'
 import { temporaryDirectory } from '../../cluster/server-process.ts'
@@ -127,7 +127,7 @@ test("a connector gets the role only below a granted URL, and a tenant's never",
   await assert.rejects(define('/plant', { allowedHosts: () => new AllowedHosts(['127.0.0.1']) }), /cannot use the node's role/)
   const node = { backends: new NodeBackends(), sources: new NodeSources(), clock: {} } as unknown as Ports
   const { backends } = tenantPorts(
-    node,
+    { ports: node, timers: tenantTimers(node.clock) },
     'acme',
     () => false,
     () => ['127.0.0.1'],
