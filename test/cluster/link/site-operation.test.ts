@@ -105,9 +105,11 @@ describe('sites', { concurrency: 3 }, () => {
     edge.clockOffsetMs = -HOUR_MS
     await edge.start()
     let body: string | undefined
-    const sink = createServer(async (request, response) => {
-      body = await text(request)
-      response.end()
+    const sink = createServer((request, response) => {
+      void text(request).then((received) => {
+        body = received
+        response.end()
+      })
     })
     await hub.api.set('sink', { type: 'http', filter: 'site7/plant/#', url: `http://127.0.0.1:${await listen(context, sink)}` })
     await hub.api.set('rule', { type: 'republish', filter: 'site7/plant/#', topic: 'at', payload: `at \${properties.robustmq-time}` })
