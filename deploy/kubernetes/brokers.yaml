@@ -62,7 +62,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop:
-              - ALL
+                - ALL
           env:
             - name: ROBUSTMQ_ROLES
               value: broker

@@ -72,7 +72,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop:
-              - ALL
+                - ALL
           env:
             - name: ROBUSTMQ_META_ADDRS
               value: 1=robustmq-1.robustmq-nodes:1228,2=robustmq-2.robustmq-nodes:1228,3=robustmq-3.robustmq-nodes:1228

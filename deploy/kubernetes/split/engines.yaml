@@ -69,7 +69,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop:
-              - ALL
+                - ALL
           env:
             - name: ROBUSTMQ_ROLES
               value: engine
