@@ -64,7 +64,7 @@ function connectorsWith(host: string, mysqlHost: string, secret: string): readon
     'rabbitmq-source': { url: url('amqps'), queue: 't', client_cert: '-----BEGIN' },
     'http-source': {},
   }
-  const shaped: Readonly<Record<string, unknown>> = { headers: { 'x-key': secret }, client_key: `-----BEGIN ${secret}` }
+  const shaped: Readonly<Record<string, unknown>> = { headers: { 'x-key': secret }, client_key: `-----BEGIN ${secret}`, proxy: url('http') }
   return CONNECTOR_TYPES.flatMap(({ type, schema, secrets }) => {
     const undeclared = Object.keys(schema.shape).filter(
       (key) => /password|secret|token|(api|client)_key/.test(key) && !secrets.includes(key),

@@ -25,8 +25,9 @@ export function plantSecrets(host: string, write: (secret: string, path: string)
   const secrets = (section: string, values: Readonly<Record<string, string>>) =>
     Object.fromEntries(
       Object.entries(values).map(([key, secret]) => {
-        planted.add(`${section}.${key}`)
-        return [key, write(secret, `${section}.${key}`)]
+        const path = section === '' ? key : `${section}.${key}`
+        planted.add(path)
+        return [key, write(secret, path)]
       }),
     )
   const source = (list: string, name: string, values: Readonly<Record<string, string>>) => ({
@@ -35,6 +36,8 @@ export function plantSecrets(host: string, write: (secret: string, path: string)
     ...secrets(`authentication.${list}`, values),
   })
   const table = {
+    default_user: 'first',
+    ...secrets('', { default_password: MARKER }),
     admin: {
       ...secrets('admin', { password: MARKER }),
       oidc: {
