@@ -72,7 +72,8 @@ class CallLimit {
   readonly #max: number
   readonly #longLivedPaths: readonly string[]
   #session: ServerHttp2Session | undefined
-  #longLived = 0
+  readonly #open = { longLived: 0, short: 0 }
+  #isLowered = false
   #unsent: number | undefined
 
   constructor(max: number, longLivedPaths: readonly string[]) {
@@ -85,12 +86,15 @@ class CallLimit {
   }
 
   onStream(stream: ServerHttp2Stream, path: string): void {
-    if (!this.#longLivedPaths.includes(path)) return
-    this.#longLived++
-    stream.on('close', () => this.#longLived--)
+    const kind = this.#longLivedPaths.includes(path) ? 'longLived' : 'short'
+    this.#open[kind]++
+    stream.on('close', () => this.#open[kind]--)
   }
 
+  /** Spares a client that keeps to the count anyway, because a lower limit would also refuse the long polls that are on their way. */
   set(count: number): void {
+    if (!this.#isLowered && this.#open.short <= count) return
+    this.#isLowered = count < this.#max
     this.#unsent = count
     this.#send()
   }
@@ -99,7 +103,7 @@ class CallLimit {
   #send(): void {
     const session = this.#session
     if (this.#unsent === undefined || session === undefined || session.destroyed || session.pendingSettingsAck) return
-    session.settings({ maxConcurrentStreams: Math.min(this.#longLived + this.#unsent, this.#max) })
+    session.settings({ maxConcurrentStreams: Math.min(this.#open.longLived + this.#unsent, this.#max) })
     this.#unsent = undefined
   }
 }
