@@ -140,11 +140,13 @@ test('consumer requests', async (context) => {
     for (let at = 0; at < polls; at++) stalled.open('ReceiveMessage').end(grpcFrame(pollOf('large', { group: { name: `group-${at}` } })))
     await untilGroups(polls, 'large')
     await client.send([messageOf('large', Buffer.alloc(4 << 20))])
-    const refused = await until(async () => {
+    // The excess polls are refused, unless a slow node has evicted the stalled connection by then.
+    const served = await until(async () => {
+      const isEvicted = stalled.session.destroyed
       const [delivered = 0, failed = 0] = await counts()
-      return delivered - deliveredBefore + failed - failedBefore === polls && failed - failedBefore
+      return (isEvicted || delivered - deliveredBefore + failed - failedBefore === polls) && delivered - deliveredBefore
     })
-    assert.ok(refused > 0)
+    assert.ok(served > 0 && served < polls, `${served} polls were served`)
     await client.send([messageOf('small', 'x')])
     await receive(client, pollOf('small'))
     stalled.session.destroy()

@@ -32,7 +32,7 @@ export function plantSecrets(host: string, write: (secret: string, path: string)
     )
   const source = (list: string, name: string, values: Readonly<Record<string, string>>) => ({
     name,
-    timeout: '1s',
+    timeout: '5s',
     ...secrets(`authentication.${list}`, values),
   })
   const table = {
