@@ -91,7 +91,7 @@ export interface Session extends SessionKey {
   /** Published unless the client disconnects normally. */
   readonly will: Will | undefined
   readonly pendingWill?: PendingWill | undefined
-  /** Those that wait behind `pendingWill`, oldest first. */
+  /** Will messages queued after `pendingWill`, oldest first. */
   readonly laterWills?: readonly PendingWill[] | undefined
   /** The owning user. If absent, the next user to resume the session becomes the owner. */
   readonly user?: SessionUser

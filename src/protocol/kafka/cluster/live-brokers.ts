@@ -84,7 +84,7 @@ export class LiveBrokers implements Brokers, Component {
   readonly #context: KafkaContext
   readonly #serves: boolean
   readonly #own: readonly AdvertisedListener[]
-  /** The same listeners as other nodes advertise them. */
+  /** The listeners of this node, with the addresses that other nodes advertise for it. */
   readonly #announced: readonly AdvertisedListener[]
   readonly #rack: string | undefined
   /** Undefined while Kafka is off. */
