@@ -25,7 +25,7 @@ groups:
           severity: critical
         annotations:
           summary: "corrupt data on {{ $labels.instance }}"
-          description: "`robustmq ctl logs` shows the affected ranges; see also /health/ready."
+          description: "`robustmq ctl message-logs` shows the affected ranges; see also /health/ready."
 
       - alert: RobustmqSettingsDiffer
         expr: robustmq_alarm{alarm="settings"} == 1
@@ -79,7 +79,7 @@ groups:
           severity: critical
         annotations:
           summary: "consumers on {{ $labels.instance }} wait at a lost or corrupt message"
-          description: "`robustmq ctl alarms` names the log. Restore the data, or run `robustmq ctl logs remove-damaged`."
+          description: "`robustmq ctl alarms` names the log. Restore the data, or run `robustmq ctl message-logs remove-damaged`."
 
       - alert: RobustmqArchiveLags
         expr: robustmq_alarm{alarm="archive_lag"} == 1

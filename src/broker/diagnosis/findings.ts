@@ -150,12 +150,12 @@ function denied({ clientId, topic, refused, right }: DeliveryFacts): Finding {
   }
   if (by.reason !== undefined) {
     const text = `The client may not subscribe to '${filter}': ${by.by} do not grant it, because ${by.reason}.`
-    return { ...common, text, advice: 'Change them with robustmq ctl permissions set, or topic-permissions set.' }
+    return { ...common, text, advice: 'Change them with robustmq ctl permissions put, or topic-permissions put.' }
   }
   return {
     ...common,
     text: `The client may not subscribe to '${filter}': ${by.by} denies it.`,
-    advice: `Change that rule, or allow the subscription before it: robustmq ctl rules set NAME allow subscribe '${filter}' --client-id '${clientId}' --order -1`,
+    advice: `Change that rule, or allow the subscription before it: robustmq ctl acl-rules put NAME allow subscribe '${filter}' --client-id '${clientId}' --order -1`,
   }
 }
 

@@ -59,7 +59,7 @@ export function quotaProblem(quota: TenantQuota): string | undefined {
 
 function undecided(count: number, problem: string, key: string): readonly string[] {
   const who = `${count === 1 ? 'a tenant' : `${count} tenants`} created by 0.2.0`
-  return count === 0 ? [] : [`${who} ${problem}; decide with robustmq ctl tenants set NAME ${key}=true, or false`]
+  return count === 0 ? [] : [`${who} ${problem}; decide with robustmq ctl tenants update NAME ${key}=true, or false`]
 }
 
 export class QuotaMonitor implements Component {

@@ -5,7 +5,7 @@ import { CLUSTER_OPTIONS } from '../cluster/arguments.ts'
 import { type Option, ParsedArgs, suggestOption, tokenize } from '../options.ts'
 import { unescaped } from '../text/terminal-text.ts'
 import { type Command, option } from './command.ts'
-import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
+import { commandsOf, findCommand, NOUNS, spellingsOf } from './commands.ts'
 import { ARCHIVE_RESTORE } from './noun/archive-commands.ts'
 
 export interface CommonOptions {
@@ -96,7 +96,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   const [noun, rest] = takePositional(words, OPTIONS_BEFORE_NOUN)
   const isHelp = words.some((word, at) => (word === '--help' || word === '-h') && !words.slice(0, at).includes('--'))
   if (noun === undefined) return isHelp ? { kind: 'help', about: '' } : invalidUsage('ctl needs a command', '')
-  const commands = commandsOf(noun)
+  const commands = spellingsOf(noun)
   if (commands.length === 0) return invalidUsage(`ctl ${noun} is not a command${hint(noun, [...NOUNS, 'cluster'], 'ctl ')}`, '')
   const [word, afterVerb] = takePositional(rest, [...commands.flatMap(optionsOf), ...OPTIONS_BEFORE_NOUN])
   // The verb may be omitted if it is the noun's only one or is implied, as in `ctl messages plant/line1`.
@@ -186,8 +186,6 @@ function hint(word: string, known: readonly string[], before: string): string {
 }
 
 const invalidUsage = (problem: string, about: string): CommandLine => ({ kind: 'misused', problem, about })
-
-export const findCommand = (words: string): Command | undefined => COMMANDS.find((command) => command.words === words)
 
 export interface ArchiveRestoreOptions {
   /** The configuration file. */

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The table of all `robustmq ctl` commands that use the admin API.
 
+import { must } from '#base/assert'
 import { type Command, command, operand, option } from './command.ts'
+import { FORMER_NAMES } from './former-names.ts'
 import { ACCESS_COMMANDS } from './noun/access-commands.ts'
 import { AMQP_COMMANDS } from './noun/amqp-commands.ts'
 import { ARCHIVE_COMMANDS } from './noun/archive-commands.ts'
@@ -70,4 +72,21 @@ export const NOUNS: readonly string[] = [...new Set(COMMANDS.map(({ words }) => 
   (noun) => noun !== 'cluster',
 )
 
-export const commandsOf = (noun: string): readonly Command[] => COMMANDS.filter(({ words }) => words.split(' ')[0] === noun)
+/** Accepts a former name too. */
+export function findCommand(words: string): Command | undefined {
+  const current = FORMER_NAMES.get(words) ?? words
+  return COMMANDS.find((command) => command.words === current)
+}
+
+/** Every command under its current name, and then under its former one. */
+export const SPELLINGS: readonly Command[] = [
+  ...COMMANDS,
+  ...Array.from(FORMER_NAMES.keys(), (words) => ({ ...must(findCommand(words), 'a former name has a command'), words })),
+]
+
+export const spellingsOf = (noun: string): readonly Command[] => SPELLINGS.filter(({ words }) => words.split(' ')[0] === noun)
+
+/** The commands that a current or former noun leads to, under their current names. */
+export const commandsOf = (noun: string): readonly Command[] => [
+  ...new Set(spellingsOf(noun).flatMap(({ words }) => findCommand(words) ?? [])),
+]

@@ -2,8 +2,8 @@
 // Generates the `--help` text of `robustmq ctl`: the overview, a noun's verbs, or one command.
 import { helpTable, optionRows } from '../options.ts'
 import type { Command } from './command.ts'
-import { findCommand, optionsOf } from './command-line.ts'
-import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
+import { optionsOf } from './command-line.ts'
+import { COMMANDS, commandsOf, findCommand, NOUNS } from './commands.ts'
 
 const FOOTER = 'Exit codes: 0 success, 1 failure, 2 invalid usage or configuration.\n'
 
@@ -31,10 +31,7 @@ ${FOOTER}`
 }
 
 function nounHelp(noun: string): string {
-  const rows = COMMANDS.filter(({ words }) => words.startsWith(`${noun} `)).map((command): readonly [string, string] => [
-    usageOf(command),
-    command.text,
-  ])
+  const rows = commandsOf(noun).map((command): readonly [string, string] => [usageOf(command), command.text])
   return `Usage: robustmq ctl ${noun} VERB [OPTION]...\n\n${helpTable(rows)}\nrobustmq ctl ${noun} VERB --help shows the options.\n`
 }
 

@@ -7,7 +7,8 @@ import { must } from '#base/assert'
 import { defaultConfigFile } from '#base/config/environment'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type ApiResult, callAdmin, type Target } from './admin-client.ts'
-import { type CommonOptions, findCommand } from './command-line.ts'
+import type { CommonOptions } from './command-line.ts'
+import { findCommand } from './commands.ts'
 import type { ConfiguredNode, Shell } from './shell.ts'
 
 interface Login {

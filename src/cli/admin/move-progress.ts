@@ -23,7 +23,7 @@ export async function followMove(shell: Shell, target: Target, command: Command,
   while (result.kind !== 'failed' && (result.reply as MoveReply).state === 'running') {
     const { id, moved, total } = result.reply as MoveReply
     if (result === started)
-      shell.err(`the move goes on if you interrupt this command; robustmq ctl moves cancel ${printable(id)} ends it\n`)
+      shell.err(`the move goes on if you interrupt this command; robustmq ctl message-moves cancel ${printable(id)} ends it\n`)
     shell.err(`${moved} of ${total} moved\n`)
     await sleep(shell.clock, POLL_MS)
     result = await callAdmin(shell, target, command, {

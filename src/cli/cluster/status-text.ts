@@ -61,7 +61,7 @@ function movesText(moves: readonly ReplicaMove[]): string {
       cellText(content, 'text', 0),
     ])
   const text = table([['MOVE', 'SOURCE', 'TARGET', 'PHASE', 'COPIED', 'SIZE', 'RATE', 'LEFT', 'CONTENT'], ...rows])
-  return moves.length <= MOVES_MAX ? text : `${text}\nand ${moves.length - MOVES_MAX} more: robustmq ctl groups moves --all`
+  return moves.length <= MOVES_MAX ? text : `${text}\nand ${moves.length - MOVES_MAX} more: robustmq ctl replica-moves list --all`
 }
 
 /** One line for each unreachable node, and one for the leaderless groups. */

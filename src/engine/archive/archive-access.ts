@@ -153,4 +153,4 @@ const CONSEQUENCES: Readonly<Record<ArchiveOperation, string>> = {
 const isObjectError = ({ code }: PlatformError): boolean => code === ERROR_CODES.notFound || code === ERROR_CODES.dataDamaged
 
 const describeCorruption = ({ log, series, pack, reason }: CorruptPack): string =>
-  `log ${log}: positions ${pack.from} to ${pack.to} are in ${pack.name} of archive '${series.archive}', which can't be read (${reason}); all nodes must reach the same place: put the object there, or discard it on this node with: robustmq ctl logs remove-damaged ${log} ${pack.from} ${pack.to}`
+  `log ${log}: positions ${pack.from} to ${pack.to} are in ${pack.name} of archive '${series.archive}', which can't be read (${reason}); all nodes must reach the same place: put the object there, or discard it on this node with: robustmq ctl message-logs remove-damaged ${log} ${pack.from} ${pack.to}`

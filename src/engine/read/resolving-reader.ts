@@ -163,7 +163,7 @@ export class ResolvingReader implements ClientReads {
   #report(log: LogId, position: Position, end: Position, failure: PlatformError): PlatformError {
     const { clock, logger } = this.#ports
     const leader = this.#deps.leaderOf(log)
-    const command = `robustmq ctl logs remove-damaged ${log} ${position} ${end}${leader === undefined ? '' : ` --node ${leader}`}`
+    const command = `robustmq ctl message-logs remove-damaged ${log} ${position} ${end}${leader === undefined ? '' : ` --node ${leader}`}`
     const message = `log ${log}: a payload at or after position ${position} can't be read (${failure.message}), so its readers get no later message of this log; all nodes must reach the same place: put the object there, or discard its messages with: ${command}`
     if (clock.monotonic() - (this.#corrupt.get(log)?.atMs ?? -ALL) >= CORRUPTION_TTL_MS)
       logger.log('error', 'an intake object is missing or corrupt', { log, position, reason: failure.message, discard: command })

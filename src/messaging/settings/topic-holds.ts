@@ -118,7 +118,7 @@ function linesToRestore(before: PolicyInputs, after: PolicyInputs): string {
 function quotaToRestore({ quota }: PolicyInputs, after: PolicyInputs): readonly string[] {
   if (quota?.mode !== 'keep-unread' || after.quota?.mode === quota.mode) return []
   const keys = [`stored_bytes = "${formatLimit(quota.bytes, 'bytes')}"`, 'on_full = "reject"', 'keep_unread = true']
-  return [['# In the [[tenant]] table, or with robustmq ctl tenants set:', ...keys].join('\n')]
+  return [['# In the [[tenant]] table, or with robustmq ctl tenants update:', ...keys].join('\n')]
 }
 
 /** The span from the first table that differs to the last. */

@@ -46,7 +46,7 @@ test('messages are moved', async (context) => {
       channel.publish('amq.direct', 'new', Buffer.from(String(number)), { headers: { id: Buffer.of(1) }, priority: 3, userId: 'guest' })
     await channel.waitForConfirms()
     const outputs: string[] = []
-    for (const [line] of MANUAL.matchAll(/(?<=^robustmq ctl )(queues|moves list).*/gm)) outputs.push(await run(line))
+    for (const [line] of MANUAL.matchAll(/(?<=^robustmq ctl )(queues|message-moves list).*/gm)) outputs.push(await run(line))
     assert.deepEqual(outputs.slice(0, 2), ['100 of 100 moved\n', '1100 of 1100 moved\n'])
     assert.match(outputs.join(''), /orders +orders-2 +done +1,?100/)
     const messages = await takeAll(channel, 'orders-2')
@@ -121,7 +121,7 @@ test('messages are moved', async (context) => {
     const move = await start(api, 'long', { to: 'one' })
     await api.ask('DELETE', `/moves/${move.id}`)
     assert.deepEqual([(await untilEnded(api, move)).state, await takeNumbers(channel, 'long')], ['cancelled', range(1, 5)])
-    await assert.rejects(run(`moves show ${move.id.slice(0, -8)}00000000`), /there is no move/)
+    await assert.rejects(run(`message-moves show ${move.id.slice(0, -8)}00000000`), /there is no move/)
   })
 
   await context.test('back to the queues that discarded them', async () => {

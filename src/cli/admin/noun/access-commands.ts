@@ -77,7 +77,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'LOCALHOST-ONLY loopbackOnly flag',
     ),
   }),
-  riskyCommand('permissions set', 'PUT /amqp/permissions/{username}', 'Restrict a user to the queues and exchanges that match patterns', {
+  riskyCommand('permissions put', 'PUT /amqp/permissions/{username}', 'Restrict a user to the queues and exchanges that match patterns', {
     operands: [
       USER,
       operand('CONFIGURE', 'body.configure', "Regular expression for what it may declare and delete; '' for nothing"),
@@ -105,7 +105,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     options: PERMISSION_FILTERS,
     columns: columns('USERNAME username', 'VHOST vhost', 'EXCHANGE exchange', 'WRITE write', 'READ read'),
   }),
-  riskyCommand('topic-permissions set', 'PUT /amqp/topic-permissions/{username}/{exchange}', 'Limit the routing keys of a user', {
+  riskyCommand('topic-permissions put', 'PUT /amqp/topic-permissions/{username}/{exchange}', 'Limit the routing keys of a user', {
     operands: [
       USER,
       EXCHANGE,
@@ -120,7 +120,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     options: [VHOST],
     done: 'the topic permission of {username} on {exchange} is deleted',
   }),
-  command('rules list', 'GET /rules', 'List ACL rules in evaluation order; the first match decides', {
+  command('acl-rules list', 'GET /rules', 'List ACL rules in evaluation order; the first match decides', {
     columns: columns(
       'NAME name',
       'ORDER order number',
@@ -139,7 +139,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'EXACT-FILTERS exactFilters',
     ),
   }),
-  riskyCommand('rules set', 'PUT /rules/{name}', 'Set or change an ACL rule: rules set r1 deny publish "plant/#" --user ann', {
+  riskyCommand('acl-rules put', 'PUT /rules/{name}', 'Set or change an ACL rule: acl-rules put r1 deny publish "plant/#" --user ann', {
     operands: [
       operand('NAME', 'path.name', 'Name of the rule: letters, digits, ".", "_" and "-"'),
       operand('allow|deny', 'body.permission', 'Permission', ['allow', 'deny']),
@@ -164,7 +164,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     ],
     done: 'rule {name} is in effect',
   }),
-  riskyCommand('rules delete', 'DELETE /rules/{name}', 'Delete an ACL rule', {
+  riskyCommand('acl-rules delete', 'DELETE /rules/{name}', 'Delete an ACL rule', {
     operands: [operand('NAME', 'path.name', 'Name of the rule')],
     done: 'rule {name} is deleted',
   }),

@@ -171,7 +171,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
     ),
   }),
   command('policies show', 'GET /amqp/policies/{name}', 'Show a policy', { operands: [POLICY], options: [VHOST, OPERATOR] }),
-  riskyCommand('policies set', 'PUT /amqp/policies/{name}', "Create or replace a policy: policies set cap '^app\\.' max-length=1000", {
+  riskyCommand('policies put', 'PUT /amqp/policies/{name}', "Create or replace a policy: policies put cap '^app\\.' max-length=1000", {
     operands: [
       POLICY,
       operand('PATTERN', 'body.pattern', 'A regular expression for the names of queues and exchanges', 'pattern'),
@@ -200,7 +200,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
     ),
   }),
   command('vhosts show', 'GET /amqp/vhosts/{name}', 'Show a virtual host', { operands: [VHOST_NAME] }),
-  command('vhosts set', 'PUT /amqp/vhosts/{name}', 'Create a virtual host, or change the given properties', {
+  command('vhosts update', 'PUT /amqp/vhosts/{name}', 'Create a virtual host, or change the given properties', {
     operands: [VHOST_NAME],
     options: [
       option('description TEXT', 'body.description', 'A description'),

@@ -114,7 +114,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     shows: 'one',
     options: [option('node NUMBER', 'query.node', 'Only connections to this node', 'number')],
   }),
-  command('connections kick', 'DELETE /connections/{id}', 'Close a connection; the client may reconnect', {
+  command('connections disconnect', 'DELETE /connections/{id}', 'Close a connection; the client may reconnect', {
     operands: [operand('ID', 'path.id', 'As shown in the list')],
     done: 'the connection {id} is closed',
   }),
@@ -148,7 +148,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     options: [PAYLOAD],
     columns: MESSAGE_COLUMNS,
   }),
-  riskyCommand('sessions end', 'DELETE /sessions/{clientId}', 'Delete a session and its queued messages', {
+  riskyCommand('sessions delete', 'DELETE /sessions/{clientId}', 'Delete a session and its queued messages', {
     operands: [CLIENT],
     done: 'the session of {clientId} is ended',
   }),
@@ -191,7 +191,7 @@ export const SUBSCRIPTION_COMMANDS: readonly Command[] = [
       'NODE node number',
     ),
   }),
-  command('shared-groups list', 'GET /shared-groups', 'List shared subscriptions and their backlog', {
+  command('shared-subscriptions list', 'GET /shared-groups', 'List shared subscriptions and their backlog', {
     shows: 'pages',
     columns: columns(
       'GROUP group',

@@ -29,9 +29,9 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
   }),
   command('connectors show', 'GET /connectors/{name}', 'Show a connector', { operands: [NAME] }),
   riskyCommand(
-    'connectors set',
+    'connectors put',
     'PUT /connectors/{name}',
-    'Create or change a connector: connectors set hook type=http filter=plant/# url=https://example.org/in',
+    'Create or change a connector: connectors put hook type=http filter=plant/# url=https://example.org/in',
     { operands: [NAME, operand('KEY=VALUE...', 'body.settings', KEYS, 'table')] },
   ),
   command('connectors pause', 'POST /connectors/{name}/pause', 'Pause a connector; its backlog stays in the logs', { operands: [NAME] }),
@@ -40,7 +40,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     operands: [NAME],
     ...DEAD_LETTER_LIST,
   }),
-  command('connectors replay', 'POST /connectors/{name}/replay', 'Replay one dead letter, or all', {
+  command('connectors redrive', 'POST /connectors/{name}/replay', 'Replay one dead letter, or all', {
     operands: [NAME, DEAD_LETTER_ID],
   }),
   riskyCommand('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
@@ -81,7 +81,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     operands: [SITE],
     ...DEAD_LETTER_LIST,
   }),
-  command('links replay', 'POST /links/sites/{name}/replay', 'Send a site one of its dead letters again, or all', {
+  command('links redrive', 'POST /links/sites/{name}/replay', 'Send a site one of its dead letters again, or all', {
     operands: [SITE, DEAD_LETTER_ID],
   }),
   riskyCommand('links forget', 'DELETE /links/sites/{name}', 'Forget a site and its backlog', {

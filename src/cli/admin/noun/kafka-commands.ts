@@ -45,7 +45,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
       'SIZE bytes bytes',
     ),
   }),
-  command('kafka-topics produce', 'POST /kafka/topics/{name}/messages', 'Produce a record to a partition', {
+  command('kafka-topics publish', 'POST /kafka/topics/{name}/messages', 'Produce a record to a partition', {
     operands: [TOPIC, MESSAGE],
     options: [
       option('partition NUMBER', 'body.partition', 'Partition (default 0)', 'number'),
@@ -74,9 +74,9 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     },
   ),
   riskyCommand(
-    'kafka-topics set',
+    'kafka-topics update',
     'PATCH /kafka/topics/{name}',
-    'Change settings of a topic: kafka-topics set orders cleanup.policy=compact',
+    'Change settings of a topic: kafka-topics update orders cleanup.policy=compact',
     {
       operands: [TOPIC, operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table')],
     },
@@ -150,7 +150,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     options: [option('client-id TEXT', 'query.clientId', 'Only connections whose client id contains TEXT')],
     columns: columns('ID id', 'CLIENT clientId', 'USER username', 'ADDRESS address', 'LISTENER listener', 'CONNECTED connectedAt ago'),
   }),
-  command('kafka-connections kick', 'DELETE /kafka/connections/{id}', 'Close a Kafka connection; the client may reconnect', {
+  command('kafka-connections disconnect', 'DELETE /kafka/connections/{id}', 'Close a Kafka connection; the client may reconnect', {
     operands: [operand('ID', 'path.id', 'As the list shows it')],
     done: 'the connection {id} is closed',
   }),

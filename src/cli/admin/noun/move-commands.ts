@@ -22,7 +22,7 @@ export const MOVE_COMMANDS: readonly Command[] = [
     operands: [operand('GROUP', 'path.name', 'Name of the consumer group')],
     options: [COUNT],
   }),
-  command('moves list', 'GET /moves', 'List the running and recent moves of messages', {
+  command('message-moves list', 'GET /moves', 'List the running and recent moves of messages', {
     columns: columns(
       'ID id',
       'FROM from',
@@ -34,6 +34,6 @@ export const MOVE_COMMANDS: readonly Command[] = [
       'PROBLEM problem',
     ),
   }),
-  command('moves show', 'GET /moves/{id}', 'Show the progress of a move', { operands: [ID] }),
-  command('moves cancel', 'DELETE /moves/{id}', 'Cancel a move; what it has moved stays moved', { operands: [ID] }),
+  command('message-moves show', 'GET /moves/{id}', 'Show the progress of a move', { operands: [ID] }),
+  command('message-moves cancel', 'DELETE /moves/{id}', 'Cancel a move; what it has moved stays moved', { operands: [ID] }),
 ]

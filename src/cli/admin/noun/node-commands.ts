@@ -69,7 +69,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       preview: 'asks',
     },
   ),
-  riskyCommand('topic-settings set', 'PUT /topic-settings/{name}', 'Replace all keys: topic-settings set s filter=sensors/# max_age=1h', {
+  riskyCommand('topic-settings put', 'PUT /topic-settings/{name}', 'Replace all keys: topic-settings put s filter=sensors/# max_age=1h', {
     operands: [
       SETTINGS_NAME,
       operand(
@@ -89,7 +89,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     options: [FORCE],
     done: 'the settings {name} are removed',
   }),
-  command('logs list', 'GET /logs', 'List the logs of all nodes and any corrupt ranges', {
+  command('message-logs list', 'GET /logs', 'List the logs of all nodes and any corrupt ranges', {
     options: [NODE],
     columns: columns(
       'NODE node number',
@@ -106,9 +106,9 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       'GROUP group number',
     ),
   }),
-  riskyCommand('logs remove-damaged', 'DELETE /logs/{log}/damaged', 'Discard corrupt messages to unblock their consumers', {
+  riskyCommand('message-logs remove-damaged', 'DELETE /logs/{log}/damaged', 'Discard corrupt messages to unblock their consumers', {
     operands: [
-      operand('LOG', 'path.log', 'As `logs list` shows it', 'number'),
+      operand('LOG', 'path.log', 'As `message-logs list` shows it', 'number'),
       operand('FROM', 'query.from', 'First corrupt offset', 'number'),
       operand('TO', 'query.to', 'Offset after the last corrupt one', 'number'),
     ],
@@ -180,15 +180,15 @@ export const NODE_COMMANDS: readonly Command[] = [
     ],
     columns: [...columns('PARTITION partition number', 'CURRENT current flag'), ...REPLICA_COLUMNS],
   }),
-  command('groups list', 'GET /groups', 'List the Raft groups with their leaders, replicas and sizes', {
+  command('raft-groups list', 'GET /groups', 'List the Raft groups with their leaders, replicas and sizes', {
     shows: 'pages',
     options: [option('host NODE', 'query.host', 'Only groups with a replica on this node', 'number')],
     columns: REPLICA_COLUMNS,
   }),
-  command('groups show', 'GET /groups/{group}', 'Show the leader, replicas and size of a Raft group', {
+  command('raft-groups show', 'GET /groups/{group}', 'Show the leader, replicas and size of a Raft group', {
     operands: [operand('GROUP', 'path.group', 'Group id', 'number')],
   }),
-  command('groups moves', 'GET /replica-moves', 'List the replicas that are being moved; engine.move_rate limits their rate', {
+  command('replica-moves list', 'GET /replica-moves', 'List the replicas that are being moved; engine.move_rate limits their rate', {
     shows: 'pages',
     columns: columns(
       'GROUP group number',
@@ -230,8 +230,8 @@ export const NODE_COMMANDS: readonly Command[] = [
       'ALL_OUT/S total.messagesOut number',
     ),
   }),
-  command('node show', 'GET /node', 'Show one node: version, health, warnings, addresses, Raft groups', { options: [OTHER_NODE] }),
-  command('node stats', 'GET /stats', 'Count clients, sessions, messages and bytes of all nodes', {
+  command('nodes show', 'GET /node', 'Show one node: version, health, warnings, addresses, Raft groups', { options: [OTHER_NODE] }),
+  command('nodes stats', 'GET /stats', 'Count clients, sessions, messages and bytes of all nodes', {
     options: [NODE],
   }),
   command('alarms list', 'GET /alarms', 'List the active alarms of all nodes', {
@@ -249,7 +249,7 @@ export const NODE_COMMANDS: readonly Command[] = [
     options: [OTHER_NODE],
     columns: SETTING_COLUMNS,
   }),
-  command('config get', 'GET /config', 'Show one key, or those of a section', {
+  command('config show', 'GET /config', 'Show one key, or those of a section', {
     operands: [operand('KEY', 'query.key', 'mqtt.max_packet_size, or mqtt')],
     options: [OTHER_NODE],
     columns: SETTING_COLUMNS,
@@ -337,7 +337,7 @@ export const OPERATOR_COMMANDS: readonly Command[] = [
     done: 'access by {session} is revoked',
   }),
   command('me show', 'GET /me', 'Show who you are logged in as'),
-  command('me password', 'PUT /me/password', 'Change your own password', {
+  command('me set-password', 'PUT /me/password', 'Change your own password', {
     secrets: [
       { to: 'body.oldPassword', prompt: 'Old password', isNew: false },
       { to: 'body.newPassword', prompt: 'New password', isNew: true },

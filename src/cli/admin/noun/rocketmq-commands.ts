@@ -21,7 +21,7 @@ export const ROCKETMQ_COMMANDS: readonly Command[] = [
   command('rocketmq-groups show', 'GET /rocketmq/groups/{name}', "Show a group's settings, consumers and lag by topic", {
     operands: [GROUP],
   }),
-  command('rocketmq-groups set', 'PATCH /rocketmq/groups/{name}', 'Create a group or change its settings', {
+  command('rocketmq-groups update', 'PATCH /rocketmq/groups/{name}', 'Create a group or change its settings', {
     operands: [GROUP],
     options: [
       option('attempts-max COUNT', 'body.attemptsMax', 'Deliveries of a message before it becomes a dead letter', 'number'),

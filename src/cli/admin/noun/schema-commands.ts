@@ -19,13 +19,18 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
     operands: [NAME],
     columns: columns('VERSION version number', 'ID id number', 'TYPE type', 'CREATED createdAt time', 'SCHEMA schema'),
   }),
-  command('schemas add', 'POST /schemas/{name}', 'Create a schema, or add a version of it: schemas add reading json reading.json', {
-    operands: [
-      NAME,
-      operand('TYPE', 'body.type', 'json, avro or protobuf', ['json', 'avro', 'protobuf']),
-      operand('FILE', 'body.schema', 'File with the schema', 'file'),
-    ],
-  }),
+  command(
+    'schemas register',
+    'POST /schemas/{name}',
+    'Create a schema, or add a version of it: schemas register reading json reading.json',
+    {
+      operands: [
+        NAME,
+        operand('TYPE', 'body.type', 'json, avro or protobuf', ['json', 'avro', 'protobuf']),
+        operand('FILE', 'body.schema', 'File with the schema', 'file'),
+      ],
+    },
+  ),
   command('schemas check', 'POST /schemas/{name}/check', 'Validate a payload against a schema without publishing it', {
     operands: [NAME, operand('PAYLOAD', 'body.payload', 'The payload')],
     options: [
@@ -37,7 +42,7 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
       ]),
     ],
   }),
-  command('schemas compatibility', 'PUT /schemas/{name}/compatibility', 'Set the compatibility rule for new versions of a schema', {
+  command('schemas set-compatibility', 'PUT /schemas/{name}/compatibility', 'Set the compatibility rule for new versions of a schema', {
     operands: [
       NAME,
       operand(

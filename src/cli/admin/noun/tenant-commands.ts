@@ -17,7 +17,7 @@ export const TENANT_COMMANDS: readonly Command[] = [
     shows: 'usage',
     columns: USAGE_COLUMNS,
   }),
-  riskyCommand('tenants set', 'PATCH /tenants/{name}', 'Create a tenant or change its settings: tenants set acme connections=5000', {
+  riskyCommand('tenants update', 'PATCH /tenants/{name}', 'Create a tenant or change its settings: tenants update acme connections=5000', {
     operands: [
       NAME,
       {
@@ -26,7 +26,7 @@ export const TENANT_COMMANDS: readonly Command[] = [
       },
     ],
   }),
-  riskyCommand('tenants replace', 'PUT /tenants/{name}', 'Create a tenant or replace all its settings', {
+  riskyCommand('tenants put', 'PUT /tenants/{name}', 'Create a tenant or replace all its settings', {
     operands: [NAME, { ...operand('KEY=VALUE...', 'body.settings', 'Keys of a [[tenant]] table', 'changes'), isOptional: true }],
   }),
   command('tenants suspend', 'PUT /tenants/{name}/suspend', "Disconnect a tenant's clients and pause its connectors; its data is kept", {

@@ -163,7 +163,7 @@ function checkAbsence(name: string, facts: readonly Facts[]): Finding {
     const [text, missingGrant] = [`The client may not read the queue '${name}'`, facts[0]?.missingGrant]
     if (missingGrant === undefined) return cause('denied', `${text}.`, 'Allow it to subscribe to the queue with an ACL rule.')
     const reason = `its user's RabbitMQ permissions do not grant it, because ${missingGrant}`
-    return cause('denied', `${text}: ${reason}.`, 'Change them with robustmq ctl permissions set.')
+    return cause('denied', `${text}: ${reason}.`, 'Change them with robustmq ctl permissions put.')
   }
   if (facts.every(({ isLocked }) => isLocked)) return cause('exclusive-queue', `The queue '${name}' is exclusive to another connection.`)
   const others = quoted(facts.flatMap(({ queues }) => queues))

@@ -13,7 +13,7 @@ const places = {
 
 it('the sink examples are valid, and show how a message is transformed', async () => {
   const page = readFileSync('docs/data/sinks.md', 'utf8').replaceAll('\\\n', '')
-  const examples = [...page.matchAll(/^robustmq ctl connectors set (\w+) (.*)$/gm)].map(
+  const examples = [...page.matchAll(/^robustmq ctl connectors put (\w+) (.*)$/gm)].map(
     ([, name = '', words = '']): [string, ConnectorTable] => [
       name,
       Object.fromEntries(
