@@ -178,8 +178,8 @@ export function composeAdmin(
     commandLineOf,
     hasIngest: ingest !== undefined,
   }
-  const served = [...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes, auditRoute(audit, clock, tenants)]
-  const app = adminAppOf(config, view, served, { ...apis, openTenant }, logins, apiOptions)
+  const served = [...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
+  const app = adminAppOf(config, view, [...served, auditRoute(audit, clock, tenants, served)], { ...apis, openTenant }, logins, apiOptions)
   const forwarding = {
     destinationOf: destinationOf.bind(undefined, roles),
     forwardedAuthorization: access.forwardedAuthorization.bind(access),

@@ -8,6 +8,7 @@ import { AUDIT_APIS } from '#contract/client/audit'
 import type { TenantDirectory } from '#contract/client/tenant-directory'
 import { type ApiRoute, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
 import { tenantOfRequest } from '../admin/tenant-selector.ts'
+import { actionSummaries } from './action-summary.ts'
 import type { AuditLog } from './audit-log.ts'
 import { AUDIT_ENTRY, type AuditEntry } from './entry.ts'
 
@@ -28,14 +29,20 @@ const QUERY = z.object({
   actor: text('Only this operator or user; "key NAME" for an API key.'),
   api: z.enum(AUDIT_APIS).optional().describe('Only requests to this API.'),
   action: text('Only actions that contain this text, in any case.'),
+  summary: text('Only summaries that contain this text, in any case.'),
   target: text('Only targets that contain this text.'),
   outcome: text('Only this outcome, such as "done", "unknown" or "not-permitted".'),
+})
+
+const SHOWN_ENTRY = AUDIT_ENTRY.extend({ summary: z.string().describe('The action in words, which may change between releases.') }).meta({
+  id: 'AuditEntry',
 })
 
 export const auditRoute = (
   log: Pick<AuditLog, 'find'>,
   clock: Pick<Clock, 'realtime'>,
   tenants: Pick<TenantDirectory, 'named'>,
+  routes: readonly ApiRoute[] = [],
 ): ApiRoute =>
   route(
     {
@@ -46,7 +53,7 @@ export const auditRoute = (
       role: 'admin',
       tenancy: 'aware',
       query: QUERY,
-      reply: pageOf(AUDIT_ENTRY),
+      reply: pageOf(SHOWN_ENTRY),
     },
     async ({ query: given, caller }) => {
       const query = caller.tenant === undefined ? given : { ...given, tenant: tenantOfRequest(caller, given.tenant) }
@@ -55,14 +62,17 @@ export const auditRoute = (
       // A deleted tenant may have had the same name.
       const ownId = caller.tenant === undefined ? undefined : tenants.named(caller.tenant)?.id
       const isVisible = ({ tenantId }: AuditEntry): boolean => caller.tenant === undefined || (ownId !== undefined && tenantId === ownId)
+      const summaryOf = actionSummaries(routes)
+      const words = query.summary?.toLowerCase()
       const { entries, next } = await log.find({
         fromMs,
         toMs,
         after,
         limit,
-        matches: (entry) => isVisible(entry) && matches(entry, query),
+        matches: (entry) =>
+          isVisible(entry) && matches(entry, query) && (words === undefined || summaryOf(entry).toLowerCase().includes(words)),
       })
-      return { data: [...entries], meta: next === undefined ? {} : { next } }
+      return { data: entries.map((entry) => ({ ...entry, summary: summaryOf(entry) })), meta: next === undefined ? {} : { next } }
     },
   )
 

@@ -17,26 +17,24 @@ import { AUDIT_APIS, OUTCOME } from '#contract/client/audit'
 import { JSON_VALUE, TIME } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 
-export const AUDIT_ENTRY = z
-  .object({
-    id: z.string().describe('Unique, and ordered by time.'),
-    time: TIME,
-    tenant: z.string(),
-    tenantId: z.number().int().optional().describe('Tells a tenant from a deleted one of the same name. Absent for `default`.'),
-    actor: z.string().describe('An operator, "key NAME" or a user. Empty if the caller is anonymous or was not authenticated.'),
-    login: z.string().describe('password, api-key, sso, local, client, cluster or none.'),
-    address: z.string(),
-    node: z.number().int().describe('The node that served the request.'),
-    api: z.string().describe(`${AUDIT_APIS.join(', ')}.`),
-    action: z.string().describe('The route or request: "PUT /users/{username}", "CreateTopics".'),
-    target: z.string(),
-    parameters: JSON_VALUE.optional().describe('The query of the request.'),
-    before: JSON_VALUE.optional().describe('The previous settings, without secrets.'),
-    after: JSON_VALUE.optional().describe('The requested settings, without secrets.'),
-    outcome: z.string().describe('"done", "partial", the name of an error, or "unknown" if the change is running or was interrupted.'),
-    count: z.number().int().optional().describe('The entry stands for this many logins, reads or refusals within a minute.'),
-  })
-  .meta({ id: 'AuditEntry' })
+export const AUDIT_ENTRY = z.object({
+  id: z.string().describe('Unique, and ordered by time.'),
+  time: TIME,
+  tenant: z.string(),
+  tenantId: z.number().int().optional().describe('Tells a tenant from a deleted one of the same name. Absent for `default`.'),
+  actor: z.string().describe('An operator, "key NAME" or a user. Empty if the caller is anonymous or was not authenticated.'),
+  login: z.string().describe('password, api-key, sso, local, client, cluster or none.'),
+  address: z.string(),
+  node: z.number().int().describe('The node that served the request.'),
+  api: z.string().describe(`${AUDIT_APIS.join(', ')}.`),
+  action: z.string().describe('The route or request: "PUT /users/{username}", "CreateTopics".'),
+  target: z.string(),
+  parameters: JSON_VALUE.optional().describe('The query of the request.'),
+  before: JSON_VALUE.optional().describe('The previous settings, without secrets.'),
+  after: JSON_VALUE.optional().describe('The requested settings, without secrets.'),
+  outcome: z.string().describe('"done", "partial", the name of an error, or "unknown" if the change is running or was interrupted.'),
+  count: z.number().int().optional().describe('The entry stands for this many logins, reads or refusals within a minute.'),
+})
 
 export type AuditEntry = Readonly<z.output<typeof AUDIT_ENTRY>>
 
