@@ -7,6 +7,7 @@ import type { Destination } from '#server'
 const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'amqp',
   'anonymous-access',
+  'backlogs',
   'bans',
   'changes',
   'clients',

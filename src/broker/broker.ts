@@ -162,6 +162,8 @@ export class Broker implements Component {
       memoryBudget.stop()
     } else this.#ownNode.stop()
     this.#operation.stop()
+    this.shared.observers.sharedBacklogs.stop()
+    this.shared.observers.backlogs.stop()
     this.node.security.watchers.delete(this.#managedSecurity.scheduleApply)
     this.#managedSecurity.stop()
     deadlines.stop()

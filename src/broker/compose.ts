@@ -22,6 +22,7 @@ import type { ShareClient } from '#contract/client/share-client'
 import { TENANT } from '#contract/record/session'
 import { composeMessaging, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
 import type { FullDisk } from './alarm/full-disk.ts'
+import { Backlogs, SeriesBudget } from './backlog/backlogs.ts'
 import { ClientScopes } from './client/client-scopes.ts'
 import { ConnectionRegistry } from './connection/connection-registry.ts'
 import type { ClusterDeps } from './membership.ts'
@@ -44,6 +45,7 @@ import { TenantClaims } from './security/tenant-claims.ts'
 import { AllClients } from './service/all-clients.ts'
 import { AllTraffic } from './service/all-traffic.ts'
 import { type ExtraStats, Operation } from './service/operation.ts'
+import { SharedBacklogs } from './service/shared-backlogs.ts'
 import type { MessageSpans } from './telemetry/message-spans.ts'
 import type { BrokerTenancy } from './tenant/tenancy.ts'
 import { PacketTraces } from './trace/packet-traces.ts'
@@ -121,6 +123,8 @@ export interface Observers extends Pick<Operation, 'events' | 'slowSubscriptions
   readonly refusals: RefusalLog
   readonly metrics: BrokerMetrics
   readonly allTraffic: AllTraffic
+  readonly backlogs: Backlogs
+  readonly sharedBacklogs: SharedBacklogs
   readonly traces: PacketTraces
   /** Undefined while messages are not traced. */
   readonly spans: MessageSpans | undefined
@@ -183,6 +187,7 @@ export function composeShared(
     mayPublishDelayed: (message) => deferredPermissions.mayPublish('delayed', message),
     submitDelayed: (message, owner, tag) => scopes.deferred.submit(message, owner, tag),
     guardOf: guards.guardOf,
+    onShareOpened: () => depths.sharedBacklogs.wake(),
     flush: () => network.flushQueue.flush(),
   })
   const { router, publisher, retainedQuota, table, shares } = messaging
@@ -196,13 +201,24 @@ export function composeShared(
   const network = composeNetwork(deps, state, messaging)
   const spans = node.telemetry?.spans
   const [allTraffic, traces] = [new AllTraffic(nodes, publisher.traffic), new PacketTraces(clock)]
-  const observers = { refusals, metrics, events, slowSubscriptions, systemTopics, systemValues, spans, allTraffic, traces }
+  const depths = composeBacklogs(deps, node, messaging)
+  const observers = { refusals, metrics, events, slowSubscriptions, systemTopics, systemValues, spans, allTraffic, traces, ...depths }
   const rules = { security, deferredPermissions, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
   const reporting = { logger, audit, refusals, spans, history: events.history, limits: metrics.limits, traffic: metrics.traffic }
   const scopes = new ClientScopes({ clock, router, publisher, quota, deadlines: network.deadlines, ...rules, ...reporting }, config)
   const moves = new Moves(ports, nodes)
   const shared = { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves, quota }
   return { shared, operation, schemas, guards }
+}
+
+function composeBacklogs(
+  { ports: { clock }, nodes }: BrokerDeps,
+  node: NodeResources,
+  { store, shares }: Messaging,
+): Pick<Observers, 'backlogs' | 'sharedBacklogs'> {
+  const budget = node.singleton(SeriesBudget, () => new SeriesBudget())
+  const backlogs = new Backlogs(clock, nodes, budget)
+  return { backlogs, sharedBacklogs: new SharedBacklogs(clock, store, () => shares.page(undefined, shares.size), backlogs) }
 }
 
 const claimsOf = (tenancy: BrokerTenancy, config: () => Config): TenantClaims =>

@@ -9,6 +9,7 @@ import type { Channel, ChannelHandler } from '#base/port/network'
 import type { ChangeHolder } from '#contract/change/held-change'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { Locator } from '#contract/client/cluster/replica-directory'
+import type { WithRecords } from '#contract/client/message-client'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { PackedFormat } from '#contract/client/partition-client'
@@ -79,6 +80,8 @@ export interface Protocol {
   readonly readers?: ReaderSource
   /** Decodes the batches that the protocol stores in its own wire format. */
   readonly recordFormat?: PackedFormat
+  /** Shows operators the fields that `recordFormat` leaves out. */
+  readonly withRecords?: WithRecords
   /** Lets source connectors consume another AMQP server and store into the local queues. */
   readonly amqpGateway?: AmqpGateway
   /** Pauses the protocol's transactions, which span logs, for a backup. */

@@ -66,6 +66,7 @@ export interface MessagingHost {
   readonly mayPublishDelayed: DelayedPermission
   readonly submitDelayed: SubmitMessage
   readonly guardOf: GuardOf
+  readonly onShareOpened?: () => void
   readonly quota?: QuotaGuard | undefined
   /** Flushes buffered output to subscribers. */
   flush(): void
@@ -97,7 +98,7 @@ export function composeMessaging(
   const delayed = new DelayedMessages(meta, host.submitDelayed, sequences, ports, logger, mqtt, mayPublishDelayed, host.quota)
   const durableLogs = durableLogsOf(store)
   const saver = new CursorSaver(meta, clock, logger)
-  const services = { clock, logger, metrics, events, saver, durableLogs }
+  const services = { clock, logger, metrics, events, saver, durableLogs, onOpened: host.onShareOpened }
   const { shareDeps } = host
   const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, host.retentionMs, shareDeps !== undefined)
   return {

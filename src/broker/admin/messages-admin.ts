@@ -9,7 +9,7 @@ import type { Clock } from '#base/port/clock'
 import { outlineJson } from '#base/text/json-outline'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
-import type { MessageClient, MessageExcerpt, MessageProperties, NewMessage, ReadStart } from '#contract/client/message-client'
+import type { MessageClient, MessageExcerpt, MessageProperties, NewMessage, ReadStart, WithRecords } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
 import { DEPTH_MAX, readJson } from '#contract/http/json-body'
 import { decodePayload, isBase64, PAYLOAD_INPUT } from '#contract/http/payload-input'
@@ -27,6 +27,7 @@ import {
 } from '#contract/http/route'
 import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
+import { KAFKA_RECORD, shownRecord } from './record-admin.ts'
 import {
   AFTER,
   accepted,
@@ -87,13 +88,19 @@ export const MESSAGE = z
     ...PAYLOAD,
     properties: PROPERTIES.optional(),
     propertiesTruncated: z.boolean().optional().describe('Only the first 128 KiB of the properties are shown.'),
+    kafka: KAFKA_RECORD.optional(),
   })
   .meta({ id: 'Message' })
 
-export const messageRoutes = (messages: MessageClient, searches: SearchClient, clock: Clock): readonly ApiRoute[] => [
+export const messageRoutes = (
+  messages: MessageClient,
+  searches: SearchClient,
+  clock: Clock,
+  withRecords: WithRecords = async (page) => page,
+): readonly ApiRoute[] => [
   publishRoute(messages, clock),
   bulkPublishRoute(messages, clock),
-  readRoute(messages, searches, clock),
+  readRoute(messages, searches, clock, withRecords),
 ]
 
 const IGNORED = 'Ignored, so that a message can be published as it was read.'
@@ -116,6 +123,7 @@ const NEW_MESSAGE = z
     partition: z.number().int().optional().describe(IGNORED),
     offset: z.number().int().optional().describe(IGNORED),
     id: z.string().optional().describe(IGNORED),
+    kafka: z.looseObject({}).optional().describe(IGNORED),
   })
   .meta({ examples: [{ topic: 'plant/line1', payload: 'hello', qos: 1 }] })
 
@@ -251,7 +259,7 @@ const READ_QUERY = z.object({
 type ReadQuery = z.output<typeof READ_QUERY>
 
 /** With `to`, `where`, `decode` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page (D-940). */
-function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock): ApiRoute {
+function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock, withRecords: WithRecords): ApiRoute {
   const share = new LoopShare(clock)
   return tenantRoute(
     {
@@ -272,7 +280,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
       if (to === undefined && where === undefined && decode === undefined && order === undefined) {
         const place: ReadStart = after === undefined ? start : { kind: 'after', cursor: after }
         const page = await withField('query.after', () => messages.read(topic, place, limit, SHOWN_BYTES_MAX))
-        return { data: await showAll(page.messages, payload, share), meta: { next: page.next } }
+        return { data: await showAll(await withRecords(page.messages), payload, share), meta: { next: page.next } }
       }
       const range = rangeOf(start, query, nowMs)
       const found = accepted(
@@ -288,7 +296,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
           isAbandoned,
         }),
       )
-      return { data: await showAll(found.messages, payload, share), meta: coverageOf(found) }
+      return { data: await showAll(await withRecords(found.messages), payload, share), meta: coverageOf(found) }
     },
   )
 }
@@ -336,6 +344,7 @@ function shownOf(message: MessageExcerpt, form: PayloadForm) {
     ...payloadIn(form, payload, payloadBytes),
     ...shownProperties(properties),
     ...(propertiesTruncated && { propertiesTruncated }),
+    ...(message.kafka && { kafka: shownRecord(message.kafka) }),
   }
 }
 

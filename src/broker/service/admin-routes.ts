@@ -23,6 +23,7 @@ import { topicMetricsRoute } from '../admin/topic-metrics-admin.ts'
 import { topicTreeRoute } from '../admin/topic-tree-admin.ts'
 import { traceRoute } from '../admin/trace-admin.ts'
 import { anonymousRoutes, ruleRoutes, userRoutes } from '../admin/users-admin.ts'
+import { backlogHistoryRoute, largestBacklogsRoute } from '../backlog/backlogs-admin.ts'
 import type { SchemaServices } from '../compose.ts'
 import type { ConnectionDirectory } from '../connection/connection-directory.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
@@ -59,7 +60,7 @@ export function brokerRoutes(
   const names = protocols.map(({ name }) => name)
   const { inspectors } = connections
   const { publisher, store, delayed, shares } = shared.messaging
-  const { systemValues, metrics, allTraffic, events } = shared.observers
+  const { systemValues, metrics, allTraffic, events, backlogs } = shared.observers
   const { allClients } = shared.network
   const messages = new OperatorMessages(shared.scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const readers = [sharedReaders(nodes, shares), ...protocols.flatMap(({ readers }) => readers ?? [])]
@@ -72,10 +73,11 @@ export function brokerRoutes(
     () => statsRoutes(stats),
     () => connectionRoutes(connections, [...names, LINK_PROTOCOL]),
     () => sharedGroupRoute(sharedGroups),
+    () => [largestBacklogsRoute(backlogs), backlogHistoryRoute(backlogs, clock)],
     () => topicMetricsRoute(allTraffic),
     () => topicTreeRoute(tree),
     eventsRoute(nodes, events, clock),
-    () => messageRoutes(messages, searches, clock),
+    () => messageRoutes(messages, searches, clock, protocols.find(({ withRecords }) => withRecords)?.withRecords),
     () => messageStatusRoute(store, clock, () => [...readers, ...otherReaders]),
     () => seriesRoute(searches, clock),
     () => retainedRoutes(meta, messages, clock),

@@ -42,7 +42,24 @@ export interface StoredMessage {
 /** A stored message whose `payload` may be truncated. */
 export interface MessageExcerpt extends StoredMessage {
   readonly payloadBytes: number
+  readonly kafka?: KafkaRecord | undefined
 }
+
+/** What a Kafka consumer gets besides the value. */
+export interface KafkaRecord {
+  readonly partition: number
+  readonly offset: number
+  /** Negative for none. */
+  readonly timeMs: number
+  readonly key: Buffer | undefined
+  readonly headers: readonly (readonly [name: string, value: Buffer | undefined])[]
+  readonly isTombstone: boolean
+  /** The key or the headers are incomplete. */
+  readonly isTruncated: boolean
+}
+
+/** Adds `kafka` to the messages that Kafka producers wrote. */
+export type WithRecords = (messages: readonly MessageExcerpt[]) => Promise<readonly MessageExcerpt[]>
 
 /** A page of large messages ends at about this size, before its limit on entries. */
 export const PAGE_BYTES_MAX = 16 * 1024 * 1024

@@ -46,6 +46,8 @@ export interface OpenedRecord {
 /** The services of the groups, plus the registry's own metrics. */
 export interface RegistryServices extends Omit<ShareServices, 'connectedMembers'> {
   readonly metrics: ShareMetrics
+  /** Called when this broker begins to dispatch a group. */
+  readonly onOpened?: (() => void) | undefined
 }
 
 interface Entry {
@@ -75,7 +77,7 @@ const takenOver = ({ shared }: ShareGroup): PlatformError =>
 export class ShareGroups implements ShareRegistry {
   readonly #store: ShareClient & Pick<ShardStore, 'logs'>
   readonly #meta: ShareMeta
-  readonly #services: ShareServices & Pick<RegistryServices, 'metrics'>
+  readonly #services: ShareServices & Pick<RegistryServices, 'metrics' | 'onOpened'>
   readonly #random: Random
   readonly #settings: () => ShareSettings
   /** An empty group may be deleted after this time, when its backlog has expired. */
@@ -327,6 +329,7 @@ export class ShareGroups implements ShareRegistry {
     }
     this.#byName.set(shared.name, entry)
     this.#byNumber.set(group.number, entry)
+    this.#services.onOpened?.()
     return entry
   }
 

@@ -29,6 +29,7 @@ import { ProduceService } from './produce/produce-service.ts'
 import { ClientQuotas } from './quota/client-quotas.ts'
 import { quotaServices } from './quota/quota-services.ts'
 import { KafkaFormat } from './record/kafka-format.ts'
+import { recordLookup } from './record/record-details.ts'
 import { resourceKindsOf } from './security/acl-permissions.ts'
 import { aclServices } from './security/acl-services.ts'
 import { withAudit } from './security/audited-services.ts'
@@ -127,6 +128,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
       groups.deps === undefined ? { readers: [], next: undefined } : await groupReaders(groups.deps, shares, ...query),
     ),
     recordFormat: new KafkaFormat(context.ports, engine),
+    withRecords: recordLookup(ports, engine),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),
     reportRetentionHolds: viewHolds(nodes, shared.messaging.views),

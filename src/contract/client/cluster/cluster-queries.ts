@@ -10,6 +10,7 @@ export const QUERY_SERVICES = Object.freeze([
   'routes',
   'stats',
   'history',
+  'backlogs',
   'logs',
   'clients',
   'connections',

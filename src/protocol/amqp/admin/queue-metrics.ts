@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gauges of the queues whose logs this node leads, so a sum over all nodes counts each queue once. They are measured in rounds, and a
-// scrape only copies numbers. The rounds also feed `QueueRates`.
+// scrape only copies numbers. The rounds also feed `QueueRates` and `Backlogs`.
 import { PeriodicTask } from '#base/async/periodic-task'
 import { Heap } from '#base/collection/heap'
 import type { Component } from '#base/component'
@@ -68,12 +68,15 @@ export class QueueMetrics implements Component {
   async #measure(): Promise<void> {
     if (++this.#roundsSinceMeasured * QUEUES_PER_ROUND < this.#sums.queues) return
     this.#roundsSinceMeasured = 0
-    const { share, engine } = this.#deps
+    const { share, engine, shared, topology } = this.#deps
     const sums = zeroSums()
     const deepest = new Heap(isShallower)
     const rates = this.#rates.startRound()
+    const backlogs = shared.observers.backlogs.startRound('queue')
     await share.each(engine.queues.led(PROTOCOL_NAME), (sample) => {
-      rates.add(sample)
+      const flow = rates.add(sample)
+      const queue = topology.catalog.queueById(sample.uid)
+      if (queue !== undefined) backlogs.add({ name: queue.name, vhost: queue.vhost, messages: depthOf(sample), rates: flow })
       sums.queues++
       for (const [field] of GAUGES) sums[field] += sample[field]
       const threshold = deepest.size === LABELLED_QUEUES_MAX ? deepest.peek() : undefined
@@ -82,6 +85,7 @@ export class QueueMetrics implements Component {
       deepest.push(sample)
     })
     rates.end()
+    backlogs.end()
     this.#sums = sums
     this.#deepest = []
     for (let sample = deepest.pop(); sample !== undefined; sample = deepest.pop()) this.#deepest.push(sample)

@@ -49,8 +49,8 @@ export class QueueRates {
     })
   }
 
-  /** Starts a round, to which the caller adds every queue that this node leads. */
-  startRound(): { add(sample: QueueId & Flow): void; end(): void } {
+  /** Starts a round, to which the caller adds every queue that this node leads. `add` returns its rates, if they are known. */
+  startRound(): { add(sample: QueueId & Flow): Flow | undefined; end(): void } {
     const previous = this.#previous
     const round: Round = { startMs: this.#clock.monotonic(), logs: new Set(), totals: new Map() }
     const seconds = (round.startMs - (previous?.startMs ?? 0)) / 1000
@@ -58,11 +58,12 @@ export class QueueRates {
     return {
       add: ({ log, uid, enqueued, delivered, accepted }) => {
         round.logs.add(log)
-        if (enqueued === 0) return
+        if (enqueued === 0) return IDLE
         const before = previous?.totals.get(uid) ?? IDLE
         const isIdle = enqueued === before.enqueued && delivered === before.delivered && accepted === before.accepted
         round.totals.set(uid, isIdle ? before : { enqueued, delivered, accepted })
-        if (isIdle || previous?.logs.has(log) !== true) return
+        if (previous?.logs.has(log) !== true) return undefined
+        if (isIdle) return IDLE
         // A deposed leader may have counted what was never committed.
         const rateOf = (now: number, then: number): number => Math.max(0, now - then) / seconds
         rates.set(uid, {
@@ -70,6 +71,7 @@ export class QueueRates {
           delivered: rateOf(delivered, before.delivered),
           accepted: rateOf(accepted, before.accepted),
         })
+        return rates.get(uid)
       },
       end: () => {
         this.#previous = round

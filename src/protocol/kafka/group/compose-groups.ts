@@ -47,9 +47,10 @@ export function composeGroups(
     lookups.shares,
   )
   const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
+  const calculator = () => new LagCalculator(topics, lookups.ends, lookups.shares)
   return {
     deps,
-    components: [coordinator, new GroupMetrics(ports, coordinator, () => new LagCalculator(topics, lookups.ends, lookups.shares))],
+    components: [coordinator, new GroupMetrics(ports, coordinator, calculator, context.shared.observers.backlogs)],
     services: groupServices(deps),
     directory: new ClusterGroups(nodes, new LocalGroups(deps, lookups)),
   }

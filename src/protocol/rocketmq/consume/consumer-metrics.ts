@@ -56,14 +56,25 @@ export class ConsumerMetrics implements Component {
   async #measure(): Promise<void> {
     const { store, progress } = this.#groups
     const lags: LabelledValue[] = []
+    const totals = new Map<string, { messages: number; isEstimate: boolean }>()
     for (const { group, topic } of store.subscriptions()) {
       await this.#share.enter()
       if (!this.#rounds.isRunning) return
       if (resolveTopic(this.#context, topic.name).filter !== topic.filter) continue
+      const total = totals.get(group) ?? { messages: 0, isEstimate: false }
       let value = 0
-      for (const subscription of store.withRetries({ group, topic })) value += (await progress.lagOf(subscription)).lag
+      for (const subscription of store.withRetries({ group, topic })) {
+        const { lag, isLagEstimated } = await progress.lagOf(subscription)
+        value += lag
+        total.isEstimate ||= isLagEstimated
+      }
+      total.messages += value
+      totals.set(group, total)
       lags.push({ labels: { group, topic: topic.name }, value })
     }
+    const backlogs = this.#context.shared.observers.backlogs.startRound('rocketmq-group')
+    for (const [name, total] of totals) backlogs.add({ name, ...total })
+    backlogs.end()
     this.#lags = lags.sort((one, other) => other.value - one.value).slice(0, LAG_SERIES_MAX)
   }
 }

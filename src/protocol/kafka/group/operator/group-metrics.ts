@@ -7,8 +7,9 @@ import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import type { Backlogs } from '#broker'
 import type { Coordinator } from '../coordinator.ts'
-import type { LagCalculator } from './lag.ts'
+import { type LagCalculator, sumOf } from './lag.ts'
 
 const PAUSE_MS = 5_000
 /** Clients choose the names of groups, so the series are bounded: those with the most lag are shown. */
@@ -18,12 +19,19 @@ export class GroupMetrics implements Component {
   readonly name = 'kafka group metrics'
   readonly #coordinator: Coordinator
   readonly #newCalculator: () => LagCalculator
+  readonly #backlogs: Pick<Backlogs, 'startRound'>
   readonly #share: LoopShare
   readonly #rounds: PeriodicTask
   #lags: readonly LabelledValue[] = []
   #lagSum = 0
 
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, coordinator: Coordinator, calculator: () => LagCalculator) {
+  constructor(
+    { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
+    coordinator: Coordinator,
+    calculator: () => LagCalculator,
+    backlogs: Pick<Backlogs, 'startRound'>,
+  ) {
+    this.#backlogs = backlogs
     this.#coordinator = coordinator
     this.#newCalculator = calculator
     this.#share = new LoopShare(clock)
@@ -54,15 +62,20 @@ export class GroupMetrics implements Component {
   async #measure(): Promise<void> {
     const calculator = this.#newCalculator()
     const lags: LabelledValue[] = []
+    const backlogs = this.#backlogs.startRound('kafka-group')
     try {
       for (const group of this.#coordinator.groups.values()) {
         await this.#share.enter()
-        for (const [topic, { lag: value }] of await calculator.lagByTopic(group)) lags.push({ labels: { group: group.id, topic }, value })
+        const byTopic = await calculator.lagByTopic(group)
+        const { lag, isLagEstimated } = sumOf([...byTopic.values()])
+        backlogs.add({ name: group.id, messages: lag, isEstimate: isLagEstimated })
+        for (const [topic, { lag: value }] of byTopic) lags.push({ labels: { group: group.id, topic }, value })
       }
     } catch (error) {
       if (!isPlatformError(error)) throw error
       return
     }
+    backlogs.end()
     this.#lagSum = lags.reduce((sum, { value }) => sum + value, 0)
     this.#lags = lags.sort((one, other) => other.value - one.value).slice(0, LAG_SERIES_MAX)
   }

@@ -514,10 +514,12 @@ describe('an operator', () => {
   it('finds the lag of a group in the metrics, until the group is gone', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
+    const backlogs: string[] = []
     await new GroupMetrics(
       { clock: world.clock, metrics: one.metrics },
       one.side.coordinator,
       () => new LagCalculator(world.topics, ends, NO_SHARES),
+      { startRound: () => ({ add: ({ name, messages }) => backlogs.push(`${name} ${messages}`), end: () => backlogs.push('end') }) },
     ).start()
     const lag = (): number => one.metrics.value('robustmq_kafka_group_lag', { group: 'g', topic: 't' })
     await commit(one, 3)
@@ -526,5 +528,6 @@ describe('an operator', () => {
     await one.call(DELETE_GROUPS, { groupIds: ['g'] })
     await world.pass(5000)
     assert.equal(lag(), 0)
+    assert.deepEqual(backlogs, ['g 90', 'end', 'end'])
   })
 })
