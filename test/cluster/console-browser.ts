@@ -63,3 +63,12 @@ export async function acceptEffects(page: Page, effect: string | RegExp): Promis
   await dialog.getByText(effect).first().waitFor()
   await dialog.getByRole('button', { name: 'Apply' }).click()
 }
+
+/** Follows a link of the menu, after expanding its group. */
+export async function openSection(page: Page, name: string): Promise<void> {
+  const link = page.getByRole('navigation', { name: 'Sections' }).getByRole('link', { name, exact: true, includeHidden: true })
+  await link.waitFor({ state: 'attached' })
+  if (!(await link.isVisible())) await link.locator('xpath=../summary').click()
+  await link.click()
+  await link.and(page.locator('[aria-current]')).waitFor({ state: 'attached' })
+}

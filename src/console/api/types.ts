@@ -55,8 +55,11 @@ export type BrokerEvent = AdminApiSchemas['Event']
 export type TracedPacket = AdminApiSchemas['TracedPacket']
 export type Finding = AdminApiSchemas['Finding']
 export type Diagnosis = AdminApiResponses['GET /diagnosis']
+export type Backlog = AdminApiSchemas['Backlog']
+export type BacklogHistory = AdminApiResponses['GET /backlogs/history']
 
 // Messages
+export type KafkaRecord = AdminApiSchemas['KafkaRecord']
 export type MessageReader = AdminApiSchemas['MessageReader']
 export type Message = AdminApiSchemas['Message']
 export type RetainedMessage = AdminApiSchemas['RetainedMessage']

@@ -25,7 +25,7 @@ export function Table<T>({ label, entries, keyOf, columns, isHighlighted }: Tabl
   const [first, ...others] = columns
   return (
     <div class="panel table">
-      <table aria-label={label} class={columns.some(({ kind }) => kind === 'text') ? 'cards' : undefined}>
+      <table aria-label={label} class={columns.some(({ kind, isWide }) => kind === 'text' && isWide !== true) ? 'cards' : undefined}>
         <thead>
           <tr>
             {columns.map((column) => (
@@ -44,7 +44,7 @@ export function Table<T>({ label, entries, keyOf, columns, isHighlighted }: Tabl
                 </th>
               )}
               {others.map((column) => (
-                <td key={column.title} class={classOf(column)}>
+                <td key={column.title} class={classOf(column)} data-label={column.title || undefined}>
                   {column.render(entry)}
                 </td>
               ))}

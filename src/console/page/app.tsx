@@ -19,7 +19,7 @@ import { ClientsPage } from './client/clients.tsx'
 import { ConnectionPage } from './client/connection.tsx'
 import { DiagnosisPage } from './client/diagnosis.tsx'
 import { SessionsPage } from './client/sessions.tsx'
-import { SharedSubscriptionsPage } from './client/shared-subscriptions.tsx'
+import { SharedSubscriptionPage, SharedSubscriptionsPage } from './client/shared-subscriptions.tsx'
 import { SubscriptionsPage } from './client/subscriptions.tsx'
 import { ClusterPage } from './cluster/cluster.tsx'
 import { ConfigurationPage } from './cluster/configuration.tsx'
@@ -97,6 +97,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
 const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name: string }>> = new Map([
   ['clients', ClientPage],
   ['connections', ConnectionPage],
+  ['shared-groups', SharedSubscriptionPage],
   ['topics', TopicPage],
   ['message-status', MessageStatusPage],
   ['kafka-topics', KafkaTopicPage],

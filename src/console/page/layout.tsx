@@ -13,16 +13,8 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
     '',
     [
       ['', 'Overview'],
-      ['diagnosis', 'Why no messages?'],
-    ],
-  ],
-  [
-    'Clients',
-    [
       ['clients', 'Clients'],
-      ['sessions', 'Sessions'],
-      ['subscriptions', 'Subscriptions'],
-      ['shared-groups', 'Shared subscriptions'],
+      ['diagnosis', 'Why no messages?'],
     ],
   ],
   [
@@ -33,9 +25,14 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
       ['retained', 'Retained'],
       ['delayed', 'Delayed'],
       ['schemas', 'Schemas'],
-      ['transforms', 'Transforms'],
-      ['connectors', 'Connectors'],
-      ['sites', 'Sites'],
+    ],
+  ],
+  [
+    'MQTT',
+    [
+      ['sessions', 'Sessions'],
+      ['subscriptions', 'Subscriptions'],
+      ['shared-groups', 'Shared subscriptions'],
     ],
   ],
   [
@@ -61,6 +58,14 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
     [
       ['rocketmq-topics', 'RocketMQ topics'],
       ['rocketmq-groups', 'RocketMQ groups'],
+    ],
+  ],
+  [
+    'Integration',
+    [
+      ['connectors', 'Connectors'],
+      ['transforms', 'Transforms'],
+      ['sites', 'Sites'],
     ],
   ],
   [
@@ -118,19 +123,7 @@ export function Layout({ login, section, title, tenantSelect, onLogout, children
         </button>
         <nav aria-label="Sections">
           {tenantSelect}
-          {NAVIGATION.map(([heading, sections]) => (
-            <div key={heading}>
-              {heading !== '' && <h2>{heading}</h2>}
-              {sections
-                .filter(([path]) => login.tenant === undefined || !CLUSTER_SECTIONS.includes(path))
-                .map(([path, name]) => (
-                  <a key={path} href={linkTo(path === '' ? [] : [path])} aria-current={path === section ? 'page' : undefined}>
-                    {name}
-                  </a>
-                ))}
-              {heading === 'Administration' && <a href="api/docs">API</a>}
-            </div>
-          ))}
+          <Menu login={login} section={section} />
         </nav>
         <div class="who">
           <span>
@@ -145,5 +138,31 @@ export function Layout({ login, section, title, tenantSelect, onLogout, children
         {children}
       </main>
     </div>
+  )
+}
+
+/** One group is expanded at a time, so that the menu fits a screen of 720 pixels. */
+function Menu({ login, section }: Pick<LayoutProps, 'login' | 'section'>) {
+  const current = NAVIGATION.find(([, sections]) => sections.some(([path]) => path === section))?.[0]
+  return (
+    <>
+      {NAVIGATION.map(([heading, sections]) => {
+        const links = sections
+          .filter(([path]) => login.tenant === undefined || !CLUSTER_SECTIONS.includes(path))
+          .map(([path, name]) => (
+            <a key={path} href={linkTo(path === '' ? [] : [path])} aria-current={path === section ? 'page' : undefined}>
+              {name}
+            </a>
+          ))
+        if (heading === '') return links
+        return (
+          <details key={heading} name="menu" open={heading === current}>
+            <summary>{heading}</summary>
+            {links}
+            {heading === 'Administration' && <a href="api/docs">API</a>}
+          </details>
+        )
+      })}
+    </>
   )
 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { acceptEffects, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
 import { connectAmqp, openChannel, startAmqpNode } from './amqp-nodes.ts'
 
 const QUEUE = '<b>orders/#?%</b>'
@@ -26,7 +26,7 @@ test('a queue is created, bound, watched, peeked at, purged and deleted in the b
   await page.getByLabel('Virtual host').waitFor()
   await submit('Create an exchange', 'Create', { Name: 'events' })
   await page.getByText('direct, durable, virtual host shop').waitFor()
-  await follow('Queues')
+  await openSection(page, 'Queues')
   await page.getByLabel('Virtual host').selectOption('shop')
   await submit('Create a queue', 'Create', { Name: QUEUE, Arguments: 'x-max-length=100000' })
   await follow('Bindings')
@@ -68,7 +68,7 @@ test('a queue is created, bound, watched, peeked at, purged and deleted in the b
   await follow('Bindings')
   await submit('Unbind', 'Unbind')
   await page.getByText('Only the default exchange').waitFor()
-  await follow('Queues')
+  await openSection(page, 'Queues')
   await page.getByRole('row', { name: `${QUEUE} shop classic 0 1 1 0/s 0/s` }).waitFor()
   await follow(QUEUE)
   await submit('Delete', 'Delete')
@@ -98,7 +98,7 @@ test('a virtual host and a policy are created, edited and deleted in the browser
   for (const text of 'abc') channel.sendToQueue('orders.new', Buffer.from(text))
   await channel.waitForConfirms()
 
-  await follow('Policies')
+  await openSection(page, 'Policies')
   await page.getByLabel('Virtual host').selectOption(QUEUE)
   await submit('Add a policy', 'Save', { Name: 'cap/1', Pattern: '^orders\\.', Definition: 'x-max-length=2' })
   await dialog.getByText("use 'max-length'").waitFor()
@@ -110,7 +110,7 @@ test('a virtual host and a policy are created, edited and deleted in the browser
   await submit('Edit', 'Save', { Priority: '-7' })
   await page.getByRole('row', { name: /-7 max-length=2, dead-letter-exchange="dead"/ }).waitFor()
   await screenshot(page, 'amqp-policies')
-  await follow('Queues')
+  await openSection(page, 'Queues')
   await follow('orders.new')
   await page.getByRole('link', { name: 'cap/1' }).waitFor()
   await screenshot(page, 'amqp-queue-policy')
@@ -124,7 +124,7 @@ test('a virtual host and a policy are created, edited and deleted in the browser
   await submit('Delete', 'Delete')
   await page.getByText('There are no policies.').waitFor()
 
-  await follow('Virtual hosts')
+  await openSection(page, 'Virtual hosts')
   await page.getByRole('link', { name: QUEUE }).waitFor()
   await submit('Delete', 'Delete')
   await page.getByText(`Virtual host ${QUEUE} was deleted.`).waitFor()

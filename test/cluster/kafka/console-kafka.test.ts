@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import kafkajs from 'kafkajs'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { launchChromium, logIn, openPage, openSection } from '../console-browser.ts'
 import { startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 import { WireProducer } from './wire-producer.ts'
@@ -53,7 +53,7 @@ test('a topic is created and browsed, and the offsets of its group are reset, in
 
   const transactional = new WireProducer(await WireClient.connect(context, node.kafkaPort), 'orders')
   assert.deepEqual([await transactional.init(), await transactional.send('open')], [0, 0])
-  await page.getByRole('link', { name: 'Transactions' }).click()
+  await openSection(page, 'Transactions')
   await page.getByRole('row', { name: 'orders Ongoing' }).getByRole('button', { name: 'Abort' }).click()
   await dialog.getByRole('button', { name: 'Abort' }).click()
   await page.getByText('There are no open transactions.').waitFor()

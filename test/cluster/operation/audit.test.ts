@@ -168,7 +168,7 @@ test('the audit log of a node', async (context) => {
     context.after(() => browser.close())
     const page = await openPage(context, browser, `http://127.0.0.1:${node.httpPort}/#/audit?text=vera`)
     await logIn(page, PASSWORD)
-    await page.getByText('PUT /operators/{username}').click()
+    await page.getByText('Change the role or password of an operator').click()
     await page.getByText('"role": "viewer"').waitFor()
     await screenshot(page, 'audit')
     await page.setViewportSize({ width: 380, height: 700 })

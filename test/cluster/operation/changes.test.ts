@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { finished } from '../../unit/roles/robustmq-process.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { acceptEffects, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -110,7 +110,7 @@ test('the console shows effects before it saves, explains topics, and undoes and
     .first()
     .waitFor()
   await screenshot(page, 'changes-explanation')
-  await page.getByRole('link', { name: 'Held changes' }).click()
+  await openSection(page, 'Held changes')
   // An undo has effects of its own if the restored settings have a lower limit.
   await page.addLocatorHandler(page.getByRole('button', { name: 'Apply' }), (apply) => apply.click())
   await press('Undo')

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import pg from 'pg'
-import { launchChromium, logIn, openPage, untilCarried } from '../console-browser.ts'
+import { launchChromium, logIn, openPage, openSection, untilCarried } from '../console-browser.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startPostgresql } from '../sources/user-servers.ts'
 
@@ -20,7 +20,7 @@ test('an address is enough to get rows into PostgreSQL, and a wrong one is repor
   context.after(() => browser.close())
   const page = await openPage(context, browser, `http://127.0.0.1:${server.httpPort}/`)
   await logIn(page, readFileSync(join(directory, 'admin-password'), 'utf8').trim())
-  await page.getByRole('link', { name: 'Connectors' }).click()
+  await openSection(page, 'Connectors')
   await page.getByRole('button', { name: 'Add a connector' }).click()
   const dialog = page.getByRole('dialog')
   await dialog.getByLabel('Type', { exact: true }).selectOption('postgresql')

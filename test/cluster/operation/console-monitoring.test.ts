@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { connectAsync, type MqttClient } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { launchChromium, logIn, openPage, openSection } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { freePortsFrom, ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -91,7 +91,7 @@ test('the console of a meta-only node', async (context) => {
 
   await context.test('shows a backlog and its messages, with invisible characters escaped', async () => {
     const shown = 'pump\\u202e1\\u200b'
-    await page.getByRole('link', { name: 'Sessions', exact: true }).click()
+    await openSection(page, 'Sessions')
     await page.getByRole('row', { name: /pump/ }).getByRole('cell', { name: '60', exact: true }).waitFor()
     await page.getByTitle(shown).click()
     await page.getByRole('button', { name: /reading 0/ }).click()
@@ -107,7 +107,7 @@ test('the console of a meta-only node', async (context) => {
     await cluster.process(2).kill()
     await page.getByRole('link', { name: 'Overview' }).click()
     await page.getByText('The charts lack the history of node 2.').waitFor()
-    await page.getByRole('link', { name: 'Sessions', exact: true }).click()
+    await openSection(page, 'Sessions')
     // The read of the backlog either fails or outlasts its budget. Neither may show a number.
     const noCount = { name: /^(–|unknown)$/ }
     await page.getByRole('row', { name: /pump/ }).getByRole('cell', noCount).waitFor()

@@ -179,7 +179,7 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
       await page.route(`**/api/v1/${name}*`, (route) => route.fulfill({ json: { data } }))
     await visit(page, '')
     const warnings = page.getByRole('list', { name: 'Warnings' })
-    await eventually(async () => assert.match((await warnings.textContent()) ?? '', /^Node 1 9 s behind for [^N]*Node 1 tls: expiring $/))
+    await eventually(async () => assert.match((await warnings.textContent()) ?? '', /^Node 1 9 s behind · for [^N]*Node 1 tls: expiring $/))
     await visit(page, 'access')
     await page.getByText(`Other machines can reach ${addresses.slice(2).join(', ')}.`).waitFor()
   },

@@ -9,7 +9,7 @@ import { after, before, describe, it, type TestContext } from 'node:test'
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
 import type { Browser, Page } from 'playwright-core'
 import { ConnectorApi } from '../connector-api.ts'
-import { logIn as fillLogin, launchChromium, openPage, untilCarried } from '../console-browser.ts'
+import { logIn as fillLogin, launchChromium, openPage, openSection, untilCarried } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { EXECUTABLE, freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -193,12 +193,12 @@ describe('the console', () => {
       ['MQTT client', 'mqtt.ws_port = 8083'],
       ['Cluster', 'have a leader'],
     ] as const) {
-      await page.getByRole('navigation', { name: 'Sections' }).getByRole('link', { name: section, exact: true }).click()
+      await openSection(page, section)
       await page.getByRole('main').getByText(text).first().waitFor()
     }
     await eventually(async () => assert.equal(await page.getByRole('list', { name: 'Nodes' }).getByText('Ready').count(), 3))
 
-    await page.getByRole('link', { name: 'Events', exact: true }).click()
+    await openSection(page, 'Events')
     await page.getByRole('status').getByText('Live').waitFor()
     // Events from other nodes start a moment later.
     await eventually(async () => {

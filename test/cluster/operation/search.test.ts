@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { connectAsync } from 'mqtt'
-import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { launchChromium, logIn, openPage, openSection } from '../console-browser.ts'
 import { EXECUTABLE, freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const PASSWORD = 'correct horse'
@@ -137,7 +137,7 @@ describe('searching the log', () => {
     context.after(() => browser.close())
     const page = await openPage(context, browser, `${http}/`)
     await logIn(page, PASSWORD)
-    await page.getByRole('link', { name: 'Search', exact: true }).click()
+    await openSection(page, 'Search')
     const search = async (fields: Readonly<Record<string, string>>): Promise<void> => {
       for (const [label, text] of Object.entries(fields)) await page.getByLabel(label).fill(text)
       await page.getByRole('button', { name: 'Search' }).click()

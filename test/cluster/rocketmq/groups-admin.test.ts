@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { ctl } from '../amqp/admin-calls.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { acceptEffects, launchChromium, logIn, openPage } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage, openSection } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { fetchText, metrics } from '../process-figures.ts'
 import { startRocketmqNode, untilDisconnected, withoutClient } from './clients.ts'
@@ -56,7 +56,7 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     await logIn(page, PASSWORD)
     const dialog = page.getByRole('dialog')
     const follow = (name: string) => page.getByRole('link', { name, exact: true }).first().click()
-    await follow('RocketMQ groups')
+    await openSection(page, 'RocketMQ groups')
     await page.getByRole('row', { name: `${group} orders 1 1 4` }).waitFor()
     await follow(group)
     await page.getByRole('cell', { name: 'simple' }).waitFor()
@@ -74,7 +74,7 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     await acceptEffects(page, 'skips messages')
     await page.getByRole('row', { name: 'orders 0 0' }).waitFor()
 
-    await follow('RocketMQ groups')
+    await openSection(page, 'RocketMQ groups')
     await follow('live')
     await page.getByRole('button', { name: 'Delete' }).click()
     await dialog.getByRole('button', { name: 'Delete' }).click()

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PASSWORD } from '../connector-api.ts'
-import { acceptEffects, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
 import { freePort } from '../server-process.ts'
 import { TenantFixture } from './tenant-fixture.ts'
 
@@ -30,7 +30,7 @@ it("a tenant is created, selected, suspended and deleted, and its operator's pag
   const ann = await fixture.createUser('acme', 'ann')
   await fixture.at(1, 'acme').api.ask('POST', '/operators', { username: 'bo', password: PASSWORD, role: 'admin' })
   await press('Open')
-  await admin.getByRole('link', { name: 'Access' }).click()
+  await openSection(admin, 'Access')
   await admin.getByRole('row', { name: /^ann/ }).waitFor()
   await admin.getByLabel('Tenant', { exact: true }).selectOption('')
   await admin.getByText('There are no users.').waitFor()
@@ -46,12 +46,11 @@ it("a tenant is created, selected, suspended and deleted, and its operator's pag
     ['Cluster', 'Tenants', 'Configuration', 'Access', 'Audit'].filter((name) => names.includes(name)),
     ['Access', 'Audit'],
   )
-  for (const link of links) {
-    await link.click()
-    await link.and(own.locator('[aria-current]')).waitFor()
+  for (const name of names) {
+    await openSection(own, name ?? '')
     for (const tab of await own.getByRole('navigation', { name: 'Tabs' }).getByRole('link').all()) await tab.click()
   }
-  await own.getByRole('link', { name: 'MQTT client' }).click()
+  await openSection(own, 'MQTT client')
   await own.getByLabel('User name').fill('ann')
   await own.getByLabel('Password').fill(ann.password)
   await own.getByRole('button', { name: 'Connect' }).click()

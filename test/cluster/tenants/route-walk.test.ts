@@ -233,6 +233,7 @@ it("a tenant's administrator gets only its own data from every route, and change
     const attempt = (name: string, more: Readonly<Record<string, string>> = {}, id = '1'): Promise<Answer> => {
       const named = query.filter((parameter) => parameter.required === true || parameter.name === 'clientId')
       const search = new URLSearchParams({ ...Object.fromEntries(named.map((parameter) => [parameter.name, name])), ...more })
+      if (what === 'GET /backlogs/history') search.set('kind', 'queue')
       const body = method === 'GET' || method === 'DELETE' ? undefined : (bodies(name)[what] ?? {})
       return call(port, token, method, `${pathWith(path, name, id)}?${search}`, body)
     }

@@ -1,36 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists ACL rules in evaluation order, and lets admins edit them.
+
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListResponse, Rule } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { DialogForm, Field, listIn, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome } from '../../component/title.tsx'
 import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
+import { RuleForm } from './rule-form.tsx'
 
 export function Rules({ api, role }: PageProps) {
   const rules = usePolled('rules', 10_000, () => api.get<ListResponse<Rule>>(`/rules?limit=${SHOWN_MAX}`))
   const actions = useActionRunner(() => rules.refresh())
   const isAdmin = hasRole(role, 'admin')
   const all = (rules.value?.data ?? []).map((rule, at) => ({ ...rule, at }))
-  const set = (fields: FormData): Promise<unknown> => {
-    const name = textIn(fields, 'name') ?? ''
-    const rule = {
-      order: Number(textIn(fields, 'order') ?? 0),
-      permission: fields.get('permission'),
-      action: fields.get('action'),
-      topics: listIn(fields, 'topics'),
-      users: listIn(fields, 'users'),
-      groups: listIn(fields, 'groups'),
-      clientIds: listIn(fields, 'clientIds'),
-      ip: listIn(fields, 'ip'),
-    }
-    return actions.send(api.send('PUT', `/rules/${segmentOf(name)}`, rule), `Rule ${name} was saved.`)
-  }
   const columns: readonly Column<Rule & { readonly at: number }>[] = [
     { title: 'Rule', render: ({ name }) => name ?? <span class="muted">configuration file</span> },
     { title: 'Order', kind: 'number', isWide: true, render: ({ order }) => order ?? '' },
@@ -41,17 +28,20 @@ export function Rules({ api, role }: PageProps) {
       ? [
           {
             title: '',
-            render: ({ name }: Rule) =>
+            render: ({ name, at }: (typeof all)[number]) =>
               name !== undefined && (
-                <ConfirmedButton
-                  text="Delete"
-                  question={`Delete the rule ${name}?`}
-                  explanation="This takes effect immediately. Clients with a subscription that is no longer allowed are disconnected."
-                  api={api}
-                  actions={actions}
-                  change={['DELETE', `/rules/${segmentOf(name)}`]}
-                  notice={`Rule ${name} was deleted.`}
-                />
+                <div class="line">
+                  <RuleForm api={api} actions={actions} rule={rules.value?.data[at]} />
+                  <ConfirmedButton
+                    text="Delete"
+                    question={`Delete the rule ${name}?`}
+                    explanation="This takes effect immediately. Clients with a subscription that is no longer allowed are disconnected."
+                    api={api}
+                    actions={actions}
+                    change={['DELETE', `/rules/${segmentOf(name)}`]}
+                    notice={`Rule ${name} was deleted.`}
+                  />
+                </div>
               ),
           },
         ]
@@ -60,7 +50,7 @@ export function Rules({ api, role }: PageProps) {
   return (
     <>
       <div class="line">
-        {isAdmin && <RuleForm onSend={set} />}
+        {isAdmin && <RuleForm api={api} actions={actions} />}
         <span class="muted">The first matching rule applies.</span>
       </div>
       <Outcome of={actions} />
@@ -75,40 +65,6 @@ export function Rules({ api, role }: PageProps) {
     </>
   )
 }
-
-const RuleForm = ({ onSend }: { readonly onSend: (fields: FormData) => Promise<unknown> }) => (
-  <DialogForm text="Add rule" submitLabel="Save" isPrimary onSend={onSend}>
-    <Field name="name" label="Name" isRequired note="Replaces an existing rule with this name" />
-    <SelectField
-      name="permission"
-      label="Permission"
-      options={[
-        ['allow', 'allow'],
-        ['deny', 'deny'],
-      ]}
-    />
-    <SelectField
-      name="action"
-      label="Action"
-      options={[
-        ['all', 'publish and subscribe'],
-        ['publish', 'publish'],
-        ['subscribe', 'subscribe'],
-      ]}
-    />
-    <Field
-      name="topics"
-      label="Topics"
-      placeholder="plant/#, meters/%u/#"
-      note="Separated by commas; %u is the user name, %c the client id. Empty: all"
-    />
-    <Field name="users" label="Only these users" placeholder="all" />
-    <Field name="groups" label="Only these token groups" placeholder="all" />
-    <Field name="clientIds" label="Only these client ids" placeholder="all" />
-    <Field name="ip" label="Only from these addresses" placeholder="all, or 192.0.2.0/24" />
-    <Field name="order" label="Order" type="number" value="0" note="Lower numbers are evaluated first" />
-  </DialogForm>
-)
 
 const actionText = (action = 'all', topics: readonly string[] = []) => (
   <>

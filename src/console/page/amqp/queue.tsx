@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of an AMQP queue: depth, rates, consumers, bindings and the next messages.
+
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { AmqpConsumer, AmqpQueue } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
@@ -9,7 +10,6 @@ import { DialogForm, Field } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatCount, formatRate } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
-import { RateChart } from '../../component/rate-chart.tsx'
 import { Stat } from '../../component/stat.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
@@ -17,6 +17,7 @@ import { type ActionRunner, useActionRunner } from '../../component/use-action-r
 import { PlacementLink } from '../cluster/placement.tsx'
 import { CountField, MoveStatus, startMove } from '../message/move-status.tsx'
 import { AmqpTestMessage } from '../message/test-message.tsx'
+import { BacklogCharts } from '../overview/backlog-charts.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { ArgumentsNote } from './arguments.tsx'
@@ -71,6 +72,7 @@ export function QueuePage({ api, role, route }: PageProps) {
         <>
           <ArgumentsNote of={queue} />
           <Activity queue={queue} />
+          {queue.type !== 'stream' && <BacklogCharts api={api} route={route} kind="queue" {...resource} />}
           <Tabs path={route.path} params={route.query} tabs={tabs} />
           {tab === 'consumers' && <Consumers api={api} route={route} />}
           {tab === 'bindings' && <Bindings api={api} role={role} route={route} side="queue" />}
@@ -156,7 +158,7 @@ const Actions = ({ api, queue, actions }: ActionsProps) => (
 )
 
 function Activity({ queue }: { readonly queue: AmqpQueue }) {
-  const history = useQueueRates(queue)(queue)
+  const rates = useQueueRates(queue)(queue)
   const { stats } = queue
   if (stats === undefined) return <p class="notice">The counts are unavailable because the queue's log is not responding.</p>
   const { ready, unacked = 0, readyBytes = 0, deadLetters = 0 } = stats
@@ -166,30 +168,16 @@ function Activity({ queue }: { readonly queue: AmqpQueue }) {
         <Stat name="Retained messages" value={formatCount(ready)} />
       </dl>
     )
-  const rates = history.at(-1)
   return (
-    <>
-      <dl class="figures">
-        <Stat name="Ready" value={formatCount(ready)} />
-        <Stat name="Unacked" value={formatCount(unacked)} />
-        {deadLetters > 0 && <Stat name="Dead letters" value={formatCount(deadLetters)} note="Not forwarded yet" />}
-        <Stat name="Size" value={formatBytes(readyBytes)} note="Bodies of the ready messages" />
-        <Stat name="Published" value={rates && formatRate(rates.published)} unit="/s" />
-        <Stat name="Delivered" value={rates && formatRate(rates.delivered)} unit="/s" />
-        <Stat name="Acked" value={rates && formatRate(rates.acked)} unit="/s" />
-      </dl>
-      <section class="panel">
-        <h2>Messages per second</h2>
-        <RateChart
-          intervalMs={POLL_INTERVAL_MS}
-          format={formatRate}
-          lines={[
-            { name: 'in', values: history.map(({ published }) => published) },
-            { name: 'out', values: history.map(({ delivered }) => delivered) },
-          ]}
-        />
-      </section>
-    </>
+    <dl class="figures">
+      <Stat name="Ready" value={formatCount(ready)} />
+      <Stat name="Unacked" value={formatCount(unacked)} />
+      {deadLetters > 0 && <Stat name="Dead letters" value={formatCount(deadLetters)} note="Not forwarded yet" />}
+      <Stat name="Size" value={formatBytes(readyBytes)} note="Bodies of the ready messages" />
+      <Stat name="Published" value={rates && formatRate(rates.published)} unit="/s" />
+      <Stat name="Delivered" value={rates && formatRate(rates.delivered)} unit="/s" />
+      <Stat name="Acked" value={rates && formatRate(rates.acked)} unit="/s" />
+    </dl>
   )
 }
 

@@ -48,7 +48,7 @@ export function QueuesPage({ api, role, route }: PageProps) {
     kind: 'number',
     isWide: true,
     render: (queue) => {
-      const rates = ratesOf(queue).at(-1)
+      const rates = ratesOf(queue)
       return rates ? `${formatRate(rates[rate])}/s` : '–'
     },
   })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists shared subscriptions with their members and backlog.
+// Lists shared subscriptions with their members and backlog, and charts the backlog of one.
 
 import type { SharedSubscription } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
@@ -7,18 +7,20 @@ import { formatCappedCount, formatCount } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Title } from '../../component/title.tsx'
+import { BacklogCharts } from '../overview/backlog-charts.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 
 const PATH = ['shared-groups']
+const membersLink = (name: string): string => linkTo(['subscriptions'], new URLSearchParams({ by: 'filter', text: name }))
 const COLUMNS: readonly Column<SharedSubscription>[] = [
-  { title: 'Group', render: ({ group }) => <code>{group}</code> },
+  { title: 'Group', render: ({ name, group }) => <a href={linkTo([...PATH, name])}>{group}</a> },
   { title: 'Filter', kind: 'name', render: ({ filter }) => <code title={filter}>{filter}</code> },
   {
     title: 'Members',
     kind: 'number',
     render: ({ name, members: { connected, away } }) => (
-      <a href={linkTo(['subscriptions'], new URLSearchParams({ by: 'filter', text: name }))}>
+      <a href={membersLink(name)}>
         {formatCount(connected)}
         {away > 0 && ` and ${formatCount(away)} offline`}
       </a>
@@ -49,3 +51,17 @@ export function SharedSubscriptionsPage({ api, route: { query } }: PageProps) {
     </>
   )
 }
+
+export const SharedSubscriptionPage = ({ api, route, name }: PageProps & { readonly name: string }) => (
+  <>
+    <p class="way">
+      <a href={linkTo(PATH)}>Shared subscriptions</a>
+    </p>
+    <Title text={name} note="Waiting and unacknowledged messages">
+      <a class="button" href={membersLink(name)}>
+        Members
+      </a>
+    </Title>
+    <BacklogCharts api={api} route={route} kind="shared-subscription" name={name} />
+  </>
+)

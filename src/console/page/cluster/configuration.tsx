@@ -4,15 +4,15 @@
 import type { ClusterMember, ConfigVersion, ListResponse, Setting, SettingDifference } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { DialogForm, Field } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatTime } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
-import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import type { PageProps } from '../page.ts'
+import { SettingButtons } from './setting-buttons.tsx'
 
 const PATH = ['configuration']
 const TABS = [
@@ -45,7 +45,10 @@ function Values({ api, route: { query } }: PageProps) {
   const text = searchTextOf(query, 'path', true)?.toLowerCase() ?? ''
   const matches = ({ path, value, source }: Setting): boolean => `${path} ${value} ${source}`.toLowerCase().includes(text)
   const shown = settings.value?.data.filter(matches) ?? []
-  const change: Change = (path, value) => api.send('PATCH', '/config', { values: { [path]: value } })
+  const buttons: Column<Setting> = {
+    title: '',
+    render: (setting) => <SettingButtons api={api} actions={actions} setting={setting} all={settings.value?.data ?? []} />,
+  }
   return (
     <>
       <Search path={PATH} params={query} by={[['path', 'Search settings']]}>
@@ -61,18 +64,13 @@ function Values({ api, route: { query } }: PageProps) {
       </Search>
       <Outcome of={actions} />
       <Failure of={settings.failure} />
-      {shown.length > 0 && (
-        <Table label="Settings" entries={shown} keyOf={({ path }) => path} columns={columnsOf(shown, actions, change)} />
-      )}
+      {shown.length > 0 && <Table label="Settings" entries={shown} keyOf={({ path }) => path} columns={[...SETTING_COLUMNS, buttons]} />}
       {settings.value && shown.length === 0 && <p class="empty">No matching settings.</p>}
     </>
   )
 }
 
-/** Null removes the runtime override. */
-type Change = (path: string, value: string | number | boolean | null) => Promise<unknown>
-
-const columnsOf = (shown: readonly Setting[], actions: ActionRunner, change: Change): readonly Column<Setting>[] => [
+const SETTING_COLUMNS: readonly Column<Setting>[] = [
   { title: 'Setting', kind: 'text', render: ({ path }) => <code>{path}</code> },
   {
     title: 'Value',
@@ -90,41 +88,7 @@ const columnsOf = (shown: readonly Setting[], actions: ActionRunner, change: Cha
     isWide: true,
     render: ({ source }) => <span class={source === 'default' ? 'muted' : ''}>{source}</span>,
   },
-  ...(shown.some(({ isChangeable }) => isChangeable)
-    ? [
-        {
-          title: '',
-          render: ({ path, value, isChangeable, origin }: Setting) => (
-            <span class="line">
-              {isChangeable === true && (
-                <DialogForm
-                  text="Change"
-                  submitLabel="Change"
-                  onSend={(fields) =>
-                    actions.send(change(path, parseInput(String(fields.get('value')))), `${path} was changed on all nodes.`)
-                  }
-                >
-                  <p>
-                    <code>{path}</code>
-                  </p>
-                  <Field name="value" label="Value" value={value.replace(/^"(.*)"$/, '$1')} isRequired />
-                </DialogForm>
-              )}
-              {(origin === 'runtime' || origin === 'cluster') && (
-                <button type="button" onClick={() => void actions.run(() => change(path, null), `${path} was reset to its file value.`)}>
-                  Reset
-                </button>
-              )}
-            </span>
-          ),
-        },
-      ]
-    : []),
 ]
-
-/** Parses form input as a boolean or number where possible, as the configuration file would. */
-const parseInput = (text: string): string | number | boolean =>
-  text === 'true' || text === 'false' ? text === 'true' : /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
 
 const DIFFERENCE_COLUMNS: readonly Column<SettingDifference>[] = [
   { title: 'Setting', kind: 'text', render: ({ path }) => <code>{path}</code> },

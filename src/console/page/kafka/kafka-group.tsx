@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of a consumer group: committed offsets, lag and members.
+
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import type { KafkaGroup, KafkaGroupOffset, KafkaMember, PageResponse } from '../../api/types.ts'
@@ -11,6 +12,7 @@ import { formatCount, formatLag, formatSince } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
+import { BacklogCharts } from '../overview/backlog-charts.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { STATE_LABELS } from './kafka-groups.tsx'
@@ -45,7 +47,7 @@ const OFFSET_COLUMNS: readonly Column<KafkaGroupOffset>[] = [
   },
 ]
 
-export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name: string }) {
+export function KafkaGroupPage({ api, role, route, name }: PageProps & { readonly name: string }) {
   const path = `/kafka/groups/${segmentOf(name)}`
   const polled = usePolled(`kafka group ${name}`, POLL_INTERVAL_MS, async () => {
     const [group, offsets] = await Promise.all([api.find<KafkaGroup>(path), api.find<PageResponse<KafkaGroupOffset>>(`${path}/offsets`)])
@@ -82,6 +84,7 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
       <Outcome of={actions} />
       <Failure of={polled.failure} />
       {group === null && <p class="empty">There is no consumer group with this name.</p>}
+      {group && <BacklogCharts api={api} route={route} kind="kafka-group" name={name} />}
       {group?.offsets.length === 0 && <p class="empty">The group has no committed offsets.</p>}
       {group && group.offsets.length > 0 && (
         <Table label="Offsets" entries={group.offsets} keyOf={({ topic, partition }) => `${topic} ${partition}`} columns={OFFSET_COLUMNS} />

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Pages through a topic's stored messages, starting at either end, an offset or a time.
+
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
@@ -9,6 +10,7 @@ import { Failure } from '../../component/failure.tsx'
 import { formatCount, formatTime } from '../../component/format.ts'
 import { PAYLOAD_ENCODINGS, PayloadBlock, PayloadLine } from '../../component/payload.tsx'
 import { linkTo, type PageRoute, replaceRoute } from '../route.ts'
+import { KafkaFields } from './kafka-fields.tsx'
 
 interface BrowserProps {
   readonly api: AdminApi
@@ -101,7 +103,7 @@ export function MessageList({ messages, topic }: { readonly messages: readonly M
 const keyOf = ({ topic, partition, offset }: Message): string => `${offset} ${partition} ${topic}`
 
 /** Shows the message's topic if it differs from the requested one, otherwise its partition or QoS. */
-const originOf = ({ topic, partition, qos }: Message, requested: string): string =>
+const originOf = ({ topic, kafka, partition = kafka?.partition, qos }: Message, requested: string): string =>
   topic !== requested ? topic : partition === undefined ? `QoS ${qos}` : `partition ${partition}`
 
 const STARTS = [
@@ -177,13 +179,21 @@ const MessageRow = ({ message, origin, isOpen, onToggle }: MessageRowProps) => (
         {origin}
         {message.retain && ', retained'}
       </span>
-      <PayloadLine of={message} />
+      <span class="payload">
+        {message.kafka?.key !== undefined && (
+          <code class="pill key" title="Key">
+            {message.kafka.key}
+          </code>
+        )}
+        <PayloadLine of={message} />
+      </span>
     </button>
     {isOpen && (
       <div class="body">
         <PayloadBlock of={message} />
         {message.expiresAt !== undefined && <p class="muted small">Expires {formatTime(message.expiresAt)}</p>}
-        {message.properties !== undefined && <pre>{JSON.stringify(message.properties, undefined, 2)}</pre>}
+        {message.kafka && <KafkaFields of={message.kafka} />}
+        {message.properties !== undefined && message.kafka === undefined && <pre>{JSON.stringify(message.properties, undefined, 2)}</pre>}
         {message.id !== undefined && <a href={linkTo(['message-status', message.id])}>Who got it?</a>}
       </div>
     )}

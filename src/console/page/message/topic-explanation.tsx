@@ -49,6 +49,9 @@ export function TopicExplanationTables({ api, topic }: { readonly api: AdminApi;
       <Failure of={failure} />
       {value && <Table label="Limits" entries={value.limits} keyOf={({ name }) => name} columns={LIMIT_COLUMNS} />}
       {value && <Table label="Effective settings" entries={value.settings} keyOf={({ name }) => name} columns={SETTING_COLUMNS} />}
+      <p>
+        <a href={linkTo(['topics'], new URLSearchParams({ show: 'settings' }))}>Edit the entries for topic filters</a>
+      </p>
     </>
   )
 }

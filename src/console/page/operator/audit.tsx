@@ -16,7 +16,7 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
   { title: 'Actor', render: ({ actor, login, tenant }) => <span title={`login: ${login}, tenant: ${tenant}`}>{actor || '–'}</span> },
   { title: 'Address', isWide: true, render: ({ address }) => <span>{address}</span> },
   { title: 'Node', kind: 'number', isWide: true, render: ({ node }) => node },
-  { title: 'Request', kind: 'text', render: (entry) => <Request entry={entry} /> },
+  { title: 'Action', kind: 'text', render: (entry) => <Action entry={entry} /> },
   {
     title: 'Outcome',
     render: ({ outcome, count }) => (
@@ -28,22 +28,21 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
   },
 ]
 
-function Request({ entry: { api, action, target, parameters, before, after } }: { readonly entry: AuditEntry }) {
-  const text = (
-    <>
-      <span class="muted" title={`API: ${api}`}>
-        {action}
-      </span>{' '}
-      {target}
-    </>
-  )
-  if (parameters === undefined && before === undefined && after === undefined) return text
-  return (
-    <details>
-      <summary>{text}</summary>
-      <pre>{JSON.stringify({ parameters, before, after }, undefined, 2)}</pre>
-    </details>
-  )
+const Action = ({ entry: { summary, api, action, target, parameters, before, after } }: { readonly entry: AuditEntry }) => (
+  <details>
+    <summary>
+      {summary} <b>{namesIn(action, target)}</b>
+    </summary>
+    <pre>{JSON.stringify({ api, action, target, parameters, before, after }, undefined, 2)}</pre>
+  </details>
+)
+
+/** The target without the fixed beginning and end of its route: 'orders' for '/amqp/queues/orders/messages'. */
+function namesIn(action: string, target: string): string {
+  const [, start, end = ''] = /^[A-Z]+ (\/[^{]*?)(?:\/\{.*\}(.*))?$/.exec(action) ?? []
+  return start !== undefined && target.startsWith(start) && target.endsWith(end)
+    ? target.slice(start.length + 1, target.length - end.length)
+    : target
 }
 
 export function AuditPage(props: PageProps) {
@@ -60,6 +59,7 @@ function Entries({ api, route: { query } }: PageProps) {
   const filter = {
     target: searchTextOf(query, 'target', true),
     actor: searchTextOf(query, 'actor'),
+    summary: searchTextOf(query, 'summary'),
     action: searchTextOf(query, 'action'),
     outcome: outcome === 'all' ? undefined : outcome,
   }
@@ -72,7 +72,8 @@ function Entries({ api, route: { query } }: PageProps) {
         by={[
           ['target', 'Target contains'],
           ['actor', 'Actor is'],
-          ['action', 'Action contains'],
+          ['summary', 'Action contains'],
+          ['action', 'Route contains'],
         ]}
       >
         <FilterSelect

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // One list of all alarms, readiness failures and warnings in the cluster, most severe first.
+
 import type { Alarm, ClusterMember } from '../../api/types.ts'
 import { formatSince, formatTime } from '../../component/format.ts'
+import { linkTo } from '../route.ts'
+import { AlarmText } from './alarm-text.tsx'
 
 interface AlertsProps {
   readonly alarms: readonly Alarm[]
@@ -12,7 +15,7 @@ interface Alert {
   readonly node: number
   readonly colour: 'bad' | 'warn'
   readonly text: string
-  readonly since?: string
+  readonly alarm?: Alarm
 }
 
 export function Alerts({ alarms, nodes }: AlertsProps) {
@@ -22,12 +25,17 @@ export function Alerts({ alarms, nodes }: AlertsProps) {
     <ul class="concerns" aria-label="Warnings">
       {alerts
         .sort((a, b) => Number(b.colour === 'bad') - Number(a.colour === 'bad'))
-        .map(({ node, colour, text, since }) => (
+        .map(({ node, colour, text, alarm }) => (
           <li key={`${node} ${text}`} class={colour}>
-            <b>Node {node}</b> {text}{' '}
-            {since !== undefined && (
-              <span class="muted" title={formatTime(since)}>
-                for {formatSince(since)}
+            <b>Node {node}</b> {alarm ? <AlarmText alarm={alarm} /> : text}{' '}
+            {alarm === undefined && colour === 'bad' && (
+              <>
+                · <a href={linkTo(['cluster'])}>Show nodes and groups</a>
+              </>
+            )}
+            {alarm !== undefined && (
+              <span class="muted" title={formatTime(alarm.raisedAt)}>
+                · for {formatSince(alarm.raisedAt)}
               </span>
             )}
           </li>
@@ -36,11 +44,11 @@ export function Alerts({ alarms, nodes }: AlertsProps) {
   )
 }
 
-const alertOfAlarm = ({ node, severity, message, raisedAt }: Alarm): Alert => ({
-  node,
-  colour: severity === 'critical' ? 'bad' : 'warn',
-  text: message,
-  since: raisedAt,
+const alertOfAlarm = (alarm: Alarm): Alert => ({
+  node: alarm.node,
+  colour: alarm.severity === 'critical' ? 'bad' : 'warn',
+  text: alarm.message,
+  alarm,
 })
 
 const ALARM_PREFIX = 'alarms: '

@@ -89,7 +89,7 @@ export function HistoryCharts({ api, route, charts, node }: HistoryChartsProps) 
   const range = route.query.get('range') ?? '5m'
   const path = `/history${queryOf({ range, node })}`
   const { value: history, failure } = usePolled(path, range === '5m' ? 2000 : 10_000, () => api.get<History>(path))
-  const steps = history === undefined ? [] : stepsOf(history)
+  const steps = history === undefined ? [] : stepsOf(history.data, history.meta.stepMs)
   const missing = history?.meta.missingNodes ?? []
   return (
     <>
@@ -119,9 +119,9 @@ export function HistoryCharts({ api, route, charts, node }: HistoryChartsProps) 
 }
 
 /** One entry per step since the oldest point; undefined during downtime. */
-function stepsOf({ data, meta: { stepMs } }: History): readonly (HistoryPoint | undefined)[] {
-  const firstMs = Date.parse(data[0]?.time ?? '')
-  const steps: HistoryPoint[] = []
-  for (const point of data) steps[(Date.parse(point.time) - firstMs) / stepMs] = point
+export function stepsOf<Point extends { readonly time: string }>(points: readonly Point[], stepMs: number): readonly (Point | undefined)[] {
+  const firstMs = Date.parse(points[0]?.time ?? '')
+  const steps: Point[] = []
+  for (const point of points) steps[(Date.parse(point.time) - firstMs) / stepMs] = point
   return Array.from(steps)
 }

@@ -14,6 +14,7 @@ import { Title } from '../../component/title.tsx'
 import { linkTo, type PageRoute } from '../route.ts'
 import { Usage } from '../tenant/usage.tsx'
 import { Alerts } from './alarms.tsx'
+import { LargestBacklogs } from './backlogs.tsx'
 import { HistoryCharts, RangeSelect, TRAFFIC_CHARTS } from './history-charts.tsx'
 import { NodeCards } from './nodes.tsx'
 import { ProtocolTable } from './protocols.tsx'
@@ -52,6 +53,7 @@ export function OverviewPage({ api, route, traffic }: OverviewProps) {
       <Alerts alarms={alarms.value ?? NO_ALARMS} nodes={members} />
       {traffic.value && <TrafficFigures {...traffic.value} />}
       {traffic.value && <ProtocolTable {...traffic.value} />}
+      {traffic.value && <LargestBacklogs api={api} />}
       {traffic.value && <HistoryCharts api={api} route={route} charts={TRAFFIC_CHARTS} />}
       {members.length > 0 && <NodeCards nodes={members} />}
       <div class="columns">
@@ -69,6 +71,7 @@ export const TenantOverviewPage = ({ api, tenant, traffic }: Omit<OverviewProps,
     <Failure of={traffic.failure} />
     {traffic.value && <TrafficFigures {...traffic.value} />}
     {traffic.value && <ProtocolTable {...traffic.value} />}
+    {traffic.value && <LargestBacklogs api={api} />}
     <Usage api={api} tenant={tenant} />
     {traffic.value && <Totals stats={traffic.value.stats} />}
   </>

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of a RocketMQ consumer group: lag by topic, consumers and settings.
+
 import { segmentOf } from '../../api/admin-api.ts'
 import type { RocketmqGroup } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
@@ -11,6 +12,7 @@ import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { CountField, MoveStatus, startMove } from '../message/move-status.tsx'
+import { BacklogCharts } from '../overview/backlog-charts.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { LAG_COLUMNS } from './rocketmq-groups.tsx'
@@ -33,7 +35,7 @@ const TARGETS = [
   ['latest', 'Latest'],
 ] as const
 
-export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly name: string }) {
+export function RocketmqGroupPage({ api, role, route, name }: PageProps & { readonly name: string }) {
   const path = `/rocketmq/groups/${segmentOf(name)}`
   const polled = usePolled(`rocketmq group ${name}`, POLL_INTERVAL_MS, async () => (await api.find<RocketmqGroup>(path)) ?? null)
   const actions = useActionRunner(() => polled.refresh())
@@ -80,6 +82,7 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
       <Failure of={polled.failure} />
       <MoveStatus api={api} role={role} actions={actions} from={name} />
       {group === null && <p class="empty">There is no RocketMQ group with this name.</p>}
+      {group && <BacklogCharts api={api} route={route} kind="rocketmq-group" name={name} />}
       {group && group.subscriptions.length > 0 && (
         <Table label="Topics" entries={group.subscriptions} keyOf={({ topic, filter }) => `${topic} ${filter}`} columns={TOPIC_COLUMNS} />
       )}

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A tenant's alarms, and its use of each quota.
+
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { TenantUsage } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
@@ -7,6 +8,8 @@ import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatCount, formatPercent } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { type Column, Table } from '../../component/table.tsx'
+import { AlarmText } from '../overview/alarm-text.tsx'
+import { CLUSTER_SECTIONS } from '../page.ts'
 
 type Quota = TenantUsage['quotas'][number]
 
@@ -37,7 +40,7 @@ export function Usage({ api, tenant }: { readonly api: AdminApi; readonly tenant
       <MissingNodes nodes={usage.value?.missing.length ? usage.value.missing : undefined} />
       {usage.value?.alarms.map(({ node, name, severity, message }) => (
         <p key={`${node} ${name}`} class={`notice ${severity === 'critical' ? 'bad' : 'warn'}`}>
-          {message}
+          {api.tenant === tenant ? <AlarmText alarm={{ node, name, message }} closed={CLUSTER_SECTIONS} /> : message}
         </p>
       ))}
       {usage.value && <Table label="Usage" entries={usage.value.quotas} keyOf={({ name }) => name} columns={COLUMNS} />}
