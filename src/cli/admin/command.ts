@@ -2,6 +2,7 @@
 // Declares a `robustmq ctl` command: its admin API route, arguments and output. Parsing, help and completion derive from the
 // declaration.
 
+import type { Effect } from '#contract/change/effect'
 import { option as defineOption, type Option, type Parameter, type ValueType } from '../options.ts'
 
 /** A positional argument. */
@@ -83,6 +84,8 @@ export interface Command {
   readonly isImplied?: boolean
   /** Set if the route can lose data or widen access. The command 'warns' of the effects, or on a terminal 'asks' before it acts. */
   readonly preview?: 'warns' | 'asks'
+  /** What a command without a preview warns of, given its reply. */
+  readonly noticesOf?: (reply: unknown) => readonly Effect[]
 }
 
 /** The key of a file operand whose content is the whole request body. */

@@ -26,7 +26,11 @@ export async function callWithEffects(
   call: Call,
   isConfirmed: boolean,
 ): Promise<ApiResult> {
-  if (command.preview === undefined) return await callAdmin(shell, target, command, call)
+  if (command.preview === undefined) {
+    const result = await callAdmin(shell, target, command, call)
+    if (result.kind === 'done' && command.noticesOf !== undefined) shell.err(effectsText(command.noticesOf(result.reply)))
+    return result
+  }
   const confirm = command.preview === 'asks' && !isConfirmed ? shell.confirm : undefined
   const dryRun = { ...call, query: { ...call.query, dryRun: true } }
   let expected: readonly Effect[] = []

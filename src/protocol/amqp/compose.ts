@@ -22,6 +22,7 @@ import { Streams } from './stream/streams.ts'
 import { Forwarders } from './topic/forwarders.ts'
 import { TopicSpace } from './topic/topic-space.ts'
 import { Topology } from './topology/topology.ts'
+import { transientQueueWarning } from './topology/transient-queues.ts'
 import { createGateway } from './transfer/gateway.ts'
 
 export function amqpProtocol(services: BrokerServices): Protocol {
@@ -38,7 +39,14 @@ export function amqpProtocol(services: BrokerServices): Protocol {
   const admin = composeAdmin({ ...context, topology, router, topicSpace })
   return {
     name: PROTOCOL_NAME,
-    components: [topology, streams, forwarders, new DeadLettering(context, topology, router), ...admin.components],
+    components: [
+      topology,
+      transientQueueWarning(context, topology.catalog),
+      streams,
+      forwarders,
+      new DeadLettering(context, topology, router),
+      ...admin.components,
+    ],
     routes: admin.routes,
     inspector: admin.inspector,
     locate: queueLocator(topology),

@@ -87,7 +87,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     options: [VHOST],
     done: 'the permissions of {username} are in effect',
   }),
-  command('permissions delete', 'DELETE /amqp/permissions/{username}', 'Close a virtual host to a user', {
+  riskyCommand('permissions delete', 'DELETE /amqp/permissions/{username}', 'Close a virtual host to a user', {
     operands: [USER],
     options: [VHOST],
     done: 'the permissions of {username} are deleted',

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for AMQP queues, exchanges, bindings, consumers, policies, virtual hosts and definitions files.
+
 import { type Command, columns, command, operand, option, riskyCommand, UPLOAD } from '../command.ts'
+import { effectsIn } from '../preview.ts'
 import { ENCODING, MESSAGE, PAYLOAD } from './client-commands.ts'
 
 const QUEUE = operand('QUEUE', 'path.name', 'Name of the queue')
@@ -56,6 +58,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
   }),
   command('queues show', 'GET /amqp/queues/{name}', 'Show a queue', { operands: [QUEUE], options: [VHOST] }),
   command('queues create', 'POST /amqp/queues', 'Declare a durable queue: queues create orders x-message-ttl=60000', {
+    noticesOf: effectsIn,
     operands: [{ ...QUEUE, key: 'body.name' }, argumentsOperand('x-queue-type=quorum')],
     options: [VHOST, option('auto-delete', 'body.autoDelete', 'Delete the queue when its last consumer leaves')],
   }),
@@ -102,6 +105,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
   }),
   command('exchanges show', 'GET /amqp/exchanges/{name}', 'Show an exchange', { operands: [EXCHANGE], options: [VHOST] }),
   command('exchanges create', 'POST /amqp/exchanges', 'Declare a durable exchange: exchanges create events topic', {
+    noticesOf: effectsIn,
     operands: [
       { ...EXCHANGE, key: 'body.name' },
       operand('TYPE', 'body.type', 'direct, fanout, topic, headers or x-delayed-message'),
@@ -214,7 +218,15 @@ export const AMQP_COMMANDS: readonly Command[] = [
   }),
   command('definitions export', 'GET /amqp/definitions', "Print the topology and policies in RabbitMQ's definitions format", {
     shows: 'json',
-    options: [VHOST_FILTER, option('users', 'query.users', 'Include users with their tags and permissions, without passwords')],
+    options: [
+      VHOST_FILTER,
+      option('users', 'query.users', 'Include users with their tags and permissions, without passwords'),
+      option('password-hashes', 'query.passwordHashes', 'Include users with the password hashes that came from RabbitMQ'),
+    ],
+    noticesOf: (reply) => {
+      const { explanation } = reply as { readonly explanation?: string }
+      return explanation === undefined ? [] : [{ kind: 'notice', message: explanation }]
+    },
   }),
   riskyCommand('definitions import', 'POST /amqp/definitions', 'Import a RabbitMQ definitions file', {
     shows: 'report',

@@ -1,19 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dependencies, schemas and error mapping that AMQP's admin routes share.
+
 import { z } from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { toDouble } from '#base/value/number'
+import { isExactNumber } from '#base/value/value'
+import type { Effect } from '#contract/change/effect'
 import { type ApiRoute, JSON_VALUE, PAGE_QUERY, RequestProblem } from '#contract/http/route'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { tableToJson } from '../codec/field-json.ts'
+import type { FieldTable } from '../codec/field-table.ts'
 import { SHORT_STRING_BYTES_MAX } from '../codec/short-string.ts'
 import type { AmqpContext } from '../context.ts'
 import type { Router } from '../routing/router.ts'
 import type { TopicSpace } from '../topic/topic-space.ts'
 import type { Declaration, Exchange, Queue } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
+import { isKeptThoughTransient, TRANSIENT_ADVICE } from '../topology/transient-queues.ts'
+import { unknownArguments } from '../topology/unknown-arguments.ts'
 import { sortKey } from './page.ts'
 
 export interface AdminDeps extends AmqpContext {
@@ -39,6 +46,14 @@ export const SHORT_STRING = z
 export const NAME = SHORT_STRING.min(1).refine((name) => !/[\r\n]/.test(name), 'must not contain a line break')
 export const TABLE = z.record(SHORT_STRING, JSON_VALUE)
 export const COUNT = z.number().int()
+/** For JSON that was parsed exactly, in which 1.0 and 1e3 keep their spelling. */
+export const anyNotation = <T extends z.ZodType>(schema: T) =>
+  z.preprocess((value, context) => {
+    if (!isExactNumber(value)) return value
+    const number = toDouble(value)
+    if (number === undefined) context.addIssue('the number is too large or has too many digits')
+    return number
+  }, schema)
 export const NAME_PARAMS = z.object({ name: z.string() })
 
 export const VHOST_QUERY = z.object({ vhost: z.string().default('/').describe('The virtual host.') })
@@ -74,6 +89,13 @@ export const declarationJson = ({ vhost, name, isDurable, isAutoDelete, argument
   policyName: applied?.policy?.name,
   operatorPolicyName: applied?.operatorPolicy?.name,
 })
+
+/** The `effects` of a reply, if the declaration asks for something that will not happen. `table` holds the requested arguments. */
+export function declarationEffects(object: Queue | Exchange, table: FieldTable): { readonly effects?: readonly Effect[] } {
+  const effects = unknownArguments(object.kind, table).map(({ message }): Effect => ({ kind: 'no-effect', message }))
+  if (object.kind === 'queue' && isKeptThoughTransient(object)) effects.push({ kind: 'notice', message: TRANSIENT_ADVICE })
+  return effects.length === 0 ? {} : { effects }
+}
 
 /** The sort key of a queue or exchange, if it matches the query. */
 export const nameKey = ({ vhost, name }: Declaration, query: z.output<typeof NAME_QUERY>): string | undefined =>

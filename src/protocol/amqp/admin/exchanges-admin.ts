@@ -3,6 +3,7 @@
 
 import { z } from 'zod'
 import type { Effect } from '#contract/change/effect'
+import { EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
@@ -13,6 +14,7 @@ import {
   CHANGE,
   checkField,
   DECLARATION,
+  declarationEffects,
   declarationJson,
   NAME_PARAMS,
   NAME_QUERY,
@@ -55,7 +57,7 @@ export function exchangeRoutes(deps: AdminDeps): readonly ApiRoute[] {
         summary: 'Declare an exchange; succeeds if an equivalent one exists',
         query: VHOST_QUERY,
         body: NEW_EXCHANGE,
-        reply: EXCHANGE,
+        reply: EXCHANGE.extend({ effects: EFFECTS.optional() }),
         risk: 'none',
       },
       async ({ query: { vhost }, body: { name, type, durable, autoDelete, internal, arguments: json } }) => {
@@ -64,7 +66,8 @@ export function exchangeRoutes(deps: AdminDeps): readonly ApiRoute[] {
         checkField('body.name', () => checkNotReserved('exchange', name))
         checkField('body.arguments', () => validateExchange(declaration))
         await topology.declareExchange(declaration)
-        return exchangeJson(topology.exchangeFor(vhost, name))
+        const exchange = topology.exchangeFor(vhost, name)
+        return { ...exchangeJson(exchange), ...declarationEffects(exchange, table) }
       },
     ),
     tenantRoute(

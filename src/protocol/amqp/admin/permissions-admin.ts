@@ -9,6 +9,7 @@ import type { Effect } from '#contract/change/effect'
 import { widening } from '#contract/http/preview'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contract/http/route'
 import { type AdminDeps, CHANGE, NAME, READ, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
+import { noticesOfGrant, noticesOfRevocation } from './restriction-notices.ts'
 
 const USER = z.object({ username: z.string().min(1).max(1024) })
 const LIST = {
@@ -62,18 +63,25 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         risk: 'access',
         preview: async ({ params: { username }, query: { vhost }, body }) => {
           permissions.check(requireUser(deps, username), body)
-          return grantsOf(username, `in vhost '${vhost}'`, permissions.get(vhost, username), body)
+          return [...grantsOf(username, `in vhost '${vhost}'`, permissions.get(vhost, username), body), ...noticesOfGrant(deps, username)]
         },
       },
       async ({ params: { username }, query, body }) => void (await permissions.put(query.vhost, requireUser(deps, username), body)),
     ),
     tenantRoute(
-      { ...WRITE, method: 'delete', path, summary: 'Delete the permissions of a user in a virtual host', risk: 'none' },
+      {
+        ...WRITE,
+        method: 'delete',
+        path,
+        summary: 'Delete the permissions of a user in a virtual host',
+        risk: 'access',
+        preview: async ({ params: { username }, query: { vhost } }) => {
+          requireFound(permissions.get(vhost, username) !== undefined, noPermissions(username, vhost))
+          return noticesOfRevocation(deps, username)
+        },
+      },
       async ({ params, query }) =>
-        requireFound(
-          await permissions.delete(query.vhost, params.username),
-          `'${params.username}' has no permissions in vhost '${query.vhost}'`,
-        ),
+        requireFound(await permissions.delete(query.vhost, params.username), noPermissions(params.username, query.vhost)),
     ),
     tenantRoute(
       {
@@ -118,7 +126,8 @@ export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         preview: async ({ params: { username, exchange }, query: { vhost }, body }) => {
           permissions.check(requireUser(deps, username), body)
           const before = find(vhost, username, exchange)
-          return before === undefined ? [] : grantsOf(username, `on exchange '${exchange}' in vhost '${vhost}'`, before, body)
+          if (before === undefined) return noticesOfGrant(deps, username)
+          return grantsOf(username, `on exchange '${exchange}' in vhost '${vhost}'`, before, body)
         },
       },
       ({ params: { username, exchange }, query, body }) =>
@@ -169,6 +178,8 @@ function requireUser({ users, permissions, shared }: AdminDeps, username: string
   requireFound(isKnown || shared.scopes.security.hasOtherLogins, `there is no user '${userNameOf(username)}'`)
   return username
 }
+
+const noPermissions = (username: string, vhost: string): string => `'${username}' has no permissions in vhost '${vhost}'`
 
 function requireFound(isFound: boolean, message: string): void {
   if (!isFound) throw new PlatformError(ERROR_CODES.notFound, message)

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import type { Effect } from '#contract/change/effect'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import type { QueueStats } from '#contract/client/queue-client'
-import type { PreviewContext } from '#contract/http/preview'
+import { EFFECTS, type PreviewContext } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { AmqpError } from '../codec/amqp-error.ts'
@@ -19,6 +19,7 @@ import {
   COUNT,
   checkField,
   DECLARATION,
+  declarationEffects,
   declarationJson,
   NAME_PARAMS,
   NAME_QUERY,
@@ -72,7 +73,7 @@ function singleQueueRoutes(deps: AdminDeps): readonly ApiRoute[] {
         summary: 'Declare a queue; succeeds if an equivalent one exists',
         query: VHOST_QUERY,
         body: z.strictObject(NEW_DECLARATION).meta({ examples: [{ name: 'orders', arguments: { 'x-message-ttl': 60_000 } }] }),
-        reply: QUEUE,
+        reply: QUEUE.extend({ effects: EFFECTS.optional() }),
         risk: 'none',
       },
       async ({ query: { vhost }, body }) => {
@@ -87,7 +88,8 @@ function singleQueueRoutes(deps: AdminDeps): readonly ApiRoute[] {
         }
         checkField('body.name', () => checkNotReserved('queue', body.name))
         checkField('body.arguments', () => validateQueue(topology.withDefaultType(declaration)))
-        return await describe(deps, (await topology.declareQueue(declaration, undefined)).queue)
+        const { queue } = await topology.declareQueue(declaration, undefined)
+        return { ...(await describe(deps, queue)), ...declarationEffects(queue, table) }
       },
     ),
     tenantRoute(

@@ -7,7 +7,7 @@ import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import { integerField, integerOf } from '../codec/field-table.ts'
 import type { Method } from '../codec/methods.ts'
 import { withHeader } from '../codec/properties.ts'
-import { RABBITMQ_PRODUCT } from '../context.ts'
+import { type AmqpContext, RABBITMQ_PRODUCT, warn } from '../context.ts'
 import { ADDRESS_START, addressEnd, decodeMessage, propertiesStart } from '../message.ts'
 import { isReplyQueue, REPLY_QUEUE, replyQueueOf } from '../reply/direct-replies.ts'
 import { TOPIC_EXCHANGE } from '../topic/names.ts'
@@ -20,13 +20,15 @@ import { ChannelPrefetch } from './channel-prefetch.ts'
 import { Consumer, type ConsumerOwner, type Source } from './consumer.ts'
 import { DELIVERY_COUNT, deliveryCountOf } from './delivery-count.ts'
 import type { ChannelHost } from './host.ts'
-import { type Disposition, Unacked } from './unacked.ts'
+import { type Delivery, type Disposition, Unacked } from './unacked.ts'
 
 const CONSUMER_HEAP_BYTES = 2048
+const REQUEUE_LOOP =
+  "an AMQP message keeps being requeued; a policy with 'delivery-limit' discards or dead-letters such messages, as RabbitMQ does after 20"
 
 export class Deliveries implements ConsumerOwner {
   readonly unacked = new Unacked((delivery, disposition) => {
-    this.#holderOf(delivery.queue)?.settle(delivery.queueId, delivery, settlementOf(disposition, delivery.queue, delivery.attempt))
+    this.#holderOf(delivery.queue)?.settle(delivery.queueId, delivery, settlementOf(this.#host.deps, disposition, delivery))
     if (delivery.consumer?.isLimitable === true) this.limitedUnacked--
     delivery.consumer?.onSettled()
   })
@@ -334,10 +336,12 @@ export class Deliveries implements ConsumerOwner {
 const isSkippable = (queue: Queue): boolean => queue.isExclusive || queue.type === 'stream'
 
 /** A requeue counts only towards a delivery limit that the user has set (D-1135). Other quorum queues move the message to the back. */
-function settlementOf(disposition: Disposition, queue: Queue, attempt: number): Settlement {
+function settlementOf(context: AmqpContext, disposition: Disposition, { queue, attempt }: Delivery): Settlement {
   if (disposition !== 'requeue') return disposition === 'ack' ? 'accept' : 'reject'
   if (queue.type !== 'quorum') return 'release'
   const limit = integerOf(queue.policy?.get('x-delivery-limit') ?? queue.arguments.get('x-delivery-limit'))
-  if (limit === undefined) return attempt > QUORUM_DELIVERY_LIMIT ? 'postpone' : 'release'
-  return limit < 0 ? 'postpone' : 'fail'
+  if (limit !== undefined) return limit < 0 ? 'postpone' : 'fail'
+  if (attempt <= QUORUM_DELIVERY_LIMIT) return 'release'
+  warn(context, REQUEUE_LOOP, { vhost: queue.vhost, queue: queue.name, deliveries: attempt }, String(queue.uid))
+  return 'postpone'
 }

@@ -6,7 +6,7 @@ import { decodeUtf8 } from '#base/text/utf8'
 import type { Settlement } from '#contract/client/queue-client'
 import { BODY_BYTES_MAX } from '#contract/http/json-body'
 import { decodePayload } from '#contract/http/payload-input'
-import { SHORT_STRING } from '../admin/common-admin.ts'
+import { anyNotation, SHORT_STRING } from '../admin/common-admin.ts'
 import { createMessage, publish } from '../admin/publish.ts'
 import { type Taken, takeMessages } from '../admin/take-messages.ts'
 import { AmqpError } from '../codec/amqp-error.ts'
@@ -21,7 +21,7 @@ const PUBLISH_BYTES_MAX = 24 * BODY_BYTES_MAX
 const GET_COUNT_MAX = 10_000
 
 const TEXT = SHORT_STRING.optional()
-const OCTET = z.int().min(0).max(255).optional()
+const OCTET = anyNotation(z.int().min(0).max(255)).optional()
 const PROPERTIES = z.object({
   content_type: TEXT,
   content_encoding: TEXT,

@@ -5,7 +5,7 @@ import { isExactNumber } from '#base/value/value'
 import { splitTags } from '#broker'
 import { readJson } from '#contract/http/json-body'
 import { fieldProblems, RequestProblem } from '#contract/http/route'
-import { NAME, SHORT_STRING } from '../admin/common-admin.ts'
+import { anyNotation, NAME, SHORT_STRING } from '../admin/common-admin.ts'
 import type { AdminServices } from '../admin/compose-admin.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import type { ResourceType } from '../permissions.ts'
@@ -30,7 +30,7 @@ export const READ = { method: 'GET', role: 'viewer' } as const
 export const FLAG = z.union([z.boolean(), z.stringbool()], 'expected true or false')
 export const INTEGER = z.union(
   [
-    z.int(),
+    anyNotation(z.int()),
     z
       .string()
       .regex(/^-?\d{1,15}$/)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The operations on exchanges, queues and bindings. Each is decided on current metadata, and resolves when it is in effect on all live
 // nodes. A refusal is an AmqpError; a PlatformError means that the cluster is unavailable. Callers check permissions.
+
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -8,7 +9,7 @@ import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DeleteConditions, QueueId } from '#contract/client/queue-client'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
-import type { AmqpContext } from '../context.ts'
+import { type AmqpContext, warn } from '../context.ts'
 import { withDefaultType } from './arguments.ts'
 import type { Catalog } from './catalog.ts'
 import { ExclusiveQueues } from './exclusive-queues.ts'
@@ -19,6 +20,7 @@ import { bindingKeyOf, bindingRowOf, declaredRowOf, type ExchangeRow, keyOf, mar
 import { SettingsSync } from './settings-sync.ts'
 import { TopologyStore } from './store.ts'
 import { Sweeper } from './sweeper.ts'
+import { unknownArguments } from './unknown-arguments.ts'
 import {
   checkExchangeEquivalence,
   checkExchangeType,
@@ -125,6 +127,7 @@ export class Topology implements Component {
         return undefined
       }
       validateExchange(declaration)
+      this.#warnOfMisspellings('exchange', declaration)
       this.#store.checkCapacity('exchange')
       const row: ExchangeRow = { kind: 'exchange', ...declaredRowOf(declaration, this.#store.newUid()), type, isInternal }
       return { reads: [keyOf(row), vhostKeyOf(vhost)], writes: [[keyOf(row), row]] }
@@ -304,6 +307,7 @@ export class Topology implements Component {
     isServerNamed: boolean,
   ): Promise<DeclaredQueue | undefined> {
     validateQueue(declaration, isServerNamed)
+    this.#warnOfMisspellings('queue', declaration)
     const abandoned = this.catalog.queue(declaration.vhost, declaration.name)
     if (abandoned !== undefined) await this.#lifecycle.delete(abandoned, {})
     this.#store.checkCapacity('queue')
@@ -311,6 +315,12 @@ export class Topology implements Component {
     // The connection may have closed meanwhile.
     if (queue !== undefined && this.#exclusive.isAbandoned(queue)) await this.#sweeper.deleteAbandoned([queue])
     return queue && { queue, messages: 0, consumers: 0 }
+  }
+
+  #warnOfMisspellings(kind: 'queue' | 'exchange', { vhost, name, arguments: table }: QueueDeclaration | ExchangeDeclaration): void {
+    for (const { message, isMisspelled } of unknownArguments(kind, table))
+      if (isMisspelled)
+        warn(this.#context, 'an AMQP declaration has a misspelled argument', { vhost, [kind]: name, reason: message }, message)
   }
 
   /** Asks the log first, because a half-deleted queue must not cause a conflict of arguments. */

@@ -111,6 +111,8 @@ const QUEUE_ARGUMENTS: readonly (readonly [name: string, types: readonly QueueTy
   ['x-queue-leader-locator', QUEUE_TYPES, matching(/^(client-local|balanced|random|least-leaders)$/, 'invalid_queue_locator_arg')],
 ]
 
+export const QUEUE_ARGUMENT_NAMES = [...QUEUE_ARGUMENTS.map(([name]) => name), 'x-consumer-timeout']
+
 const failed = (text: string): AmqpError => new AmqpError('PRECONDITION_FAILED', text)
 
 export const notFound = (kind: 'queue' | 'exchange', vhost: string, name: string): AmqpError =>

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that exports the topology in RabbitMQ's definitions format.
+
 import { z } from 'zod'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { escapePattern } from '#base/text/name-pattern'
 import { RawJson, stringifyValue } from '#base/value/json'
-import { type ApiRoute, FLAG_PARAM, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, hasRole, RequestProblem, tenantRoute } from '#contract/http/route'
 import { exactTable } from '../../codec/field-json.ts'
 import { EMPTY_TABLE, type FieldTable, stringField } from '../../codec/field-table.ts'
 import type { Exchange, Queue } from '../../topology/model.ts'
@@ -28,10 +31,22 @@ export const exportRoute = (deps: AdminDeps): ApiRoute =>
       summary: "Export virtual hosts, policies, exchanges, queues and bindings in RabbitMQ's definitions format",
       query: VHOST_FILTER.extend({
         users: FLAG_PARAM.optional().describe('Include users with their tags and permissions, without passwords.'),
+        passwordHashes: FLAG_PARAM.optional().describe(
+          'Include users with the password hashes that came from RabbitMQ. Needs the admin role.',
+        ),
       }),
       reply: z.unknown().meta({ type: 'object' }),
     },
-    async ({ query }) => ({ ...(await exportDefinitions(deps, query.vhost)), ...(query.users && (await exportUsers(deps, query.vhost))) }),
+    async ({ query: { vhost, users, passwordHashes = false }, caller }) => {
+      if (passwordHashes && !hasRole(caller.role, 'admin'))
+        throw new PlatformError(ERROR_CODES.notPermitted, 'exporting password hashes needs the admin role')
+      if (passwordHashes && vhost !== undefined)
+        throw new RequestProblem([{ field: 'query.passwordHashes', message: 'the export of one virtual host lists no users' }])
+      return {
+        ...(await exportDefinitions(deps, vhost)),
+        ...((users || passwordHashes) && (await exportUsers(deps, vhost, passwordHashes))),
+      }
+    },
   )
 
 /** The result has raw JSON, for `stringifyValue`. */

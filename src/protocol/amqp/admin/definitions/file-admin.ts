@@ -8,7 +8,7 @@ import { RequestProblem } from '#contract/http/route'
 import { QUEUE_TYPES } from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
 import { DESTINATION_TYPE } from '../bindings-admin.ts'
-import { NAME, SHORT_STRING, TABLE } from '../common-admin.ts'
+import { anyNotation, NAME, SHORT_STRING, TABLE } from '../common-admin.ts'
 import type { ImportReport } from './report.ts'
 
 const DEPTH_MAX = 64
@@ -25,7 +25,7 @@ const OBJECT = z.union([TABLE, PAIRS], 'expected an object').default({})
 export const POLICY_BODY = z.object({
   pattern: z.string(),
   'apply-to': z.enum(['all', 'exchanges', 'queues', 'classic_queues', 'quorum_queues', 'streams']).default('all'),
-  priority: z.number().default(0),
+  priority: anyNotation(z.number()).default(0),
   definition: OBJECT,
 })
 

@@ -17,6 +17,7 @@ import type {
   TopologyObject,
 } from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
+import { unknownArguments } from '../../topology/unknown-arguments.ts'
 import {
   checkExchangeEquivalence,
   checkQueueEquivalence,
@@ -109,6 +110,7 @@ export class TopologyPlan {
     else if (name.startsWith(RESERVED_PREFIX)) this.#report.skip('exchanges', subject, 'it is internal to RabbitMQ')
     else {
       validateExchange(declaration)
+      this.#warnOfMisspellings('exchange', subject, declaration)
       this.#exchanges.set(sortKey(vhost, name), entry)
       this.#report.counts.exchanges.new++
     }
@@ -124,9 +126,15 @@ export class TopologyPlan {
     else if (existing !== undefined) this.#addExisting('queues', subject, () => checkQueueEquivalence(existing, declaration))
     else {
       validateQueue(declaration)
+      this.#warnOfMisspellings('queue', subject, declaration)
       this.#queues.set(sortKey(vhost, name), entry)
       this.#report.counts.queues.new++
     }
+  }
+
+  #warnOfMisspellings(kind: 'queue' | 'exchange', subject: string, declaration: QueueDeclaration | ExchangeDeclaration): void {
+    for (const { message, isMisspelled } of unknownArguments(kind, declaration.arguments))
+      if (isMisspelled) this.#report.warn(subject, message)
   }
 
   #addExisting(kind: 'exchanges' | 'queues', subject: string, checkEquivalence: () => void): void {

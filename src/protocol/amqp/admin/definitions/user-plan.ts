@@ -11,6 +11,7 @@ import { PERMISSIONS_ORDER, type PermissionRecord, RECORD_BYTES_MAX, splitTags, 
 import type { Effect } from '#contract/change/effect'
 import { widening } from '#contract/http/preview'
 import type { AdminDeps } from '../common-admin.ts'
+import { noticesOfGrant } from '../restriction-notices.ts'
 import type { Definitions, Entry } from './file-admin.ts'
 import { PermissionWarnings } from './permission-warnings.ts'
 import type { ImportReport } from './report.ts'
@@ -186,6 +187,8 @@ export class UserPlan {
     const isChanged = !isSame(stored, record)
     if (isChanged) this.#changedRecords.push(record)
     this.#replacedRules.push(...rules)
+    if (rules.length === 0 && this.#deps.users.get(userName) !== undefined)
+      for (const { message } of noticesOfGrant(this.#deps, userName)) this.#report.warn('permissions', message)
     if (rules.length > 0) this.#report.warn(`user '${userName}'`, 'the rules of an earlier import are replaced')
     else if (isChanged && stored !== undefined && base === undefined)
       this.#report.warn(`user '${userName}'`, 'its permissions are replaced')
