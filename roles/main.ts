@@ -13,7 +13,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { BUILD, VERSION } from '#base/version'
-import { CTL_USAGE, type CtlCommand, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
+import { type CtlCommand, helpText, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
 import { createSecretFile, NodeFileReader, readProgramCommit, runQuic } from '#runtime'
 import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments, type StartOptions } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
@@ -49,10 +49,10 @@ async function main(command: Command): Promise<void> {
       return await flushAndExit(await runAdminCommand(command.words, shell()))
     case 'ctl-misused':
       printError(command.problem)
-      process.stderr.write(CTL_USAGE)
+      process.stderr.write('See robustmq ctl cluster --help\n')
       return process.exit(EXIT.usage)
     case 'ctl-help':
-      process.stdout.write(CTL_USAGE)
+      process.stdout.write(helpText('cluster'))
       return process.exit(EXIT.clean)
     case 'help':
       process.stdout.write(HELP)
@@ -281,7 +281,12 @@ function shell(): Shell {
 async function runClusterCommand(command: CtlCommand): Promise<boolean> {
   const { withAssignedId } = await import('./cluster/assigned-id.ts')
   const { config } = await withAssignedId(new NodeFileReader(), load(command.options, ['cluster.secret', 'cluster.join_token']))
-  const { runOperatorCommand } = await import('./command/ctl.ts')
+  const { runOperatorCommand, standaloneEquivalent } = await import('./command/ctl.ts')
+  const equivalent = standaloneEquivalent(command, config, defaultConfigFile(process.env))
+  if (equivalent !== undefined) {
+    printError('this is a standalone node, so its status is that of robustmq ctl nodes')
+    return (await runAdminCommand(equivalent, shell())) === EXIT.clean
+  }
   try {
     return await runOperatorCommand(command, config, {
       out: (text) => process.stdout.write(text),

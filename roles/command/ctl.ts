@@ -11,6 +11,21 @@ import { loadGrpc } from '#server'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
 
+/**
+ * The admin API command that answers `cluster status` for a standalone node, which has no gRPC port. JSON is not substituted, because
+ * its fields differ.
+ */
+export function standaloneEquivalent(
+  { order, options }: CtlCommand,
+  config: Config,
+  defaultFile: string | undefined,
+): readonly string[] | undefined {
+  const { file = defaultFile, settings, via, isJson } = options
+  if (order.action !== 'status' || isJson || via !== undefined || config.metaAddrs.length > 0) return undefined
+  const node = [...(file === undefined ? [] : [`--config=${file}`]), ...settings.map((setting) => `--set=${setting}`)]
+  return node.length === 0 ? undefined : ['nodes', ...node]
+}
+
 /** Returns whether the command succeeded. Rejects with configInvalid for an unusable configuration or certificate. */
 export async function runOperatorCommand(command: CtlCommand, config: Config, output: CtlOutput): Promise<boolean> {
   const { via } = command.options
@@ -20,7 +35,7 @@ export async function runOperatorCommand(command: CtlCommand, config: Config, ou
     throw new PlatformError(
       ERROR_CODES.configInvalid,
       via === undefined
-        ? 'meta_addrs names no node to ask: give --config FILE of a node of the cluster, or --node ID=HOST:PORT'
+        ? 'meta_addrs names no node to ask: give --config FILE of a node of the cluster, or --node ID=HOST:PORT. For a standalone node, or with a login, use robustmq ctl nodes'
         : `meta_addrs does not say where node ${via.node} is: give --node ${via.node}=HOST:PORT`,
     )
   const clock = new NodeClock()

@@ -273,10 +273,20 @@ function isRetriable(error: Error): boolean {
 
 const reasonText = (code: number): string => REASONS.get(code) ?? `reason code ${code}`
 
-function systemText(code: string, { message }: Error): string {
+function certificateNames(error: Error): string {
+  const { host, cert } = error as { readonly host?: string; readonly cert?: { readonly subjectaltname?: string } }
+  return `it does not name ${host}${cert?.subjectaltname === undefined ? '' : `, only ${cert.subjectaltname}`}`
+}
+
+function systemText(code: string, error: Error): string {
+  const { message } = error
   if (code === 'ECONNREFUSED') return 'connection refused; is the broker running?'
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'unknown host'
   if (/alert protocol version|unsupported protocol/.test(message)) return 'it does not support the TLS version: see --tls-version'
-  if (/CERT|SIGNATURE|ALTNAME|ERR_TLS/.test(code)) return `its certificate is not accepted (${code}): pass the CA certificate with --cafile`
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return `its certificate is not accepted (${code}): ${certificateNames(error)}. Connect by a name that it has, or issue one for this address`
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+    return `its certificate is not accepted (${code}): renew it, or correct the clock of this machine`
+  if (/CERT|SIGNATURE|ERR_TLS/.test(code)) return `its certificate is not accepted (${code}): pass the CA certificate with --cafile`
   return code === '' ? `the server does not speak MQTT (${message})` : `${code} ${message}`
 }

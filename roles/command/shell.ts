@@ -11,6 +11,7 @@ import type { ConfiguredNode, Shell } from '#cli'
 import { ADMIN_PASSWORD_FILE, ADMIN_TOKEN_FILE } from '#contract/http/admin-files'
 import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, sendHttp } from '#runtime'
 import type { ConfigOptions } from '../arguments.ts'
+import { parseConfigText } from '../configuration/configuration.ts'
 import { promptForPassword } from './password-prompt.ts'
 
 /** The environment and standard streams of the process. */
@@ -23,7 +24,6 @@ export interface Terminal {
 
 /** `load` exits the process if the configuration is invalid. */
 export function openShell({ environment, input, output, errors }: Terminal, load: (options: ConfigOptions) => Config): Shell {
-  const logins = new PrivateFile(environment, 'login.json')
   const lines = new InputLines(input)
   /** The certificate of the node that --config names, which is then the only server that the command calls. */
   let pinnedCertificate: Buffer | undefined
@@ -44,8 +44,13 @@ export function openShell({ environment, input, output, errors }: Terminal, load
       if (decoded.kind === 'text') return decoded.text
       throw new PlatformError(ERROR_CODES.invalid, `${file}${decoded.line === undefined ? '' : `:${decoded.line}`}: ${decoded.problem}`)
     },
-    readLogins: () => logins.read(),
-    writeLogins: (text) => logins.write(text),
+    parseToml: (name, text) => {
+      const file = parseConfigText(name, text)
+      if (typeof file === 'string') throw new PlatformError(ERROR_CODES.configInvalid, file)
+      return file.table
+    },
+    logins: new PrivateFile(environment, 'login.json'),
+    contexts: new PrivateFile(environment, 'contexts.json'),
     promptSecret: async (prompt, isNew) => {
       if (!input.isTTY) return lines.next()
       const typed = { setRawMode: (isRaw: boolean) => input.setRawMode(isRaw), [Symbol.asyncIterator]: () => chunksOf(input) }

@@ -41,15 +41,19 @@ function openFile(name: string, readFile: ConfigSources['readFile']): ConfigFile
   }
   const reading = decodeText(bytes)
   if (reading.kind === 'refused') return `${at(reading.line)}: ${reading.problem}`
-  const { text } = reading
+  return parseConfigText(name, reading.text)
+}
+
+/** Returns the parsed file, or an error message. */
+export function parseConfigText(name: string, text: string): ConfigFile | string {
   const invisible = findInvisible(text)
-  if (invisible !== undefined) return `${at(invisible.line)}: ${invisible.problem}`
+  if (invisible !== undefined) return `${name}:${invisible.line}: ${invisible.problem}`
   try {
     return { name, text, table: parse(text) }
   } catch (error) {
     if (!(error instanceof TomlError)) throw error
     const { line, problem } = explainSyntaxError(text, error.line, messageOf(error).split('\n', 1)[0] ?? '')
-    return `${at(line)}: ${problem}`
+    return `${name}:${line}: ${problem}`
   }
 }
 

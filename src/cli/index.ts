@@ -2,11 +2,11 @@
 // The public interface of the CLI layer.
 export { type ExitCode, runAdminCommand } from './admin/admin-command.ts'
 export { type ArchiveRestoreOptions, isClusterOperation, parseArchiveRestore } from './admin/command-line.ts'
-export { commandLineOf } from './admin/help.ts'
+export { commandLineOf, helpText } from './admin/help.ts'
 export type { ConfiguredNode, Shell } from './admin/shell.ts'
 export { runBenchCommand } from './bench/bench-command.ts'
 export type { BenchShell } from './bench/bench-shell.ts'
-export { CTL_USAGE, type CtlCommand, type CtlParseResult, parseCtl } from './cluster/arguments.ts'
+export { type CtlCommand, type CtlParseResult, parseCtl } from './cluster/arguments.ts'
 export { ClusterChange } from './cluster/cluster-change.ts'
 export { type ClusterAccess, ClusterInspector } from './cluster/cluster-inspector.ts'
 export { type CtlOutput, runCtl } from './cluster/ctl.ts'

@@ -220,8 +220,19 @@ export function suggestOption(name: string, options: readonly Option[]): string 
 export const optionRows = (options: readonly Option[]): readonly (readonly [string, string])[] =>
   options.map(({ names, placeholder, help }) => [`${names.join(', ')} ${placeholder}`.trimEnd(), help])
 
+const HELP_COLUMNS = 80
+/** A longer name gets a line of its own. */
+const NAME_COLUMNS_MAX = 26
+
+/** Breaks help text at spaces. It starts in column `indent`, and so do its further lines. */
+export function wrapHelp(text: string, indent = 0): string {
+  const lines = text.match(new RegExp(`\\S.{0,${HELP_COLUMNS - indent - 1}}(?= |$)|\\S+`, 'g')) ?? []
+  return lines.join(`\n${' '.repeat(indent)}`)
+}
+
 /** Formats names and their descriptions as two aligned columns. */
 export function helpTable(rows: readonly (readonly [string, string])[]): string {
-  const width = Math.max(...rows.map(([name]) => name.length))
-  return rows.map(([name, help]) => `  ${name.padEnd(width)}  ${help}\n`).join('')
+  const width = Math.max(0, ...rows.map(([name]) => name.length).filter((length) => length <= NAME_COLUMNS_MAX))
+  const cell = (name: string): string => (name.length > width ? `${name}\n  ${' '.repeat(width)}` : name.padEnd(width))
+  return rows.map(([name, help]) => `  ${cell(name)}  ${wrapHelp(help, width + 4)}\n`).join('')
 }

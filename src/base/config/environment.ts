@@ -16,7 +16,7 @@ const FILE_VARIABLE = 'ROBUSTMQ_CONFIG'
 export const defaultConfigFile = (environment: Environment): string | undefined => environment[FILE_VARIABLE] || undefined
 
 /** Read by the CLI. Having them in a shell profile must not prevent a node from starting. */
-const CLI_VARIABLES: readonly string[] = ['ROBUSTMQ_URL', 'ROBUSTMQ_TOKEN', FILE_VARIABLE]
+const CLI_VARIABLES: readonly string[] = ['ROBUSTMQ_URL', 'ROBUSTMQ_TOKEN', 'ROBUSTMQ_CONTEXT', FILE_VARIABLE]
 
 export const isConfiguration = (variable: string, text: string): boolean =>
   variable.startsWith(PREFIX) && !CLI_VARIABLES.includes(variable) && !isLink(variable, text)

@@ -28,7 +28,7 @@ export type JsonOutline =
       readonly memberCount: number
       readonly valueCount: number
     }
-  | { readonly kind: 'malformed' | 'tooDeep'; readonly reason: string }
+  | { readonly kind: 'malformed' | 'tooDeep'; readonly reason: string; readonly at: number }
 
 /** Tolerates a byte order mark. */
 export async function outlineJson(bytes: Buffer, limits: OutlineLimits, share: Pick<LoopShare, 'enter'>): Promise<JsonOutline> {
@@ -41,11 +41,14 @@ export async function outlineJson(bytes: Buffer, limits: OutlineLimits, share: P
 }
 
 /** Validates in one go, for input of about a slice. */
-export function isValidJson(bytes: Buffer, depthMax: number): boolean {
-  const scanner = new Scanner(bytes, { depthMax, membersMax: 0 })
+export const isValidJson = (bytes: Buffer, depthMax: number): boolean =>
+  outlineJsonSync(bytes, { depthMax, membersMax: 0 }).kind === 'valid'
+
+export function outlineJsonSync(bytes: Buffer, limits: OutlineLimits): JsonOutline {
+  const scanner = new Scanner(bytes, limits)
   let outline = scanner.scanSlice()
   while (outline === undefined) outline = scanner.scanSlice()
-  return outline.kind === 'valid'
+  return outline
 }
 
 const QUOTE = 0x22
@@ -106,11 +109,12 @@ class Scanner {
     let isValid = true
     while (isValid && this.#at < end) {
       isValid = this.#step(end)
-      if (this.#closers.length > depthMax) return { kind: 'tooDeep', reason: `expected JSON of at most ${depthMax} levels` }
+      if (this.#closers.length > depthMax) return { kind: 'tooDeep', reason: `expected JSON of at most ${depthMax} levels`, at: this.#at }
     }
-    if (this.#at < length) return isValid ? undefined : { kind: 'malformed', reason: `expected JSON: syntax error at byte ${this.#at}` }
+    if (this.#at < length)
+      return isValid ? undefined : { kind: 'malformed', reason: `expected JSON: syntax error at byte ${this.#at}`, at: this.#at }
     if (!isValid || this.#state !== 'separator' || this.#closers.length > 0)
-      return { kind: 'malformed', reason: `expected JSON: unexpected end after ${length} bytes` }
+      return { kind: 'malformed', reason: `expected JSON: unexpected end after ${length} bytes`, at: length }
     return { kind: 'valid', isArray: this.#isArray, members: this.#members, memberCount: this.#memberCount, valueCount: this.#valueCount }
   }
 

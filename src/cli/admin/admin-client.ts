@@ -6,7 +6,7 @@ import type { HttpOutcome } from '#base/port/http'
 import { valueOrUndefined } from '#base/value/json'
 import { longNames } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
-import { type Command, UPLOAD } from './command.ts'
+import type { Command } from './command.ts'
 import { optionsOf } from './command-line.ts'
 import type { Shell } from './shell.ts'
 
@@ -17,7 +17,7 @@ export interface Target {
   readonly token: string | undefined
   /** The message to show if the token is rejected. */
   readonly advice: string
-  /** The value of --tenant, which every request names. */
+  /** The tenant of --tenant or of the context, which every request names. */
   readonly tenant?: string | undefined
 }
 
@@ -33,6 +33,14 @@ const ANONYMOUS_CHOICE =
 /** A node responds to an upload or a bulk operation only after processing all of it. */
 const LONG_TIMEOUT_MS = 30 * 60_000
 
+/** The file that a part of a request comes from. */
+export interface InputFile {
+  /** The request field that has the file's content. */
+  readonly field: string
+  /** Words a problem at `path` within that field, as one or more lines. */
+  describe(path: readonly string[], problem: string): readonly string[]
+}
+
 export interface Call {
   readonly method: string
   /** Relative to /api/v1, with parameters substituted. */
@@ -40,6 +48,7 @@ export interface Call {
   readonly query: Readonly<Record<string, unknown>>
   /** A string is sent as it is. */
   readonly body: Readonly<Record<string, unknown>> | string | undefined
+  readonly file?: InputFile | undefined
   readonly idleTimeoutMs?: number
   /** Receives each event of a streaming response. */
   readonly onEvent?: (event: unknown) => void
@@ -85,7 +94,7 @@ export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, comm
   if (reply === undefined)
     return failed(`the server at ${target.url} is not the admin API of RobustMQ (status ${outcome.status})`, 'unreachable')
   if (outcome.status < 300) return { kind: 'done', reply }
-  return explain(target, command, outcome.status, reply as Problem)
+  return explain(target, command, call, outcome.status, reply as Problem)
 }
 
 /** Parses server-sent events incrementally; each is one 'data: JSON' line. */
@@ -98,15 +107,26 @@ function eventReader(onEvent: (event: unknown) => void): (text: string) => void 
   }
 }
 
-function explain(target: Target, command: Command, status: number, { code = '', detail = '', errors = [] }: Problem): ApiResult {
+function explain(
+  target: Target,
+  command: Command,
+  { file }: Call,
+  status: number,
+  { code = '', detail = '', errors = [] }: Problem,
+): ApiResult {
   const isLogin = command.words === 'login'
   if (status === 401 && !isLogin) return failed(target.advice, code)
   if (status === 400 && target.tenant !== undefined && errors.some(({ field, message }) => field === 'query' && /\btenant\b/.test(message)))
-    return { kind: 'failed', problem: `ctl ${command.words} does not act inside a tenant: leave --tenant out`, isUsage: true, code }
+    return {
+      kind: 'failed',
+      problem: `ctl ${command.words} does not act inside a tenant: leave --tenant out, and use no context that has one`,
+      isUsage: true,
+      code,
+    }
   if (errors.some(({ field, message }) => field === 'query' && /\bdryRun\b/.test(message)))
     return failed(`the node at ${target.url} runs an older version, which has no dry run of this command; nothing was changed`, code)
   if (status === 400 && errors.length > 0) {
-    const each = errors.map(({ field, message }) => `${nameOf(command, field)}: ${printable(message)}`)
+    const each = errors.flatMap(({ field, message }) => describeField(command, file, field, message)).map(printable)
     return { kind: 'failed', problem: each.join('\n'), isUsage: true, code }
   }
   if (status === 405 || (status === 404 && detail.includes('/api/docs')))
@@ -116,16 +136,16 @@ function explain(target: Target, command: Command, status: number, { code = '', 
   return { kind: 'failed', problem: printable(detail || `status ${status}`), isUsage: status === 400, code }
 }
 
-/** Maps a request field, or a field nested in it, to its option: 'body.qos' becomes --qos. */
-function nameOf(command: Command, field: string): string {
-  const [, index, member] = /^body\.(\d+)(?:\.(.*))?$/s.exec(field) ?? []
-  if (index !== undefined) return printable(`entry ${Number(index) + 1}${member === undefined ? '' : `, ${member}`}`)
-  const holds = ({ key }: { readonly key: string }): boolean => field === (key === UPLOAD ? 'body' : key) || field.startsWith(`${key}.`)
-  const operand = command.operands.find(holds)
-  const option = optionsOf(command).find(holds)
-  const inner = field.slice((operand ?? option)?.key.length).replace(/^\./, '')
-  const name = operand?.name ?? (option === undefined ? field.replace(/^\w+\./, '') : longNames([option]).join())
-  return printable(inner === '' || inner === field ? name : `${name}, ${inner}`)
+/** Names a rejected field as the user gave it: by its place in a file, its key, its operand or its option. */
+function describeField(command: Command, file: InputFile | undefined, field: string, message: string): readonly string[] {
+  const isWithin = (key: string): boolean => `${field}.`.startsWith(`${key}.`)
+  if (file !== undefined && isWithin(file.field)) return file.describe(field.slice(file.field.length).split('.').slice(1), message)
+  const operand = command.operands.find(({ key }) => isWithin(key))
+  const option = optionsOf(command).find(({ key }) => isWithin(key))
+  const key = (operand ?? option)?.key ?? field.replace(/\..*/s, '')
+  const outer = operand?.name.replace(/^KEY.*\.\.\.$/, '') ?? (option && longNames([option]).join())
+  const name = [outer, field.slice(key.length + 1)].filter(Boolean).join(', ')
+  return [name === '' ? message : `${name}: ${message}`]
 }
 
 function unreachable(url: string, reason: string): string {
@@ -134,6 +154,10 @@ function unreachable(url: string, reason: string): string {
   if (reason === 'ENOTFOUND' || reason === 'EAI_AGAIN') return `the host of ${url} is not known. ${advice}`
   if (/^HPE_|^ECONNRESET|^EPIPE/.test(reason)) return `${url} does not speak HTTP: it may be the port of MQTT. ${advice}`
   if (/^EPROTO|WRONG_VERSION_NUMBER/.test(reason)) return `${url} does not speak TLS (${reason}): use http://, or set admin.tls on the node`
+  if (/ALTNAME/.test(reason))
+    return `the certificate of ${url} is not accepted (${reason}): connect by a name that it has, or issue one for this address`
+  if (/EXPIRED|NOT_YET_VALID/.test(reason))
+    return `the certificate of ${url} is not accepted (${reason}): renew it, or correct the clock of this machine`
   if (/CERT|SIGNATURE|TLS|SSL/.test(reason))
     return `the certificate of ${url} is not accepted (${reason}): set NODE_EXTRA_CA_CERTS to your CA certificate`
   return `${url} does not answer (${reason}). ${advice}`

@@ -11,20 +11,23 @@ import type { Aggregate } from '#contract/client/search-client'
 import { dryRunText } from '../text/effect-text.ts'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import { recordText } from '../text/value-text.ts'
-import { type ApiResult, type Call, callAdmin, type Target } from './admin-client.ts'
+import { type ApiResult, type Call, callAdmin, type InputFile, type Target } from './admin-client.ts'
 import { type Command, type Secret, UPLOAD } from './command.ts'
 import { type CommandLine, type CommonOptions, parseCommandLine, type Values } from './command-line.ts'
-import { completionOf } from './completion.ts'
+import { runContextCommand } from './contexts.ts'
 import { helpText } from './help.ts'
+import { INPUT_FILE, readInputFile } from './input-file.ts'
 import { eventText, ListOutput } from './list-output.ts'
-import { FIRST_OPERATOR, findTarget, findUrl, type LoginResult, logIn, logOut, saveLogin } from './login.ts'
+import { FIRST_OPERATOR, findLoginEndpoint, findTarget, type LoginResult, logIn, logOut, saveLogin } from './login.ts'
 import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
+import { CONTEXT_COMMANDS } from './noun/context-commands.ts'
 import { callWithEffects, effectsIn, withoutEffects } from './preview.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import { type ChangeReply, changeText, type ExplanationReply, explanationText } from './settings-text.ts'
 import type { Shell } from './shell.ts'
 import { countText, followSplit } from './split-progress.ts'
 import { logInBySso } from './sso-login.ts'
+import { collectSupportBundle } from './support-bundle.ts'
 import { deleteTenant, previewDeletion } from './tenant-deletion.ts'
 
 /** 0 success, 1 failure, 2 invalid usage or configuration. */
@@ -33,7 +36,6 @@ export type ExitCode = 0 | 1 | 2
 type Invocation = Extract<CommandLine, { kind: 'command' }>
 
 const PAGE_MAX = 1000
-const UPLOAD_BYTES_MAX = 64 * 1024 * 1024
 const LIMIT_DEFAULT = 100
 /** Moves to the upper left corner and clears what follows. */
 const CLEAR = '\x1b[H\x1b[J'
@@ -56,7 +58,7 @@ async function run(words: readonly string[], shell: Shell): Promise<ExitCode> {
       return 0
     case 'misused':
       shell.err(`robustmq: ${printable(line.problem)}\n`)
-      shell.err(line.about === '' ? helpText('') : `See robustmq ctl ${line.about} --help\n`)
+      shell.err(words.length === 0 ? helpText('') : `See robustmq ${`ctl ${line.about}`.trim()} --help\n`)
       return 2
     case 'command':
       return execute(line, shell)
@@ -66,35 +68,33 @@ async function run(words: readonly string[], shell: Shell): Promise<ExitCode> {
 async function execute(invocation: Invocation, shell: Shell): Promise<ExitCode> {
   const { command, common } = invocation
   if (command.words === 'completion') {
-    shell.out(completionOf(invocation.values.get('path.shell') === 'zsh' ? 'zsh' : 'bash'))
+    const { completionOf } = await import('./completion.ts')
+    shell.out(completionOf(String(invocation.values.get('path.shell'))))
     return 0
   }
   if (command.words === 'login') return runLogin(invocation, shell)
   if (command.words === 'logout') {
-    const { url } = await findUrl(shell, common)
-    shell.out((await logOut(shell, url)) ? `logged out of ${printable(url)}\n` : `there was no login at ${printable(url)}\n`)
+    const endpoint = await findLoginEndpoint(shell, common)
+    const { url } = endpoint
+    shell.out((await logOut(shell, endpoint)) ? `logged out of ${printable(url)}\n` : `there was no login at ${printable(url)}\n`)
     return 0
   }
   const values = await withSecrets(invocation, shell)
   if (values === undefined) return noPassword(shell)
-  await readFiles(shell, command, values)
+  if (CONTEXT_COMMANDS.includes(command)) {
+    showReply(shell, command, values, await runContextCommand(shell, command.words, values), common.isJson)
+    return 0
+  }
+  await readInputFile(shell, command, values)
   const found = await findTarget(shell, common)
   if (found.kind === 'failed') return fail(shell, found)
-  const target = { ...found.target, tenant: common.tenant }
+  const target = { ...found.target, tenant: common.tenant ?? found.target.tenant }
   if (common.watchSeconds === undefined) return executeOnce(shell, target, command, values, common)
   for (;;) {
     if (shell.columns !== undefined) shell.out(CLEAR)
     const code = await executeOnce(shell, target, command, values, common)
     if (code !== 0) return code
     await pause(shell.clock, common.watchSeconds * 1000)
-  }
-}
-
-/** Replaces the path of each file operand with the file's text. */
-async function readFiles(shell: Shell, { operands }: Command, values: Map<string, unknown>): Promise<void> {
-  for (const { key } of operands.filter(({ type }) => type === 'file')) {
-    const path = String(values.get(key))
-    values.set(key, await shell.readText(path, key === UPLOAD ? UPLOAD_BYTES_MAX : undefined))
   }
 }
 
@@ -106,6 +106,7 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   if (command.shows === 'split') return showSplit(shell, target, command, values, common)
   if (command.shows === 'erasure') return showErasure(shell, target, command, values, common)
   if (command.shows === 'undo') return showUndo(shell, target, command, values, common)
+  if (command.shows === 'bundle') return showBundle(shell, target, command)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
   const saving = { ...shell, send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
@@ -150,6 +151,13 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
   else if (shows === 'usage') showUsage(shell, command, reply as UsageReply)
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
+}
+
+async function showBundle(shell: Shell, target: Target, command: Command): Promise<ExitCode> {
+  const result = await collectSupportBundle(shell, target, command)
+  if (result.kind === 'failed') return fail(shell, result)
+  shell.out(`${printableJson(result.reply)}\n`)
+  return 0
 }
 
 interface BackupSummary {
@@ -328,13 +336,14 @@ export function callOf({ call }: Command, values: Values): Call {
   const body: Record<string, unknown> = {}
   for (const [key, value] of values) {
     const [part, ...names] = key.split('.')
-    if (part !== 'path') put(part === 'query' ? query : body, names, value)
+    if (part === 'query' || part === 'body') put(part === 'query' ? query : body, names, value)
   }
   return {
     method,
     path: path.replaceAll(/\{(\w+)\}/g, (_, name) => toPathSegment(String(values.get(`path.${name}`)))),
     query,
     body: method === 'GET' || method === 'DELETE' ? undefined : ((values.get(UPLOAD) as string | undefined) ?? body),
+    file: values.get(INPUT_FILE) as InputFile | undefined,
   }
 }
 
@@ -347,10 +356,13 @@ function put(target: Record<string, unknown>, [name = '', ...inner]: readonly st
   }
 }
 
+const secretOf = (to: string): Secret =>
+  to === 'local.apiKey' ? { to, prompt: 'API key (name:secret)', isNew: false } : { to, prompt: 'New password', isNew: true }
+
 /** Prompts for the required passwords and adds them to the values. Returns undefined if one is not entered. */
 async function withSecrets({ command, values, secrets }: Invocation, shell: Shell): Promise<Map<string, unknown> | undefined> {
   const all = new Map(values)
-  const wanted: readonly Secret[] = [...command.secrets, ...secrets.map((to) => ({ to, prompt: 'New password', isNew: true }))]
+  const wanted: readonly Secret[] = [...command.secrets, ...secrets.map(secretOf)]
   for (const { to, prompt, isNew, unless } of wanted) {
     if (unless !== undefined && values.has(unless)) continue
     const secret = await shell.promptSecret(prompt, isNew)
@@ -361,16 +373,17 @@ async function withSecrets({ command, values, secrets }: Invocation, shell: Shel
 }
 
 async function runLogin({ command, values, common }: Invocation, shell: Shell): Promise<ExitCode> {
-  const { url } = await findUrl(shell, common)
+  const endpoint = await findLoginEndpoint(shell, common)
+  const { url, context } = endpoint
   const isSso = values.has('local.sso')
   if (isSso && values.has('body.username'))
     throw new PlatformError(ERROR_CODES.configInvalid, '--sso takes no USERNAME: the issuer asks who you are')
   const result = isSso
-    ? await logInBySso(shell, url, command, common.tenant)
+    ? await logInBySso(shell, url, command, common.tenant ?? context?.tenant)
     : await logInByPassword(shell, url, String(values.get('body.username') ?? FIRST_OPERATOR))
   if (result === undefined) return noPassword(shell)
   if (result.kind === 'failed') return fail(shell, result)
-  await saveLogin(shell, url, result.login)
+  await saveLogin(shell, endpoint, result.login)
   shell.out(`logged in to ${printable(url)} as ${printable(result.login.username)}, until ${printable(result.login.expiresAt)}\n`)
   return 0
 }

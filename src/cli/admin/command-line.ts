@@ -5,8 +5,11 @@ import { CLUSTER_OPTIONS } from '../cluster/arguments.ts'
 import { type Option, ParsedArgs, suggestOption, tokenize } from '../options.ts'
 import { unescaped } from '../text/terminal-text.ts'
 import { type Command, option } from './command.ts'
-import { commandsOf, findCommand, NOUNS, spellingsOf } from './commands.ts'
+import { commandsOf, findCommand, spellingsOf } from './commands.ts'
 import { ARCHIVE_RESTORE } from './noun/archive-commands.ts'
+import { CONTEXT_COMMANDS } from './noun/context-commands.ts'
+import { NOUNS } from './nouns.ts'
+import { VERBS } from './verbs.ts'
 
 export interface CommonOptions {
   /** The target node's configuration file. */
@@ -14,6 +17,7 @@ export interface CommonOptions {
   /** 'section.key=value', in order. */
   readonly settings: readonly string[]
   readonly url: string | undefined
+  readonly context: string | undefined
   readonly tenant: string | undefined
   readonly isJson: boolean
   /** Only show the effects. False for a command that has a --dry-run option of its own. */
@@ -42,7 +46,8 @@ export type CommandLine =
   | { readonly kind: 'misused'; readonly problem: string; readonly about: string }
 
 // These options control the command itself. Their keys have no dot, unlike request fields.
-const COMMON_OPTIONS: readonly Option[] = [
+export const COMMON_OPTIONS: readonly Option[] = [
+  option('context NAME', 'context', 'Use this saved context (default: ROBUSTMQ_CONTEXT, or the current one)'),
   option('url URL', 'url', 'Admin API address (default: ROBUSTMQ_URL, or that of the last login)'),
   option('config FILE', 'config', 'Take the address and password from the configuration of a local node'),
   option('set section.key=value', 'set', 'Override a key of --config', 'list'),
@@ -64,7 +69,9 @@ const WATCH_OPTION: Option = {
 }
 const OPTIONS_BEFORE_NOUN = [...COMMON_OPTIONS, ...LIST_OPTIONS, WATCH_OPTION, YES_OPTION, ...CLUSTER_OPTIONS]
 
-export function optionsOf({ call, shows, options, preview }: Command): readonly Option[] {
+export function optionsOf(command: Command): readonly Option[] {
+  const { call, shows, options, preview } = command
+  if (CONTEXT_COMMANDS.includes(command)) return [...options, ...COMMON_OPTIONS.filter(({ key }) => key === 'output' || key === 'help')]
   const isRepeatable = call.startsWith('GET') && shows !== 'events'
   const hasOwnDryRun = options.some(({ names }) => names.includes('--dry-run'))
   const previewOptions = preview === undefined ? [] : hasOwnDryRun ? [YES_OPTION] : [DRY_RUN_OPTION, YES_OPTION]
@@ -73,7 +80,7 @@ export function optionsOf({ call, shows, options, preview }: Command): readonly 
     ...previewOptions,
     ...(shows === 'pages' ? LIST_OPTIONS : []),
     ...(isRepeatable ? [WATCH_OPTION] : []),
-    ...COMMON_OPTIONS,
+    ...COMMON_OPTIONS.filter(({ key }) => key !== 'context' || call !== ''),
   ]
 }
 
@@ -96,8 +103,9 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   const [noun, rest] = takePositional(words, OPTIONS_BEFORE_NOUN)
   const isHelp = words.some((word, at) => (word === '--help' || word === '-h') && !words.slice(0, at).includes('--'))
   if (noun === undefined) return isHelp ? { kind: 'help', about: '' } : invalidUsage('ctl needs a command', '')
+  if (noun === 'help') return rest[0] === 'verbs' ? { kind: 'help', about: 'verbs' } : parseCommandLine(['--help', ...rest])
   const commands = spellingsOf(noun)
-  if (commands.length === 0) return invalidUsage(`ctl ${noun} is not a command${hint(noun, [...NOUNS, 'cluster'], 'ctl ')}`, '')
+  if (commands.length === 0) return invalidUsage(`ctl ${noun} is not a command${nounHint(noun)}`, '')
   const [word, afterVerb] = takePositional(rest, [...commands.flatMap(optionsOf), ...OPTIONS_BEFORE_NOUN])
   // The verb may be omitted if it is the noun's only one or is implied, as in `ctl messages plant/line1`.
   const isOptional = commands.length === 1 || commands.some(({ isImplied }) => isImplied)
@@ -105,8 +113,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   const found = commandOf(noun, verb, commands)
   if (found === undefined) {
     if (isHelp) return { kind: 'help', about: noun }
-    const verbs = commands.map((command) => command.words.slice(noun.length + 1))
-    return invalidUsage(`ctl ${noun} ${verb} is not a command${hint(verb ?? '', verbs, `ctl ${noun} `)}`, noun)
+    return invalidUsage(`ctl ${noun} ${verb} is not a command${verbHint(noun, verb ?? '')}`, noun)
   }
   if (isHelp) return { kind: 'help', about: verb === undefined ? noun : found.words }
   return parseCommand(found, verb === undefined || found.words === noun ? rest : afterVerb)
@@ -140,6 +147,7 @@ function parseCommand(command: Command, words: readonly string[]): CommandLine {
       file: args.text('config'),
       settings: args.texts('set'),
       url: args.text('url'),
+      context: args.text('context'),
       tenant: args.text('tenant'),
       isJson: args.text('output') === 'json',
       isDryRun: args.has('dryRun'),
@@ -161,28 +169,43 @@ function addOperands({ operands, words }: Command, args: ParsedArgs): string | u
   }
   for (const [index, text] of args.positionals.entries()) {
     const operand = operands[index] ?? operands.at(-1)
-    const error = operand && args.add(operand.name, operand, text)
+    const error = operand && args.add(operand.name.includes('=') ? `argument ${index + 1}` : operand.name, operand, text)
     if (error !== undefined) return error
   }
   return undefined
 }
 
-/** Verbs known from other tools, and the commands to suggest for them. */
-const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['kick', ['disconnect']],
-  ['ls', ['list']],
-  ['get', ['show']],
-  ['rm', ['delete', 'end', 'disconnect', 'cancel']],
-  ['remove', ['delete', 'end', 'disconnect', 'cancel']],
-  ['delete', ['end', 'disconnect', 'cancel']],
-  ['add', ['create', 'set']],
-  ['create', ['set']],
-  ['status', ['cluster status', 'node']],
+/** Words known from other tools, and the commands that do the job. */
+const FOREIGN_WORDS: ReadonlyMap<string, string> = new Map([
+  ['status', 'nodes'],
+  ['acl', 'acl-rules'],
+  ['acls', 'acl-rules'],
+  ['profile', 'contexts'],
+  ['whoami', 'me'],
+  ['group', 'kafka-groups'],
+  ['consumer-groups', 'kafka-groups'],
+  ['topics consume', 'messages'],
+  ['kafka-topics consume', 'messages'],
 ])
 
-function hint(word: string, known: readonly string[], before: string): string {
-  const meant = SYNONYMS.get(word)?.find((name) => known.includes(name.split(' ')[0] ?? '')) ?? nearest(word, known)
-  return meant === undefined ? '' : `: did you mean ${before}${meant}?`
+/** The verbs to suggest if a noun lacks the one that was meant. */
+const RELATED_VERBS: ReadonlyMap<string, readonly string[]> = new Map([
+  ['remove', ['delete', 'disconnect', 'cancel']],
+  ['delete', ['remove', 'disconnect', 'cancel', 'forget']],
+  ['create', ['put', 'update', 'register']],
+  ['set', ['update', 'put']],
+  ['update', ['set']],
+])
+
+const suggestion = (words: string | undefined): string => (words === undefined ? '' : `: did you mean ctl ${words}?`)
+
+const nounHint = (word: string): string => suggestion(FOREIGN_WORDS.get(word) ?? nearest(word, NOUNS))
+
+function verbHint(noun: string, word: string): string {
+  const meant = [...VERBS].find(([, { synonyms }]) => synonyms?.includes(word))?.[0] ?? word
+  const verbs = spellingsOf(noun).map(({ words }) => words.slice(noun.length + 1))
+  const verb = [meant, ...(RELATED_VERBS.get(meant) ?? [])].find((one) => verbs.includes(one)) ?? nearest(word, verbs)
+  return suggestion(FOREIGN_WORDS.get(`${noun} ${word}`) ?? (verb && findCommand(`${noun} ${verb}`)?.words))
 }
 
 const invalidUsage = (problem: string, about: string): CommandLine => ({ kind: 'misused', problem, about })

@@ -27,6 +27,8 @@ export interface Column {
   /** The path of the value within an entry, such as 'inFlight.out'. */
   readonly path: string
   readonly form: 'text' | 'number' | 'bytes' | 'seconds' | 'ago' | 'time' | 'flag'
+  /** Left out until an entry has a value for it. */
+  readonly isOptional?: boolean
 }
 
 export interface Command {
@@ -53,6 +55,7 @@ export interface Command {
    * - 'explanation': the settings and the limits of a topic
    * - 'changes': held changes with their effects
    * - 'undo': the `done` message, or the lines that the operator has to restore
+   * - 'bundle': the responses of several routes, as one JSON document
    * - 'nothing': the `done` message
    * - 'backup': a summary, after saving the body to `local.file`
    */
@@ -73,6 +76,7 @@ export interface Command {
     | 'explanation'
     | 'changes'
     | 'undo'
+    | 'bundle'
     | 'nothing'
     | 'backup'
   readonly columns: readonly Column[]
@@ -90,6 +94,9 @@ export interface Command {
 
 /** The key of a file operand whose content is the whole request body. */
 export const UPLOAD = 'local.upload'
+
+/** The key of an option that names a file with a connector's settings. */
+export const CONNECTOR_FILE = 'local.connectorFile'
 
 type CommandDetails = Partial<Omit<Command, 'words' | 'call' | 'text'>>
 

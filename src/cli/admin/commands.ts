@@ -18,6 +18,7 @@ import {
   TRAFFIC_COMMANDS,
 } from './noun/client-commands.ts'
 import { CONNECTOR_COMMANDS } from './noun/connector-commands.ts'
+import { CONTEXT_COMMANDS } from './noun/context-commands.ts'
 import { KAFKA_COMMANDS } from './noun/kafka-commands.ts'
 import { MOVE_COMMANDS } from './noun/move-commands.ts'
 import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './noun/node-commands.ts'
@@ -27,7 +28,7 @@ import { SPLIT_COMMANDS } from './noun/split-commands.ts'
 import { TENANT_COMMANDS } from './noun/tenant-commands.ts'
 import { UPGRADE_COMMANDS } from './noun/upgrade-commands.ts'
 
-export const SHELLS = ['bash', 'zsh'] as const
+const SHELLS = ['bash', 'zsh', 'fish'] as const
 
 const LOGIN_COMMANDS: readonly Command[] = [
   command('login', 'POST /login', 'Log in and save the token for later commands', {
@@ -37,7 +38,7 @@ const LOGIN_COMMANDS: readonly Command[] = [
   }),
   command('logout', 'POST /logout', 'End the saved login on every node, and delete its token'),
   command('completion', '', 'Print a shell completion script: source <(robustmq ctl completion bash)', {
-    operands: [operand('SHELL', 'path.shell', 'bash or zsh', SHELLS)],
+    operands: [operand('SHELL', 'path.shell', 'bash, zsh or fish', SHELLS)],
   }),
 ]
 
@@ -65,12 +66,8 @@ export const COMMANDS: readonly Command[] = [
   ...OPERATOR_COMMANDS,
   ...AUDIT_COMMANDS,
   ...LOGIN_COMMANDS,
+  ...CONTEXT_COMMANDS,
 ]
-
-/** The first words of commands, in order. `cluster` is left out, because most of its verbs are not in the table. */
-export const NOUNS: readonly string[] = [...new Set(COMMANDS.map(({ words }) => words.split(' ')[0] ?? ''))].filter(
-  (noun) => noun !== 'cluster',
-)
 
 /** Accepts a former name too. */
 export function findCommand(words: string): Command | undefined {

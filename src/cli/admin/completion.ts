@@ -1,108 +1,126 @@
 // SPDX-License-Identifier: Apache-2.0
-// Generates self-contained bash and zsh completion scripts from the command table.
-
-import { CLUSTER_OPTIONS } from '../cluster/arguments.ts'
+// Generates completion scripts for bash, zsh and fish from the tables of all subcommands.
+//
+// Each script has the same table of command prefixes. It extends the prefix by every typed word that leads to another entry, and so
+// skips options and operands. Where no word matches, it completes file names.
+import { BENCH_OPTIONS, SCENARIOS } from '../bench/bench-options.ts'
+import { CLUSTER_OPTIONS, CLUSTER_VERB_NAMES } from '../cluster/arguments.ts'
+import { IMPORTERS } from '../import/import-command.ts'
 import { optionsOf as messageOptions } from '../message/message-options.ts'
-import { longNames } from '../options.ts'
-import { optionsOf } from './command-line.ts'
-import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
+import { longNames, type Option } from '../options.ts'
+import { COMMON_OPTIONS, optionsOf } from './command-line.ts'
+import { COMMANDS, SPELLINGS } from './commands.ts'
+import { NOUNS } from './nouns.ts'
 
-const CLUSTER = [
-  'status',
-  'token',
-  'add',
-  'promote',
-  'remove',
-  'rejoin',
-  'drain',
-  'wait',
-  'transfer',
-  'split',
-  'splits',
-  'cancel-split',
-  'finalize',
-  'upgrade-status',
+/** A prefix such as 'ctl clients', and the words that may follow it. */
+type Entry = readonly [prefix: string, words: string]
+
+const NODE_OPTIONS = '--config --set --create-secret --check --print-config --hash-password --version --verbose --help'
+const CONTEXT_NAMES = "robustmq ctl contexts list 2>/dev/null | awk 'NR > 1 { print $1 }'"
+
+const choicesOf = (type: unknown): readonly string[] => (Array.isArray(type) ? type : [])
+
+/** The entry of a command, and one for each of its own options that has fixed values. */
+const entriesOf = (prefix: string, words: readonly string[], options: readonly Option[]): readonly Entry[] => [
+  [prefix, [...new Set([...words, ...longNames(options), '--help'])].join(' ')],
+  ...options
+    .filter((option) => Array.isArray(option.type) && !COMMON_OPTIONS.includes(option))
+    .flatMap(({ names, type }) => names.map((name): Entry => [`${prefix} ${name}`, choicesOf(type).join(' ')])),
 ]
 
-/** Maps a command prefix to its completions: 'ctl clients' -> list show disconnect. */
-function completionsByPrefix(): ReadonlyMap<string, readonly string[]> {
-  const after = new Map<string, readonly string[]>([
-    ['', ['ctl', 'pub', 'sub', '--config', '--set', '--check', '--print-config', '--hash-password', '--version', '--help']],
-    ['ctl', [...NOUNS, 'cluster']],
-    ['ctl cluster', [...CLUSTER, ...longNames(CLUSTER_OPTIONS)]],
-  ])
-  for (const verb of ['pub', 'sub'] as const) after.set(verb, longNames(messageOptions(verb)))
-  for (const noun of NOUNS) {
-    const commands = commandsOf(noun)
-    if (commands[0]?.words !== noun) after.set(`ctl ${noun}`, [...commands.map(({ words }) => words.slice(noun.length + 1)), '--help'])
-  }
-  for (const command of COMMANDS)
-    after.set(`ctl ${command.words}`, [...choices(command.operands[0]?.type), ...longNames(optionsOf(command))])
-  return after
+/** A former verb is offered only after a former noun. */
+function nounEntries(noun: string): readonly Entry[] {
+  const commands = (NOUNS.includes(noun) ? COMMANDS : SPELLINGS).filter(({ words }) => words.startsWith(`${noun} `))
+  const verbs = commands.map(({ words }) => words.slice(noun.length + 1))
+  if (noun === 'cluster')
+    return [
+      ...entriesOf('ctl cluster', [...CLUSTER_VERB_NAMES, ...verbs], CLUSTER_OPTIONS),
+      ...CLUSTER_VERB_NAMES.flatMap((verb) => entriesOf(`ctl cluster ${verb}`, [], CLUSTER_OPTIONS)),
+    ]
+  return verbs.length === 0 ? [] : entriesOf(`ctl ${noun}`, verbs, [])
 }
 
-const choices = (form: unknown): readonly string[] => (Array.isArray(form) ? form : [])
+const allEntries = (): readonly Entry[] => [
+  ['', `ctl pub sub bench import restore recover ${NODE_OPTIONS}`],
+  ['restore', '--config --set --check --help'],
+  ['recover', '--config --set --help'],
+  ...entriesOf('pub', [], messageOptions('pub')),
+  ...entriesOf('sub', [], messageOptions('sub')),
+  ...entriesOf('bench', SCENARIOS, []),
+  ...SCENARIOS.flatMap((scenario) => entriesOf(`bench ${scenario}`, [], BENCH_OPTIONS)),
+  ['import', `${IMPORTERS.map(({ name }) => name).join(' ')} --help`],
+  ...IMPORTERS.flatMap(({ name, options }) => entriesOf(`import ${name}`, [], options)),
+  ...entriesOf('ctl', [...NOUNS, 'help'], COMMON_OPTIONS),
+  ...entriesOf('ctl help', [...NOUNS, 'verbs'], []),
+  ...[...new Set(SPELLINGS.map(({ words }) => words.replace(/ .*/, '')))].flatMap(nounEntries),
+  ...SPELLINGS.flatMap((command) => entriesOf(`ctl ${command.words}`, choicesOf(command.operands[0]?.type), optionsOf(command))),
+]
 
-/** Options with a fixed set of values. */
-function optionChoices(): ReadonlyMap<string, readonly string[]> {
-  const found = new Map<string, readonly string[]>()
-  for (const { names, type } of COMMANDS.flatMap(optionsOf)) if (Array.isArray(type)) for (const name of names) found.set(name, type)
-  return found
+export function completionOf(shell: string): string {
+  if (shell === 'fish') return fishScript(allEntries())
+  return (shell === 'zsh' ? zshScript : bashScript)(sharedFunctions(allEntries()))
 }
 
-export function completionOf(shell: 'bash' | 'zsh'): string {
-  const cases = [...completionsByPrefix()].map(([path, words]) => `    '${path}') words='${words.join(' ')}' ;;`).join('\n')
-  const values = [...optionChoices()].map(([name, words]) => `    ${name}) words='${words.join(' ')}' ;;`).join('\n')
-  return shell === 'bash' ? bashScript(cases, values) : zshScript(cases, values)
-}
-
-/** The script takes the words before the first option as the command, and completes file names after --config. */
-const bashScript = (cases: string, values: string): string => `# source <(robustmq ctl completion bash)
-_robustmq() {
-  local current=\${COMP_WORDS[COMP_CWORD]} previous=\${COMP_WORDS[COMP_CWORD-1]} path= words= word at
-  COMPREPLY=()
-  for ((at = 1; at < COMP_CWORD; at++)); do
-    word=\${COMP_WORDS[at]}
-    [[ $word == -* ]] && break
-    path+=\${path:+ }$word
-  done
-  case $previous in
-    -c|--config) COMPREPLY=($(compgen -f -- "$current")); return ;;
-${values}
+/** For bash and zsh. `_robustmq_next WORD...` prints what may follow the words. */
+const sharedFunctions = (entries: readonly Entry[]): string => `_robustmq_entry() {
+  case $1 in
+${entries.map(([prefix, words]) => `    '${prefix}') words='${words}' ;;`).join('\n')}
+    *) return 1 ;;
   esac
-  # After operands, the options of the command.
-  while [[ -z $words ]]; do
-    case $path in
-${cases}
-    esac
-    [[ $path == *' '* ]] || break
-    path=\${path% *}
-  done
-  COMPREPLY=($(compgen -W "$words" -- "$current"))
 }
-complete -o filenames -F _robustmq robustmq
+_robustmq_next() {
+  local prefix= word= words
+  for word in "$@"; do
+    [[ $word != -* ]] && _robustmq_entry "\${prefix:+$prefix }$word" && prefix=\${prefix:+$prefix }$word
+  done
+  case "$prefix $word" in
+    *' --config'|*' --file'|' -c'|ctl*' -c') ;;
+    ctl*' --output'|ctl*' -o') echo table json ;;
+    ctl*' --context'|'ctl contexts use use'|'ctl contexts delete delete') ${CONTEXT_NAMES} ;;
+    *) _robustmq_entry "$prefix $word" || _robustmq_entry "$prefix"; echo "$words" ;;
+  esac
+}`
+
+const bashScript = (functions: string): string => `# source <(robustmq ctl completion bash)
+${functions}
+_robustmq() {
+  COMPREPLY=($(compgen -W "$(_robustmq_next "\${COMP_WORDS[@]:1:COMP_CWORD-1}")" -- "\${COMP_WORDS[COMP_CWORD]}"))
+}
+complete -o default -F _robustmq robustmq
 `
 
-const zshScript = (cases: string, values: string): string => `#compdef robustmq
+/** zsh reserves the variable `words` for the command line. */
+const zshScript = (functions: string): string => `#compdef robustmq
 # source <(robustmq ctl completion zsh)
+${functions.replaceAll(/\bwords\b/g, 'found')}
 _robustmq() {
-  local previous=\${words[CURRENT-1]} line= found= word
-  for word in \${words[2,CURRENT-1]}; do
-    [[ $word == -* ]] && break
-    line+=\${line:+ }$word
-  done
-  case $previous in
-    -c|--config) _files; return ;;
-${values.replaceAll(' words=', ' found=')}
-  esac
-  while [[ -z $found ]]; do
-    case $line in
-${cases.replaceAll(' words=', ' found=')}
-    esac
-    [[ $line == *' '* ]] || break
-    line=\${line% *}
-  done
-  compadd -- \${=found}
+  compadd -- $(_robustmq_next \${words[2,CURRENT-1]}) || _files
 }
 compdef _robustmq robustmq
+`
+
+const fishScript = (entries: readonly Entry[]): string => `# robustmq ctl completion fish | source
+function _robustmq_entry
+  switch "$argv"
+${entries.map(([prefix, words]) => `    case '${prefix}'; printf '%s\\n' ${words}`).join('\n')}
+    case '*'; return 1
+  end
+end
+function _robustmq_next
+  set -l prefix
+  for word in (string match -v -- '-*' $argv[2..] -)
+    _robustmq_entry $prefix $word >/dev/null; and set -a prefix $word
+  end
+  switch "$prefix $argv[-1]"
+    case '* --config' '* --file' ' -c' 'ctl* -c'
+    case 'ctl* --output' 'ctl* -o'; printf '%s\\n' table json
+    case 'ctl* --context' 'ctl contexts use use' 'ctl contexts delete delete'; ${CONTEXT_NAMES}
+    case '*'; _robustmq_entry $prefix $argv[-1]; or _robustmq_entry $prefix
+  end
+end
+function _robustmq
+  set -l typed (commandline -ct)
+  _robustmq_next (commandline -opc) | string match -- "$typed*"; or __fish_complete_path "$typed"
+end
+complete -c robustmq -f -a '(_robustmq)'
 `

@@ -1,44 +1,66 @@
 // SPDX-License-Identifier: Apache-2.0
 // Generates the `--help` text of `robustmq ctl`: the overview, a noun's verbs, or one command.
-import { helpTable, optionRows } from '../options.ts'
+import { CLUSTER_OPTIONS, CLUSTER_VERBS } from '../cluster/arguments.ts'
+import { helpTable, optionRows, wrapHelp } from '../options.ts'
 import type { Command } from './command.ts'
 import { optionsOf } from './command-line.ts'
-import { COMMANDS, commandsOf, findCommand, NOUNS } from './commands.ts'
+import { COMMANDS, commandsOf, findCommand } from './commands.ts'
+import { NOUNS_BY_TASK } from './nouns.ts'
+import { VERBS } from './verbs.ts'
 
 const FOOTER = 'Exit codes: 0 success, 1 failure, 2 invalid usage or configuration.\n'
 
-/** `about` is '' for the overview, a noun, or a full command name. */
+/** `about` is '' for the overview, 'verbs', a noun, or a full command name. */
 export function helpText(about: string): string {
   if (about === '') return overview()
+  if (about === 'verbs')
+    return `A verb means the same for every noun:\n\n${helpTable(Array.from(VERBS, ([verb, { meaning }]) => [verb, meaning]))}`
+  if (about === 'cluster') return clusterHelp()
   const command = findCommand(about)
   return command === undefined ? nounHelp(about) : commandHelp(command)
 }
 
-function overview(): string {
-  const rows = NOUNS.map((noun): readonly [string, string] => {
-    const [first, ...more] = commandsOf(noun)
-    const verbs = commandsOf(noun).map(({ words }) => words.slice(noun.length + 1))
-    return [noun, more.length === 0 ? (first?.text ?? '') : verbs.join(', ')]
-  })
-  return `Usage: robustmq ctl NOUN [VERB] [OPTION]...
+const overview = (): string => `Usage: robustmq ctl NOUN [VERB] [OPTION]...     (default verb: list or show)
 
-${helpTable([...rows, ['cluster', 'status, token, add, promote, remove, rejoin, drain, wait, transfer, split, splits, cancel-split, finalize, upgrade-status']])}
-robustmq ctl NOUN --help lists the verbs of a noun. The default verb is list or show.
+${helpTable(Array.from(NOUNS_BY_TASK, ([task, nouns]) => [task, nouns.join(' ')]))}
+Start with robustmq ctl login, or add --config FILE on a node's own machine.
+Scripts can set ROBUSTMQ_URL, and ROBUSTMQ_TOKEN to an API key (name:secret).
+More: robustmq ctl NOUN [VERB] --help, and robustmq ctl help verbs.
+`
 
-Authentication: run robustmq ctl login, or set ROBUSTMQ_TOKEN to a token or an API key (name:secret). ROBUSTMQ_URL sets the address.
-On a node's own machine, --config FILE or ROBUSTMQ_CONFIG supplies both the address and the credentials.
+/** The commands of a former noun appear under their full current names. */
+const verbTable = (noun: string): string =>
+  helpTable(commandsOf(noun).map((command) => [command.words.replace(new RegExp(`^${noun} `), ''), describeCommand(command).summary]))
+
+const nounHelp = (noun: string): string =>
+  `Usage: robustmq ctl ${noun} VERB [OPTION]...\n\n${verbTable(noun)}\nAdd --help after a verb for its arguments and options.\n`
+
+const clusterHelp = (): string => `Usage: robustmq ctl cluster VERB --config FILE [OPTION]...
+
+These verbs reach the nodes directly, and need no login. They are idempotent:
+repeat a failed command to finish it.
+${helpTable(CLUSTER_VERBS)}
+${helpTable(optionRows(CLUSTER_OPTIONS))}
+These use the admin API, and have their own --help:
+${verbTable('cluster')}
 ${FOOTER}`
-}
-
-function nounHelp(noun: string): string {
-  const rows = commandsOf(noun).map((command): readonly [string, string] => [usageOf(command), command.text])
-  return `Usage: robustmq ctl ${noun} VERB [OPTION]...\n\n${helpTable(rows)}\nrobustmq ctl ${noun} VERB --help shows the options.\n`
-}
 
 function commandHelp(command: Command): string {
+  const { summary, example } = describeCommand(command)
   const operands = command.operands.map(({ name, help }) => [name, help] as const)
-  const options = optionRows(optionsOf(command))
-  return `Usage: robustmq ctl ${usageOf(command)} [OPTION]...\n\n${command.text}.\n\n${helpTable([...operands, ...options])}\n${FOOTER}`
+  return [
+    `Usage: ${wrapHelp(`robustmq ctl ${usageOf(command)} [OPTION]...`, 'Usage: '.length)}\n`,
+    `${wrapHelp(`${summary}.`)}\n`,
+    ...(example === undefined ? [] : [`  ${wrapHelp(example, 4).replaceAll('\n    ', ' \\\n  ')}\n`]),
+    helpTable([...operands, ...optionRows(optionsOf(command))]),
+    FOOTER,
+  ].join('\n')
+}
+
+/** A command's text may end in an example: 'Declare a queue: queues create orders'. */
+export function describeCommand({ text, words }: Command): { readonly summary: string; readonly example: string | undefined } {
+  const [summary = '', operands] = text.split(`: ${words} `)
+  return { summary, example: operands && `robustmq ctl ${words} ${operands}` }
 }
 
 /** Returns the command line for a route such as 'GET /clients/{clientId}', if there is one. */
@@ -47,5 +69,5 @@ export function commandLineOf(call: string): string | undefined {
   return command && `robustmq ctl ${usageOf(command)}`
 }
 
-const usageOf = ({ words, operands }: Command): string =>
+export const usageOf = ({ words, operands }: Command): string =>
   [words, ...operands.map(({ name, isOptional }) => (isOptional ? `[${name}]` : name))].join(' ')

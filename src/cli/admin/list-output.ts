@@ -3,22 +3,21 @@
 import { Table } from '../text/table.ts'
 import { printableJson } from '../text/terminal-text.ts'
 import { cellText } from '../text/value-text.ts'
-import type { Command } from './command.ts'
+import type { Column, Command } from './command.ts'
 import type { Shell } from './shell.ts'
 
 export class ListOutput {
   readonly #shell: Shell
   readonly #command: Command
   readonly #isJson: boolean
-  readonly #table: Table
+  #table: Table | undefined
+  #columns: readonly Column[] = []
   #count = 0
 
   constructor(shell: Shell, command: Command, isJson: boolean) {
     this.#shell = shell
     this.#command = command
     this.#isJson = isJson
-    const headings = command.columns.map(({ heading, form }) => ({ text: heading, isNumber: form === 'number' || form === 'bytes' }))
-    this.#table = new Table(headings, shell.columns)
   }
 
   add(entries: readonly unknown[]): void {
@@ -28,13 +27,26 @@ export class ListOutput {
       this.#shell.out(before + entries.map(printableJson).join(',\n'))
     } else {
       const nowMs = this.#shell.clock.realtime()
+      const table = this.#tableFor(entries)
       this.#shell.out(
-        this.#table.render(
-          entries.map((entry) => this.#command.columns.map(({ path, form }) => cellText(valueAt(entry, path), form, nowMs))),
-        ),
+        table.render(entries.map((entry) => this.#columns.map(({ path, form }) => cellText(valueAt(entry, path), form, nowMs)))),
       )
     }
     this.#count += entries.length
+  }
+
+  /** Starts a new table, with its headings, when a page brings an optional column. */
+  #tableFor(entries: readonly unknown[]): Table {
+    const columns = this.#command.columns.filter(
+      (column) =>
+        !column.isOptional || this.#columns.includes(column) || entries.some((entry) => valueAt(entry, column.path) !== undefined),
+    )
+    if (this.#table === undefined || columns.length > this.#columns.length) {
+      const headings = columns.map(({ heading, form }) => ({ text: heading, isNumber: form === 'number' || form === 'bytes' }))
+      this.#table = new Table(headings, this.#shell.columns)
+      this.#columns = columns
+    }
+    return this.#table
   }
 
   end(): void {

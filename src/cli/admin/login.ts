@@ -1,22 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the credentials for the admin API: ROBUSTMQ_TOKEN, a saved login, or the token or password in a local node's data directory.
+// Finds the credentials for the admin API: a context's, ROBUSTMQ_TOKEN, a saved login, or those in a local node's data directory.
 //
 // The login file is {"url": last address, "logins": {address: {"username", "token", "expiresAt", "isSso"}}}. A saved token is only sent
 // to the address that issued it.
 import { must } from '#base/assert'
 import { defaultConfigFile } from '#base/config/environment'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type ApiResult, callAdmin, type Target } from './admin-client.ts'
+import { isAdminUrl, normalizeUrl } from './admin-url.ts'
 import type { CommonOptions } from './command-line.ts'
 import { findCommand } from './commands.ts'
+import { type Context, type Login, readContexts, saveContext, selectContext } from './contexts.ts'
 import type { ConfiguredNode, Shell } from './shell.ts'
-
-interface Login {
-  readonly username: string
-  readonly token: string
-  readonly expiresAt: string
-  readonly isSso?: boolean | undefined
-}
 
 interface Logins {
   readonly url?: string
@@ -30,11 +27,16 @@ export type LoginResult = { readonly kind: 'done'; readonly login: Login } | Ext
 
 export type TargetResult = { readonly kind: 'target'; readonly target: Target } | Extract<ApiResult, { kind: 'failed' }>
 
+interface Endpoint {
+  readonly url: string
+  readonly node?: ConfiguredNode | undefined
+  readonly context?: Context
+}
+
 /** Resolves the API address, without credentials. */
-export async function findUrl(
-  shell: Shell,
-  common: CommonOptions,
-): Promise<{ readonly url: string; readonly node: ConfiguredNode | undefined }> {
+async function findEndpoint(shell: Shell, common: CommonOptions): Promise<Endpoint> {
+  const context = await selectContext(shell, common)
+  if (context !== undefined) return { url: context.url, context }
   const { url, file, settings } = common
   const isNodeNamed = file !== undefined || settings.length > 0
   const given = url ?? (isNodeNamed ? undefined : shell.environment['ROBUSTMQ_URL'] || (await readLogins(shell)).url)
@@ -43,15 +45,25 @@ export async function findUrl(
   return { url: normalizeUrl(given ?? node?.url ?? URL_DEFAULT), node }
 }
 
+/** The address to log in to, or out of. */
+export async function findLoginEndpoint(shell: Shell, common: CommonOptions): Promise<Endpoint> {
+  const endpoint = await findEndpoint(shell, common)
+  const { context } = endpoint
+  if (context?.apiKey === undefined) return endpoint
+  const advice = `to drop the key, run robustmq ctl contexts put ${context.name} again without --api-key`
+  throw new PlatformError(ERROR_CODES.configInvalid, `context ${context.name} has an API key instead of a login: ${advice}`)
+}
+
 export async function findTarget(shell: Shell, common: CommonOptions): Promise<TargetResult> {
-  const { url, node } = await findUrl(shell, common)
-  if (!/^https?:\/\/[^/@\s]+(\/\S*)?$/.test(url))
+  const { url, node, context } = await findEndpoint(shell, common)
+  if (!isAdminUrl(url))
     return {
       kind: 'failed',
       problem: `'${url}' is not an admin API address: expected a URL such as http://127.0.0.1:58080`,
       isUsage: true,
       code: 'invalid',
     }
+  if (context !== undefined) return found(targetOf(context))
   const token = shell.environment['ROBUSTMQ_TOKEN'] || undefined
   if (token !== undefined) return found({ url, token, advice: `${url} does not accept ROBUSTMQ_TOKEN: it is wrong, or has expired` })
   const login = (await readLogins(shell)).logins[url]
@@ -77,6 +89,13 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<T
   return found({ url, token: undefined, advice: `${why}: ${again}. ${instead}` })
 }
 
+function targetOf({ name, url, tenant, apiKey, login }: Context): Target {
+  if (apiKey !== undefined)
+    return { url, tenant, token: apiKey, advice: `${url} does not accept the API key of context ${name}: it is wrong, or has expired` }
+  const advice = `context ${name} has no valid login: log in with: robustmq ctl login${login?.isSso === true ? ' --sso' : ''} --context ${name}`
+  return { url, tenant, token: login?.token, advice }
+}
+
 const found = (target: Target): TargetResult => ({ kind: 'target', target })
 
 async function isAccepted(shell: Shell, target: Target): Promise<boolean> {
@@ -97,17 +116,31 @@ export async function logIn(shell: Shell, url: string, username: string, passwor
   return answer.kind === 'failed' ? answer : { kind: 'done', login: { ...(answer.reply as Omit<Login, 'username'>), username } }
 }
 
-export async function saveLogin(shell: Shell, url: string, { username, token, expiresAt, isSso }: Login): Promise<void> {
+export async function saveLogin(shell: Shell, { url, context }: Endpoint, { username, token, expiresAt, isSso }: Login): Promise<void> {
+  const login = { username, token, expiresAt, isSso }
+  if (context !== undefined) return await saveContext(shell, { ...context, login })
   const { logins } = await readLogins(shell)
-  await write(shell, { url, logins: { ...logins, [url]: { username, token, expiresAt, isSso } } })
+  await write(shell, { url, logins: { ...logins, [url]: login } })
+  const { current } = await readContexts(shell)
+  if (current !== undefined)
+    shell.err(`robustmq: warning: commands without an address still use context ${current}, until you run robustmq ctl contexts unset\n`)
 }
 
-/** Deletes the saved token even if the cluster cannot end it. Returns whether a login was saved for the address. */
-export async function logOut(shell: Shell, url: string): Promise<boolean> {
+/** Returns the login that was deleted. */
+async function deleteLogin(shell: Shell, { url, context }: Endpoint): Promise<Login | undefined> {
+  if (context !== undefined) {
+    await saveContext(shell, { ...context, login: undefined })
+    return context.login
+  }
   const { logins, ...last } = await readLogins(shell)
-  const others = Object.fromEntries(Object.entries(logins).filter(([address]) => address !== url))
-  await write(shell, { ...last, logins: others })
-  const login = logins[url]
+  await write(shell, { ...last, logins: Object.fromEntries(Object.entries(logins).filter(([address]) => address !== url)) })
+  return logins[url]
+}
+
+/** Deletes the saved token even if the cluster cannot end it. Returns whether a login was saved. */
+export async function logOut(shell: Shell, endpoint: Endpoint): Promise<boolean> {
+  const { url } = endpoint
+  const login = await deleteLogin(shell, endpoint)
   if (login === undefined) return false
   const command = must(findCommand('logout'), 'the table of commands has "logout"')
   const answer = await callAdmin(shell, { url, token: login.token, advice: '' }, command, {
@@ -121,21 +154,15 @@ export async function logOut(shell: Shell, url: string): Promise<boolean> {
   return true
 }
 
-const write = (shell: Shell, logins: Logins): Promise<void> => shell.writeLogins(`${JSON.stringify(logins, undefined, 2)}\n`)
+const write = (shell: Shell, logins: Logins): Promise<void> => shell.logins.write(`${JSON.stringify(logins, undefined, 2)}\n`)
 
 /** A malformed file is treated as empty. */
 async function readLogins(shell: Shell): Promise<Logins> {
   try {
-    const { url, logins } = JSON.parse((await shell.readLogins()) ?? '{}') as Partial<Logins>
+    const { url, logins } = JSON.parse((await shell.logins.read()) ?? '{}') as Partial<Logins>
     return { ...(typeof url === 'string' && { url }), logins: typeof logins === 'object' && logins !== null ? logins : {} }
   } catch (error) {
     if (error instanceof SyntaxError) return { logins: {} }
     throw error
   }
-}
-
-/** Normalizes an address, so that 'host:58080' and 'http://host:58080/' share a login. */
-function normalizeUrl(written: string): string {
-  const url = /^\w+:\/\//.test(written) ? written : `http://${written}`
-  return url.replace(/\/+$/, '').replace(/\/api\/v1$/, '')
 }

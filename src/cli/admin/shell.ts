@@ -2,6 +2,7 @@
 // The I/O that `robustmq ctl` needs. `roles` implements it, and tests substitute a fake.
 import type { Clock } from '#base/port/clock'
 import type { AdminRequest, HttpOutcome } from '#base/port/http'
+import type { JsonObject } from '#base/text/json'
 
 /** The address and credentials of a local node, derived from its configuration. */
 export interface ConfiguredNode {
@@ -12,6 +13,13 @@ export interface ConfiguredNode {
   readonly password: string | undefined
   /** The explanation to show if the local token does not work. */
   readonly problem: string
+}
+
+/** A file that only the user can read. */
+interface UserFile {
+  /** Undefined if the file does not exist. */
+  read(): Promise<string | undefined>
+  write(text: string): Promise<void>
 }
 
 export interface Shell {
@@ -26,9 +34,10 @@ export interface Shell {
   saveBackup(request: AdminRequest, path: string): Promise<HttpOutcome>
   /** Rejects with a user-facing message if the file cannot be read or exceeds `bytesMax`, which is 1 MiB by default. */
   readText(file: string, bytesMax?: number): Promise<string>
-  /** Returns the contents of the user's login file, if it exists. */
-  readLogins(): Promise<string | undefined>
-  writeLogins(text: string): Promise<void>
+  /** Throws an error that names the file and line. */
+  parseToml(file: string, text: string): JsonObject
+  readonly logins: UserFile
+  readonly contexts: UserFile
   /** Prompts without echo, or reads the next line of piped input. Returns undefined for empty input. */
   promptSecret(prompt: string, isNew: boolean): Promise<string | undefined>
   /** Asks a yes-or-no question. Undefined without a terminal. */

@@ -3,6 +3,7 @@
 
 import { isNodeAddress } from '#base/address'
 import { parseDuration } from '#base/config/text/duration'
+import { nearest } from '#base/config/text/nearest'
 import { isAssignedEngine } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { type Option, option, ParsedArgs, suggestOption, tokenize } from '../options.ts'
@@ -38,30 +39,20 @@ export type CtlCommand = { readonly kind: 'ctl'; readonly order: ClusterOperatio
 
 export type CtlParseResult = CtlCommand | { readonly kind: 'ctl-misused'; readonly problem: string } | { readonly kind: 'ctl-help' }
 
-export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [--set section.key=value]... [--node ID[=HOST:PORT]] [--timeout 60s] [--json]
+/** The usage and description of each verb. */
+export const CLUSTER_VERBS: readonly (readonly [string, string])[] = [
+  ['status', 'Show nodes, Raft groups, leaders and problems'],
+  ['token', 'Print a join token, which a new node (cluster.join_token) exchanges for the cluster secret'],
+  ['add NODE HOST:PORT', 'Add a node started with join = true as a learner'],
+  ['promote NODE...', 'Promote learners to voters in one change, once they have caught up'],
+  ['remove NODE', 'Remove a running or lost node from every group'],
+  ['rejoin NODE', 'Readmit a stopped node that lost its data, under the same id and configuration, and wait for it'],
+  ['drain NODE', "Move a node's replicas and leaderships to other nodes, as `nodes drain` does, and wait for the end"],
+  ['wait', 'Wait until every node is ready and has caught up, between the steps of a rolling restart'],
+  ['transfer NODE', 'Transfer the leadership of every group to a node'],
+]
 
-  status                        show nodes, Raft groups, leaders and problems
-  token [--valid 1h]            print a join token, which a new node (cluster.join_token) exchanges for the cluster secret
-  add NODE HOST:PORT            add a node started with join = true as a learner
-  promote NODE...               promote learners to voters in one change, once they have caught up
-  remove NODE [--lose-messages] remove a running or lost node from every group; --lose-messages discards the
-                                messages that only a lost node had (replicas = 1); --dry-run only shows the effects
-  rejoin NODE [--lose-messages] readmit a stopped node that lost its data, under the same id and configuration, and wait for it
-  drain NODE [--undo]           move a node's log replicas and leaderships to other nodes, for removal or maintenance
-  wait                          wait until every node is ready and has caught up, between the steps of a rolling restart
-  transfer NODE [--group ID]    transfer the leadership of every group, or of one, to a node
-  split KIND --to N, splits     add data groups, offset groups or stripes, and show their numbers
-  cancel-split                  end the active split early
-  finalize, upgrade-status      finalize an upgrade, and show whether it can be rolled back; these five use the
-                                admin API, and have their own --help
-
-  --config FILE, --set          a member's configuration: meta_addrs, cluster_name, node_id, and the secret or certificates
-  --node ID[=HOST:PORT]         contact this node first; the address is needed if meta_addrs does not list it
-  --timeout DURATION            time limit of a change (default 60s; 10m for rejoin)
-  --json                        print the result as JSON
-
-Exit codes: 0 success, 1 failure, 2 invalid usage or configuration. Commands are idempotent: repeat a failed one to finish it.
-`
+export const CLUSTER_VERB_NAMES: readonly string[] = CLUSTER_VERBS.map(([usage]) => usage.replace(/ .*/, ''))
 
 const TIMEOUT_MS = 60_000
 /** Kubernetes waits up to five minutes before it restarts a failing container. */
@@ -69,28 +60,38 @@ const REJOIN_TIMEOUT_MS = 600_000
 const NODE_ID = /^[1-9]\d{0,6}$/
 const NODE_ID_MAX = 65_535
 
-const FLAGS = ['json', 'lose-messages', 'undo', 'dry-run']
+const FLAGS = {
+  'lose-messages': 'remove, rejoin: discard the messages that only a lost node had (replicas = 1)',
+  'dry-run': 'remove: only show the effects',
+  undo: 'drain: return the node to service',
+  json: 'The same as --output json',
+}
 
 export const CLUSTER_OPTIONS: readonly Option[] = [
   ...[
-    option('config', '-c --config FILE'),
-    option('node', '--node ID[=HOST:PORT]'),
-    option('timeout', '--timeout DURATION'),
-    option('group', '--group ID'),
-    option('valid', '--valid DURATION'),
+    option('config', '-c --config FILE', "A member's configuration: meta_addrs, cluster_name, node_id, and the secret or certificates"),
+    option('node', '--node ID[=HOST:PORT]', 'Contact this node first; the address is needed if meta_addrs does not list it'),
+    option('timeout', '--timeout DURATION', 'Time limit of a change (default 60s; 10m for rejoin)'),
+    option('group', '--group ID', 'transfer: only this group'),
+    option('valid', '--valid DURATION', 'token: its lifetime (default 1h)'),
     // These flags may also be written `--json=true`.
-    ...FLAGS.map((flag) => ({ ...option(flag, `--${flag}`), arity: () => 0 })),
+    ...Object.entries(FLAGS).map(([flag, help]) => ({ ...option(flag, `--${flag}`, help), arity: () => 0 })),
   ].map((each) => ({ ...each, isStrict: true })),
-  option('set', '--set section.key=value', '', 'list'),
-  option('help', '-h --help'),
+  option('output', '-o --output FORMAT', 'table (default) or json', ['table', 'json']),
+  option('set', '--set section.key=value', 'Override a key of --config', 'list'),
+  option('help', '-h --help', 'Show this help'),
 ]
 
 /** Parses the arguments after `ctl`. */
 export function parseCtl(words: readonly string[]): CtlParseResult {
-  const args = new ParsedArgs(tokenize(words, CLUSTER_OPTIONS), (name) => suggestOption(name, CLUSTER_OPTIONS))
+  const args = new ParsedArgs(tokenize(words, CLUSTER_OPTIONS), (name) =>
+    name === '--url' || name === '--context'
+      ? ': this verb needs --config FILE; ctl nodes uses the admin API'
+      : suggestOption(name, CLUSTER_OPTIONS),
+  )
   if (args.has('help')) return { kind: 'ctl-help' }
   if (args.error !== undefined) return invalidUsage(args.error)
-  const negated = FLAGS.find((flag) => args.texts(flag).some((value) => !/^(true|yes|on|1)$/i.test(value)))
+  const negated = Object.keys(FLAGS).find((flag) => args.texts(flag).some((value) => !/^(true|yes|on|1)$/i.test(value)))
   if (negated !== undefined) return invalidUsage(`--${negated} takes no value`)
   const order = parseOperation(args)
   if (typeof order === 'string') return invalidUsage(order)
@@ -103,7 +104,13 @@ export function parseCtl(words: readonly string[]): CtlParseResult {
   return {
     kind: 'ctl',
     order,
-    options: { file: args.text('config'), settings: args.texts('set'), via, timeoutMs, isJson: args.has('json') },
+    options: {
+      file: args.text('config'),
+      settings: args.texts('set'),
+      via,
+      timeoutMs,
+      isJson: args.has('json') || args.text('output') === 'json',
+    },
   }
 }
 
@@ -147,8 +154,13 @@ function parseOperation(args: ParsedArgs): ClusterOperation | string {
       if (operands.length !== 1 || node === undefined) return 'ctl cluster transfer takes NODE'
       return { action, node, group: group === undefined ? undefined : Number(group) }
     default:
-      return action === undefined ? 'ctl cluster needs a command' : `ctl cluster ${action} is not a command`
+      return action === undefined ? 'ctl cluster needs a command' : unknownVerb(action)
   }
+}
+
+function unknownVerb(verb: string): string {
+  const meant = nearest(verb, CLUSTER_VERB_NAMES)
+  return `ctl cluster ${verb} is not a command${meant === undefined ? '' : `: did you mean ctl cluster ${meant}?`}`
 }
 
 const TOKEN_MS = 3_600_000

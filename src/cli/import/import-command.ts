@@ -20,7 +20,7 @@ interface Importer {
   run(args: ParsedArgs, shell: ImportShell, report: Report): Promise<boolean>
 }
 
-const IMPORTERS: readonly Importer[] = [
+export const IMPORTERS: readonly Importer[] = [
   {
     name: 'mosquitto',
     positionals: ['FILE'],

@@ -95,7 +95,7 @@ test('a standalone node', async (context) => {
 
   await context.test('an invalid entry is named by its position, and nothing is imported', async () => {
     write(definitions(3, [{ name: 'good' }, { name: 'bad', arguments: { 'x-max-length': -1 } }]))
-    await assert.rejects(restart(node), /ended with 2.*definitions\.json: queues\.6: .*x-max-length/s)
+    await assert.rejects(restart(node), /ended with 2.*definitions\.json:\d+: queues\[6\]: .*x-max-length/s)
     write(definitions(1))
     await restart(node)
     assert.doesNotMatch(await stateOf(node), /good|deleted/)
@@ -106,7 +106,7 @@ test('a standalone node', async (context) => {
     write({ queues: [{}] })
     const check = await ServerProcess.run(['--check', '--set', key])
     assert.equal(await check.exited, 2)
-    assert.match(check.stderr, /definitions\.json: queues\.0\.name/)
+    assert.match(check.stderr, /definitions\.json:\d+: queues\[0\]\.name/)
   })
 })
 

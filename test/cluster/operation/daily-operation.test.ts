@@ -169,9 +169,9 @@ test('sinks get the identity of the publisher, which clients can neither forge n
 })
 
 test('errors name the expected type', async () => {
-  await assert.rejects(api.ask('POST', '/publish', { topic: 7 }), /body.topic.*expected string/)
-  await assert.rejects(api.set('bad', { type: 'file', path: 'a', filter: 7 }), /filter: expected string or array/)
-  await assert.rejects(api.set('bad', { type: 'file', path: 'a', filter: ['a', 7] }), /filter: expected string, received number \(at 1\)/)
+  await assert.rejects(api.ask('POST', '/publish', { topic: 7 }), /body.topic.*expected a string/)
+  await assert.rejects(api.set('bad', { type: 'file', path: 'a', filter: 7 }), /filter: expected a string or a list/)
+  await assert.rejects(api.set('bad', { type: 'file', path: 'a', filter: ['a', 7] }), /filter: expected a string, not a number \(at 1\)/)
   await assert.rejects(api.set('bad', { type: 'http-source', topic: 'in/${clientid}' }), /only available in sinks/)
 })
 

@@ -50,9 +50,12 @@ async function configurationKeys(executable: string): Promise<Names> {
 }
 
 async function ctlCommands(executable: string): Promise<Names> {
-  const { COMMANDS } = await load<typeof import('../../../src/cli/admin/commands.ts')>(executable, 'src/cli/admin/commands')
+  const { COMMANDS, SPELLINGS = COMMANDS } = await load<typeof import('../../../src/cli/admin/commands.ts')>(
+    executable,
+    'src/cli/admin/commands',
+  )
   const { optionsOf } = await load<typeof import('../../../src/cli/admin/command-line.ts')>(executable, 'src/cli/admin/command-line')
-  return COMMANDS.flatMap((command) =>
+  return SPELLINGS.flatMap((command) =>
     [
       ...command.operands.map((_, at) => `operand ${at + 1}`),
       ...optionsOf(command).flatMap(({ names, type }) => [
@@ -71,8 +74,10 @@ async function outputOf(executable: string, line: string): Promise<string> {
 }
 
 async function commandLineWords(executable: string): Promise<Names> {
-  const completions = (await outputOf(executable, 'ctl completion bash')).matchAll(/'(.*)'\) words='(.*)'/g)
-  const names = [...completions].flatMap(([, command, words = '']) => words.split(' ').map((word) => `${command} ${word}`))
+  const completions = [...(await outputOf(executable, 'ctl completion bash')).matchAll(/'(.*)'\) words='(.*)'/g)]
+  const names = completions.flatMap(([, command, words = '']) => words.split(' ').map((word) => `${command} ${word}`))
+  // Former names are accepted, but not offered.
+  for (const [, prefix = ''] of completions) names.push(prefix)
   for (const page of HELP_PAGES)
     for (const [word] of (await outputOf(executable, `${page} --help`)).matchAll(/(?<=[\s[])--?[a-z][\w-]*|robustmq [a-z]+/gi))
       names.push(`${page} ${word}`)

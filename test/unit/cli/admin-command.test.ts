@@ -2,49 +2,8 @@
 // Commands that ask the admin API: what they send, what they show, and how they fail. No socket is opened.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { AdminRequest, HttpOutcome } from '#base/port/http'
-import { runAdminCommand, type Shell } from '#cli'
-import { WaitingClock } from './fake-cluster.ts'
-
-const NOW = '2026-01-31T10:00:00.000Z'
-
-/** A fake shell that gives the responses in order. A number stands for a status without a body. */
-function shellOf(answers: readonly (object | number)[], parts: Partial<Shell> = {}) {
-  const left = [...answers]
-  const sent: AdminRequest[] = []
-  const output = { out: '', err: '' }
-  let logins: string | undefined
-  const shell: Shell = {
-    environment: { ROBUSTMQ_URL: 'http://node:1', ROBUSTMQ_TOKEN: 'token' },
-    clock: Object.assign(new WaitingClock(), { realtime: () => Date.parse(NOW) }),
-    columns: undefined,
-    out: (text) => {
-      output.out += text
-    },
-    err: (text) => {
-      output.err += text
-    },
-    saveBackup: async () => ({ kind: 'failed', reason: 'no disk' }),
-    send: async (request): Promise<HttpOutcome> => {
-      sent.push(request)
-      const answer = left.shift() ?? 204
-      if (typeof answer === 'number') return { kind: 'answered', status: answer, contentType: '', body: '' }
-      const status = 'status' in answer ? Number(answer.status) : 200
-      return { kind: 'answered', status, contentType: 'application/json', body: JSON.stringify(answer) }
-    },
-    readText: async (file) => `text of ${file}`,
-    readLogins: async () => logins,
-    writeLogins: async (text) => {
-      logins = text
-    },
-    promptSecret: async () => 'secret-1',
-    configured: async () => ({ url: 'http://configured:1', password: 'drawn', problem: '' }),
-    ...parts,
-  }
-  return { sent, output, run: (...words: string[]) => runAdminCommand(words, shell) }
-}
-
-const bodyOf = (request: AdminRequest | undefined): unknown => JSON.parse(request?.body ?? 'null')
+import type { Shell } from '#cli'
+import { bodyOf, shellOf } from './fake-shell.ts'
 
 describe('requests of ctl', () => {
   it('operands and options map to the request, and path parameters are encoded', async () => {
@@ -158,6 +117,15 @@ describe('output of ctl', () => {
     assert.match(failure.output.err, /^[ -~]+\n$/)
   })
 
+  it('the column of Kafka keys appears with the first page that has one', async () => {
+    const { run, output } = shellOf([
+      { data: [{ topic: 'a' }], meta: { next: 'n' } },
+      { data: [{ topic: 'b', kafka: { key: 'k1' } }], meta: {} },
+    ])
+    await run('messages', '#')
+    assert.match(output.out, /^TOPIC .*PAYLOAD\na .*\nTOPIC .*KEY\nb .*k1\n$/)
+  })
+
   it('a table fits the terminal: long cells are cut, then the last columns are left out', async () => {
     for (const columns of [120, 80, 40, 10]) {
       const { run, output } = shellOf([{ data: [{ clientId: 'c'.repeat(200), address: '世'.repeat(50), username: 'u' }], meta: {} }], {
@@ -176,6 +144,12 @@ describe('failures of ctl', () => {
       ['', /ctl needs a command/],
       ['client', /did you mean ctl clients\?/],
       ['clients kick x', /did you mean ctl clients disconnect\?/],
+      ['client', /^.*\nSee robustmq ctl --help\n$/],
+      ['connectors create x', /did you mean ctl connectors put\?/],
+      ['sessions rm x', /did you mean ctl sessions delete\?/],
+      ['kafka-topics consume x', /did you mean ctl messages\?/],
+      ['queues create q ttl', /^robustmq: argument 2: expected NAME=VALUE/],
+      ['connectors put x', /KEY=VALUE arguments, or with --file/],
       ['clients show', /clients show takes CLIENT-ID/],
       ['clients list --usrname x', /did you mean --username\?/],
       ['publish a', /takes TOPIC MESSAGE/],

@@ -2,7 +2,7 @@
 // The command line of `robustmq ctl`.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { CTL_USAGE, type CtlCommand, parseCtl } from '#cli'
+import { type CtlCommand, helpText, parseCtl } from '#cli'
 
 const parse = (line: string) => parseCtl(line === '' ? [] : line.split(' '))
 const DEFAULTS: CtlCommand['options'] = { file: undefined, settings: [], via: undefined, timeoutMs: 60_000, isJson: false }
@@ -61,6 +61,6 @@ describe('arguments of ctl', () => {
   it('the usage names every command and option, and is given on demand', () => {
     assert.deepEqual(parse('cluster --help'), { kind: 'ctl-help' })
     for (const word of ['status', 'add', 'promote', 'remove', 'transfer', '--config', '--set', '--node', '--timeout', '--json', '--group'])
-      assert.ok(CTL_USAGE.includes(word), word)
+      assert.ok(helpText('cluster').includes(word), word)
   })
 })

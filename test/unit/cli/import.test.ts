@@ -203,6 +203,6 @@ describe('import emqx', () => {
     ]
     const { code, errors } = await emqx(csv(HASH) + rows.join('\n'))
     assert.deepEqual([code, errors], [1, rows.map((_, index) => `/u:${index + 3}`)])
-    assert.deepEqual((await emqx('[{"user_id":"a","password":"p"},{"user_id":"b"}]')).errors, ['/u: entry 2'])
+    assert.deepEqual((await emqx('[{"user_id":"a","password":"p"},\n{"user_id":"b"}]')).errors, ['/u:2: entry 2'])
   })
 })

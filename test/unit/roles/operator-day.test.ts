@@ -86,6 +86,13 @@ it('every route has a command, and every command has a route that accepts its ar
   }
 })
 
+it('a standalone node has a cluster status, and a support bundle with every part', async () => {
+  const [status, bundle] = await Promise.all([done('cluster', 'status'), ctl('support-bundle')])
+  assert.match(status, /^NODE .*VERSION/)
+  assert.deepEqual([bundle.code, bundle.stderr], [0, ''])
+  assert.match(bundle.stdout, /"\/config":.*mqtt\.tcp_port/)
+})
+
 it('a user is created, restricted, refused, found, disconnected and waited for; a message is published, retention changed', async () => {
   const refused = await ctl('users', 'create', 'ann')
   assert.equal(refused.code, 1)

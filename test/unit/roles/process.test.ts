@@ -63,15 +63,15 @@ describe('robustmq', () => {
     }
   })
 
-  it('ctl prints its usage and exits with 2 for an unknown command, or without a node address', async () => {
+  it('ctl points to its help and exits with 2 for an unknown command, or without a node address', async () => {
     for (const words of [['ctl'], ['ctl', 'storage'], ['ctl', 'cluster', 'join']]) {
       const { code, stdout, stderr } = await finished(words)
       assert.deepEqual([code, stdout], [2, ''])
-      assert.match(stderr, /^robustmq: ctl .*\nUsage: robustmq ctl /)
+      assert.match(stderr, /^robustmq: ctl .*\n(Usage: robustmq ctl NOUN|See robustmq ctl .*--help\n$)/)
     }
     const alone = await finished(['ctl', 'cluster', 'status'])
     assert.equal(alone.code, 2)
-    assert.match(alone.stderr, /meta_addrs names no node to ask/)
+    assert.match(alone.stderr, /meta_addrs names no node to ask.*robustmq ctl nodes/)
     const help = await finished(['ctl', '--help'])
     assert.deepEqual([help.code, help.stderr], [0, ''])
     assert.match(help.stdout, /^Usage: robustmq ctl/)

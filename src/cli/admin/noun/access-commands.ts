@@ -139,7 +139,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'EXACT-FILTERS exactFilters',
     ),
   }),
-  riskyCommand('acl-rules put', 'PUT /rules/{name}', 'Set or change an ACL rule: acl-rules put r1 deny publish "plant/#" --user ann', {
+  riskyCommand('acl-rules put', 'PUT /rules/{name}', 'Create or replace an ACL rule: acl-rules put r1 deny publish "plant/#" --user ann', {
     operands: [
       operand('NAME', 'path.name', 'Name of the rule: letters, digits, ".", "_" and "-"'),
       operand('allow|deny', 'body.permission', 'Permission', ['allow', 'deny']),

@@ -2,7 +2,7 @@
 // Commands for clients, sessions, subscriptions and messages.
 import { AGGREGATES } from '#contract/client/search-client'
 import type { Option } from '../../options.ts'
-import { type Command, columns, command, operand, option, riskyCommand, UPLOAD } from '../command.ts'
+import { type Column, type Command, columns, command, operand, option, riskyCommand, UPLOAD } from '../command.ts'
 
 const CLIENT = operand('CLIENT-ID', 'path.clientId', 'Id of the client')
 export const NODE = option('node NODE', 'query.node', 'Only this node', 'number')
@@ -23,15 +23,18 @@ const TOPICS = operand('TOPIC', 'query.topic', 'Topic or filter')
 const TIMES = '2026-01-31T09:30:00Z, 2026-01-31 or now-1h'
 const START = option('from START', 'query.from', `newest (default), earliest, an offset, or a time as ${TIMES}`)
 const END = option('to TIME', 'query.to', 'Only messages that were stored before TIME')
-const MESSAGE_COLUMNS = columns(
-  'TOPIC topic',
-  'OFFSET offset number',
-  'STORED storedAt time',
-  'QOS qos number',
-  'BYTES payloadBytes bytes',
-  'ID id',
-  'PAYLOAD payload',
-)
+const MESSAGE_COLUMNS: readonly Column[] = [
+  ...columns(
+    'TOPIC topic',
+    'OFFSET offset number',
+    'STORED storedAt time',
+    'QOS qos number',
+    'BYTES payloadBytes bytes',
+    'ID id',
+    'PAYLOAD payload',
+  ),
+  { heading: 'KEY', path: 'kafka.key', form: 'text', isOptional: true },
+]
 
 const clientIdWith = (help: string): Option => option('client-id TEXT', 'query.clientId', help)
 const seconds = (help: string): Option => option('seconds NUMBER', 'query.seconds', `${help} (default 1, at most 60)`, 'number')

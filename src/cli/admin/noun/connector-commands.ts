@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for connectors, their dead letters, and links.
-import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
+import { CONNECTOR_FILE, type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digits, ".", "_" and "-"')
 const SITE = operand('SITE', 'path.name', 'User name of the site')
@@ -9,7 +9,11 @@ const DEAD_LETTER_LIST = {
   options: [option('limit N', 'query.limit', 'Maximum number of entries (default 100)', 'number')],
   columns: columns('ID id', 'REFUSED refusedAt time', 'TOPIC topic', 'PAYLOAD payload', 'REASON reason'),
 }
-const KEYS = 'Keys of a [[connector]] table of the configuration'
+const KEYS = {
+  ...operand('KEY=VALUE...', 'body.settings', 'Keys of a [[connector]] table; they override those of --file', 'table'),
+  isOptional: true,
+}
+const FILE = option('file FILE', CONNECTOR_FILE, 'Read the keys from a TOML or JSON file, which may have [[connector]] tables')
 
 export const CONNECTOR_COMMANDS: readonly Command[] = [
   command('connectors list', 'GET /connectors', 'List connectors with their state, lag and rate', {
@@ -31,8 +35,8 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
   riskyCommand(
     'connectors put',
     'PUT /connectors/{name}',
-    'Create or change a connector: connectors put hook type=http filter=plant/# url=https://example.org/in',
-    { operands: [NAME, operand('KEY=VALUE...', 'body.settings', KEYS, 'table')] },
+    'Create or replace a connector: connectors put hook type=http filter=plant/# url=https://example.org/in',
+    { operands: [NAME, KEYS], options: [FILE] },
   ),
   command('connectors pause', 'POST /connectors/{name}/pause', 'Pause a connector; its backlog stays in the logs', { operands: [NAME] }),
   command('connectors resume', 'POST /connectors/{name}/resume', 'Resume a connector, or retry immediately', { operands: [NAME] }),
@@ -40,7 +44,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     operands: [NAME],
     ...DEAD_LETTER_LIST,
   }),
-  command('connectors redrive', 'POST /connectors/{name}/replay', 'Replay one dead letter, or all', {
+  command('connectors redrive', 'POST /connectors/{name}/replay', 'Deliver one dead letter again, or all', {
     operands: [NAME, DEAD_LETTER_ID],
   }),
   riskyCommand('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
@@ -48,8 +52,9 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     done: 'the connector {name} is deleted',
   }),
   command('connectors preview', 'POST /connector-preview', 'Preview the output for a sample or for stored messages, without sending it', {
-    operands: [operand('KEY=VALUE...', 'body.settings', KEYS, 'table')],
+    operands: [KEYS],
     options: [
+      FILE,
       option('topic TOPIC', 'body.topic', 'Topic of the message (default test)'),
       option('payload TEXT', 'body.payload', 'Payload of the message'),
       option('client-id ID', 'body.clientId', 'Client id of the publisher (default sample-client)'),

@@ -89,7 +89,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     options: [FORCE],
     done: 'the settings {name} are removed',
   }),
-  command('message-logs list', 'GET /logs', 'List the logs of all nodes and any corrupt ranges', {
+  command('message-logs list', 'GET /logs', 'List the message logs of all nodes and any corrupt ranges', {
     options: [NODE],
     columns: columns(
       'NODE node number',
@@ -276,6 +276,9 @@ export const NODE_COMMANDS: readonly Command[] = [
       option('as-it-is', 'query.asItIs', 'Back up the local data of the node after a loss of quorum'),
       option('skip-unavailable', 'query.skipUnavailable', 'Leave out the logs that have no leader, and name them'),
     ],
+  }),
+  command('support-bundle', 'GET /nodes', 'Print versions, alarms, statistics and masked settings as JSON: support-bundle > bundle.json', {
+    shows: 'bundle',
   }),
   command('log-level show', 'GET /log-level', 'Show the log level', { options: [OTHER_NODE] }),
   command('log-level set', 'PUT /log-level', 'Change the log level until the next reload or start', {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the users of EMQX's built-in database: the CSV and JSON files of version 5, and the data export of versions 4.3 and 4.4.
 import { isJsonObject, type JsonObject, parseJson } from '#base/text/json'
+import { JsonFile } from '#base/text/json-file'
 import type { Report } from '../report.ts'
 import { csvRows } from './csv.ts'
 
@@ -85,8 +86,10 @@ function readJson(path: string, text: string, report: Report): readonly UserRow[
   const document = parseDocument(path, text, report)
   if (document === undefined) return []
   const { auth_mnesia: version4, data } = isJsonObject(document) ? document : ({} as JsonObject)
+  const file = new JsonFile(path, text)
+  const list = version4 ? ['auth_mnesia'] : data ? ['data'] : []
   return [version4 ?? data ?? document].flat().flatMap((entry: unknown, index) => {
-    const at = `${path}: entry ${index + 1}`
+    const at = `${file.locate([...list, index])}: entry ${index + 1}`
     if (!isJsonObject(entry)) return report.error(at, 'expected an object') ?? []
     const { type, created_at: _, ...members } = entry
     if (type === 'clientid')
@@ -108,12 +111,10 @@ function readJson(path: string, text: string, report: Report): readonly UserRow[
 function parseDocument(path: string, text: string, report: Report): unknown {
   try {
     return JSON.parse(text)
-  } catch (error) {
+  } catch {
     const lines = text.trim().split(/\n\s*/)
     if (lines.every((line) => isJsonObject(parseJson(line)))) return lines.map(parseJson)
-    // The parser's message may quote a password, so only its position is used.
-    const position = /at position (\d+)/.exec(String(error))?.[1]
-    const at = position === undefined ? path : `${path}:${text.slice(0, Number(position)).split('\n').length}`
-    return report.error(at, 'invalid JSON: look for a missing end, a trailing comma, a comment or wrong quotes')
+    const { at, problem } = new JsonFile(path, text).syntaxError() ?? { at: path, problem: 'invalid JSON' }
+    return report.error(at, problem)
   }
 }

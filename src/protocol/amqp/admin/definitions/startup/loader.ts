@@ -50,9 +50,9 @@ export class DefinitionsLoader implements Component {
   async start(): Promise<void> {
     const { ports, share, shared, managedSecurity } = this.#deps
     const { logger } = ports
-    const { file, warnings: ofFile } = await readDefinitionsFile(ports.files, this.#path, share)
+    const { file, text, warnings: ofFile } = await readDefinitionsFile(ports.files, this.#path, share)
     await this.#ledger.open()
-    const report = await this.#loadWithRetries(file)
+    const report = await this.#loadWithRetries(file, text)
     this.#obstacle = undefined
     if (report === undefined) return
     await managedSecurity.applyNow()
@@ -77,13 +77,13 @@ export class DefinitionsLoader implements Component {
   }
 
   /** Resolves with undefined if the node is stopped meanwhile. */
-  async #loadWithRetries(file: Definitions): Promise<ImportReport | undefined> {
+  async #loadWithRetries(file: Definitions, text: string): Promise<ImportReport | undefined> {
     for (let retry = 0; !this.#isInterrupted; retry++) {
       try {
         return await this.#deps.imports.run(() => this.#load(file))
       } catch (error) {
         if (!isPlatformError(error)) throw error
-        if (error.code.retry === 'never') throw fileError(this.#path, error)
+        if (error.code.retry === 'never') throw fileError(this.#path, text, error)
         if (error.message !== this.#obstacle)
           this.#deps.ports.logger.log('info', 'waiting to load the definitions', { reason: error.message })
         this.#obstacle = error.message

@@ -5,6 +5,7 @@ import { decodeText } from '#base/config/text/encoding'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
+import { JsonFile } from '#base/text/json-file'
 import { RequestProblem } from '#contract/http/route'
 import { DEFAULT_VHOST } from '../../../topology/model.ts'
 import { type Definitions, parseDefinitions } from '../file-admin.ts'
@@ -14,24 +15,28 @@ import { withImpliedVhosts } from './objects.ts'
 
 /** Rejects with configInvalid. */
 export async function readDefinitionsFile(files: FileReader, path: string, share: LoopShare) {
+  let text = ''
   try {
     const decoded = decodeText(await files.read(path, DEFINITIONS_BYTES_MAX))
     if (decoded.kind === 'refused') throw new PlatformError(ERROR_CODES.invalid, decoded.problem)
+    text = decoded.text
     const report = new ImportReport()
-    const file = await parseDefinitions(Buffer.from(decoded.text), DEFAULT_VHOST, share, report)
+    const file = await parseDefinitions(Buffer.from(text), DEFAULT_VHOST, share, report)
     warnOfParameters(file, report)
-    return { file: withImpliedVhosts(file), warnings: report.warnings }
+    return { file: withImpliedVhosts(file), text, warnings: report.warnings }
   } catch (error) {
-    throw isPlatformError(error) ? fileError(path, error) : error
+    throw isPlatformError(error) ? fileError(path, text, error) : error
   }
 }
 
-export function fileError(path: string, error: PlatformError): PlatformError {
+/** `text` is the content of the file, for line numbers. */
+export function fileError(path: string, text: string, error: PlatformError): PlatformError {
+  const json = new JsonFile(path, text)
   const problems =
     error instanceof RequestProblem
-      ? error.fields.map(({ field, message }) => `${field}: ${message}`.replace(/^body(\.|: )/, ''))
-      : [error.message]
-  return new PlatformError(ERROR_CODES.configInvalid, `amqp.definitions_file ${path}: ${problems.join('; ')}`)
+      ? error.fields.map(({ field, message }) => json.describe(field.split('.').slice(1), message))
+      : [`${path}: ${error.message}`]
+  return new PlatformError(ERROR_CODES.configInvalid, `amqp.definitions_file ${problems.join('; ')}`)
 }
 
 /** Translates the positions of entries in `part` to those in the whole file. */

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads the file that a command sends, so that the API's complaints can be traced to its lines.
+import { JsonFile } from '#base/text/json-file'
+import type { InputFile } from './admin-client.ts'
+import { CONNECTOR_FILE, type Command, UPLOAD } from './command.ts'
+import { readConnectorFile } from './connector-file.ts'
+import type { Shell } from './shell.ts'
+
+/** The key of the `InputFile` among a command's values. */
+export const INPUT_FILE = 'local.inputFile'
+
+const UPLOAD_BYTES_MAX = 64 * 1024 * 1024
+
+/** Puts the file's content in place of its path. */
+export async function readInputFile(shell: Shell, { operands, options }: Command, values: Map<string, unknown>): Promise<void> {
+  if (options.some(({ key }) => key === CONNECTOR_FILE)) values.set(INPUT_FILE, await readConnectorFile(shell, values))
+  const key = operands.find(({ type }) => type === 'file')?.key
+  if (key === undefined) return
+  const name = String(values.get(key))
+  const text = await shell.readText(name, key === UPLOAD ? UPLOAD_BYTES_MAX : undefined)
+  const json = values.get('body.type') === 'protobuf' ? undefined : new JsonFile(name, text)
+  const file: InputFile = {
+    field: key === UPLOAD ? 'body' : key,
+    describe: (path, problem) => [json?.describe(path, problem) ?? `${name}: ${problem}`],
+  }
+  values.set(key, text).set(INPUT_FILE, file)
+}
