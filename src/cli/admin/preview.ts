@@ -2,16 +2,13 @@
 // Sends a change and reports its effects. Only a command that is declared to ask does so, because scripts rely on the others (D-2622).
 import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
-import { effectsText } from '../text/effect-text.ts'
+import { effectsIn, effectsText } from '../text/effect-text.ts'
 import { type ApiResult, type Call, callAdmin, type Target } from './admin-client.ts'
 import type { Command } from './command.ts'
 import type { Shell } from './shell.ts'
 
 /** A warning must not keep an operator from a repair. A node gives up its estimates sooner than this. */
 const WARNING_MS_MAX = 2000
-
-export const effectsIn = (reply: unknown): readonly Effect[] =>
-  (reply as { readonly effects?: readonly Effect[] } | undefined)?.effects ?? []
 
 export function withoutEffects(reply: unknown): unknown {
   const { effects: _, ...rest } = (reply ?? {}) as { readonly effects?: unknown }

@@ -21,3 +21,6 @@ export function effectText({ message, estimate: { topics, messages, bytes } = {}
 
 const countText = (count: number | undefined, noun: string): readonly string[] =>
   count === undefined ? [] : [`${count} ${noun}${count === 1 ? '' : 's'}`]
+
+export const effectsIn = (reply: unknown): readonly Effect[] =>
+  (reply as { readonly effects?: readonly Effect[] } | undefined)?.effects ?? []

@@ -119,6 +119,8 @@ describe("the options of Mosquitto's clients", { skip }, () => {
     copyFileSync(authority.cert, join(trusted, 'ca.crt'))
     assert.ok((await run('robustmq', line, older)).isOk)
     assert.match((await run('robustmq', `${line} --tls-version tlsv1.3`, older)).stderr, /see --tls-version/)
+    const misnamed = await startTlsProxy(authority.issue('other', { names: 'DNS:other' }), 'TLSv1.3')
+    assert.match((await run('robustmq', line, misnamed)).stderr, /does not name 127\.0\.0\.1, only DNS:other/)
     execFileSync('openssl', ['rehash', trusted])
     for (const program of PROGRAMS)
       for (const [version, port, isOk] of [

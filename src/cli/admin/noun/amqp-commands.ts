@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for AMQP queues, exchanges, bindings, consumers, policies, virtual hosts and definitions files.
 
+import { effectsIn } from '../../text/effect-text.ts'
 import { type Command, columns, command, operand, option, riskyCommand, UPLOAD } from '../command.ts'
-import { effectsIn } from '../preview.ts'
 import { ENCODING, MESSAGE, PAYLOAD } from './client-commands.ts'
 
 const QUEUE = operand('QUEUE', 'path.name', 'Name of the queue')
