@@ -284,14 +284,15 @@ function logViewOf(
   replicas: ReplicaCounts,
   isSettled: () => boolean,
 ): LogSettings & Pick<PlacedGroups, 'knowsLeader' | 'diskPressure' | 'replicaModes' | 'storage'> {
-  const redundancyOf = (group: number) => engine?.placement.redundancyOf(group - GROUP.log) ?? replicas.ofLog({})
+  const redundancyOf = (group: number, chosen?: number) => engine?.placement.redundancyOf(group - GROUP.log, chosen) ?? replicas.ofLog({})
   return {
     replicaModes: replicaModesOf(engine),
     storage: localStorageOf(host, engine),
     diskPressure: () => engine?.diskPressure,
     votesMax: (group) => redundancyOf(group).replicas,
     mayShrink: (group) => engine?.placement.mayShrink(group - GROUP.log, isSettled()) ?? isSettled(),
-    copiesOf: (group) => redundancyOf(group).copies,
+    changedFactorOf: (group) => engine?.placement.changedFactorOf(group - GROUP.log),
+    copiesOf: (group, chosen) => redundancyOf(group, chosen).copies,
     mayDropCopies: isSettled,
     knowsLeader: (group) => engine?.placement.knowsLeader(group - GROUP.log) === true,
   }

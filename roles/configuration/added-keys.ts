@@ -22,6 +22,8 @@ export const ADDED_KEYS: readonly string[] = [
   'engine.qos0_batch_time',
   'engine.retention.change_hold',
   'kafka.listener',
+  'kafka.purge_on_low_disk',
+  'kafka.strict_topic_configs',
   'security.kafka_acl_scope',
   'security.link_authenticators',
   'security.password_storage',

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Manages partition logs for protocols that address logs directly, such as Kafka. Appends and reads go through EngineClient.
 // A packed record is a producer's batch, stored as one record in its protocol's format. It takes one position (offset) per message.
+
 import type { Sliced } from '#base/async/slicer'
 import type { RecordBatch } from '../record/record-batch.ts'
+import type { ChangedFactor } from './cluster/placement-admin.ts'
 import type { LogId, PartitionName, Position } from './engine-client.ts'
 import type { LastProduced, PartitionOffsets } from './partition-state.ts'
 import type { SharedPartitionClient } from './shared-partition-client.ts'
@@ -17,6 +19,10 @@ export interface PartitionRetentionPolicy {
   readonly maxBytes: number
   /** Set for compacted topics. */
   readonly compaction?: Compaction | undefined
+  /** Low disk space causes backpressure, and removes no record that is within the limits. */
+  readonly keepsOnLowDisk?: boolean
+  /** Replaces the replica count that the log was created with. */
+  readonly factor?: ChangedFactor
 }
 
 export type RetentionLookup = (partition: PartitionName) => PartitionRetentionPolicy | undefined

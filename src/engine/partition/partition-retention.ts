@@ -66,7 +66,8 @@ export class PartitionRetention implements RetentionRound {
   /** Whether low disk space may drop records. Never for a compacted partition or one with unlimited retention. */
   get mayLose(): boolean {
     const policy = this.#deps.policy()
-    return policy !== undefined && policy.compaction === undefined && (policy.maxAgeMs > 0 || policy.maxBytes > 0)
+    if (policy === undefined || policy.keepsOnLowDisk === true) return false
+    return policy.compaction === undefined && (policy.maxAgeMs > 0 || policy.maxBytes > 0)
   }
 
   /** Every record that retention may remove is archived. */

@@ -51,6 +51,8 @@ const COMPARED_MAX = 1000
 const QOS_MAX = 2
 
 export class ShardRouter {
+  /** Called when a log is chosen for a topic: with its first message, and again after settings change. */
+  onRouted: ((topic: string) => void) | undefined
   readonly #store: Pick<ShardStore, 'logOf'>
   readonly #guardOf: GuardOf | undefined
   /** Shared by the cached shards of all topics without settings of their own. */
@@ -111,6 +113,7 @@ export class ShardRouter {
 
   /** The log for a topic's stored messages. */
   logOf(topic: string, rules: TopicRules): LogId {
+    this.onRouted?.(topic)
     if (this.#paused.some((move) => move.concerns(topic))) return PAUSED_LOG
     const { storage, model } = this.#placements?.of(topic) ?? rules
     return this.#store.logOf(storage === 'memory' && this.isForcedDurable(topic) ? 'segment' : storage, topic, model)
@@ -157,6 +160,11 @@ export class ShardRouter {
     const shard = this.#olderShards.get(topic) ?? new PlacedShard(this, this.#store, topic)
     this.#shards.set(topic, shard)
     return shard
+  }
+
+  /** Knows only this broker's recently used topics. */
+  wasPublishedTo(topic: string): boolean {
+    return ((this.#shards.get(topic) ?? this.#olderShards.get(topic))?.lastLog ?? NO_LOG) !== NO_LOG
   }
 
   /** Whether any topic limits the offline backlog. */
@@ -264,7 +272,10 @@ class PlacedShard implements Shard {
   }
 
   get transient(): LogId {
-    if (this.#transient === NO_LOG) this.#transient = this.#store.logOf('memory', this.topic)
+    if (this.#transient === NO_LOG) {
+      this.#router.onRouted?.(this.topic)
+      this.#transient = this.#store.logOf('memory', this.topic)
+    }
     return this.#transient
   }
 

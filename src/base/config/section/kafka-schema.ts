@@ -87,6 +87,16 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     default: true,
     text: 'Whether compressed batches are decompressed and validated before they are stored. Turning it off saves CPU time, but one corrupt batch then blocks the consumers of its partition.',
   }),
+  strictTopicConfigs: boolean({
+    default: false,
+    reload: true,
+    text: 'Enforce the timestamp bounds of topics, and refuse topic configs that would have no effect. Otherwise both cause warnings.',
+  }),
+  purgeOnLowDisk: boolean({
+    default: true,
+    reload: true,
+    text: 'Whether an engine that is low on disk space deletes the oldest messages of Kafka topics before their retention ends. With false on every engine, publishers wait instead.',
+  }),
 
   // Transactions.
   transactionTimeoutMax: duration({

@@ -78,7 +78,8 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     'PATCH /kafka/topics/{name}',
     'Change settings of a topic: kafka-topics update orders cleanup.policy=compact',
     {
-      operands: [TOPIC, operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table')],
+      operands: [TOPIC, { ...operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table'), isOptional: true }],
+      options: [option('replicas NUMBER', 'body.replicas', 'New replication factor: 1, 3 or 5', 'number')],
     },
   ),
   riskyCommand('kafka-topics unset', 'PATCH /kafka/topics/{name}', 'Reset topic settings to their defaults', {

@@ -3,13 +3,37 @@
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '../engine-client.ts'
 
+/** A topic's replication factor after a change. Each change raises the revision, so a node with an outdated topic cannot undo it (D-3080). */
+export interface ChangedFactor {
+  readonly replicas: number
+  readonly revision: number
+}
+
+export const REPLICAS_MAX = 5
+
+/** Rounds up to odd: an even replica count adds no fault tolerance to a quorum. */
+export const roundedFactor = (factor: number): number => Math.min(factor | 1, REPLICAS_MAX)
+
 export interface LogAssignment {
+  /** The number of voters, if enough engines exist. */
+  readonly replicas: number
+  /** Set once `replicas` has been changed: the topic's revision at that time. Only a higher one changes it again. */
+  readonly factorRevision?: number | undefined
   /** The first is the preferred leader. */
   readonly voters: readonly NodeId[]
   /** Set once an operator has chosen the voters. Balancing then leaves the log alone. */
   readonly isPinned?: boolean
   /** The state before a manual reassignment that is still in progress. */
   readonly original?: { readonly voters: readonly NodeId[] } | undefined
+}
+
+export interface Reassignment {
+  /** Null cancels the move in progress. */
+  readonly voters: readonly NodeId[] | null
+  /** The revision of the topic's replication factor; 0 if it has never changed. */
+  readonly factorRevision: number
+  /** Why the number of voters may not change, if so. */
+  readonly fixedBecause?: string | undefined
 }
 
 export interface ReassignmentRefusal {
@@ -37,8 +61,8 @@ export interface PlacementAdmin {
   assignmentOf(log: LogId): LogAssignment | undefined
   /** Resolves when `assignmentOf` reflects all earlier changes. */
   upToDate(): Promise<void>
-  /** Starts moving each log to the given voters, or cancels its move for null. Resolves with the refusals once the rest is committed. */
-  reassign(targets: ReadonlyMap<LogId, readonly NodeId[] | null>): Promise<ReadonlyMap<LogId, ReassignmentRefusal>>
+  /** Starts or cancels the move of each log. Resolves with the refusals once the rest is committed. */
+  reassign(targets: ReadonlyMap<LogId, Reassignment>): Promise<ReadonlyMap<LogId, ReassignmentRefusal>>
   /** Resolves when `from` has stepped down. Also rejects if `to` is down, drained or short of disk space. */
   transferLeadership(log: LogId, from: NodeId, to: NodeId): Promise<void>
   /** The root group as its leader sees it; undefined if no leader responds. */

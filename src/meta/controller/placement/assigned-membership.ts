@@ -4,8 +4,10 @@
 // Unlisting a node makes it delete its replica, so no leader may count on that node afterwards. The leader reads the row, confirms its
 // leadership, finds the node outside the committed configuration, and unlists it only if the row is unchanged. Any later leader reads
 // the table before its first change, and so cannot act on an older row (D-1002).
+
 import { ignoreFailure } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
+import type { ChangedFactor } from '#contract/client/cluster/placement-admin'
 import {
   type ConfState,
   type GroupPlacement,
@@ -32,7 +34,9 @@ export interface LogSettings {
   readonly votesMax: (group: number) => number
   /** Whether `votesMax` is certain enough to remove replicas by. */
   readonly mayShrink: (group: number) => boolean
-  readonly copiesOf: (group: number) => 1 | undefined
+  readonly changedFactorOf: (group: number) => ChangedFactor | undefined
+  /** `chosen` replaces the number of voters. */
+  readonly copiesOf: (group: number, chosen?: number) => 1 | undefined
   /** Whether `copiesOf` is certain enough to delete copies by. */
   readonly mayDropCopies: () => boolean
 }
@@ -122,12 +126,7 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
   }
 
   async #update(group: RaftGroup, before: Assignment): Promise<Assignment | undefined> {
-    if (this.#isMiscounted(before)) {
-      const recounted = { ...before, replicas: this.#settings.votesMax(group.id), copies: this.#copiesDue(before) }
-      // The planner chooses additional hosts, because it knows their disks.
-      if (recounted.replicas >= before.replicas && (recounted.copies === undefined || before.copies === 1)) return recounted
-      return reassigned(recounted, repair(recounted, this.#nodes.hostsFor('log')))
-    }
+    if (this.#isMiscounted(before)) return this.#recounted(before)
     if (isReassignmentComplete(group, before)) return { ...before, original: undefined }
     const { term } = group
     const removed = removedFrom(group, before)
@@ -137,22 +136,43 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
     return group.isLeader && group.term === term ? withoutHosts(before, removed, { term, index: group.status().commit }) : undefined
   }
 
-  #isMiscounted(assignment: Assignment): boolean {
-    const { id, replicas, copies } = assignment
-    if (!this.#isLog(id)) return false
-    const wanted = this.#settings.votesMax(id)
-    return wanted > replicas || (wanted < replicas && this.#settings.mayShrink(id)) || this.#copiesDue(assignment) !== copies
+  #recounted(before: Assignment): Assignment {
+    const counts = this.#countsDue(before)
+    // Cancelling an earlier reassignment must not bring the former count back.
+    const recounted = { ...before, ...counts, ...(counts.replicas !== before.replicas && { original: undefined }) }
+    // The planner chooses additional hosts, because it knows their disks.
+    if (counts.replicas >= before.replicas && (counts.copies === undefined || before.copies === 1)) return recounted
+    const hosts = this.#nodes.hostsFor('log')
+    const isDown = (node: NodeId): boolean => hosts.some((host) => host.id === node && host.isDown)
+    const liveFirst = before.voters.toSorted((a, b) => Number(isDown(a)) - Number(isDown(b)))
+    return reassigned(recounted, repair({ ...recounted, voters: liveFirst }, hosts))
   }
 
-  /** Copies are added at once, and deleted only by the cluster's decision (D-2040). */
-  #copiesDue({ id, copies }: Assignment): 1 | undefined {
-    return copies === 1 || this.#settings.mayDropCopies() ? this.#settings.copiesOf(id) : undefined
+  #isMiscounted(assignment: Assignment): boolean {
+    if (!this.#isLog(assignment.id)) return false
+    const { replicas, copies } = this.#countsDue(assignment)
+    return replicas !== assignment.replicas || copies !== assignment.copies
+  }
+
+  /** Replicas and copies are added at once, and removed only by the cluster's decision (D-2040). */
+  #countsDue(assignment: Assignment): Pick<Assignment, 'replicas' | 'copies' | 'factorRevision'> {
+    const { id, replicas } = assignment
+    const settings = this.#settings
+    const factor = latestFactor(assignment, settings.changedFactorOf(id))
+    const copies = assignment.copies === 1 || settings.mayDropCopies() ? settings.copiesOf(id, factor?.replicas) : undefined
+    if (factor !== undefined) return { replicas: factor.replicas, copies, factorRevision: factor.revision }
+    const wanted = settings.votesMax(id)
+    return { replicas: wanted >= replicas || settings.mayShrink(id) ? wanted : replicas, copies }
   }
 
   #isLog(group: number): boolean {
     return this.#table.groups.get(group)?.kind === 'log'
   }
 }
+
+/** At the same revision the row wins: a reassignment has changed that one partition since. */
+const latestFactor = ({ replicas, factorRevision: revision }: Assignment, ofTopic: ChangedFactor | undefined): ChangedFactor | undefined =>
+  revision !== undefined && revision >= (ofTopic?.revision ?? 0) ? { replicas, revision } : ofTopic
 
 const hasVoters = (conf: ConfState, voters: readonly NodeId[]): boolean =>
   conf.voters.length === voters.length && voters.every((node) => conf.voters.includes(node))

@@ -2,7 +2,9 @@
 // The rows of the placement table, and their transitions.
 //
 //   group id -> Assignment        '.state' -> PlacementState
+
 import type { NodeId } from '#base/port/peer-transport'
+import type { LogAssignment } from '#contract/client/cluster/placement-admin'
 import type { PlacedGroup, ReplicaSet } from './balancer.ts'
 
 /** A point in a group's Raft log. */
@@ -11,7 +13,7 @@ export interface LogPoint {
   readonly index: number
 }
 
-export interface Assignment extends PlacedGroup {
+export interface Assignment extends PlacedGroup, Pick<LogAssignment, 'factorRevision'> {
   /** Set for an initial stripe, of which meta-only nodes learn from this row. */
   readonly pool?: string
   /** The end of the log when a replica was last released for deletion. */
@@ -19,7 +21,7 @@ export interface Assignment extends PlacedGroup {
   /** The hosts that were added later, with `released` at that time: any of them may have deleted an earlier replica. */
   readonly joined: readonly (LogPoint & { readonly node: NodeId })[]
   /** What cancelling a manual reassignment restores. The group's leader clears it when the move is complete. */
-  readonly original?: (ReplicaSet & { readonly isPinned: boolean }) | undefined
+  readonly original?: (ReplicaSet & { readonly isPinned: boolean; readonly replicas?: number }) | undefined
 }
 
 export interface PlacementState {

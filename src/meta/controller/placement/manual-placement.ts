@@ -5,7 +5,13 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import type { PlacementAdmin, QuorumStatus, ReassignmentRefusal } from '#contract/client/cluster/placement-admin'
+import {
+  type PlacementAdmin,
+  type QuorumStatus,
+  type Reassignment,
+  type ReassignmentRefusal,
+  roundedFactor,
+} from '#contract/client/cluster/placement-admin'
 import type { LogId } from '#contract/client/engine-client'
 import type { GroupStatus, RaftGroup, RaftHost } from '#raft'
 import type { NodeProfiles } from '../node-profiles.ts'
@@ -28,8 +34,6 @@ export interface ManualPlacementOptions {
   readonly replicas: RaftHost['replicas']
   readonly disks: Pick<DiskSurvey, 'usage' | 'refresh'>
 }
-
-type Target = readonly NodeId[] | null
 
 export class ManualPlacement implements PlacementAdmin {
   readonly #table: PlacementTable
@@ -55,7 +59,7 @@ export class ManualPlacement implements PlacementAdmin {
     return this.#table.upToDate()
   }
 
-  async reassign(targets: ReadonlyMap<LogId, Target>): Promise<ReadonlyMap<LogId, ReassignmentRefusal>> {
+  async reassign(targets: ReadonlyMap<LogId, Reassignment>): Promise<ReadonlyMap<LogId, ReassignmentRefusal>> {
     await this.#options.disks.refresh(this.#nodes.hostsFor('log'), DISK_FIGURES_AGE_MS_MAX)
     await this.upToDate()
     const refusals = new Map<LogId, ReassignmentRefusal>()
@@ -91,7 +95,7 @@ export class ManualPlacement implements PlacementAdmin {
     return { leader, term, commit, voters: conf.voters.map(replicaOf), learners: conf.learners.map(replicaOf) }
   }
 
-  async #commit(targets: readonly (readonly [LogId, Target])[]): Promise<ReadonlyMap<LogId, ReassignmentRefusal>> {
+  async #commit(targets: readonly (readonly [LogId, Reassignment])[]): Promise<ReadonlyMap<LogId, ReassignmentRefusal>> {
     for (let attempt = 0; attempt < COMMIT_ATTEMPTS; attempt++) {
       const hosts = this.#nodes.hostsFor('log')
       const refusals = new Map<LogId, ReassignmentRefusal>()
@@ -111,27 +115,46 @@ export class ManualPlacement implements PlacementAdmin {
 
 function nextAssignment(
   before: Assignment | undefined,
-  target: Target,
+  { voters: target, factorRevision, fixedBecause }: Reassignment,
   hosts: readonly Host[],
   budget: DiskBudget,
 ): Assignment | ReassignmentRefusal {
   if (before === undefined) return { reason: 'not-ready', message: 'The log has not been placed yet; try again.' }
-  if (target !== null) return validate(before, target, hosts) ?? reserveSpace(before, target, budget) ?? pinned(before, target, hosts)
+  const withCount = (replicas = before.replicas): Assignment =>
+    replicas === before.replicas ? before : { ...before, replicas, factorRevision }
+  if (target !== null) {
+    const count = validateNodes(before, target, hosts) ?? replicaCountFor(before, target.length, hosts, fixedBecause)
+    if (typeof count !== 'number') return count
+    return reserveSpace(before, target, budget) ?? { ...pinned(withCount(count), target, hosts), original: originalOf(before, target) }
+  }
   const { original } = before
   if (original === undefined) return { reason: 'not-in-progress', message: 'No reassignment is in progress.' }
-  return { ...reassigned(before, repair({ ...before, ...original }, hosts)), isPinned: original.isPinned, original: undefined }
+  const restored = reassigned(withCount(original.replicas), repair({ ...before, ...original }, hosts))
+  return { ...restored, isPinned: original.isPinned, original: undefined }
 }
 
-function validate(before: Assignment, target: readonly NodeId[], hosts: readonly Host[]): ReassignmentRefusal | undefined {
+function validateNodes(before: Assignment, target: readonly NodeId[], hosts: readonly Host[]): ReassignmentRefusal | undefined {
   const usable = hosts.filter((host) => isActive(host) && (!host.isFull || hostsIn(before).includes(host.id))).map(({ id }) => id)
   const unusable = target.find((node) => !usable.includes(node))
-  if (unusable !== undefined) {
-    const message = `Node ${unusable} is not an engine, or is unpromoted, drained or short of disk space. Usable nodes: ${usable.join(', ')}.`
-    return { reason: 'node', message }
-  }
-  const count = Math.min(before.replicas, hosts.filter(({ mayVote }) => mayVote).length)
-  if (target.length === count) return undefined
-  return { reason: 'replica-count', message: `The replication factor cannot be changed from ${count} to ${target.length}.` }
+  if (unusable === undefined) return undefined
+  const message = `Node ${unusable} is not an engine, or is unpromoted, drained or short of disk space. Usable nodes: ${usable.join(', ')}.`
+  return { reason: 'node', message }
+}
+
+/** The replica count that yields this many voters. It is higher if the cluster has too few engines for it. */
+function replicaCountFor(
+  { replicas }: Assignment,
+  voters: number,
+  hosts: readonly Host[],
+  fixedBecause: string | undefined,
+): number | ReassignmentRefusal {
+  const engines = hosts.filter(({ mayVote }) => mayVote).length
+  const current = Math.min(replicas, engines)
+  if (voters === current) return replicas
+  const count = roundedFactor(voters)
+  const problem = fixedBecause ?? (Math.min(count, engines) === voters ? undefined : 'a write needs a quorum, so name 1, 3 or 5 replicas')
+  if (problem === undefined) return count
+  return { reason: 'replica-count', message: `The replication factor cannot be changed from ${current} to ${voters}: ${problem}.` }
 }
 
 function reserveSpace(
@@ -147,13 +170,15 @@ function reserveSpace(
 }
 
 function pinned(before: Assignment, target: readonly NodeId[], hosts: readonly Host[]): Assignment {
-  const { voters, learners, isPinned = false } = before
   // A log with few voters also has learners, which are chosen among its present hosts.
-  const others = [...learners, ...voters].filter((node) => !target.includes(node))
-  const isReordering = target.every((node) => voters.includes(node))
-  return {
-    ...reassigned(before, repair({ ...before, voters: target, learners: others }, hosts)),
-    isPinned: true,
-    original: before.original ?? (isReordering ? undefined : { voters, learners, isPinned }),
-  }
+  const others = [...before.learners, ...before.voters].filter((node) => !target.includes(node))
+  return { ...reassigned(before, repair({ ...before, voters: target, learners: others }, hosts)), isPinned: true }
+}
+
+function originalOf(
+  { original, replicas, voters, learners, isPinned = false }: Assignment,
+  target: readonly NodeId[],
+): Assignment['original'] {
+  const isReordering = target.length === voters.length && target.every((node) => voters.includes(node))
+  return original ?? (isReordering ? undefined : { replicas, voters, learners, isPinned })
 }

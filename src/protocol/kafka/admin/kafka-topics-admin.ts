@@ -4,6 +4,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { REPLICAS_MAX } from '#contract/client/cluster/placement-admin'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import { lossOf } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
@@ -19,7 +20,6 @@ import {
 } from '#contract/http/route'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
-import { storedOnlyEffects } from '../topic/setting/config-effects.ts'
 import { SOURCE } from '../topic/setting/setting-describer.ts'
 import { type SettingChange, TOPIC_SETTINGS } from '../topic/setting/topic-settings.ts'
 import type { TopicDeps } from '../topic/topic-deps.ts'
@@ -33,6 +33,7 @@ export const KAFKA_TAG = 'Kafka'
 const NAME = z.object({ name: z.string() })
 const COUNT = z.number().int()
 const PARTITIONS = COUNT.min(1).max(2 ** 31 - 1)
+const REPLICAS = COUNT.min(1).max(REPLICAS_MAX)
 const VALUE = z.union([z.string(), z.number(), z.boolean()])
 
 const TOPIC = z
@@ -156,7 +157,7 @@ const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
         .strictObject({
           name: z.string(),
           partitions: PARTITIONS.optional().describe('By default kafka.default_partitions.'),
-          replicas: COUNT.min(1).max(5).optional().describe('An even number is rounded up. By default engine.default_replicas.'),
+          replicas: REPLICAS.optional().describe('An even number is rounded up. By default engine.default_replicas.'),
           settings: z.record(z.string(), VALUE).default({}).describe('Kafka topic configs.'),
         })
         .meta({ examples: [{ name: 'orders', partitions: 3, settings: { 'retention.ms': 86_400_000 } }] }),
@@ -166,7 +167,7 @@ const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
       preview: async ({ body: { name, partitions, replicas, settings } }) => {
         const topic = { name, partitionCount: partitions, replicationFactor: replicas, settings: changesOf(settings) }
         const entry = throwIfRefused(await topics.changes.create(topic, { validateOnly: true }))
-        return [...topics.effectsOf(name, undefined, entry), ...storedOnlyEffects({ ...entry, name }, Object.keys(settings))]
+        return topics.effectsOf(name, undefined, entry)
       },
     },
     async ({ body: { name, partitions, replicas, settings } }) => {
@@ -183,7 +184,7 @@ const changeRoute = (deps: TopicDeps, stats: PartitionStatsCollector, show: Show
       method: 'patch',
       path: '/kafka/topics/{name}',
       tag: KAFKA_TAG,
-      summary: 'Change settings of a Kafka topic, or add partitions',
+      summary: 'Change the settings or replication factor of a Kafka topic, or add partitions',
       role: 'operator',
       params: NAME,
       body: z
@@ -191,6 +192,7 @@ const changeRoute = (deps: TopicDeps, stats: PartitionStatsCollector, show: Show
           partitions: PARTITIONS.optional().describe(
             'New partition count, which must be an increase. Changes the mapping of keys to partitions.',
           ),
+          replicas: REPLICAS.optional().describe('New replication factor. An even number is rounded up.'),
           settings: z
             .record(z.string(), VALUE.nullable())
             .optional()
@@ -200,23 +202,23 @@ const changeRoute = (deps: TopicDeps, stats: PartitionStatsCollector, show: Show
       reply: TOPIC,
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       risk: 'data-loss',
-      preview: async ({ params: { name }, body: { partitions, settings = {} }, estimate }) => {
+      preview: async ({ params: { name }, body: { partitions, replicas, settings = {} }, estimate }) => {
         const { topics } = deps
         const topic = await requireTopic(deps, name)
         if (partitions !== undefined) throwIfRefused(await topics.changes.grow(name, partitions, { validateOnly: true }))
-        const entry = throwIfRefused(await topics.changes.alter(name, changesOf(settings), { validateOnly: true }))
+        const entry = throwIfRefused(await topics.changes.alter(name, changesOf(settings), { validateOnly: true, factor: replicas }))
         const effects = topics.effectsOf(name, topic, entry).map(async ({ keeps, ...effect }) => {
           const loss = keeps && (await estimate(estimateLoss(deps, stats, topic, keeps)))
           return loss?.messages ? { ...effect, estimate: loss } : effect
         })
-        return [...(await Promise.all(effects)), ...storedOnlyEffects({ ...entry, name }, Object.keys(settings))]
+        return await Promise.all(effects)
       },
     },
-    async ({ params: { name }, body: { partitions, settings } }) => {
+    async ({ params: { name }, body: { partitions, replicas, settings } }) => {
       const { changes } = deps.topics
       // Validate first, so that an error in either part changes nothing.
       if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions, { validateOnly: true }))
-      if (settings !== undefined) throwIfRefused(await changes.alter(name, changesOf(settings)))
+      if ((settings ?? replicas) !== undefined) throwIfRefused(await changes.alter(name, changesOf(settings ?? {}), { factor: replicas }))
       if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions))
       return await show(name)
     },

@@ -110,6 +110,7 @@ export class PartitionFetch {
     const { log, topic, offset } = this
     if (log === undefined) return
     if (this.#next === offset) this.#next = this.#scanStart(log)
+    this.#warnOfSkip()
     while (this.isBehind) {
       const bytesMax = Math.min(this.freeBytes, budget.bytesMax - budget.takenBytes)
       this.isFull = bytesMax <= 0 && budget.takenBytes > 0
@@ -161,6 +162,13 @@ export class PartitionFetch {
 
   pieces(): readonly Buffer[] {
     return piecesOf(this.#batches)
+  }
+
+  /** Whether the deleted records matched the view's filter is no longer known. */
+  #warnOfSkip(): void {
+    if (this.topic.filter === undefined || this.#next >= this.#extent.first) return
+    const fields = { topic: this.topic.name, partition: this.index, from: this.#next, to: this.#extent.first }
+    this.#options.caller.refused('the consumer of a Kafka view may have missed messages: retention has passed its offset', fields)
   }
 
   #scanStart(log: LogId): Position {

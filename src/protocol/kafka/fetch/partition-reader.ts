@@ -24,7 +24,7 @@ export interface Page {
 }
 
 export interface ReadOptions {
-  readonly caller: Pick<Caller, 'permissions'>
+  readonly caller: Pick<Caller, 'permissions' | 'refused'>
   readonly isReadCommitted: boolean
 }
 

@@ -45,8 +45,7 @@ export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRule
   if (refusal !== undefined) return refusal
   const statedMs = readInt64(batch, BATCH_AT.newestTime)
   // Some clients leave the newest time out, and rely on the broker to find it.
-  const isRead =
-    rules.trustsCompressed !== true || codecOf(batch) === CODEC.none || rules.isCompacted || statedMs < readInt64(batch, BATCH_AT.baseTime)
+  const isRead = needsRecords(rules) || codecOf(batch) === CODEC.none || statedMs < readInt64(batch, BATCH_AT.baseTime)
   const foundMs = isRead ? yield* checkRecords(ports, batch, rules) : statedMs
   if (foundMs instanceof BatchRefusal) return foundMs
   const newestMs = rules.hasAppendTime ? Math.floor(ports.clock.realtime()) : foundMs
@@ -68,6 +67,9 @@ export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRule
   if (isTransactional(batch)) fields.transaction = 'data'
   return fields
 }
+
+const needsRecords = ({ trustsCompressed, isCompacted, timestampBounds }: ProduceRules): boolean =>
+  trustsCompressed !== true || isCompacted || timestampBounds !== undefined
 
 /** Safe on unvalidated bytes. */
 export const isTransactional = (batch: Buffer): boolean =>
@@ -119,8 +121,17 @@ function checkHeader(batch: Buffer, version: number): BatchRefusal | undefined {
   return undefined
 }
 
+const UNTIMELY = "a timestamp is outside the topic's message.timestamp.before.max.ms or message.timestamp.after.max.ms"
+
+const timestampCheck =
+  ({ beforeMs, afterMs }: NonNullable<ProduceRules['timestampBounds']>, nowMs: number) =>
+  (timeMs: number): boolean =>
+    timeMs !== NONE && (nowMs - timeMs > beforeMs || timeMs - nowMs > afterMs)
+
 /** Returns the newest time of a record. */
-function* checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted }: ProduceRules): Sliced<number | BatchRefusal> {
+function* checkRecords({ clock, compression }: CheckPorts, batch: Buffer, rules: ProduceRules): Sliced<number | BatchRefusal> {
+  const { isCompacted, timestampBounds } = rules
+  const isUntimely = timestampBounds && timestampCheck(timestampBounds, clock.realtime())
   let newestMs = NONE
   let keyless: number[] | undefined
   try {
@@ -130,6 +141,7 @@ function* checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted
         keyless ??= []
         keyless.push(index)
       }
+      if (isUntimely?.(records.timeMs)) return new BatchRefusal(KAFKA_ERROR.invalidTimestamp, UNTIMELY, [index])
       newestMs = Math.max(newestMs, records.timeMs)
       do if (records.endsSlice(CHECK_SLICE_BYTES)) yield
       while (records.nextHeader())

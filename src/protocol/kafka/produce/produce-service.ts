@@ -23,6 +23,7 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { BATCH_AT, NONE } from '../record/kafka-batch.ts'
 import type { Call, Caller } from '../service.ts'
 import { hasPartition, type KafkaTopic, type KafkaTopics, partitionOf } from '../topic/topic.ts'
+import { noteArrivalRetention } from '../topic/topic-notices.ts'
 import { admitBatch, isTransactional, producerSequenceOf } from './batch-check.ts'
 import {
   BatchRefusal,
@@ -260,10 +261,13 @@ export class ProduceService {
     return topic === undefined ? NO_LOG : this.#slicer.run(this.#admit(entry, topic, call))
   }
 
-  *#admit(entry: Entry, { name, rules }: KafkaTopic, { caller, version }: Call): Sliced<Checked> {
+  *#admit(entry: Entry, topic: KafkaTopic, { caller, version }: Call): Sliced<Checked> {
+    const { name, rules } = topic
     const { ports } = this.#deps
     const fields = yield* admitBatch(ports, entry.batch, rules, version)
     if (fields instanceof BatchRefusal) return fields
+    if (rules.retentionMs !== undefined && fields.newestMs > 0 && Math.abs(ports.clock.realtime() - fields.newestMs) > rules.retentionMs)
+      noteArrivalRetention(caller, topic)
     const scope = scopeOf(caller)
     scope.charge(fields.count, entry.batch.length)
     if (scope.throttleMs > 0) caller.throttle(scope.throttleMs)

@@ -9,6 +9,7 @@ import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import type { Effect } from '#contract/change/effect'
+import { roundedFactor } from '#contract/client/cluster/placement-admin'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { SharedLayout } from '#contract/client/shared-partition-client'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
@@ -52,11 +53,14 @@ export interface ChangesHost {
   /** Undefined until every node supports shared partitions. */
   sharedLayoutOf(name: string, replicas: number | undefined): SharedLayout
   effectsOf(name: string, before: TopicEntry | undefined, after: TopicEntry): readonly Effect[]
+  /** Why no replication factor can change yet, if so. */
+  factorChangeBlocker(): string | undefined
+  /** The reason for each of the topic's configs that is not honoured. */
+  ignoredConfigsOf(name: string, entry: TopicEntry): ReadonlyMap<string, string>
   /** A topic has been removed by this node. */
   removed(): void
 }
 
-const REPLICAS_MAX = 5
 /** The most that kafka.partitions_max allows in one topic. Responses and group assignments list all partitions of a topic. */
 const TOPIC_PARTITIONS_MAX = 100_000
 const LIMITS = {
@@ -106,8 +110,7 @@ export class TopicChanges {
         topic.flaw ??
         checkCounts(partitionCount, replicationFactor) ??
         this.#checkPartitionLimit(model, partitionCount, partitionCount, entries, options)
-      // Round up to odd: an even replica count adds no fault tolerance to a quorum.
-      const replicas = replicationFactor === undefined ? {} : { replicas: Math.min(replicationFactor | 1, REPLICAS_MAX) }
+      const replicas = replicationFactor === undefined ? {} : { replicas: roundedFactor(replicationFactor) }
       const entry = { id, partitionCount, ...replicas, settings }
       return refusal ?? (model === 'shared' ? this.#asShared(name, entry) : entry)
     })
@@ -133,15 +136,17 @@ export class TopicChanges {
     })
   }
 
-  /** `replacesAll` resets unlisted settings to their defaults. */
+  /** `replacesAll` resets unlisted settings to their defaults. `factor` is a new replication factor. */
   alter(
     name: string,
     changes: readonly SettingChange[],
-    options: ChangeOptions & { readonly replacesAll?: boolean } = {},
+    options: ChangeOptions & { readonly replacesAll?: boolean; readonly factor?: number | undefined } = {},
   ): Promise<TopicEntry | Refusal> {
     return this.#change(name, 'settings of a topic changed', options, (entries) => {
-      const entry = entries.get(name)
-      if (entry === undefined) return this.#missing(name)
+      const before = entries.get(name)
+      if (before === undefined) return this.#missing(name)
+      const entry = options.factor === undefined ? before : this.#withFactor(name, before, roundedFactor(options.factor))
+      if (entry instanceof Refusal) return entry
       const settings = this.#changeSettings(name, options.replacesAll === true ? {} : entry.settings, changes)
       if (settings instanceof Refusal) return settings
       if ((settings[MODEL] ?? modelOf(entry)) !== modelOf(entry))
@@ -191,7 +196,8 @@ export class TopicChanges {
     let before: TopicEntry | undefined
     const decision: Decision = (entries) => {
       before = entries.get(name)
-      outcome = decide(entries)
+      const decided = decide(entries)
+      outcome = decided instanceof Refusal ? decided : (this.#checkHonoured(name, before, decided) ?? decided)
       return validateOnly ? entries.get(name) : outcome
     }
     const written = await this.#table.change(name, decision)
@@ -201,9 +207,26 @@ export class TopicChanges {
       // Kafka's responses have no place for a warning. A loss that the client asked for needs none.
       for (const { kind, message, heldUntil } of this.#host.effectsOf(name, before, written))
         if (heldUntil !== undefined) this.#logger.log('warn', message, { heldUntil })
-        else if (kind !== 'data-loss') this.#logger.log('warn', message)
+        else if (kind !== 'data-loss') this.#logger.log(kind === 'notice' ? 'info' : 'warn', message)
     }
     return outcome
+  }
+
+  /** Also overrides the factors that reassignments gave single partitions. */
+  #withFactor(name: string, entry: TopicEntry, replicas: number): TopicEntry | Refusal {
+    const problem = entry.shared === undefined ? this.#host.factorChangeBlocker() : notForShared('that, because other topics use its logs')
+    if (problem === undefined) return { ...entry, replicas, factorRevision: (entry.factorRevision ?? 0) + 1 }
+    if (replicas === entry.replicas) return entry
+    return new Refusal(KAFKA_ERROR.invalidReplicationFactor, `The replication factor of '${name}' cannot be changed: ${problem}.`)
+  }
+
+  /** Values that the topic already has stay acceptable, so that its other configs can change. */
+  #checkHonoured(name: string, before: TopicEntry | undefined, after: TopicEntry): Refusal | undefined {
+    if (!this.#config().kafka.strictTopicConfigs) return undefined
+    for (const [key, reason] of this.#host.ignoredConfigsOf(name, after))
+      if (after.settings[key] !== before?.settings[key])
+        return new Refusal(KAFKA_ERROR.invalidConfig, `Refused by kafka.strict_topic_configs: ${reason}.`)
+    return undefined
   }
 
   #changeSettings(name: string, before: TopicOverrides, changes: readonly SettingChange[]): TopicOverrides | Refusal {

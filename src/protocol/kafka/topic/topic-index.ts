@@ -9,6 +9,8 @@ export interface TopicEntry {
   readonly partitionCount: number
   /** 1, 3 or 5; absent for the default. */
   readonly replicas?: number
+  /** Counts the changes of `replicas`. Since data format 10. */
+  readonly factorRevision?: number
   /** Set if the partitions share their logs. Since data format 9. */
   readonly shared?: SharedLayout
   readonly settings: TopicOverrides

@@ -19,6 +19,10 @@ export interface ProduceRules {
   readonly isCompacted: boolean
   /** message.timestamp.type is LogAppendTime. */
   readonly hasAppendTime: boolean
+  /** How far a message's timestamp may be from the time of its arrival. */
+  readonly timestampBounds?: { readonly beforeMs: number; readonly afterMs: number }
+  /** The topic's own `retention.ms`, if it is in force. */
+  readonly retentionMs?: number
 }
 
 export interface KafkaTopic {

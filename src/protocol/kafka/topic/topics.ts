@@ -6,6 +6,7 @@ import { summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
+import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { LogId } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { parseStripeSetKey } from '#contract/client/stripe-set'
@@ -19,6 +20,7 @@ import { activeHold } from './setting/config-hold.ts'
 import {
   type ConfigHold,
   type ConfiguredTopic,
+  GUARANTEES,
   partitionedTopicOf,
   produceRulesOf,
   retentionOf,
@@ -27,6 +29,7 @@ import {
 import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics, notForShared, partitionOf } from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import type { TopicEntry } from './topic-index.ts'
+import { StrayPublishes } from './topic-notices.ts'
 import { TopicTable } from './topic-table.ts'
 import { KafkaViews } from './view/kafka-views.ts'
 
@@ -34,6 +37,7 @@ import { KafkaViews } from './view/kafka-views.ts'
 export interface KnownTopic extends KafkaTopic {
   /** The replication factor; undefined for the default. */
   readonly replicas: number | undefined
+  readonly factorRevision?: number | undefined
   readonly settings: TopicOverrides
   /** As stored, so it may have ended. */
   readonly held?: ConfigHold | undefined
@@ -50,6 +54,7 @@ export class Topics implements KafkaTopics, Component {
   readonly #context: KafkaContext
   readonly #table: TopicTable
   readonly #orphans: OrphanLogs
+  readonly #strays: StrayPublishes
   readonly #sweeps: PeriodicTask
   readonly #byName = new Map<string, KnownTopic>()
   readonly #byId = new Map<string, KnownTopic>()
@@ -72,6 +77,7 @@ export class Topics implements KafkaTopics, Component {
     this.epochs = new LeaderEpochs(context)
     this.views = new KafkaViews(context, (names) => this.#refresh(names))
     this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.messaging.store.logs(), partitions)
+    this.#strays = new StrayPublishes(ports.logger, this, shared.messaging.router)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
       quota: shared.quota,
@@ -80,6 +86,8 @@ export class Topics implements KafkaTopics, Component {
       unsharedFeatureOf: (name) => unsharedFeatureOf(this.#resolver.resolve(name).deciderOf('archive')),
       sharedLayoutOf: (name, replicas) => partitions.shared.layoutOf(name, replicas),
       effectsOf: (name, before, after) => this.effectsOf(name, before, after),
+      factorChangeBlocker: () => this.factorChangeBlocker(),
+      ignoredConfigsOf: (name, entry) => this.effects.ignoredOf({ ...entry, name }),
       removed: () => void this.#orphans.sweep(),
     })
     this.#resolver = TopicResolver.ofConfig(config())
@@ -128,6 +136,7 @@ export class Topics implements KafkaTopics, Component {
     }
     const general = [
       ...this.#warnings,
+      ...this.#unmetGuarantees(),
       ...warningOf('has fewer replicas or copies than configured', FIXED_REDUNDANCY, (topic) => this.#lacksRedundancy(topic)),
     ]
     if (!this.#resolver.rows.some((table) => unsharedFeatureOf(table) !== undefined)) return general
@@ -166,7 +175,13 @@ export class Topics implements KafkaTopics, Component {
   }
 
   get effects(): ConfigEffects {
-    return new ConfigEffects(this.#context.config(), this.#resolver)
+    const { config, roster } = this.#context
+    return new ConfigEffects(config(), this.#resolver, roster?.members('engine').length || 1)
+  }
+
+  /** A leader that runs the previous release would restore the former factor. */
+  factorChangeBlocker(): string | undefined {
+    return this.#context.upgrade.supportsFormat10 ? undefined : needsFinalizing('such a change')
   }
 
   /** `before` is undefined for a new topic. */
@@ -220,6 +235,17 @@ export class Topics implements KafkaTopics, Component {
     return this.#resolver.resolve(name).externalArchive !== undefined
   }
 
+  #unmetGuarantees(): readonly string[] {
+    const { effects } = this
+    const problems = this.all()
+      .filter(({ settings }) => Object.keys(settings).some((name) => name in GUARANTEES))
+      .flatMap((topic) =>
+        [...effects.ignoredOf(topic)].flatMap(([name, text]) => (name in GUARANTEES ? `Kafka topic '${topic.name}': ${text}` : [])),
+      )
+    const summary = summarize(problems)
+    return summary === undefined ? [] : [summary]
+  }
+
   /** Whether a shared topic would get more replicas or copies if it were created now. */
   #lacksRedundancy({ name, replicas, shared }: KnownTopic): boolean {
     const { partitions, liveness } = this.#context
@@ -261,6 +287,7 @@ export class Topics implements KafkaTopics, Component {
       if (topic === undefined) continue
       this.#byName.set(name, topic)
       this.#byId.set(topic.id, topic)
+      if (before === undefined) this.#strays.onCreated(name)
     }
     this.#sorted = undefined
     this.#retentions.clear()
@@ -274,8 +301,9 @@ export class Topics implements KafkaTopics, Component {
     const config = this.#context.config()
     const entry = this.#table.entries.get(name)
     if (entry !== undefined) {
-      const { id, partitionCount, shared, replicas, settings, held } = entry
-      return { name, id, partitionCount, filter: undefined, shared, replicas, settings, held, rules: produceRulesOf(settings, config) }
+      const { id, partitionCount, shared, replicas, factorRevision, settings, held } = entry
+      const rules = produceRulesOf(settings, config)
+      return { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, rules }
     }
     const view = this.views.topicOf(name)
     const settings = { 'message.timestamp.type': 'LogAppendTime' }

@@ -115,6 +115,13 @@ test('partitions are described and moved with Kafka requests', async (context) =
     assert.deepEqual(await runKcat(bootstrap, '-C -t orders -p 0 -e -q'), ['a', 'b', 'c'])
   })
 
+  await context.test('cancelling a move restores the replication factor', async () => {
+    await move('single', [3, 4, 1])
+    assert.deepEqual((await admin.listPartitionReassignments({})).topics[0]?.partitions[0]?.addingReplicas, [4, 1])
+    await wire.call(ALTER_PARTITION_REASSIGNMENTS, { topics: [{ name: 'single', partitions: [{ index: 0, replicas: null }] }] })
+    await untilOn('single', [3])
+  })
+
   await context.test('DescribeQuorum shows the root group, without an offset for the stopped node', () =>
     eventually(async () => {
       const { topics } = await wire.call(DESCRIBE_QUORUM, { topics: [{ name: '__cluster_metadata', partitions: [{ index: 0 }] }] })

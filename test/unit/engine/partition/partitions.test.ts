@@ -173,7 +173,7 @@ test('a trim can fall inside a packed record, applies immediately and after a re
   assert.deepEqual(await seen(await node.restart()), [25, 25, 25, 30], 'from the store')
 })
 
-test('on low disk space the oldest partition with limits loses messages, but unlimited and compacted ones never do', async () => {
+test('on low disk space the oldest partition with limits loses messages, but unlimited, compacted and exempt ones never do', async () => {
   const sizeBytes = 1 << 20
   let freeBytes = sizeBytes
   const disk = { space: async () => ({ freeBytes, sizeBytes }) }
@@ -184,6 +184,7 @@ test('on low disk space the oldest partition with limits loses messages, but unl
   const retentions = new Map<string, PartitionRetentionPolicy>([
     ['all', { maxAgeMs: 0, maxBytes: 0 }],
     ['compacted', { ...limited, compaction: COMPACTION }],
+    ['exempt', { ...limited, keepsOnLowDisk: true }],
     ['older', limited],
     ['newer', limited],
   ])
@@ -197,14 +198,8 @@ test('on low disk space the oldest partition with limits loses messages, but unl
   assert.deepEqual(node.engine.warnings(), [], 'the partitions with limits have not caused the shortage')
   await fill(node, logs.at(-1) as LogId, 20)
   await pass(node, 1_000)
-  const [unknown, all, compacted, older, newer] = logs.map((log) => node.engine.defaultTenant.extent(log).first) as [
-    number,
-    number,
-    number,
-    number,
-    number,
-  ]
-  assert.deepEqual([unknown, all, compacted], [0, 0, 0])
+  const [unknown, all, compacted, exempt, older = 0, newer] = logs.map((log) => node.engine.defaultTenant.extent(log).first)
+  assert.deepEqual([unknown, all, compacted, exempt], [0, 0, 0, 0])
   assert.ok(older > 0 && (newer === 0 || older === 1200), `the oldest go first: ${older} and ${newer}`)
   assert.match(node.engine.warnings().join(), /oldest messages are removed/)
 })

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // OffsetFetch and OffsetDelete.
+
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { hasPartition } from '../../topic/topic.ts'
+import { noteViewLag } from '../../topic/topic-notices.ts'
 import { noteReader, startsAtZero } from '../added-partitions.ts'
 import type { CommittedOffset } from '../core/offset-table.ts'
 import { partitionKey } from '../core/partition-set.ts'
@@ -59,12 +61,8 @@ async function fetchOffsets(deps: GroupDeps, caller: Caller, requested: GroupReq
   )
 }
 
-function offsetsOf(
-  { topics }: GroupDeps,
-  { permissions }: Caller,
-  group: LoadedGroup | undefined,
-  requested: GroupRequest,
-): Fetched['topics'] {
+function offsetsOf({ topics }: GroupDeps, caller: Caller, group: LoadedGroup | undefined, requested: GroupRequest): Fetched['topics'] {
+  const { permissions } = caller
   const unstable = requested.requiresStable ? group?.staged.partitions() : undefined
   const resultOf = (topicId: string, index: number, offset: CommittedOffset | undefined): ReturnType<typeof partitionResult> =>
     unstable?.has(partitionKey(topicId, index)) === true
@@ -74,6 +72,8 @@ function offsetsOf(
     return [...(group?.offsets.topics ?? [])].flatMap(([id, offsets]) => {
       const topic = topics.byId(id)
       if (topic === undefined || !permissions.can('describe', 'topic', topic.name, topic.filter)) return []
+      // Consumers name their partitions, so this is a tool.
+      if (topic.filter !== undefined) noteViewLag(caller, topic)
       return {
         name: topic.name,
         partitions: [...offsets].map(([index, offset]) => resultOf(id, index, offset)).sort((a, b) => a.index - b.index),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
 import { inTurns, mapInTurns } from '#base/async/turns'
-import type { PlacementAdmin, ReassignmentRefusal } from '#contract/client/cluster/placement-admin'
+import type { PlacementAdmin, Reassignment, ReassignmentRefusal } from '#contract/client/cluster/placement-admin'
 import type { LogId } from '#contract/client/engine-client'
 import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, nullableArray, nullableList, nullableString, string } from '../../codec/field.ts'
@@ -64,7 +64,11 @@ export const alterPartitionReassignmentsService = (deps: TopicDeps): Service =>
     const outcome = authorizeNodes(deps.context) ?? authorizeCluster(caller, 'alter') ?? (await orTimeout(alter(deps, request)))
     // The Java client applies a top-level error only to the partitions that the response lists.
     const resultOf = (target: Target) => ({ index: target.index, ...errorOf(outcome instanceof Refusal ? outcome : outcome.get(target)) })
-    return { ...errorOf(outcome), topics: request.topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(resultOf) })) }
+    return {
+      ...errorOf(outcome),
+      allowsFactorChange: request.allowsFactorChange,
+      topics: request.topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(resultOf) })),
+    }
   })
 
 async function alter(deps: TopicDeps, request: Request): Promise<Refusals | Refusal> {
@@ -84,7 +88,24 @@ async function alter(deps: TopicDeps, request: Request): Promise<Refusals | Refu
     named.set(key, [topic, target])
   })
   const valid = [...named.values()].filter(([, target]) => refusals.get(target) === undefined)
-  return placement === undefined ? refusals : new Map([...refusals, ...(await reassign(deps, placement, valid))])
+  if (placement === undefined) return refusals
+  const fixedBecause = request.allowsFactorChange ? topics.factorChangeBlocker() : 'the request does not allow that'
+  const refused = await reassign(deps, placement, valid, fixedBecause)
+  await Promise.all(Array.from(new Set(valid.map(([{ id }]) => id)), (id) => adoptCommonFactor(deps, placement, id)))
+  return new Map([...refusals, ...refused])
+}
+
+/** Once reassignments have given all partitions the same factor, it becomes the topic's, which new partitions and a restore follow. */
+async function adoptCommonFactor({ topics }: TopicDeps, placement: PlacementAdmin, id: string): Promise<void> {
+  const topic = topics.byId(id)
+  if (topic === undefined) return
+  const assignments = Array.from({ length: topic.partitionCount }, (_, index) => {
+    const log = topics.logOf(topic, index)
+    return log === undefined ? undefined : placement.assignmentOf(log)
+  })
+  const factor = assignments.find((one) => one?.factorRevision === (topic.factorRevision ?? 0))?.replicas
+  if (factor !== undefined && factor !== topic.replicas && assignments.every((one) => one?.replicas === factor))
+    await topics.changes.alter(topic.name, [], { factor })
 }
 
 function validate({ context, topics, brokers }: TopicDeps, topic: KafkaTopic, { index, replicas }: Target): Refusal | undefined {
@@ -101,12 +122,17 @@ async function reassign(
   { topics }: TopicDeps,
   placement: PlacementAdmin,
   valid: readonly (readonly [KafkaTopic, Target])[],
+  fixedBecause: string | undefined,
 ): Promise<Refusals> {
   const byLog = new Map<LogId, Target>()
-  const resolve = async ([topic, target]: readonly [KafkaTopic, Target]) =>
-    byLog.set(topics.logOf(topic, target.index) ?? (await topics.createLog(topic, target.index)), target)
+  const moves = new Map<LogId, Reassignment>()
+  const resolve = async ([topic, target]: readonly [KafkaTopic, Target]): Promise<void> => {
+    const log = topics.logOf(topic, target.index) ?? (await topics.createLog(topic, target.index))
+    byLog.set(log, target)
+    moves.set(log, { voters: target.replicas, factorRevision: topics.byId(topic.id)?.factorRevision ?? 0, fixedBecause })
+  }
   for (let at = 0; at < valid.length; at += CREATE_CONCURRENCY) await Promise.all(valid.slice(at, at + CREATE_CONCURRENCY).map(resolve))
-  const refused = await placement.reassign(new Map([...byLog].map(([log, { replicas }]) => [log, replicas])))
+  const refused = await placement.reassign(moves)
   return new Map(
     [...byLog].map(([log, target]) => {
       const refusal = refused.get(log)

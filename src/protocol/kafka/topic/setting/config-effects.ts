@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes what a change of a Kafka topic's configs does to its messages.
+
 import type { Config } from '#base/config/schema'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect, EffectKind } from '#contract/change/effect'
+import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
 import { describeSource, formatLimit, NO_LIMIT, type Unit } from '#contract/topic/limit'
 import { canArchive } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
-import { COMPACTION_DELAYS, type ConfiguredTopic, hasPolicy, numericValue, partitionedTopicOf, TOPIC_SETTINGS } from './topic-settings.ts'
+import { ignoredConfigs } from './ignored-configs.ts'
+import { COMPACTION_DELAYS, type ConfiguredTopic, hasPolicy, numericValue, partitionedTopicOf } from './topic-settings.ts'
 
 export interface ConfigEffect extends Effect {
   /** What each partition keeps, from which the loss can be estimated. */
@@ -21,8 +24,10 @@ const about = ({ name }: ConfiguredTopic, kind: EffectKind, text: string): Effec
 export class ConfigEffects {
   readonly #config: Config
   readonly #resolver: TopicResolver
+  readonly #engines: number
 
-  constructor(config: Config, resolver: TopicResolver) {
+  constructor(config: Config, resolver: TopicResolver, engines = 1) {
+    this.#engines = engines
     this.#config = config
     this.#resolver = resolver
   }
@@ -30,17 +35,44 @@ export class ConfigEffects {
   /** `before` is undefined for a new topic. */
   ofChange(before: ConfiguredTopic | undefined, after: ConfiguredTopic): readonly ConfigEffect[] {
     const changed = Object.keys(after.settings).filter((name) => after.settings[name] !== before?.settings[name])
-    const overruled = changed.flatMap((name) => this.#overruled(after, name) ?? []).map((text) => about(after, 'no-effect', text))
+    const wereIgnored = before && this.ignoredOf(before)
+    const ignored = [...this.ignoredOf(after)].flatMap(([name, text]) => (changed.includes(name) || !wereIgnored?.has(name) ? text : []))
+    const overruled = [...changed.flatMap((name) => this.#overruled(after, name) ?? []), ...ignored].map((text) =>
+      about(after, 'no-effect', text),
+    )
     if (before === undefined) return overruled
     const known = new Set(this.ofHold(before).map(({ message }) => message))
     const heldUntil = formatRfc3339(after.held?.untilMs ?? 0)
     const held = this.ofHold(after).flatMap((effect) => (known.has(effect.message) ? [] : { ...effect, heldUntil }))
-    return [...held, ...this.#losses(before, after), ...overruled]
+    return [...held, ...this.#losses(before, after), ...this.#ofFactor(before, after), ...overruled]
+  }
+
+  ignoredOf(topic: ConfiguredTopic): ReadonlyMap<string, string> {
+    return ignoredConfigs(topic.settings, this.#redundancyOf(topic).voters, this.#config)
   }
 
   /** What happens when the topic's hold ends. */
   ofHold(topic: ConfiguredTopic): readonly ConfigEffect[] {
     return topic.held === undefined ? [] : this.#losses(topic, { ...topic, held: undefined })
+  }
+
+  #redundancyOf(topic: ConfiguredTopic) {
+    const { replicas, copies = Math.max(replicas, STRIPE_REPLICAS) } = this.#resolver.resolve(topic.name).redundancy(topic.replicas)
+    return { replicas, voters: Math.min(replicas, this.#engines), copies: Math.min(copies, this.#engines) }
+  }
+
+  #ofFactor(before: ConfiguredTopic, after: ConfiguredTopic): readonly Effect[] {
+    if (after.factorRevision === before.factorRevision) return []
+    const [was, is] = [this.#redundancyOf(before), this.#redundancyOf(after)]
+    const effects: Effect[] = []
+    const add = (kind: EffectKind, text: string): void => void effects.push(about(after, kind, text))
+    const outage = is.voters === 1 ? ', so a partition is unavailable while its engine is down' : ''
+    if (is.voters < was.voters) add('fewer-copies', `replicas fall from ${was.voters} to ${is.voters}${outage}`)
+    if (is.copies < was.copies) add('fewer-copies', `each partition keeps ${is.copies} of its ${was.copies} copies`)
+    if (is.voters > was.voters) add('notice', `replicas rise from ${was.voters} to ${is.voters}`)
+    if (is.copies > was.copies) add('notice', `each partition is copied until ${is.copies} engines have it instead of ${was.copies}`)
+    if (is.voters < is.replicas) add('no-effect', `partitions have ${is.voters} of ${is.replicas} replicas until there are more engines`)
+    return effects
   }
 
   #limitsOf(topic: ConfiguredTopic) {
@@ -94,9 +126,3 @@ export class ConfigEffects {
     return `${name} (${formatLimit(limit, 'ms')}) acts before ${describeSource(other.source)}`
   }
 }
-
-/** Kafka's own tools set such configs on every topic, so only the admin API reports them. */
-export const storedOnlyEffects = (topic: ConfiguredTopic, named: readonly string[]): readonly Effect[] =>
-  named
-    .filter((name) => topic.settings[name] !== undefined && TOPIC_SETTINGS.get(name)?.effect === undefined)
-    .map((name) => about(topic, 'no-effect', `${name} is stored for Kafka's tools, and changes nothing`))

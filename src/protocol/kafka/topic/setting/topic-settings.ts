@@ -90,7 +90,7 @@ const EFFECTIVE = {
     long(-1n),
     ({ engine }) => engine.retention.maxAge,
     'log.retention.ms',
-    'How long messages are kept; -1 for no limit.',
+    'How long messages are kept after their arrival, whatever their timestamps; -1 for no limit.',
   ),
   [MODEL]: setting(
     oneOf('independent', 'shared'),
@@ -122,10 +122,6 @@ const STORED_ONLY = {
   'local.retention.ms': setting(long(-2n), -2, 'log.local.retention.ms'),
   'message.downconversion.enable': setting(flag, true, 'log.message.downconversion.enable'),
   'message.format.version': setting(textLike(/^\d+(\.\d+){1,3}(-IV\d+)?$/, 'a version of Kafka'), '3.0-IV1', 'log.message.format.version'),
-  'message.timestamp.after.max.ms': setting(long(0n), LONG_MAX, 'log.message.timestamp.after.max.ms'),
-  'message.timestamp.before.max.ms': setting(long(0n), LONG_MAX, 'log.message.timestamp.before.max.ms'),
-  'message.timestamp.difference.max.ms': setting(long(0n), LONG_MAX, 'log.message.timestamp.difference.max.ms'),
-  'min.insync.replicas': setting(int(1n), 1, 'min.insync.replicas'),
   preallocate: setting(flag, false, 'log.preallocate'),
   'remote.log.copy.disable': setting(flag, false),
   'remote.log.delete.on.disable': setting(flag, false),
@@ -135,7 +131,18 @@ const STORED_ONLY = {
   'unclean.leader.election.enable': setting(flag, false, 'unclean.leader.election.enable'),
 }
 
-const ALL = { ...EFFECTIVE, ...STORED_ONLY }
+const timestampBound = (name: string, effect: string): TopicSetting =>
+  setting(long(0n), LONG_MAX, `log.message.timestamp.${name}.max.ms`, `With kafka.strict_topic_configs: ${effect}`)
+
+/** Configs that promise something about stored messages, and hold only under a condition. */
+export const GUARANTEES = {
+  'message.timestamp.after.max.ms': timestampBound('after', 'how far in the future a timestamp may be.'),
+  'message.timestamp.before.max.ms': timestampBound('before', 'how far in the past a timestamp may be.'),
+  'message.timestamp.difference.max.ms': timestampBound('difference', 'the default of both timestamp bounds.'),
+  'min.insync.replicas': setting(int(1n), 1, 'min.insync.replicas', 'Holds up to a quorum of the replicas, which every write waits for.'),
+}
+
+const ALL = { ...EFFECTIVE, ...GUARANTEES, ...STORED_ONLY }
 
 /** Sorted by name. */
 export const TOPIC_SETTINGS: ReadonlyMap<string, TopicSetting> = new Map(Object.entries(ALL).sort(([a], [b]) => (a < b ? -1 : 1)))
@@ -166,11 +173,19 @@ export function changeSettings(overrides: TopicOverrides, changes: readonly Sett
 }
 
 export function produceRulesOf(overrides: TopicOverrides, config: Config): ProduceRules {
+  const hasAppendTime = effectiveValue(overrides, 'message.timestamp.type', config) === 'LogAppendTime'
+  const boundOf = (side: string): number =>
+    Number(overrides[`message.timestamp.${side}.max.ms`] ?? effectiveValue(overrides, 'message.timestamp.difference.max.ms', config))
+  const timestampBounds = { beforeMs: boundOf('before'), afterMs: boundOf('after') }
+  const isBounded = config.kafka.strictTopicConfigs && !hasAppendTime && Object.values(timestampBounds).some(Number.isSafeInteger)
+  const retentionMs = hasPolicy(overrides, 'delete', config) ? retentionMsOf(overrides) : undefined
   return {
+    ...(isBounded && { timestampBounds }),
+    ...(retentionMs !== undefined && { retentionMs }),
     ...(!config.kafka.validateCompressed && { trustsCompressed: true }),
     batchBytesMax: Number(effectiveValue(overrides, 'max.message.bytes', config)),
     isCompacted: hasPolicy(overrides, 'compact', config),
-    hasAppendTime: effectiveValue(overrides, 'message.timestamp.type', config) === 'LogAppendTime',
+    hasAppendTime,
   }
 }
 
@@ -187,6 +202,7 @@ export interface ConfiguredTopic {
   readonly held?: ConfigHold | undefined
   readonly shared?: unknown
   readonly replicas?: number | undefined
+  readonly factorRevision?: number | undefined
 }
 
 export const COMPACTION_DELAYS = ['min.compaction.lag.ms', 'delete.retention.ms'] as const
@@ -233,6 +249,7 @@ export function numericValue(topic: ConfiguredTopic, name: keyof typeof EFFECTIV
 /** Time and size retention apply only with the "delete" policy: Kafka Connect and Schema Registry keep their state in compacted topics. */
 export function retentionOf(topic: ConfiguredTopic, config: Config, resolver: TopicResolver): PartitionRetentionPolicy {
   const partitions = partitionedTopicOf(topic, config)
+  const { replicas, factorRevision: revision } = topic
   const numberOf = (name: keyof typeof EFFECTIVE): number => numericValue(topic, name, config)
   const compaction = {
     segmentMs: numberOf('segment.ms'),
@@ -248,6 +265,8 @@ export function retentionOf(topic: ConfiguredTopic, config: Config, resolver: To
     maxAgeMs: partitions.expires ? zeroIfNone(resolver.localAge(topic.name, partitions).value) : 0,
     maxBytes: partitions.expires ? zeroIfNone(partitions.retentionBytes) : 0,
     compaction: partitions.isCompacted ? compaction : undefined,
+    ...(!config.kafka.purgeOnLowDisk && { keepsOnLowDisk: true }),
+    ...(replicas !== undefined && revision !== undefined && { factor: { replicas, revision } }),
   }
 }
 

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The placement table with its planner, routes and leaders' policy, on tables in memory.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { CataloguedLog, CatalogueListener } from '#contract/client/cluster/log-catalogue'
+import type { ChangedFactor } from '#contract/client/cluster/placement-admin'
 import { AssignedMembership, NodeProfiles, PlacedRoutes, PlacementPlanner, PlacementTable } from '#meta'
 import type { RaftGroup } from '#raft'
 import { SILENT } from '../../../../../roles/wiring/silent-logger.ts'
@@ -66,7 +68,7 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
   const routes = new PlacedRoutes(1, () => FOUNDERS)
   const replica = { lastIndex: 1 }
   await routes.follow(table, nodes, ports.clock, () => String(replica.lastIndex)).start()
-  const settings = { replicas: 3, copies: undefined as 1 | undefined, mayShrink: true }
+  const settings = { replicas: 3, copies: undefined as 1 | undefined, mayShrink: true, factor: undefined as ChangedFactor | undefined }
   let isElected = false
   const planner = new PlacementPlanner(ports, table, nodes, {
     self: 1,
@@ -86,6 +88,7 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
     {
       votesMax: () => settings.replicas,
       mayShrink: () => settings.mayShrink,
+      changedFactorOf: () => settings.factor,
       copiesOf: () => settings.copies,
       mayDropCopies: () => settings.mayShrink,
     },
@@ -224,4 +227,19 @@ test('copies are dropped only by the settings of the cluster, stay listed until 
   await report([2, 3, 4])
   await plan()
   assert.deepEqual(hosts(), [[2], [3, 4], []])
+})
+
+test('a changed replication factor is not undone by a leader that knows an older one, or none', async () => {
+  const { table, settings, plan, report } = await started({ voters: [1, 2, 3, 4, 5] })
+  const votersWith = async (factor: ChangedFactor | undefined) => {
+    settings.factor = factor
+    await report([2, 3, 4])
+    await plan()
+    return table.assignmentOf(LOG)?.voters.length
+  }
+  await plan()
+  assert.equal(await votersWith({ replicas: 5, revision: 2 }), 5)
+  assert.equal(await votersWith({ replicas: 1, revision: 1 }), 5)
+  assert.equal(await votersWith(undefined), 5)
+  assert.equal(await votersWith({ replicas: 1, revision: 3 }), 1)
 })

@@ -330,11 +330,13 @@ test('a run of expired messages too long for one fetch is skipped over several',
   assert.deepEqual([answers[0]?.[0]?.highWatermark, logs.reads.length], [10, 11], 'one read for each message, and one for the end')
 })
 
-test('the consumer of a view continues when retention has passed its offset', async () => {
-  const { logs, begin, publish } = rig('sensors/#')
+test('the consumer of a view continues with a warning when retention has passed its offset', async (context) => {
+  const { logs, caller, begin, publish } = rig('sensors/#')
+  const warnings = context.mock.method(caller, 'refused').mock
   for (const payload of 'abc') publish(payload)
   Object.assign(logs.logs.get(0) ?? {}, { first: 2 })
-  assert.deepEqual(offsetsOf(await begin([0])()), [[2]])
+  assert.deepEqual([offsetsOf(await begin([2])()), warnings.callCount()], [[[2]], 0])
+  assert.deepEqual([offsetsOf(await begin([0])()), warnings.callCount()], [[[2]], 1])
 })
 
 test('a partition that ends in a gap, as after a restore, ends for consumers with its last message', async () => {

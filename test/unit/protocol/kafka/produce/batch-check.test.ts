@@ -130,3 +130,22 @@ test('a batch that expands to 8 MiB is validated in slices as large work, and on
 test('an uncompressed batch of the default maximum size is validated without a pause', () => {
   assert.deepEqual([...admitBatch(PORTS, sentBatch(new Array(1000).fill('x'.repeat(1000))), RULES, 11)], [])
 })
+
+test('timestamp bounds apply to every record that has a timestamp, also in a trusted compressed batch', () => {
+  const rules = { timestampBounds: { beforeMs: 1000, afterMs: 10 }, trustsCompressed: true }
+  const errors = [3999, 4000, 5010, 5011, -1].map((timeMs) =>
+    errorOf(
+      compressed(
+        sentBatch([
+          { value: 'a', timeMs: 5000 },
+          { value: 'b', timeMs },
+        ]),
+        1,
+        gzipSync,
+      ),
+      rules,
+    ),
+  )
+  const { none, invalidTimestamp } = KAFKA_ERROR
+  assert.deepEqual(errors, [invalidTimestamp, none, none, invalidTimestamp, none])
+})

@@ -33,6 +33,32 @@ describe('changes of topics', () => {
     assert.deepEqual([errorOf(await create('a.b', 1)), errorOf(await create('d', 1))], [invalidTopic, policyViolation])
   })
 
+  it('give each new replication factor a revision, except for shared partitions and before finalizing', async () => {
+    const { one, other } = await topicNodes()
+    await one.changes.create({ name: 'orders', replicationFactor: 1 })
+    await one.changes.alter('orders', [], { factor: 5 })
+    await other.changes.alter('orders', [], { factor: 2 })
+    const { replicas, factorRevision } = other.table.entries.get('orders') ?? {}
+    assert.deepEqual([replicas, factorRevision], [3, 2])
+    const upgraded = (await topicNodes(configOf(), 'not finalized')).one
+    await upgraded.changes.create({ name: 'fixed' })
+    await one.changes.create({ name: 'fixed', settings: set('robustmq.model', 'shared') })
+    for (const { changes } of [one, upgraded])
+      assert.equal(errorOf(await changes.alter('fixed', [], { factor: 5 })), KAFKA_ERROR.invalidReplicationFactor)
+  })
+
+  it('refuse the configs that would be ignored, if they are strict', async () => {
+    const { changes } = (await topicNodes(configOf('kafka.strict_topic_configs=true'))).one
+    await changes.create({ name: 'orders' })
+    const alter = async (pair: string, factor?: number) =>
+      errorOf(await changes.alter('orders', set(...(pair.split('=') as [string, string])), { factor }))
+    for (const pair of ['min.insync.replicas=3', 'compression.type=zstd', 'remote.storage.enable=true'])
+      assert.equal(await alter(pair), KAFKA_ERROR.invalidConfig, pair)
+    for (const pair of ['min.insync.replicas=2', 'compression.type=producer', 'flush.ms=1', 'message.timestamp.after.max.ms=5'])
+      assert.equal(await alter(pair), KAFKA_ERROR.none, pair)
+    assert.equal(await alter('min.insync.replicas=3', 5), KAFKA_ERROR.none)
+  })
+
   it('keep the model when all settings are replaced', async () => {
     const { changes, table } = (await topicNodes(configOf('kafka.default_model=shared'))).one
     await changes.create({ name: 'orders' })

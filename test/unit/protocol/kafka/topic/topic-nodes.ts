@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The topics of several nodes on one metadata.
+
 import assert from 'node:assert/strict'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import { CryptoRandom } from '#runtime'
 import { KvTables } from '../../../../../src/meta/service/kv/kv-table.ts'
+import { ignoredConfigs } from '../../../../../src/protocol/kafka/topic/setting/ignored-configs.ts'
 import { TopicChanges } from '../../../../../src/protocol/kafka/topic/topic-changes.ts'
+import type { TopicEntry } from '../../../../../src/protocol/kafka/topic/topic-index.ts'
 import { TopicTable } from '../../../../../src/protocol/kafka/topic/topic-table.ts'
 import { createMetaNode } from '../../../meta/meta-node.ts'
 
@@ -18,7 +21,7 @@ export function configOf(...settings: readonly string[]): Config {
   return outcome.config
 }
 
-export async function topicNodes(config = configOf()) {
+export async function topicNodes(config = configOf(), factorChangeBlocker?: string) {
   const { service, clock } = await createMetaNode()
   const node = async () => {
     const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
@@ -29,6 +32,8 @@ export async function topicNodes(config = configOf()) {
       unsharedFeatureOf: (name: string) => (name.startsWith('external') ? 'external storage' : undefined),
       sharedLayoutOf: () => ({ set: '3', logs: 4 }),
       effectsOf: () => [],
+      factorChangeBlocker: () => factorChangeBlocker,
+      ignoredConfigsOf: (_name: string, { settings, replicas = 3 }: TopicEntry) => ignoredConfigs(settings, replicas, config),
       removed: () => {},
     }
     return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT, clock }, () => config, table, host) }

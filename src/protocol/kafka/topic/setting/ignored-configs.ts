@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds the configs of a topic that ask for something that does not happen (D-3082).
+import type { Config } from '#base/config/schema'
+import { GUARANTEES, TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
+
+/** Every batch is synced before it is acknowledged. */
+const ALWAYS_MET: ReadonlySet<string> = new Set(['flush.messages', 'flush.ms'])
+
+/** The reasons by config name. `voters` is the number of replicas that each partition has. */
+export function ignoredConfigs(settings: TopicOverrides, voters: number, config: Config): ReadonlyMap<string, string> {
+  const ignored = new Map<string, string>()
+  for (const [name, value] of Object.entries(settings)) {
+    const reason = reasonOf(name, value, voters, config)
+    if (reason !== undefined) ignored.set(name, reason)
+  }
+  return ignored
+}
+
+function reasonOf(name: string, value: string, voters: number, config: Config): string | undefined {
+  const setting = TOPIC_SETTINGS.get(name)
+  if (value === setting?.defaultValue(config) || ALWAYS_MET.has(name)) return undefined
+  if (name === 'min.insync.replicas') {
+    const quorum = Math.floor(voters / 2) + 1
+    return Number(value) > quorum
+      ? `${name}=${value} is not met, because a write is acknowledged by ${quorum} of ${voters} replicas`
+      : undefined
+  }
+  if (name in GUARANTEES) return config.kafka.strictTopicConfigs ? undefined : `${name} is enforced only with kafka.strict_topic_configs`
+  if (name.startsWith('compression.')) return `${name} changes nothing, because batches keep their producer's compression`
+  return setting?.effect === undefined ? `${name} is known for Kafka's tools, and changes nothing` : undefined
+}
