@@ -56,6 +56,7 @@ const READY_MS_MAX = 10_000
 
 export class Contenders {
   readonly #directory = mkdtempSync(join(tmpdir(), 'robustmq-compare-'))
+  readonly #ownBuild: string
   readonly #otherBuild: string | undefined
   readonly #skipped: readonly string[]
   readonly #shared = new Map<BrokerName, Contender | undefined>()
@@ -64,7 +65,8 @@ export class Contenders {
   readonly #row = newScope()
 
   /** The load, which is this process, leaves the first core to the brokers. `skipped` brokers count as not installed. */
-  constructor(otherBuild: string | undefined, skipped: readonly string[]) {
+  constructor(otherBuild: string | undefined, skipped: readonly string[], ownBuild = EXECUTABLE) {
+    this.#ownBuild = ownBuild
     this.#skipped = skipped
     this.#otherBuild = otherBuild
     if (CAN_PIN) pin(process.pid, `1-${CORES - 1}`)
@@ -97,12 +99,12 @@ export class Contenders {
 
   /** Undefined when there is no other build. */
   executableOf(build: Build): string | undefined {
-    return build === 'RobustMQ' ? EXECUTABLE : this.#otherBuild
+    return build === 'RobustMQ' ? this.#ownBuild : this.#otherBuild
   }
 
   /** A new process. Undefined when the broker is not installed. */
   async start(name: BrokerName, options: StartOptions = {}): Promise<Contender | undefined> {
-    if (name === 'RobustMQ') return this.#startNode(options)
+    if (name === 'RobustMQ') return this.#startNode(options, this.#ownBuild)
     if (this.#skipped.includes(name)) return undefined
     if (name === 'RabbitMQ') return this.#startRabbitmqMqtt(options.tls)
     if (name === 'other build') return this.#otherBuild === undefined ? undefined : this.#startNode(options, this.#otherBuild)
@@ -151,10 +153,10 @@ export class Contenders {
     return scope
   }
 
-  async #startNode({ tls, config = '', directory = this.newDirectory() }: StartOptions, executable?: string): Promise<Contender> {
+  async #startNode({ tls, config = '', directory = this.newDirectory() }: StartOptions, executable: string): Promise<Contender> {
     const tlsPort = await freePort()
     const settings = tls === undefined ? [] : [`mqtt.tls_port=${tlsPort}`, `tls.cert=${tls.cert}`, `tls.key=${tls.key}`]
-    const node = await ServerProcess.start({ directory, config, settings, prefix: ONE_CORE, ...(executable && { executable }) })
+    const node = await ServerProcess.start({ directory, config, settings, prefix: ONE_CORE, executable })
     this.#stops.push(() => node.kill())
     return { port: tls === undefined ? node.port : tlsPort, pids: [node.pid], stop: async () => void (await node.stop()) }
   }

@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs'
 import { must } from '#base/assert'
 import { Authority } from '../../cluster/certificates.ts'
 import type { TestScope } from '../../cluster/server-process.ts'
+import { type Arrivals, persistentDevices, shortConnections } from './arrivals.ts'
 import { type BrokerName, BUILDS, type Build, type Contender, type Contenders, unpin } from './contenders.ts'
 import { fsyncTimesMs } from './fsync-times.ts'
-import { gather, idleTally, Peer } from './peer.ts'
 import { type Figures, percentile, type Readings, type Row } from './row.ts'
 import { inScope } from './scope.ts'
 import { connectClients, spentUs, type Traffic, type TrafficCost, type TrafficRun } from './traffic.ts'
@@ -22,8 +22,7 @@ const SEARCH_WARM_UP_SECONDS = 12
 const SUSTAINED_P99_MS = 20
 /** The search for the highest rate ends when its bounds are within this factor, or below one message per device in two seconds. */
 const SEARCH = { precision: 1.1, rateMin: 0.5 } as const
-/** Devices that connect, publish and disconnect at the same time. */
-const CONCURRENT_VISITS = 20
+const ARRIVALS = { warmUp: 3000, round: 1000 } as const
 
 const LOW_LATENCY = 'broker.coalesce = false\ntopic = [{ filter = "#", storage = "memory" }]\n'
 /** Earlier builds have no such key. */
@@ -197,36 +196,23 @@ const closedLoopRow = (qos: 0 | 1): Row => ({
     }),
 })
 
-/** Devices connect, publish one QoS 0 message and disconnect, for some seconds. Returns the number of connections. */
-async function visit(contender: Contender, seconds: number): Promise<number> {
-  const endMs = performance.now() + seconds * 1000
-  let count = 0
-  await gather(CONCURRENT_VISITS, async () => {
-    while (performance.now() < endMs) {
-      const device = count++ % DEVICES
-      const peer = await Peer.connect(contender, `device-${device}`, 4, idleTally())
-      peer.prepare({ topic: `bench/${device}`, qos: 0, payloadBytes: 64, isTopicNew: false })
-      peer.publish(1)
-      await peer.disconnect()
-    }
-  })
-  return count
-}
-
-const visitRow: Row = {
-  name: 'connect, publish, disconnect',
-  measure: (contenders, seconds) => {
-    const prepare: Prepare = async (_, contender) => {
-      await visit(contender, WARM_UP_SECONDS)
+const connectionRow = (name: string, arrivals: Arrivals, nodes: 1 | 3, brokers: readonly BrokerName[]): Row => ({
+  name,
+  measure: (contenders) => {
+    const prepare: Prepare = async (scope, contender) => {
+      const arrive = arrivals(scope, contender)
+      await arrive(ARRIVALS.warmUp)
       return async () => {
         const beforeUs = spentUs(contender)
-        const count = await visit(contender, seconds)
-        return { 'CPU us per connection': (spentUs(contender) - beforeUs) / count }
+        await arrive(ARRIVALS.round)
+        return { 'CPU us per connection': (spentUs(contender) - beforeUs) / ARRIVALS.round }
       }
     }
-    return measureEach(contenders, prepare, undefined, [...BROKERS, 'bare Node.js'])
+    const start = (broker: BrokerName): Promise<Contender | undefined> =>
+      nodes === 1 || broker === 'Mosquitto' ? contenders.start(broker) : contenders.startCluster(broker as Build)
+    return measureEach(contenders, prepare, start, brokers)
   },
-}
+})
 
 const eachLoad = (rowOf: (shape: Shape, qos: 0 | 1) => Row): Row[] => QOS.flatMap((qos) => SHAPES.map((shape) => rowOf(shape, qos)))
 
@@ -237,5 +223,7 @@ export const FLEET_ROWS: readonly Row[] = [
   ...QOS.map(memoryRow),
   ...eachLoad(highestRateRow),
   ...QOS.map(closedLoopRow),
-  visitRow,
+  connectionRow('connect, publish, disconnect', shortConnections, 1, [...BROKERS, 'bare Node.js']),
+  connectionRow('a device comes online, one node', persistentDevices, 1, [...BUILDS, 'Mosquitto']),
+  connectionRow('a device comes online, cluster', persistentDevices, 3, [...BUILDS, 'Mosquitto']),
 ]

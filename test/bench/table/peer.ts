@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { generate, type Packet } from 'mqtt-packet'
+import { generate, type IConnectPacket, type Packet } from 'mqtt-packet'
 import { descriptorOf, writeAtOnce } from '../../../src/runtime/socket/socket-descriptor.ts'
 
 export interface Endpoint {
@@ -13,6 +13,7 @@ export interface Endpoint {
   readonly ca?: Buffer | undefined
   /** Connects with a persistent session. MQTT 3.1.1 only. */
   readonly isPersistent?: boolean | undefined
+  readonly will?: IConnectPacket['will']
 }
 
 /** Counters shared by all clients of a workload. */
@@ -31,6 +32,7 @@ export interface MessageForm {
   readonly payloadBytes: number
   /** Whether each message appends a unique level to the topic. */
   readonly isTopicNew: boolean
+  readonly retain?: boolean
 }
 
 const TYPE = { connack: 2, publish: 3, puback: 4, pubrec: 5, pubrel: 6, suback: 9, pubcomp: 7 } as const
@@ -73,7 +75,15 @@ export class Peer {
     const peer = new Peer(endpoint, version, tally)
     await once(peer.#socket, endpoint.ca === undefined ? 'connect' : 'secureConnect')
     peer.#descriptor = descriptorOf(peer.#socket)
-    await peer.#ask({ cmd: 'connect', protocolVersion: version, clientId, clean: endpoint.isPersistent !== true, keepalive: 600 })
+    const { isPersistent, will } = endpoint
+    await peer.#ask({
+      cmd: 'connect',
+      protocolVersion: version,
+      clientId,
+      clean: isPersistent !== true,
+      keepalive: 600,
+      ...(will && { will }),
+    })
     return peer
   }
 
@@ -86,7 +96,7 @@ export class Peer {
     const topic = form.isTopicNew ? `${form.topic}/${'0'.repeat(TOPIC_DIGITS)}` : form.topic
     const payload = Buffer.alloc(form.payloadBytes, 'x')
     this.#form = form
-    this.#template = this.#encode({ cmd: 'publish', topic, payload, qos: form.qos, messageId: 1, dup: false, retain: false })
+    this.#template = this.#encode({ cmd: 'publish', topic, payload, qos: form.qos, messageId: 1, dup: false, retain: form.retain === true })
   }
 
   /** Sends a burst of messages in one write. Each payload begins with a timestamp. */

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+// The workloads of a paired comparison. Each advances in short steps, at a load that lets two nodes share a core.
+import assert from 'node:assert/strict'
+import { must } from '#base/assert'
+import { connectAmqp, endpointAt, openChannel } from '../../cluster/amqp/amqp-nodes.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
+import { consume, publish } from '../table/amqp-rows.ts'
+import { type Arrivals, persistentDevices, repeat, shortConnections } from '../table/arrivals.ts'
+import type { Build, Contender, Contenders } from '../table/contenders.ts'
+import { kafkaPublishes, logins, rocketmqPublishes, type Source, startOperations } from '../table/operations.ts'
+import { connectClients, type Traffic } from '../table/traffic.ts'
+
+export interface Subject {
+  readonly pids: readonly number[]
+  /** Resolves with the number of messages or connections. */
+  step(): Promise<number>
+}
+
+export type Workload = (scope: TestScope, contenders: Contenders, build: Build) => Promise<Subject>
+
+const STEP_SECONDS = 0.5
+
+async function owned(scope: TestScope, starting: Promise<Contender | undefined>): Promise<Contender> {
+  const contender = must(await starting, 'both builds exist')
+  scope.after(contender.stop)
+  return contender
+}
+
+const startNodes = (scope: TestScope, contenders: Contenders, build: Build, nodes: 1 | 3): Promise<Contender> =>
+  owned(scope, nodes === 1 ? contenders.start(build) : contenders.startCluster(build))
+
+const messages =
+  (traffic: Traffic, nodes: 1 | 3 = 1): Workload =>
+  async (scope, contenders, build) => {
+    const contender = await startNodes(scope, contenders, build, nodes)
+    const run = await connectClients(scope, contender, traffic)
+    return { pids: contender.pids, step: async () => (await run(STEP_SECONDS)).received }
+  }
+
+const connections =
+  (arrivals: Arrivals, count: number, nodes: 1 | 3 = 1): Workload =>
+  async (scope, contenders, build) => {
+    const contender = await startNodes(scope, contenders, build, nodes)
+    const arrive = arrivals(scope, contender)
+    return { pids: contender.pids, step: () => arrive(count).then(() => count) }
+  }
+
+const operations =
+  (source: Source, count: number): Workload =>
+  async (scope, contenders, build) => {
+    const executable = must(contenders.executableOf(build), 'both builds exist')
+    const { node, operation } = await startOperations(scope, source, { executable })
+    return { pids: [node.pid], step: () => repeat(count, 64, async () => assert.ok(await operation())).then(() => count) }
+  }
+
+const queue =
+  (prefetch: number, count: number): Workload =>
+  async (scope, contenders, build) => {
+    const { port, pids } = await owned(scope, contenders.startAmqp(build))
+    const open = async () => openChannel(await connectAmqp(endpointAt(port)))
+    const publisher = await open()
+    await publisher.assertQueue('bench', { arguments: { 'x-queue-type': 'quorum' } })
+    const untilConsumed = await consume(await open(), 'bench', prefetch)
+    let sent = 0
+    const step = async (): Promise<number> => {
+      sent += count
+      await publish(publisher, 'bench', sent - count, sent, 100)
+      await untilConsumed(sent)
+      return count
+    }
+    return { pids, step }
+  }
+
+const pairs = (count: number, qos: Traffic['qos']): Traffic => ({ shape: 'pairs', publishers: count, subscribers: count, qos })
+const fleet = (qos: 0 | 1, rate: number): Traffic => ({ ...pairs(1000, qos), rate, isEvenlySpaced: true })
+
+export const WORKLOADS: Readonly<Record<string, Workload>> = {
+  'fleet pairs, QoS 0': messages(fleet(0, 5)),
+  'fleet pairs, QoS 1': messages(fleet(1, 4)),
+  'fleet fan-in, QoS 1': messages({ ...fleet(1, 5), shape: 'fan', subscribers: 1 }),
+  'fleet on a cluster, QoS 1': messages({ ...fleet(1, 1), isSpread: true }, 3),
+  'lone message, QoS 1': messages({ ...pairs(1, 1), rate: 500 }),
+  'batches, QoS 0': messages(pairs(50, 0)),
+  'batches, QoS 1': messages(pairs(50, 1)),
+  'batches of 1 KiB, QoS 1': messages({ ...pairs(50, 1), payloadBytes: 1024, version: 5 }),
+  'short connections': connections(shortConnections, 400),
+  'devices come online, one node': connections(persistentDevices, 200),
+  'devices come online, cluster': connections(persistentDevices, 100, 3),
+  'logins with a will message': operations(logins, 400),
+  'Kafka produce': operations(kafkaPublishes, 1500),
+  'RocketMQ send': operations(rocketmqPublishes, 500),
+  'AMQP, prefetch 100': queue(100, 4000),
+}
