@@ -333,7 +333,7 @@ export const EFFECTS_ALLOWED: readonly string[] = [
   'src/runtime/',
   'src/server/grpc/',
   'src/console/',
-  // Uses Date and Intl only with an explicit time, zone and locale.
+  // Uses Date and Intl only with an explicit time, zone and locale, except for connectors that 0.2.0 created.
   'src/search/function/time-zone.ts',
   'roles/embed/',
   'roles/main.ts',

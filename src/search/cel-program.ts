@@ -14,6 +14,7 @@ import { gapSubstitutesIn } from './cel-gaps.ts'
 import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, truncated, unboxed } from './cel-numbers.ts'
 import { calledBy, nodesIn } from './cel-syntax.ts'
 import { type FunctionCall, functionCallOf } from './function/functions.ts'
+import type { DefaultZone } from './function/time-zone.ts'
 import { entriesOf } from './property-map.ts'
 import { lengthOf, WorkBudget } from './work-budget.ts'
 
@@ -34,11 +35,11 @@ const ANY_TYPE = { matchesValueType: () => true }
 export class CelProgram {
   /** The budget of the evaluation in progress. */
   budget = new WorkBudget()
-  readonly timeZone: string | undefined
+  readonly timeZone: DefaultZone
   readonly #compiled: Compiled
   readonly #substitutes: ReadonlyMap<ASTNode, false | null>
 
-  constructor(compiled: Compiled, timeZone: string | undefined) {
+  constructor(compiled: Compiled, timeZone: DefaultZone) {
     this.timeZone = timeZone
     this.#compiled = compiled
     const { ast } = compiled

@@ -15,7 +15,7 @@ import { CelProgram } from './cel-program.ts'
 import { calledBy, hasChainedMacros, isListMacro, nodesIn, variableUsesIn } from './cel-syntax.ts'
 import type { CallContext } from './function/cel-function.ts'
 import { addedFunctionsIn, declareFunctions, functionCallOf, qualifiedNamesOf } from './function/functions.ts'
-import type { Timestamp } from './function/time-zone.ts'
+import type { DefaultZone, Timestamp } from './function/time-zone.ts'
 import { propertyMapOf } from './property-map.ts'
 import { WorkBudget } from './work-budget.ts'
 
@@ -76,7 +76,7 @@ export interface ExpressionOptions {
   /** Reading a payload of another type is an error. By default, `payload` is the first of JSON, text and bytes that fits. */
   readonly payloadType?: PayloadType | undefined
   /** The zone of times without an offset. By default, `timestamp()` refuses those. */
-  readonly timeZone?: string | undefined
+  readonly timeZone?: DefaultZone
 }
 
 const LIMITS = { maxAstNodes: 500, maxDepth: 32 }

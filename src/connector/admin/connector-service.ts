@@ -11,8 +11,8 @@ import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluste
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
 import type { RecordAuthor } from '#contract/record/record-author'
-import { type ConnectorTable, type Definition, filtersOf, readDefinition, secretsOf } from '../definition/definition.ts'
-import { finalizingProblem, withEarlierMeaning } from '../definition/previous-release.ts'
+import { type ConnectorTable, type Definition, filtersOf, lacksTimeZone, readDefinition, secretsOf } from '../definition/definition.ts'
+import { finalizingProblem, MACHINE_ZONE_WARNING, readEarlierDefinition } from '../definition/previous-release.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
@@ -20,7 +20,7 @@ import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import type { Edit } from '../run/hold/connector-holds.ts'
 import { selectionOf } from '../run/hold/filter-change.ts'
-import { hasCurrentDefaults, type Totals } from '../run/progress-store.ts'
+import type { Totals } from '../run/progress-store.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { settingEffects } from './connector-changes.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
@@ -58,6 +58,11 @@ type ConnectorRequests = {
   readonly state: () => Promise<NodeConnectors>
   /** Undefined when the connector does not run there. */
   readonly replay: (name: string, id: string | undefined) => Promise<number | undefined>
+}
+
+interface PreviewOptions extends RecordAuthor {
+  /** The connector that has, or is to get, the settings. */
+  readonly name?: string | undefined
 }
 
 interface Previewed<Result> {
@@ -133,7 +138,7 @@ export class ConnectorService {
   }
 
   async #validate(name: string, given: ConnectorTable) {
-    const { known, secrets } = this.#connectors
+    const { known } = this.#connectors
     const before = known.get(name)
     rejectIfFileDefined(name, before)
     if (before === undefined && known.size >= CONNECTORS_MAX)
@@ -141,15 +146,21 @@ export class ConnectorService {
     const nested = nest(given)
     const type = String(nested['type'])
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
-    const parsed = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
-    const saved = parsed.repeatsMessage === true ? await this.#connectors.progress.read(name) : undefined
-    const definition = hasCurrentDefaults(saved?.progress) ? parsed : withEarlierMeaning(parsed)
+    const { definition } = await this.#read(name, table, new LoopShare(this.#clock))
     const unfinalized = this.#finalizingProblem(table, definition)
     if (unfinalized !== undefined) throw new PlatformError(ERROR_CODES.conflict, unfinalized)
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) this.#refuseDefects(definition)
     await this.#connectors.checkHosts(table)
     return { before, table, definition }
+  }
+
+  /** Reads the table as the named connector would, or else as a new one. */
+  async #read(name: string | undefined, table: ConnectorTable, share: LoopShare) {
+    const { progress, secrets } = this.#connectors
+    const isEarlier = name !== undefined && (await progress.hasEarlierDefaults(name))
+    const definition = await (isEarlier ? readEarlierDefinition : readDefinition)(name ?? 'preview', table, secrets, share)
+    return { definition, warnings: isEarlier && lacksTimeZone(table) ? [MACHINE_ZONE_WARNING] : [] }
   }
 
   /** Creates or updates a connector. Rejects with configInvalid, conflict or quotaExceeded. */
@@ -202,19 +213,19 @@ export class ConnectorService {
   }
 
   /** What the sink would be sent for each output of a message. Secrets are left out, as they are by `previewStored`. */
-  preview(given: ConnectorTable, topic: string, payload: Buffer, author: RecordAuthor): Promise<Previewed<unknown>> {
+  preview(given: ConnectorTable, topic: string, payload: Buffer, options: PreviewOptions): Promise<Previewed<unknown>> {
     return this.#dryRun(
       given,
-      author,
+      options,
       (definition, deps) => previewSample(definition, { topic, payload, timeMs: this.#clock.realtime() }, deps),
       (output) => [output],
     )
   }
 
-  previewStored(given: ConnectorTable, count: number, author: RecordAuthor): Promise<Previewed<PreviewedMessage>> {
+  previewStored(given: ConnectorTable, count: number, options: PreviewOptions): Promise<Previewed<PreviewedMessage>> {
     return this.#dryRun(
       given,
-      author,
+      options,
       (definition, deps) => previewStored(definition, count, deps),
       ({ outputs }) => outputs,
     )
@@ -222,16 +233,16 @@ export class ConnectorService {
 
   async #dryRun<Result>(
     given: ConnectorTable,
-    author: RecordAuthor,
+    { name, ...author }: PreviewOptions,
     run: (definition: Definition, deps: PreviewDeps) => Promise<readonly Result[]>,
     outputsOf: (result: Result) => readonly unknown[],
   ): Promise<Previewed<Result>> {
     const table = nest(given)
     const { secrets } = this.#connectors
     const share = new LoopShare(this.#clock)
-    const definition = await readDefinition('preview', table, secrets, share)
+    const { definition, warnings } = await this.#read(name, table, share)
     this.#refuseDefects(definition)
-    const hints = new Set([this.#finalizingProblem(table, definition) ?? [], definitionHints(definition, author)].flat())
+    const hints = new Set([this.#finalizingProblem(table, definition) ?? [], warnings, definitionHints(definition, author)].flat())
     const warn = (hint: string): void => void (hints.size < HINTS_MAX && hints.add(definition.redact(hint)))
     const results = (await withReferences(
       await run(definition, { ...this.#cluster, share, author, warn }),

@@ -55,6 +55,7 @@ const CONNECTOR = z
 
 const PREVIEW = z.strictObject({
   settings: SETTINGS,
+  name: z.string().min(1).max(64).optional().describe('Preview as this connector, which has earlier defaults if 0.2.0 created it.'),
   topic: z.string().min(1).default('test').describe('Topic of the message.'),
   payload: z.string().max(65_536).default('').describe('Payload of the message.'),
   clientId: z.string().max(1024).default('sample-client').describe('Client id of the publisher.'),
@@ -175,12 +176,12 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
         hints: z.array(z.string()).readonly().optional().describe('Why the outputs may not be as intended, or not reach their consumers.'),
       }),
     },
-    async ({ body: { settings, topic, payload, last, ...author } }) => {
+    async ({ body: { settings, topic, payload, last, ...options } }) => {
       if (last !== undefined) {
-        const { results, hints } = await withField('body.settings', () => service.previewStored(settings, last, author))
+        const { results, hints } = await withField('body.settings', () => service.previewStored(settings, last, options))
         return { ...storedPreviewOf(results), ...(hints.length > 0 && { hints }) }
       }
-      const { results, hints } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload), author))
+      const { results, hints } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload), options))
       const outputs = results.filter((result) => result !== undefined) as z.input<typeof JSON_VALUE>[]
       return {
         isCarried: results.length > 0,

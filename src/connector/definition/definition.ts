@@ -10,7 +10,7 @@ import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { AUDIT_FILTER } from '#contract/client/audit'
 import { isUnparsed, PAYLOAD_TYPES } from '#contract/record/payload'
-import { isTimeZone } from '#search'
+import { type DefaultZone, isTimeZone } from '#search'
 import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { TopicRoutes } from '../bridge/topic-routes.ts'
 import { LINK } from '../link/link-type.ts'
@@ -175,7 +175,13 @@ export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
 }
 
 /** Rejects with configInvalid, listing every error. With `share`, compilation yields to the event loop between expressions. */
-export async function readDefinition(name: string, table: ConnectorTable, places: SecretStores, share?: LoopShare): Promise<Definition> {
+export async function readDefinition(
+  name: string,
+  table: ConnectorTable,
+  places: SecretStores,
+  share?: LoopShare,
+  defaultZone?: DefaultZone,
+): Promise<Definition> {
   const type = String(table['type'])
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
   const kind = source ?? sink ?? twoWayTypeOf(type)
@@ -195,7 +201,7 @@ export async function readDefinition(name: string, table: ConnectorTable, places
     each,
     where,
     set = {},
-    time_zone: timeZone,
+    time_zone: timeZone = defaultZone,
     payload_type: payloadType,
   } = data as Partial<z.output<typeof SINK_SCHEMA>>
   if (decode !== undefined && isUnparsed(payloadType))

@@ -6,7 +6,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Value } from '#base/value/value'
 import { isUnparsed, type PayloadType, payloadOf } from '#contract/record/payload'
-import { compileExpression, type Expression, ExpressionFailure, WorkBudget } from '#search'
+import { compileExpression, type DefaultZone, type Expression, ExpressionFailure, WorkBudget } from '#search'
 import { RecordError, requireJson, requireWithinLimits } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
@@ -31,7 +31,7 @@ interface ExpressionTexts {
   readonly each?: string | undefined
   readonly where?: string | undefined
   readonly set?: Readonly<Record<string, string>> | undefined
-  readonly timeZone?: string | undefined
+  readonly timeZone?: DefaultZone
   readonly payloadType?: PayloadType | undefined
 }
 
@@ -40,7 +40,7 @@ export async function compileExpressions(texts: ExpressionTexts, share?: LoopSha
   const { each, where, set = {}, timeZone, payloadType } = texts
   const compiled = new Map<string, Expression>()
   const compile = async (key: string, text: string): Promise<Expression> => {
-    const options = { hasItem: each !== undefined && key !== 'each', hasAuthor: true, timeZone, payloadType }
+    const options = { hasItem: each !== undefined && key !== 'each', hasAuthor: true, timeZone, payloadType } as const
     const expression = await compileExpression(text, options).catch((cause: unknown) => {
       throw isPlatformError(cause, ERROR_CODES.configInvalid) ? new PlatformError(cause.code, `${key}: ${cause.message}`) : cause
     })

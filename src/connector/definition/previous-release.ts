@@ -1,15 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compatibility with release 0.2.0. Until an upgrade is finalized, a connector can fail over or be rolled back to a node of that release.
+import type { LoopShare } from '#base/async/loop-share'
 import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { SchemaCatalog } from '#schema'
-import { CONNECTIONS_TOPIC, type ConnectorTable, type Definition, filtersOf } from './definition.ts'
+import { MACHINE_ZONE } from '#search'
+import { sinkTypeOf } from '../sink/sink-types.ts'
+import { CONNECTIONS_TOPIC, type ConnectorTable, type Definition, filtersOf, readDefinition } from './definition.ts'
 import { readsAuthor } from './expressions.ts'
+import type { SecretStores } from './secrets.ts'
 
 const ADDED_KEYS = ['payload_type', 'time_zone']
 
-/** With `each`, that release inserts the element for `${payload}`. Its connectors continue to, until they state a payload type. */
-export const withEarlierMeaning = (definition: Definition): Definition =>
-  definition.payloadType === undefined ? { ...definition, repeatsMessage: false } : definition
+export const MACHINE_ZONE_WARNING =
+  "timestamp() reads times without an offset in the zone of the machine that runs the connector, and guesses at unknown forms: set the connector's time_zone"
+
+/** Like `readDefinition`, for a connector that 0.2.0 created. It keeps its results until it sets the keys that change them. */
+export async function readEarlierDefinition(
+  name: string,
+  table: ConnectorTable,
+  secrets: SecretStores,
+  share: LoopShare,
+): Promise<Definition> {
+  const defaults = sinkTypeOf(String(table['type']))?.earlierDefaults
+  const definition = await readDefinition(name, { ...defaults, ...table }, secrets, share, MACHINE_ZONE)
+  // With `each`, that release inserts the element for `${payload}`.
+  return definition.payloadType === undefined ? { ...definition, repeatsMessage: false } : definition
+}
 
 /** Names what that release would refuse or run differently. Undefined if there is nothing. */
 export function finalizingProblem(table: ConnectorTable, definition: Definition, schemas: SchemaCatalog): string | undefined {

@@ -11,11 +11,10 @@ import type { MessagePlace, ReaderState } from '#contract/client/message-readers
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type ConnectorTable, type Definition, isAuditFilter, lacksTimeZone, readDefinition } from '../definition/definition.ts'
-import { finalizingProblem, withEarlierMeaning } from '../definition/previous-release.ts'
+import { finalizingProblem, MACHINE_ZONE_WARNING, readEarlierDefinition } from '../definition/previous-release.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
-import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { AuditStore } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
@@ -188,7 +187,9 @@ export class ConnectorSupervisor {
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
-    const definition = await this.#read(table, glance?.progress)
+    const isEarlier = key === this.#name ? !hasCurrentDefaults(glance?.progress) : await progress.hasEarlierDefaults(this.#name)
+    const read = isEarlier ? readEarlierDefinition : readDefinition
+    const definition = await read(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
     const unfinalized = finalizingProblem(table, definition, this.#deps.services.schemas)
     const mustWait = unfinalized !== undefined && !this.#deps.isFinalized()
     // A waiting connector saves where it begins, so that it misses nothing that is published meanwhile.
@@ -215,23 +216,10 @@ export class ConnectorSupervisor {
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
     reportGivenUp(this.#deps, this.#name, before, next)
-    if (assumesUtc(table, before))
-      this.#log('warn', "timestamp() reads times without an offset as UTC, no longer in the machine's zone: set the connector's time_zone")
+    if (isEarlier && lacksTimeZone(table)) this.#log('warn', MACHINE_ZONE_WARNING)
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
-  }
-
-  async #read(table: ConnectorTable, saved: Progress | undefined): Promise<Definition> {
-    const defaults = hasCurrentDefaults(saved) ? undefined : sinkTypeOf(String(table['type']))?.earlierDefaults
-    const zone = assumesUtc(table, saved) ? { time_zone: 'UTC' } : undefined
-    const definition = await readDefinition(
-      this.#name,
-      { ...defaults, ...zone, ...table },
-      this.#deps.secrets,
-      new LoopShare(this.#deps.services.ports.clock),
-    )
-    return hasCurrentDefaults(saved) ? definition : withEarlierMeaning(definition)
   }
 
   /** A connector that runs on every node has a progress record per node. */
@@ -345,6 +333,3 @@ function count(owned: Ownership, atMs: number): void {
   if (atMs > owned.counted.atMs) owned.rate = ((written - owned.counted.written) * 1000) / (atMs - owned.counted.atMs)
   owned.counted = { atMs, written }
 }
-
-/** Release 0.2.0 accepted times without an offset, so its connectors must not start to refuse them (D-2971). */
-const assumesUtc = (table: ConnectorTable, saved: Progress | undefined): boolean => !hasCurrentDefaults(saved) && lacksTimeZone(table)

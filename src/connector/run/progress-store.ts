@@ -121,6 +121,13 @@ export class ProgressStore {
     return items.map((item) => decode(item)?.progress.totals ?? NO_TOTALS).reduce(addTotals, NO_TOTALS)
   }
 
+  /** Whether release 0.2.0 has saved the connector, on any node if it runs on all of them. */
+  async hasEarlierDefaults(name: string): Promise<boolean> {
+    const one = await this.read(name)
+    const saved = one === undefined ? (await this.#kv.range(spanOf(name))).items.map(decode) : [one]
+    return saved.some((each) => !hasCurrentDefaults(each?.progress))
+  }
+
   async read(name: string): Promise<SavedProgress | undefined> {
     return decode((await this.#kv.get(keyOf(name))).item)
   }

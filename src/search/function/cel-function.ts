@@ -4,11 +4,11 @@ import type { Numeric } from '#base/value/number'
 import { isWhole, operandOf } from '#base/value/operand'
 import { isNumeric, unboxed } from '../cel-numbers.ts'
 import type { WorkBudget } from '../work-budget.ts'
+import type { DefaultZone } from './time-zone.ts'
 
 export interface CallContext {
   readonly budget: WorkBudget
-  /** The zone in which `timestamp()` reads a time without an offset. */
-  readonly timeZone: string | undefined
+  readonly timeZone: DefaultZone
 }
 
 export interface CelFunction {

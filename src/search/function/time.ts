@@ -4,14 +4,14 @@ import { epochMsOf, isInTimestampRange } from '../cel-numbers.ts'
 import type { WorkBudget } from '../work-budget.ts'
 import { type CallContext, type CelFunction, type CelFunctions, numberArg, stringArg } from './cel-function.ts'
 import { type LocalTime, TimeFormat } from './time-format.ts'
-import { DAY_MS, instantOf, type Timestamp, type TimeZone, timestampAt, timeZoneOf } from './time-zone.ts'
+import { DAY_MS, instantOf, MACHINE_ZONE, parseInMachineZone, type Timestamp, type TimeZone, timestampAt, timeZoneOf } from './time-zone.ts'
 
 const TIMESTAMP = 'google.protobuf.Timestamp'
 const ZONE_STEPS = 60
 const ATTEMPT_STEPS = 8
 const FORMAT_STEPS_PER_CHARACTER = 12
 
-/** RFC 3339 comes first. The others have only one reading too, and rules written for release 0.2.0 may rely on them (D-2971). */
+/** RFC 3339 comes first. The others have only one reading too (D-2971). */
 const KNOWN_FORMATS = [
   ...['%z', ' %z', '', ' %z UTC'].flatMap((zone) =>
     ['%FT%T', '%F %T', '%Ft%T', '%FT%H:%M', '%F %H:%M', '%Y/%m/%d %T', '%a, %d %b %Y %T', '%d %b %Y %T', '%b %d, %Y %T', '%b %d %Y %T'].map(
@@ -48,8 +48,12 @@ function readKnown(text: string, budget: WorkBudget): LocalTime {
 }
 
 function parse(args: readonly unknown[], { budget, timeZone }: CallContext): Timestamp {
-  const [arg, pattern, zone = timeZone] = args
+  const [arg, pattern, zone = timeZone === MACHINE_ZONE ? undefined : timeZone] = args
   const text = stringArg(arg)
+  if (timeZone === MACHINE_ZONE && pattern === undefined) {
+    const earlierMs = parseInMachineZone(text)
+    if (isInTimestampRange(earlierMs / 1000)) return timestampAt(earlierMs)
+  }
   const format = pattern === undefined ? undefined : formatArg(pattern, budget)
   format?.requireComplete(zone !== undefined)
   const time = format === undefined ? readKnown(text.trim(), budget) : format.read(text)
@@ -68,7 +72,7 @@ const timestamp: CelFunction = {
   checkLiterals(args, context) {
     const [text, pattern, zone = 'UTC'] = args
     timeZoneOf(stringArg(zone))
-    if (pattern !== undefined) new TimeFormat(stringArg(pattern)).requireComplete(args.length === 3 || context.timeZone !== undefined)
+    if (pattern !== undefined) new TimeFormat(stringArg(pattern)).requireComplete(args.length === 3 || typeof context.timeZone === 'string')
     if (typeof text === 'string' && !args.includes(undefined)) parse(args, context)
   },
 }

@@ -64,7 +64,7 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
             )}
             {existing === undefined && type.direction === 'out' && <SelectField name="start" label="Start from" options={STARTS} />}
           </SettingsFields>
-          <PreviewPanel api={api} settingsIn={settingsIn} />
+          <PreviewPanel api={api} name={existing?.name} settingsIn={settingsIn} />
         </>
       )}
     </DialogForm>
@@ -117,8 +117,14 @@ function unusedName(type: string, names: readonly string[]): string {
   return name
 }
 
+interface PreviewPanelProps {
+  readonly api: AdminApi
+  readonly name: string | undefined
+  readonly settingsIn: (fields: FormData) => Settings
+}
+
 /** Previews the output for a sample message without contacting the sink. */
-function PreviewPanel({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn: (fields: FormData) => Settings }) {
+function PreviewPanel({ api, name, settingsIn }: PreviewPanelProps) {
   const fieldset = useRef<HTMLFieldSetElement>(null)
   const [outcome, setOutcome] = useState('')
   const show = async (): Promise<void> => {
@@ -127,6 +133,7 @@ function PreviewPanel({ api, settingsIn }: { readonly api: AdminApi; readonly se
     try {
       const fields = new FormData(form)
       const request = {
+        name,
         settings: settingsIn(fields),
         topic: textIn(fields, 'tryTopic') ?? 'test',
         payload: String(fields.get('tryPayload')),

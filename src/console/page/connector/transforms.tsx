@@ -111,7 +111,7 @@ function Editor({ api, existing, onSave }: EditorProps) {
           </button>
         </div>
       </form>
-      {draft instanceof Error ? <Failure of={draft} /> : <LivePreview api={api} settings={draft} />}
+      {draft instanceof Error ? <Failure of={draft} /> : <LivePreview api={api} name={existing?.name} settings={draft} />}
     </>
   )
 }
@@ -137,14 +137,14 @@ const PREVIEW_COLUMNS: readonly Column<PreviewedMessage & { readonly at: number 
 ]
 
 /** The previous result stays until the next one arrives, so that typing does not make the page jump. */
-function LivePreview({ api, settings }: { readonly api: AdminApi; readonly settings: Settings }) {
+function LivePreview({ api, name, settings }: { readonly api: AdminApi; readonly name: string | undefined; readonly settings: Settings }) {
   const [preview, setPreview] = useState<Preview>()
   const [failure, setFailure] = useState<Error>()
   const hasInput = settings['filter'] !== undefined
   useEffect(() => {
     let isCurrent = true
     const load = async (): Promise<void> => {
-      const body = { settings: { ...settings, topic: settings['topic'] ?? 'output/${topic}' }, last: PREVIEWED }
+      const body = { name, settings: { ...settings, topic: settings['topic'] ?? 'output/${topic}' }, last: PREVIEWED }
       const result = await api.apply<Preview>('POST', '/connector-preview', body).catch((error: Error) => error)
       if (!isCurrent) return
       setFailure(result instanceof Error ? result : undefined)

@@ -105,13 +105,18 @@ test('only a connector that an earlier release has saved keeps its CSV unescaped
   assert.deepEqual(escapes, [undefined, undefined, false])
 })
 
-test('only a connector that an earlier release has saved reads a time without an offset as UTC', async () => {
-  const secondsIn = async (hasCurrentDefaults: boolean, settings = {}) => {
+test('only a connector that an earlier release has saved reads a time without an offset in the zone of the machine', async (context) => {
+  const { TZ = 'UTC' } = process.env
+  context.after(() => Object.assign(process.env, { TZ }))
+  process.env['TZ'] = 'America/New_York'
+  const secondsIn = async (hasCurrentDefaults: boolean, settings = {}, at = '1970-01-01T02:00:00.000') => {
     const table = { ...TABLE, set: { at: 'int(timestamp(payload.at))' }, ...settings }
     const { supervisor } = await takeOver(table, { filters: ['in'], places: [], hasCurrentDefaults }, { store: { logs: () => [] } }, 2)
-    return supervisor.definition?.compute?.(recordOf('in', { at: '1970-01-01T02:00:00.000' }))['at']
+    return supervisor.definition?.compute?.(recordOf('in', { at }))['at']
   }
-  assert.equal(await secondsIn(false), 7200)
+  assert.equal(await secondsIn(false), 7 * 3600)
+  assert.equal(await secondsIn(false, {}, '2025-11-02T01:30:00.000'), Date.parse('2025-11-02T05:30:00Z') / 1000)
+  assert.equal(await secondsIn(false, {}, '1970-01-01T02:00:00.000000000+01:00'), 3600)
   assert.equal(await secondsIn(false, { time_zone: 'Europe/Berlin' }), 3600)
   await assert.rejects(secondsIn(true), /no UTC offset/)
 })
