@@ -89,7 +89,17 @@ export const FULL_AREAS = {
     steps: [files('connectors')],
   },
   transform: {
-    debian: [...CLIENTS, 'postgresql', 'python3-avro', 'python3-protobuf', 'protobuf-compiler', 'libprotobuf-dev', 'chromium'],
+    debian: [
+      ...CLIENTS,
+      'postgresql',
+      'python3-avro',
+      'python3-protobuf',
+      'protobuf-compiler',
+      'libprotobuf-dev',
+      'chromium',
+      'gcc',
+      'libc6-dev',
+    ],
     npm: { ...ROCKETMQ_CLIENT, 'sparkplug-payload': '1.0.3' },
     steps: [files('transform')],
   },

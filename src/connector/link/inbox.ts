@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the batches that the other side of a link sends on one connection. Their origin marks make the logs drop what arrives again.
 import type { Semaphore } from '#base/async/semaphore'
-import { slicesOf } from '#base/collection/slices'
 import { isPlatformError } from '#base/error'
 import type { Ports } from '#base/port/ports'
-import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import type { OutgoingMessage } from '#messaging'
 import { markedVia } from '../sink/loop-detection.ts'
 import { MarkedWriter } from '../sink/marked-writer.ts'
@@ -14,14 +13,8 @@ import { decodeBatch, type LinkMessage } from './batch-codec.ts'
 import { BatchCompression, inflatedLength } from './batch-compression.ts'
 import { REASON_LENGTH_MAX } from './frames.ts'
 import type { Ack, ReceivedBatch } from './link-connection.ts'
+import { type RetainedConflicts, TIME_PROPERTY } from './retained-conflicts.ts'
 import { isLinkable } from './routes.ts'
-
-/** The user property with the time at which the first cluster stored the message. */
-const TIME_PROPERTY = 'robustmq-time'
-
-const CONCURRENT_LOOKUPS = 32
-
-type TimedMessage = Pick<LinkMessage, 'properties' | 'timeMs'>
 
 export interface InboxDeps {
   readonly ports: Pick<Ports, 'clock' | 'hashing' | 'compression'>
@@ -32,8 +25,7 @@ export interface InboxDeps {
   readonly inflated: Semaphore
   /** The id of the sending cluster. */
   readonly peer: string
-  /** The retained message of a topic that this side sends too. */
-  readonly retainedOfTwoWay: (topic: string) => Promise<TimedMessage | undefined>
+  readonly conflicts: RetainedConflicts
 }
 
 export class Inbox {
@@ -68,6 +60,7 @@ export class Inbox {
       try {
         if (decoded instanceof RecordError) throw decoded
         if (!outdated.has(decoded)) admitted.push({ index, message: this.#messageOf(decoded) })
+        else if (!decoded.isInitial) admitted.push({ index, message: this.#messageOf({ ...decoded, retain: false }) })
       } catch (error) {
         if (!(error instanceof RecordError)) throw error
         refused.push([index, error.message.slice(0, REASON_LENGTH_MAX)])
@@ -79,20 +72,11 @@ export class Inbox {
     return { ack: refused.length === 0 ? {} : { refused }, count: admitted.length - stored.length }
   }
 
-  /**
-   * On a topic that is routed both ways, both sides begin by sending their retained message. Only the newer one is stored, or the two
-   * would swap places. Undefined while the metadata is unavailable.
-   */
+  /** Undefined while the metadata is unavailable. */
   async #outdatedAmong(messages: readonly (LinkMessage | RecordError)[]): Promise<ReadonlySet<LinkMessage> | undefined> {
-    const initial = messages.filter((one): one is LinkMessage => !(one instanceof RecordError) && one.isInitial && isLinkable(one.topic))
-    const outdated = new Set<LinkMessage>()
-    const compare = async (message: LinkMessage): Promise<void> => {
-      const own = await this.#deps.retainedOfTwoWay(message.topic)
-      if (own !== undefined && firstStoredMs(own) >= firstStoredMs(message)) outdated.add(message)
-    }
+    const retained = messages.filter((one): one is LinkMessage => !(one instanceof RecordError) && one.retain && isLinkable(one.topic))
     try {
-      for (const slice of slicesOf(initial, CONCURRENT_LOOKUPS)) await Promise.all(slice.map(compare))
-      return outdated
+      return await this.#deps.conflicts.outdatedAmong(retained)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       return undefined
@@ -108,6 +92,3 @@ export class Inbox {
     return this.#writer.messageOf({ topic, payload, properties: { ...properties, userProperties }, qos, retain, expiryMs }, place)
   }
 }
-
-const firstStoredMs = ({ properties, timeMs }: TimedMessage): number =>
-  parseRfc3339(properties.userProperties?.find(([name]) => name === TIME_PROPERTY)?.[1] ?? '') ?? Math.floor(timeMs)

@@ -4,13 +4,14 @@
 import { groupBy } from '#base/collection/group-by'
 import { isPlatformError } from '#base/error'
 import { expiryTime, type Timer } from '#base/port/clock'
-import { matches } from '#base/topic-filter'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import { type MessagePlace, pendingState, type ReaderState } from '#contract/client/message-readers'
 import { type Checkpoint, type FrameOf, type SenderReport, violation } from '../link/frames.ts'
-import { Inbox, type InboxDeps } from '../link/inbox.ts'
+import { Inbox } from '../link/inbox.ts'
 import type { LinkConnection, ReceivedBatch } from '../link/link-connection.ts'
 import { greetingOf, type LinkState, type RouteState, resumed } from '../link/link-state.ts'
 import type { KeptPayloads } from '../link/partial-batches.ts'
+import { type ConflictDeps, RetainedConflicts } from '../link/retained-conflicts.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { ReadStore } from './log-reader.ts'
 import { addTotals, NO_TOTALS, type Totals } from './progress-store.ts'
@@ -22,6 +23,7 @@ import type { RunServices } from './sink-run.ts'
 /** The interval of reports and checkpoints, while they change. */
 const REPORT_MS = 10_000
 const ROUTE_BUFFER_BYTES_MIN = 64 * 1024
+const CONFLICT_WARNING = 'both sides of a link changed a retained message during an outage: check its value on each'
 
 export interface LinkEndOptions extends Omit<SenderOptions, 'session' | 'progressed'> {
   /** The number of routes that the other side sends. */
@@ -80,7 +82,8 @@ export class LinkEnd implements LinkProgress {
 
   /** Resolves when the connection has ended. Origins include `site`, because a hub has separate offsets for each. */
   async serve(connection: LinkConnection, site: string): Promise<void> {
-    const own = { ...greetingOf(this.#services.frame.cluster, this.#state), sequence: this.#savedSequence }
+    const timeMs = Math.floor(this.#services.ports.clock.realtime())
+    const own = { ...greetingOf(this.#services.frame.cluster, this.#state), sequence: this.#savedSequence, timeMs }
     connection.greet(own, this.#options.kept)
     const other = await connection.expect('state')
     if (other === undefined) return
@@ -91,7 +94,7 @@ export class LinkEnd implements LinkProgress {
     this.#reported = ''
     this.#options.saveSoon?.()
     this.#report(connection)
-    const inbox = this.#inboxFor(other.cluster, site)
+    const inbox = this.#inboxFor(other.cluster, site, { local: timeMs, remote: other.timeMs })
     for (let frame = await connection.next(); frame !== undefined; frame = await connection.next()) {
       if (frame.type === 'status') this.#noteStatus(frame)
       else if (frame.type === 'batch' && frame.route < this.#options.incomingRoutes) void this.#receive(connection, inbox, frame)
@@ -204,16 +207,22 @@ export class LinkEnd implements LinkProgress {
     this.#state = { ...this.#state, sequence: this.#state.sequence + 1, received: this.#state.received + received }
   }
 
-  #inboxFor(peer: string, site: string): Inbox {
-    const { ports, publisher, messageBytesMax, frame, retained, inflatedBatches: inflated } = this.#services
-    const { name, scope, routes } = this.#options
-    const retainedOfTwoWay: InboxDeps['retainedOfTwoWay'] = async (topic) => {
-      if (!routes.some(({ filter }) => matches(filter, topic))) return undefined
-      const value = await retainedOf(retained, topic, expiryTime(ports.clock))
-      return value && { properties: frame.decode(value.headers), timeMs: value.storedAtMs }
-    }
+  #inboxFor(peer: string, site: string, connectedMs: ConflictDeps['connectedMs']): Inbox {
+    const { ports, logger, publisher, messageBytesMax, frame, retained, inflatedBatches: inflated } = this.#services
+    const { name, scope } = this.#options
+    const warnings = new RateLimitedLog({ clock: ports.clock, logger }, 'warn', CONFLICT_WARNING, REPORT_MS)
+    const conflicts = new RetainedConflicts({
+      routes: this.state().routes,
+      connectedMs,
+      publisher,
+      retainedOf: async (topic) => {
+        const value = await retainedOf(retained, topic, expiryTime(ports.clock))
+        return value && { ...value, properties: frame.decode(value.headers), timeMs: value.storedAtMs }
+      },
+      report: (topic, kept) => warnings.log({ link: name, topic, kept }),
+    })
     const local = { scope, publisher, messageBytesMax, encode: frame.encode }
-    return new Inbox({ ports, name, site, peer, inflated, local, retainedOfTwoWay })
+    return new Inbox({ ports, name, site, peer, inflated, local, conflicts })
   }
 
   async #receive(connection: LinkConnection, inbox: Inbox, batch: ReceivedBatch): Promise<void> {

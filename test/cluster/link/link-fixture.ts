@@ -60,6 +60,7 @@ export class Installation {
   config: string
   /** Added to the wall clock from the next start on. */
   clockOffsetMs = 0
+  environment: Readonly<Record<string, string>> = {}
   process!: ServerProcess
   api!: ConnectorApi
 
@@ -81,7 +82,8 @@ export class Installation {
     const { directory, config, process: before } = this
     const ports = before && { ports: { port: before.port, httpPort: before.httpPort } }
     const shift = `const now = Date.now; Date.now = () => now() + ${this.clockOffsetMs}`
-    const environment = this.clockOffsetMs === 0 ? {} : { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}` }
+    const clock = this.clockOffsetMs === 0 ? {} : { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}` }
+    const environment = { ...clock, ...this.environment }
     const settings = this.#settings
     this.process = await ServerProcess.start({ context: this.#context, directory, config, settings, environment, ...ports })
     this.api = await ConnectorApi.login(this.process.httpPort)
@@ -135,8 +137,14 @@ export class Installation {
     await this.start()
   }
 
-  async #run(...words: readonly string[]): Promise<void> {
+  /** Resolves with the command's output. */
+  ctl(...words: readonly string[]): Promise<string> {
+    return this.#run('ctl', ...words, ...[...SETTINGS, `http_port=${this.process.httpPort}`].flatMap((setting) => ['--set', setting]))
+  }
+
+  async #run(...words: readonly string[]): Promise<string> {
     const command = await ServerProcess.run([...words, '--set', `data_path=${this.directory}`])
     assert.equal(await command.exited, 0, command.stderr)
+    return command.stdout
   }
 }

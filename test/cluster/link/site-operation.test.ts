@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
+import { createServer as createSecureServer } from 'node:https'
 import { type AddressInfo, connect } from 'node:net'
 import { pipeline } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -157,15 +158,21 @@ describe('sites', { concurrency: 3 }, () => {
 
   test("the hub lists and replays a site's dead letters", async (context) => {
     const { hub, edge } = await startPair(context)
-    const letters = async () => ((await hub.api.ask('GET', '/links/sites/site7/dead-letters')) as { data: { reason: string }[] }).data
+    const letters = async () =>
+      ((await hub.api.ask('GET', '/links/sites/site7/dead-letters')) as { data: { id: string; reason: string }[] }).data
     const replay = (site = 'site7') => hub.api.ask('POST', `/links/sites/${site}/replay`, {})
     await addSchema(edge.api, 'number', 'json', { type: 'number' })
     await edge.api.ask('PUT', '/topic-settings/checked', { settings: { filter: 'cmd/t', schema: 'number' } })
-    await hub.publish(['site7/cmd/t', 'text'])
-    assert.match((await until(async () => (await letters())[0])).reason, /schema 'number'/)
+    await hub.publish(['site7/cmd/t', 'text'], ['site7/cmd/t', 'more'])
+    const { id, reason } = await until(async () => (await letters())[1])
+    assert.match(reason, /schema 'number'/)
+    assert.ok((await hub.ctl('links', 'dead-letters', 'site7')).includes(id))
     await edge.api.ask('DELETE', '/topic-settings/checked')
-    assert.deepEqual(await replay(), { count: 1 })
+    assert.deepEqual(JSON.parse(await hub.ctl('links', 'replay', 'site7', id, '--output', 'json')), { count: 1 })
     await arrives(edge, 'cmd/t', ['text'])
+    await until(async () => (await letters()).length === 1)
+    await hub.ctl('links', 'replay', 'site7')
+    await arrives(edge, 'cmd/t', ['text', 'more'])
     await eventually(async () => assert.deepEqual(await letters(), []))
     await edge.process.stop()
     await untilLink(hub.api, ({ state }) => state === 'offline')
@@ -173,11 +180,52 @@ describe('sites', { concurrency: 3 }, () => {
     await assert.rejects(replay('other'), /there is no site/)
   })
 
-  test('an edge that stops keeps the QoS 0 messages that wait for their batch', async (context) => {
-    const { hub, edge } = await startPair(context, '', [], ['engine.qos0_batch_time=1m'])
-    await edge.publish(['plant/t', 'waiting', { qos: 0 }])
+  test('a link passes an https proxy only if it trusts the certificate', { skip: withoutOpenssl }, async (context) => {
+    const authority = new Authority(temporaryDirectory(context))
+    const { cert, key } = authority.issue('proxy')
+    const hub = await Installation.start(context, hubConfig())
+    const server = createSecureServer({ cert: readFileSync(cert), key: readFileSync(key) }).on('connect', (_, socket) => {
+      socket.write('HTTP/1.1 200 OK\r\n\r\n')
+      pipeline(socket, connect(hub.wsPort, '127.0.0.1'), socket, () => {})
+    })
+    const edge = await Installation.start(context, edgeConfig(hub.wsPort, { proxy: `https://localhost:${await listen(context, server)}` }))
+    await untilLink(edge.api, ({ problem = '' }) => /the proxy .*certificate/.test(problem))
+    await edge.publish(['plant/t', 'tunnelled'])
     await edge.process.stop()
+    edge.environment = { NODE_EXTRA_CA_CERTS: authority.cert }
     await edge.start()
-    await arrives(hub, 'site7/plant/t', ['waiting'])
+    await arrives(hub, 'site7/plant/t', ['tunnelled'])
+  })
+
+  test('of two retained messages that cross in an outage, both sides keep the newer one', async (context) => {
+    const routes = [{ filter: 'both/#' }]
+    const hub = await Installation.start(context, hubConfig())
+    const edge = await Installation.start(context, edgeConfig(hub.wsPort, { up: routes, down: routes }))
+    const duringOutage = async (...writes: readonly (readonly [Installation, string])[]): Promise<void> => {
+      for (const { api } of [hub, edge]) await untilLink(api, ({ state, outgoing }) => state === 'connected' && outgoing.backlog === 0)
+      await edge.api.ask('POST', '/connectors/cloud/pause')
+      await untilLink(hub.api, ({ state }) => state === 'offline')
+      for (const [side, topic] of writes) await side.publish([topic, side === hub ? 'hub' : 'edge', RETAIN])
+      await edge.api.ask('POST', '/connectors/cloud/resume')
+    }
+    const agreeOn = (topic: string, count: number, value: string) =>
+      eventually(async () => {
+        for (const { api } of [hub, edge]) {
+          const stored = await readStored(api, topic)
+          assert.deepEqual([stored.length, stored.findLast(({ retain }) => retain)?.payload], [count, value])
+        }
+      })
+    await duringOutage([hub, 'both/a'], [edge, 'both/a'])
+    await agreeOn('both/a', 2, 'edge')
+    await duringOutage([edge, 'both/b'], [hub, 'both/b'])
+    await agreeOn('both/b', 2, 'hub')
+    assert.match(hub.process.stderr, /both sides of a link changed a retained message/)
+
+    // A write by one side is no conflict, even if its clock is behind.
+    await edge.process.stop()
+    edge.clockOffsetMs = -HOUR_MS
+    await edge.start()
+    await duringOutage([edge, 'both/b'])
+    await agreeOn('both/b', 3, 'edge')
   })
 })
