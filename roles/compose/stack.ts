@@ -54,7 +54,12 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
       () => meta.catchUpUsage(),
     )
   quota?.storage.countMetadata(() => meta.storedBytes())
-  const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog, quota })
+  const searches: Searches = new Searches(ports, engine, {
+    properties: decodeMessageProperties,
+    schemas: () => broker.catalog,
+    isBirthCovered: (topic, timeMs) => connectors.births.covers(topic, timeMs),
+    quota,
+  })
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
   const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)

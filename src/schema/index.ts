@@ -9,7 +9,7 @@ export {
   type SchemaRef,
   type SchemaText,
 } from './decode.ts'
-export { birthFiltersOf, birthTopicOf, definitionsOf, isBirthTopic } from './format/sparkplug-births.ts'
+export { birthFiltersOf, birthTopicOf, definitionsOf } from './format/sparkplug-births.ts'
 export { type Decoded, Payload, type PayloadError, type PayloadErrorReason, payloadError } from './payload.ts'
 export { isPayloadFormat, loadFormat, type PayloadFormat } from './payload-formats.ts'
 export { floatValue } from './scalars.ts'

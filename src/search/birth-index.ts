@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the Sparkplug birth that was in force when a message was stored. The index reads births from the logs by itself and keeps their
 // history, so the answer does not depend on a reader's filter, start position or direction (D-2973).
+//
+// Births have QoS 0, so a stored birth may have a successor that was not stored. A birth therefore applies only to its own session's
+// messages, unless all births have been stored since (D-3100).
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
@@ -9,7 +12,8 @@ import type { Clock } from '#base/port/clock'
 import { requireKnown, silentLogError } from '#contract/client/confirmation'
 import type { EngineClient, LogId, Position, ReadResult } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'
-import { birthTopicOf, definitionsOf, isBirthTopic, loadFormat } from '#schema'
+import { isSparkplugBirth } from '#contract/topic/order-key'
+import { birthTopicOf, definitionsOf, loadFormat } from '#schema'
 
 export interface TopicPlace {
   readonly topic: string
@@ -17,15 +21,26 @@ export interface TopicPlace {
   readonly log: LogId | undefined
   readonly position: Position
   readonly timeMs: number
+  readonly publisher?: number | undefined
 }
 
 export interface Birth extends TopicPlace {
   readonly definitions: string
+  /** The later births in the same log that have the same definitions, as most do after a reconnect. */
+  readonly repeats?: readonly Occurrence[]
 }
+
+type Occurrence = Pick<TopicPlace, 'position' | 'timeMs' | 'publisher'>
+
+/** Whether every birth on the topic has been stored from that time on. */
+export type IsBirthCovered = (topic: string, timeMs: number) => boolean
 
 export interface BirthIndexDeps {
   readonly clock: Clock
   readonly store: Pick<EngineClient, 'logsOf' | 'confirm' | 'extent' | 'read'>
+  readonly isBirthCovered: IsBirthCovered
+  /** A covered birth stays covered, so its repeats need not be kept. */
+  readonly isCoverageLasting?: boolean
   readonly isStopped: () => boolean
 }
 
@@ -34,12 +49,18 @@ const PAGE_BYTES = 128 * 1024
 const VERSIONS_MAX = 100
 const INDEX_BYTES_MAX = 32 * 1024 * 1024
 const BIRTH_OVERHEAD_BYTES = 200
+const REPEATS_MAX = 1000
+const REPEAT_BYTES = 64
 
-const isAtOrBefore = (a: TopicPlace, b: TopicPlace): boolean =>
-  a.log !== undefined && a.log === b.log ? a.position <= b.position : a.timeMs <= b.timeMs
+const isAtOrBefore = (a: TopicPlace, b: TopicPlace, { position, timeMs }: Occurrence = a): boolean =>
+  a.log !== undefined && a.log === b.log ? position <= b.position : timeMs <= b.timeMs
 
 const bytesOf = (births: readonly Birth[] = []): number =>
-  births.reduce((sum, { topic, definitions }) => sum + topic.length + definitions.length + BIRTH_OVERHEAD_BYTES, 0)
+  births.reduce(
+    (sum, { topic, definitions, repeats = [] }) =>
+      sum + topic.length + definitions.length + BIRTH_OVERHEAD_BYTES + repeats.length * REPEAT_BYTES,
+    0,
+  )
 
 export class BirthIndex {
   /** All births before these positions have been added. */
@@ -79,17 +100,37 @@ export class BirthIndex {
     await this.catchUp()
   }
 
-  /** The index must cover the message. */
+  /** The index must have read up to the message. One without a log is a sample, which belongs to the last birth's session. */
   definitionsAt(message: TopicPlace): string | undefined {
-    return this.#byTopic.get(birthTopicOf(message.topic) ?? '')?.findLast((birth) => isAtOrBefore(birth, message))?.definitions
+    const birth = this.#byTopic.get(birthTopicOf(message.topic) ?? '')?.findLast((other) => isAtOrBefore(other, message))
+    if (birth === undefined || message.log === undefined) return birth?.definitions
+    const { publisher, timeMs } = birth.repeats?.findLast((repeat) => isAtOrBefore(birth, message, repeat)) ?? birth
+    return publisher === message.publisher || this.#deps.isBirthCovered(birth.topic, timeMs) ? birth.definitions : undefined
   }
 
-  /** Skips a birth that repeats its predecessor's definitions, as most do after a reconnect. */
+  /** Like `definitionsAt`, but reads the publisher from the log if it is needed and missing, as in a dead letter. */
+  async lookUp(message: TopicPlace): Promise<string | undefined> {
+    const { store } = this.#deps
+    const { topic, log, position } = message
+    const definitions = this.definitionsAt(message)
+    if (definitions !== undefined || message.publisher !== undefined || log === undefined) return definitions
+    if (!store.logsOf(topic).some(({ id }) => id === log) || position >= store.extent(log).end) return undefined
+    const page = new PageReader((await store.read({ log, from: position, filters: [topic], bytesMax: 1 })).batches)
+    const isFound = page.next(position) && page.record.position === position
+    return isFound ? this.definitionsAt({ ...message, publisher: page.record.publisher }) : undefined
+  }
+
   add(birth: Birth): void {
-    const history = this.#byTopic.get(birth.topic) ?? []
+    const { topic, log, position, timeMs, publisher, definitions } = birth
+    const history = this.#byTopic.get(topic) ?? []
     const at = history.findLastIndex((other) => isAtOrBefore(other, birth))
-    if (history[at]?.definitions === birth.definitions && history[at].log === birth.log) return
-    this.#replace(birth.topic, history.toSpliced(at + 1, 0, birth).slice(-VERSIONS_MAX))
+    const before = history[at]
+    if (before?.definitions === definitions && log !== undefined && before.log === log) {
+      const last = before.repeats?.at(-1) ?? before
+      if (position <= last.position || (this.#deps.isCoverageLasting === true && this.#deps.isBirthCovered(topic, last.timeMs))) return
+      const repeats = [...(before.repeats ?? []), { position, timeMs, publisher }].slice(-REPEATS_MAX)
+      this.#replace(topic, history.with(at, { ...before, repeats }))
+    } else this.#replace(topic, history.toSpliced(at + 1, 0, birth).slice(-VERSIONS_MAX))
     if (this.#bytes > INDEX_BYTES_MAX) this.#evict()
   }
 
@@ -137,10 +178,10 @@ export class BirthIndex {
     const decode = await loadFormat('sparkplug')
     for (const page = new PageReader(batches); page.next(from); ) {
       const { topic, batch, record } = page
-      if (!isBirthTopic(topic)) continue
+      if (!isSparkplugBirth(topic)) continue
       await this.#share.enter()
       const definitions = definitionsOf(decode(batch.bytes.subarray(record.payloadStart, record.end), { topic }))
-      this.add({ topic, log, position: record.position, timeMs: batch.appendTimeMs, definitions })
+      this.add({ topic, log, position: record.position, timeMs: batch.appendTimeMs, publisher: record.publisher, definitions })
     }
   }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-export { type Birth, BirthIndex, type BirthIndexDeps } from './birth-index.ts'
+export { type Birth, BirthIndex, type BirthIndexDeps, type IsBirthCovered } from './birth-index.ts'
 export { compileExpression, type Expression, ExpressionFailure } from './expression.ts'
 export { type DefaultZone, isTimeZone, MACHINE_ZONE } from './function/time-zone.ts'
 export { SearchEvaluator } from './search-evaluator.ts'

@@ -70,8 +70,8 @@ export function planDecoding(catalog: SchemaCatalog, choice: string, batches: re
 export function planFormat(format: PayloadFormat, index: BirthIndex | undefined, log: LogId, batches: readonly RecordBatch[]): DecodePlan {
   const births = new Map<string, Position[]>()
   for (const page = new PageReader(batches); index !== undefined && page.next(); ) {
-    const { position } = page.record
-    const definitions = index.definitionsAt({ topic: page.topic, log, position, timeMs: page.batch.appendTimeMs })
+    const { position, publisher } = page.record
+    const definitions = index.definitionsAt({ topic: page.topic, log, position, publisher, timeMs: page.batch.appendTimeMs })
     if (definitions === undefined) continue
     const positions = births.get(definitions) ?? []
     positions.push(position)

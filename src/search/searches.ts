@@ -19,7 +19,7 @@ import type {
   SeriesQuery,
 } from '#contract/client/search-client'
 import { birthFiltersOf } from '#schema'
-import { BirthIndex, type TopicPlace } from './birth-index.ts'
+import { BirthIndex, type IsBirthCovered, type TopicPlace } from './birth-index.ts'
 import { MessageSearch } from './message-search.ts'
 import { type Budget, Scan, type ScanDeps } from './scan.ts'
 import { readToken } from './search-token.ts'
@@ -46,6 +46,7 @@ const INVALID_TOKEN: InvalidQuery = { mistakeIn: 'after', message: 'expected the
 
 interface SearchDeps extends Pick<ScanDeps, 'schemas'> {
   readonly properties: (headers: Buffer) => MessageProperties
+  readonly isBirthCovered?: IsBirthCovered
   readonly quota?: QuotaGuard | undefined
 }
 
@@ -56,6 +57,7 @@ export class Searches implements SearchClient, Component {
   readonly #decode: (headers: Buffer) => MessageProperties
   readonly #budgets: Budgets
   readonly #quota: QuotaGuard | undefined
+  readonly #isBirthCovered: IsBirthCovered
   readonly #births = new BoundedMap<string, BirthIndex>(BIRTH_INDEXES_MAX)
   #requests = 0
   #isStopped = false
@@ -63,7 +65,7 @@ export class Searches implements SearchClient, Component {
   constructor(
     { clock, threads }: Pick<Ports, 'clock' | 'threads'>,
     store: ScanDeps['store'],
-    { properties, schemas, quota }: SearchDeps,
+    { properties, schemas, quota, isBirthCovered = () => false }: SearchDeps,
     budgets = BUDGETS,
   ) {
     this.#thread = new SearchWorker(clock, threads)
@@ -71,6 +73,7 @@ export class Searches implements SearchClient, Component {
     this.#decode = properties
     this.#budgets = budgets
     this.#quota = quota
+    this.#isBirthCovered = isBirthCovered
     quota?.countLocal('searches', () => this.#requests)
   }
 
@@ -97,14 +100,15 @@ export class Searches implements SearchClient, Component {
     const births = this.#birthsOf(filter)
     const slow = (): Error => new PlatformError(ERROR_CODES.notReady, 'they are still being indexed; try again')
     await withTimeout(this.#deps.clock, this.#budgets.part.timeMs, births.catchUp(), slow)
-    return births.definitionsAt(message)
+    return await births.lookUp(message)
   }
 
   /** Filters within one Sparkplug namespace share an index, since the panels of a dashboard query many devices. */
   #birthsOf(filter: string): BirthIndex {
     const namespace = filter.replace(/(?<=(?:^|\/)spBv1\.0\/).*/, '#')
     const index =
-      this.#births.get(namespace) ?? new BirthIndex({ ...this.#deps, isStopped: () => this.#isStopped }, birthFiltersOf(namespace))
+      this.#births.get(namespace) ??
+      new BirthIndex({ ...this.#deps, isBirthCovered: this.#isBirthCovered, isStopped: () => this.#isStopped }, birthFiltersOf(namespace))
     this.#births.set(namespace, index)
     return index
   }

@@ -174,6 +174,7 @@ export class ConnectorService {
       if (before === undefined) await this.#connectors.begin(definition)
       await holds.record(name, editOf(before, table))
       await entries.put(name, { table, isPaused: before?.isPaused ?? false })
+      await this.#connectors.coverBirths()
     } finally {
       reservation?.release()
     }

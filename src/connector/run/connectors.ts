@@ -48,6 +48,7 @@ import type { Selection } from './hold/filter-change.ts'
 import { allCursorsOf, cursorsOf, ProgressStore, publisherOf } from './progress-store.ts'
 import type { RetainedStore } from './retained-before.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
+import { BirthCoverage } from './sparkplug/birth-coverage.ts'
 import { BirthStore } from './sparkplug/birth-store.ts'
 import { initialProgress, requireKnownStart } from './start-offsets.ts'
 
@@ -113,6 +114,7 @@ export class Connectors implements Component {
   readonly entries: ClusterTable<ConnectorEntry>
   readonly progress: ProgressStore
   readonly holds: ConnectorHolds
+  readonly births: BirthCoverage
   readonly secrets: SecretStores
   /** Whether this node is a broker. */
   readonly runsHere: boolean
@@ -150,6 +152,7 @@ export class Connectors implements Component {
     this.#ownIncarnation = { node: config.nodeId, bootEpoch: 0 }
     this.entries = host.tables.table('connectors', readEntry)
     this.progress = new ProgressStore(host.kv)
+    this.births = new BirthCoverage(ports.clock, host.tables)
     this.#holdMs = config.engine.retention.changeHold
     this.holds = new ConnectorHolds({
       ports: { ...ports, logger: this.#logger },
@@ -184,7 +187,8 @@ export class Connectors implements Component {
   get definitions(): Component {
     const start = async (): Promise<void> => {
       await this.entries.watch(() => this.#changed())
-      await this.holds.watch(() => this.#holdsChanged())
+      await this.holds.watch(() => this.#storageChanged())
+      await this.births.watch(() => this.#storageChanged())
     }
     return { name: 'connector definitions', start, stop: async () => {} }
   }
@@ -343,7 +347,7 @@ export class Connectors implements Component {
     if (this.#hasWork) this.#scheduleReconcile(0)
   }
 
-  #holdsChanged(): void {
+  #storageChanged(): void {
     this.#declareStorage()
     if (this.#supervisors.size === 0 && this.#hasWork) this.#scheduleReconcile(0)
   }
@@ -354,10 +358,11 @@ export class Connectors implements Component {
       ...[...this.#known.values()].map(({ table }) => ({ table, filters: filtersOf(table) })),
       ...this.holds.selections.map(({ key, filters, settings }) => ({ table: this.#known.get(key)?.table ?? settings ?? {}, filters })),
     ]
+    this.births.needed = readers.flatMap(({ table, filters }) => (table['decode'] === 'sparkplug' ? filters.flatMap(birthFiltersOf) : []))
     this.#host.storeWhole('connectors', [
       ...new Set(readers.flatMap(({ table, filters }) => (table['store_qos0'] === false ? [] : filters))),
       // Births have QoS 0, and are needed even if the filter selects only data.
-      ...new Set(readers.flatMap(({ table, filters }) => (table['decode'] === 'sparkplug' ? filters.flatMap(birthFiltersOf) : []))),
+      ...this.births.filters,
     ])
     this.#host.storeAuthors([...new Set(readers.flatMap(({ table, filters }) => (needsAuthor(table) ? filters : [])))])
     this.#host.watchConnections(readers.some(({ filters }) => filters.includes(CONNECTIONS_TOPIC)) ? this.#storeEvent : undefined)
@@ -369,7 +374,8 @@ export class Connectors implements Component {
   }
 
   get #hasWork(): boolean {
-    return this.runsHere && this.#isStarted && !this.#isStopped && (this.#supervisors.size > 0 || this.holds.selections.length > 0)
+    const count = this.#supervisors.size + this.holds.selections.length + this.births.filters.length
+    return this.runsHere && this.#isStarted && !this.#isStopped && count > 0
   }
 
   /** Only one process of a node writes its exports, because two connectors may append to the same file. */
@@ -389,7 +395,13 @@ export class Connectors implements Component {
     this.#timer = this.#ports.clock.after(waitMs, () => void this.#reconcileAll())
   }
 
+  /** Nodes of 0.2.0 store no births. The next reconciliation repeats a failed attempt. */
+  async coverBirths(): Promise<void> {
+    if (this.#host.isFinalized()) await this.births.reconcile().catch(ignoreFailure)
+  }
+
   async #reconcileAll(): Promise<void> {
+    if (this.births.filters.length > 0) await this.coverBirths()
     if (this.#cluster === '') this.#cluster = await this.#loadIdPrefix()
     if (this.#cluster !== '') await Promise.all([...this.#supervisors.values()].map((supervisor) => supervisor.reconcile()))
     for (const [name, supervisor] of this.#supervisors) if (!this.#known.has(name) && !supervisor.isRunning) this.#supervisors.delete(name)
@@ -451,6 +463,7 @@ export class Connectors implements Component {
         quota,
         schemas: this.#host.schemas,
         kv: this.#host.kv,
+        isBirthCovered: this.births.covers,
         decompress: this.#host.decompress,
         connectionsOf: this.#host.connectionsOf,
         amqp: this.#host.amqp,

@@ -15,6 +15,7 @@ import type { KvClient } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
 import type { SchemaCatalog } from '#schema'
+import type { IsBirthCovered } from '#search'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { decodeRecord, outputsOf } from '../definition/transform.ts'
 import { RecordError } from '../sink/record-error.ts'
@@ -87,6 +88,7 @@ export interface RunServices {
   readonly publisher: number
   readonly catchUp?: CatchUp | undefined
   readonly schemas: SchemaCatalog
+  readonly isBirthCovered: IsBirthCovered
   readonly kv: KvClient
   /** Replaces `store` for reading the connector's topics. */
   readonly readStore?: ReadStore | undefined

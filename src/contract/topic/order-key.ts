@@ -12,6 +12,9 @@ export const SPARKPLUG: { readonly filter: string; readonly orderBy: OrderBy } =
 /** For a filter, whether all its topics are Sparkplug's. */
 export const isSparkplug = (topic: string): boolean => topic.startsWith(SPARKPLUG_ROOT) && (topic[SPARKPLUG_ROOT.length] ?? '/') === '/'
 
+/** Also behind the prefix of a link or bridge. */
+export const isSparkplugBirth = (topic: string): boolean => topic.includes('BIRTH/') && /\/(?:NBIRTH|DBIRTH\/[^/]*)\/[^/]*$/.test(topic)
+
 /** A missing level counts as empty. Never change the result: stored messages stay where its hash has put them. */
 export function orderKeyOf(topic: string, orderBy: OrderBy): string {
   const levels = topic.split('/')

@@ -6,6 +6,7 @@ import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-
 import { isInternalTopic } from '#base/topic-filter'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
 import { PAUSED_LOG } from '#contract/client/handover-client'
+import { isSparkplugBirth } from '#contract/topic/order-key'
 import type { Placements } from '#contract/topic/placement'
 import type { TopicMove } from '#contract/topic/topic-move'
 import type { ResolvedTopic } from '#contract/topic/topic-policy'
@@ -154,6 +155,10 @@ export class ShardRouter {
     const known = this.#shards.get(topic)
     if (known !== undefined) return known
     if (this.#shards.size >= SHARDS_MAX) {
+      // A birth's shard remembers that its successors must be stored.
+      for (const shard of this.#olderShards.values())
+        if (isSparkplugBirth(shard.topic) && shard.lastLog !== shard.transient && this.#shards.size < 2 * SHARDS_MAX)
+          this.#shards.set(shard.topic, shard)
       this.#olderShards = this.#shards
       this.#shards = new Map()
     }

@@ -11,6 +11,7 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import { WILL_SEQUENCE } from '#contract/record/session'
+import { isSparkplugBirth } from '#contract/topic/order-key'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { BatchOwners, type PublishOwner } from './batch-owners.ts'
@@ -402,8 +403,10 @@ export class Publisher {
       return shard.lastLog
     }
     const isOvertaking = log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog)
-    let next = isOvertaking ? shard.storedLog : log
-    if (isOvertaking && !isRouteCurrent) next = this.#follow(shard, next)
+    // A stored birth would pass for the current one if its successor were not stored (D-3100).
+    const staysStored = isOvertaking || (log === transient && isStored && isSparkplugBirth(shard.topic))
+    let next = staysStored ? shard.storedLog : log
+    if (staysStored && !isRouteCurrent) next = this.#follow(shard, next)
     // Flush the open memory batch now, so that it is delivered before the durable log syncs.
     if (next !== lastLog && last !== undefined && lastBatch === last.batch) this.#submit(last)
     // For other nodes the memory path may be the slower one (D-467).

@@ -26,8 +26,6 @@ export interface MetricTable {
   readonly byAlias: ReadonlyMap<string, Metric | undefined>
 }
 
-export const isBirthTopic = (topic: string): boolean => /\/(?:NBIRTH|DBIRTH\/[^/]*)\/[^/]*$/.test(topic)
-
 /** A host application's state, which is JSON. */
 export const isStateTopic = (topic: string): boolean => topic.split('/').at(-2) === 'STATE' && topic.split('/').at(-3) === NAMESPACE
 

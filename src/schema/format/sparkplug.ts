@@ -60,7 +60,7 @@ class MetricResolver {
     if (birth === undefined) throw new MalformedPayload(`${what} is missing`)
     throw new MalformedPayload(
       this.#context.definitions === undefined
-        ? `${what} is unknown, because no earlier birth is stored on ${birth}: request a rebirth`
+        ? `${what} is unknown, because no earlier birth of this session is stored on ${birth}: request a rebirth`
         : `${what} is unknown: the preceding birth on ${birth} lacks the metric, repeats its alias or cannot be decoded`,
     )
   }

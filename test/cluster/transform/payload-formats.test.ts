@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { connectAsync } from 'mqtt'
 import { loadFormat } from '#schema'
 import { birthOf, sparkplugPayload } from '../../unit/schema/sparkplug-fixture.ts'
 import { ConnectorApi } from '../connector-api.ts'
@@ -65,8 +66,41 @@ test('one node: transforms, previews and searches decode both formats', async (c
   assert.deepEqual(await preview({ ...RULE, payload: '${item.own}' }), ['-2', '0', '-1'])
 })
 
+test('a stored birth does not stand in for a later one that was not stored', async (context) => {
+  const directory = temporaryDirectory(context)
+  const before = await startNode(context, { directory })
+  const client = await connectAsync(`mqtt://127.0.0.1:${before.node.port}`, { reconnectPeriod: 0 })
+  for (const [[topic, payload], qos] of [
+    [birth('a'), 1],
+    [birth('b'), 0],
+    [data(-1), 1],
+  ] as const)
+    await client.publishAsync(topic, payload, { qos })
+  await client.endAsync()
+  await before.node.stop()
+
+  const { node, api } = await startNode(context, { directory })
+  await publishAll(node.port, [birth('unstored'), data(-2)])
+  await api.set('metrics', { ...RULE, start: 'earliest' })
+  await api.until('metrics', ({ written, deadLetters }) => written + deadLetters === 2)
+  await untilStored(api, 'out', ['b -1'])
+  assert.match(JSON.stringify(await api.deadLetters('metrics')), /no earlier birth of this session/)
+  await untilStored(
+    api,
+    RULE.filter,
+    ['{"metrics":[{"name":"b","type":"Int16","value":-1,"alias":0}]}'],
+    '&decode=sparkplug&where=has(payload.metrics)',
+  )
+  const { counts } = (await api.ask('POST', '/connector-preview', { settings: RULE, last: 10 })) as { counts: object }
+  assert.deepEqual(counts, { matched: 1, filtered: 0, failed: 1 })
+})
+
 test('aliases outlast the retention of their birth and a restart', async (context) => {
-  const options = { directory: temporaryDirectory(context), config: '[[topic]]\nfilter = "spBv1.0/+/DBIRTH/#"\nmax_age = "3s"\n' }
+  const options = {
+    directory: temporaryDirectory(context),
+    settings: ['engine.retention.check_interval=1s'],
+    config: '[[topic]]\nfilter = "spBv1.0/+/DBIRTH/#"\nmax_age = "3s"\n',
+  }
   const before = await startNode(context, options)
   await before.api.set('metrics', RULE)
   await before.api.until('metrics', ({ state }) => state === 'running')

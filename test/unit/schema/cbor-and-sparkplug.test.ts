@@ -69,7 +69,7 @@ it('a birth supplies names and types, also within a template', () => {
 
 it('an alias is never guessed, and cannot inflate a payload without bound', () => {
   const data = { alias: 0, int: 1 }
-  assert.match(fromSparkplug([data]), /no earlier birth is stored on spBv1.0\/g\/DBIRTH\/n\/d/)
+  assert.match(fromSparkplug([data]), /no earlier birth of this session is stored on spBv1.0\/g\/DBIRTH\/n\/d/)
   assert.match(fromSparkplug([data], Buffer.concat([birthOf('a'), birthOf('b')])), /alias 0 is unknown/)
   assert.match(fromSparkplug(Array(1000).fill(data), birthOf('a'.repeat(100_000))), /limit/)
 })

@@ -9,7 +9,7 @@ import { RateLimitedLog } from '#base/rate-limited-log'
 import { matches } from '#base/topic-filter'
 import type { KvClient } from '#contract/client/kv-client'
 import { birthFiltersOf } from '#schema'
-import { type Birth, BirthIndex, type BirthIndexDeps } from '#search'
+import { type Birth, BirthIndex, type BirthIndexDeps, type IsBirthCovered } from '#search'
 import { isDurable } from '../log-reader.ts'
 import type { StoredRecord } from '../stored-record.ts'
 import { BirthStore, type SavedBirth } from './birth-store.ts'
@@ -18,6 +18,7 @@ export interface BirthTrackerDeps {
   readonly ports: { readonly clock: Clock }
   readonly logger: Logger
   readonly store: BirthIndexDeps['store']
+  readonly isBirthCovered: IsBirthCovered
   readonly kv: KvClient
   readonly frame: { readonly cluster: string }
   readonly publisher: number
@@ -45,7 +46,7 @@ export class BirthTracker {
   #isStopped = false
 
   constructor(name: string, filters: readonly string[], deps: BirthTrackerDeps) {
-    const { store, logger } = deps
+    const { store, logger, isBirthCovered } = deps
     const { clock } = deps.ports
     const durable: BirthIndexDeps['store'] = {
       logsOf: (filter) => store.logsOf(filter).filter(isDurable),
@@ -56,7 +57,8 @@ export class BirthTracker {
     this.#name = name
     this.#deps = deps
     this.#filters = [...new Set(filters.flatMap(birthFiltersOf))]
-    this.#index = new BirthIndex({ clock, store: durable, isStopped: () => this.#isStopped }, this.#filters)
+    const isStopped = (): boolean => this.#isStopped
+    this.#index = new BirthIndex({ clock, store: durable, isBirthCovered, isCoverageLasting: true, isStopped }, this.#filters)
     this.#store = new BirthStore(deps.kv, deps.publisher)
     this.#failures = new RateLimitedLog({ clock, logger }, 'warn', 'a connector cannot read or save Sparkplug births', CHECKPOINT_MS)
   }
@@ -85,11 +87,12 @@ export class BirthTracker {
     origin,
     position,
     timeMs,
-  }: Pick<StoredRecord, 'topic' | 'origin' | 'position' | 'timeMs'>): Promise<string | undefined> {
+    publisher,
+  }: Pick<StoredRecord, 'topic' | 'origin' | 'position' | 'timeMs' | 'publisher'>): Promise<string | undefined> {
     if (this.#saved === undefined) await this.#loads.join()
     // A dead letter's position may no longer exist.
     await (origin.isReplay === true ? this.#index.catchUp() : this.#index.cover(origin.log, position + 1))
-    return this.#index.definitionsAt({ topic, log: origin.log, position, timeMs })
+    return await this.#index.lookUp({ topic, log: origin.log, position, timeMs, publisher })
   }
 
   readonly #report = (error: unknown): void => this.#failures.log({ connector: this.#name, reason: messageOf(error) })

@@ -17,6 +17,7 @@ class Cluster extends MemoryLogs {
   override encoding = 'hex' as const
   id = 'first'
   first = 0
+  coveredFromMs = 0
   retention = 'log'
   putsLeft = Number.POSITIVE_INFINITY
   readonly stored = new Map<string, Buffer>()
@@ -42,7 +43,7 @@ class Cluster extends MemoryLogs {
   publish(birth?: Buffer, log = 0) {
     if (birth !== undefined) this.add(log, 'spBv1.0/g/DBIRTH/n/d', ++this.#nowMs, birth.toString('hex'))
     this.add(log, topic, ++this.#nowMs, '')
-    return { topic, origin: new LogProgress(log, 0), position: this.extent(log).end - 1, timeMs: this.#nowMs }
+    return { topic, origin: new LogProgress(log, 0), position: this.extent(log).end - 1, timeMs: this.#nowMs, publisher: 0 }
   }
 
   expire(): void {
@@ -53,7 +54,11 @@ class Cluster extends MemoryLogs {
   async namesOf(...messages: ReturnType<Cluster['publish']>[]): Promise<unknown[]> {
     const logger = { log() {} } as unknown as BirthTrackerDeps['logger']
     const deps = { ports: { clock: new HandClock() }, logger, store: this, kv: this.kv, publisher: 1, mayWrite: () => true }
-    const tracker = new BirthTracker('c', [topic], { ...deps, frame: { cluster: this.id } })
+    const tracker = new BirthTracker('c', [topic], {
+      ...deps,
+      isBirthCovered: (_, timeMs) => timeMs >= this.coveredFromMs,
+      frame: { cluster: this.id },
+    })
     const names = []
     for (const message of messages) names.push(JSON.parse((await tracker.definitionsAt(message)) ?? '[]')[0]?.[0])
     await tracker.stop()
@@ -71,6 +76,17 @@ it('each message gets the birth before it, also from a later owner after the bir
   assert.deepEqual(await cluster.namesOf(...messages), expected)
   await new BirthStore(cluster.kv, 1).clear()
   assert.equal(cluster.stored.size, 0)
+})
+
+it('a birth applies to other sessions only if all births have been stored since', async () => {
+  const cluster = new Cluster()
+  const early = cluster.publish(birthOf('a'))
+  cluster.coveredFromMs = early.timeMs
+  const late = cluster.publish(birthOf('a'))
+  const messages = [early, { ...early, publisher: 7 }, { ...late, publisher: 7 }]
+  assert.deepEqual(await cluster.namesOf(...messages), ['a', undefined, 'a'])
+  cluster.expire()
+  assert.deepEqual(await cluster.namesOf(...messages), ['a', undefined, 'a'])
 })
 
 it('a birth applies after its device has moved to another log', async () => {
