@@ -105,6 +105,8 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     events.emit(...event)
   }
   const offlineSessions = new OfflineSessions(meta, sequences, wills, shares, { emit: emitExpired }, clock, logger, cluster?.liveness)
+  offlineSessions.onOrphanClosed = ({ clientId, owner, user }, timeMs) =>
+    events.onConnection?.({ event: 'disconnected', node: owner?.node, timeMs, clientId, reason: 'node_lost', userName: user?.userName })
   const memorySessions = createMemorySessions(services, sessions, offlineSessions)
   return {
     ...shared.messaging,

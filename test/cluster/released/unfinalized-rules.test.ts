@@ -49,3 +49,27 @@ test('new kinds of rules wait for finalizing, and existing rules keep their mean
     'out/new': ['{"v":[3]}'],
   })
 })
+
+test("an existing rule and its preview read times in the machine's zone, until the rule names one", async (context) => {
+  const options = { directory: temporaryDirectory(context), environment: { TZ: 'Asia/Tokyo' } }
+  const settings = { ...RULE, set: { at: 'int(timestamp(payload.at))' }, payload: '${fields.at}' }
+  const payload = '{"at":"1970-01-01T10:00:00.000"}'
+  const run = async ({ node, api }: Awaited<ReturnType<typeof startNode>>, count: number) => {
+    await publishAll(node.port, [['in', payload]])
+    await api.until('old', ({ written }) => written === count)
+    return (await readStored(api, 'out/#')).at(-1)?.payload
+  }
+  const released = await startNode(context, { ...options, executable: buildReleased(RELEASE_0_2_0).executable })
+  await released.api.set('old', settings)
+  assert.equal(await run(released, 1), '3600')
+  await released.node.stop()
+
+  const upgraded = await startNode(context, options)
+  const preview = async (body: object) =>
+    JSON.stringify(await upgraded.api.ask('POST', '/connector-preview', { settings, last: 1, ...body }))
+  assert.equal(await run(upgraded, 2), '3600')
+  assert.match(upgraded.node.stderr, /set the connector's time_zone/)
+  assert.match(await preview({ name: 'old' }), /"3600".*set the connector's time_zone/)
+  assert.match(await preview({ name: 'old', settings: { ...settings, time_zone: 'UTC' } }), /"36000"/)
+  assert.match(await preview({}), /no UTC offset/)
+})

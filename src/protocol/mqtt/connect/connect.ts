@@ -194,8 +194,9 @@ async function openOver(
     will,
     queuesWills,
     nowMs,
-    // A quota counts the stored sessions.
-    isFirst: stored === undefined && context.membership === undefined && context.quota === undefined,
+    // A quota counts the stored sessions, and only those get a disconnect event after a crash.
+    isFirst:
+      stored === undefined && context.membership === undefined && context.quota === undefined && context.events.onConnection === undefined,
   }
   const opened = await openOwnSession(context, request, access, stored?.user)
   if (opened === undefined) return undefined

@@ -61,6 +61,8 @@ export class OfflineSessions {
   readonly #unfinished = new Set<Promise<unknown>>()
   /** Called with each memory session that this node has ended. */
   onMemorySessionEnded: (session: Session) => void = () => {}
+  /** Called with each session that a dead broker left open, and a time before any later connection of its client. */
+  onOrphanClosed: (session: Session, timeMs: number) => void = () => {}
   #identity: BrokerIdentity | undefined
   #stopped = false
 
@@ -249,8 +251,16 @@ export class OfflineSessions {
     if (session?.epoch !== indexed.epoch) return
     const nowMs = this.#meta.duties.clock.now()
     if (session.owner === undefined || !this.#isDead(session.owner)) return this.#runDue(session, nowMs)
+    const timeMs = Math.floor(this.#clock.realtime())
     // A memory session ends with its broker.
-    await this.#close({ session: this.isLost(session) ? { ...session, expirySeconds: 0 } : session, keepWill: true, nowMs })
+    const closed = await this.#storeClose({
+      session: this.isLost(session) ? { ...session, expirySeconds: 0 } : session,
+      keepWill: true,
+      nowMs,
+    })
+    if (closed === undefined) return
+    this.onOrphanClosed(session, timeMs)
+    await this.#runImmediate(closed)
   }
 
   async #runDue(session: Session, nowMs: number): Promise<void> {
