@@ -82,6 +82,7 @@ export function composeTopics(
     settings,
     (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row),
     storageChanges(handovers, placementsOf),
+    (row) => broker.guards.exemptionOf(row),
   )
   const changes = new HeldChanges([
     new TopicHolds(settings, editor),

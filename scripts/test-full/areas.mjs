@@ -7,6 +7,8 @@ const MQTT_CLIENTS = ['mosquitto', 'mosquitto-clients', 'python3-paho-mqtt']
 const KAFKA_CLIENTS = ['kcat', 'python3-kafka', 'python3-confluent-kafka', 'python3-snappy', 'python3-lz4', 'python3-zstandard']
 const AMQP_CLIENTS = ['amqp-tools', 'python3-pika', 'python3-celery', 'php-cli', 'php-amqplib']
 const CLIENTS = ['openssl', ...MQTT_CLIENTS, ...KAFKA_CLIENTS]
+const PYTHON_SERIALIZERS =
+  'python=3.12 fastavro jsonschema protobuf googleapis-common-protos httpx authlib cachetools attrs orjson requests'
 const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'socat', 'systemd', 'redis-server']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
@@ -69,8 +71,9 @@ export const FULL_AREAS = {
   upgrade: { debian: CLIENTS, steps: [files('upgrade')] },
   nodes: { debian: CLIENTS, steps: [files('nodes')] },
   kafka: {
-    debian: [...CLIENTS, 'chromium', 'protobuf-compiler'],
-    conda: { python3: 'python-confluent-kafka=2.14' },
+    debian: [...CLIENTS, 'chromium', 'protobuf-compiler', 'libprotobuf-dev'],
+    conda: { python3: `python-confluent-kafka=2.14 ${PYTHON_SERIALIZERS}` },
+    npm: { '@confluentinc/schemaregistry': '1.10.1' },
     steps: [files('kafka')],
   },
   amqp: {

@@ -40,17 +40,17 @@ export function installDebian(packages) {
 }
 
 /**
- * `programs` maps a command to its conda-forge package. Returns the directories to append to PATH.
+ * `programs` maps a command to its conda-forge packages, separated by spaces. Returns the directories to append to PATH.
  * A package with a version (`name=4.2`) is installed even if PATH has the command, which may be another version.
  */
 export function installConda(programs) {
   return Object.entries(programs).flatMap(([command, name]) => {
     if (!name.includes('=') && findProgram(command) !== undefined) return []
-    const prefix = path.join(CACHE, name.replace('=', '-'))
+    const prefix = path.join(CACHE, name.replace(/[= ]/g, '-'))
     if (!existsSync(path.join(prefix, 'bin', command))) {
       if (findProgram('micromamba') === undefined) throw new Error(`these tests need ${command} on PATH, or micromamba to install ${name}`)
       console.log(`installing ${name}`)
-      execFileSync('micromamba', ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', name], { stdio: 'inherit' })
+      execFileSync('micromamba', ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', ...name.split(' ')], { stdio: 'inherit' })
     }
     return [path.join(prefix, 'bin')]
   })

@@ -169,7 +169,7 @@ export function composeShared(
   )
   const metrics = createBrokerMetrics(clock, ports.metrics, gauges)
   const quota = deps.tenancy.kind === 'tenant' ? deps.tenancy.quota : undefined
-  const schemas = new SchemaRegistry(meta.tables, clock, quota)
+  const schemas = new SchemaRegistry(meta, clock, logger, quota)
   const shard = (topic: string): Shard => messaging.router.shard(topic)
   const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard })
   const messaging: Messaging = composeMessaging(ports, config, meta, store, {

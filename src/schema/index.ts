@@ -14,11 +14,14 @@ export { type Decoded, Payload, type PayloadError, type PayloadErrorReason, payl
 export { isPayloadFormat, loadFormat, type PayloadFormat } from './payload-formats.ts'
 export { floatValue } from './scalars.ts'
 export {
+  type ComparisonRules,
   type Compilation,
   type CompiledSchema,
   compileAtOnce,
   DEPTH_MAX,
+  type NormalForm,
   PAYLOAD_BYTES_MAX,
+  type ParsedSchema,
   type SchemaCompiler,
   type UsedSchema,
 } from './schema-language.ts'

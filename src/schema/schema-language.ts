@@ -13,19 +13,45 @@ export interface PayloadSchema {
   decode(payload: Payload): Value
 }
 
-/** A schema that is ready to be used. */
+/** A schema that is ready to validate and decode payloads. */
 export interface CompiledSchema extends PayloadSchema {
   /** Reads what follows the id in a payload that begins with one, where that is more than the value. */
   readonly framed?: PayloadSchema
+}
+
+export interface ComparisonRules {
+  /** JSON Schema: a property may be added to an open content model, although an old payload could have used its name differently. */
+  readonly isLenient?: boolean
+  /** Protobuf: payloads without message indexes must stay readable too. They hold the first message of the file. */
+  readonly hasPlainPayloads?: boolean
+}
+
+/** What equal schemas have in common once their names are resolved and their declarations sorted. */
+export interface NormalForm {
+  readonly isSerialized: boolean
+  readonly complete: string
+  /** Only what determines the encoding, which is all that can be compared between a text and a serialized schema. */
+  readonly encoding: string
+}
+
+/** A schema that can be stored and compared. It may use features that the validator lacks. */
+export interface ParsedSchema {
+  /** A mistake that other registries tolerate, so that an import must too. */
+  readonly defect?: string | undefined
   /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. Throws LimitExceeded. */
-  obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined
+  obstacleFor(later: ParsedSchema, budget: WorkBudget, rules: ComparisonRules): string | undefined
   /** The binary form in base64, if the language has one. */
-  readonly serialize?: () => string
+  serialize?(): string
+  /** Absent if the canonical form leaves nothing to normalize. */
+  normalForm?(): NormalForm
 }
 
 export interface SchemaLanguage {
   /** Imports what the language needs. */
   load(): Promise<SchemaCompiler>
+  loadParser(): Promise<SchemaCompiler<ParsedSchema>>
+  /** The same text for equivalent spellings of a schema. Takes invalid schemas too. */
+  canonicalForm(text: string): string
 }
 
 /** Another schema of the same language, under the name by which a schema uses it. */
@@ -35,7 +61,7 @@ export interface UsedSchema {
 }
 
 /** Throws if the schema is invalid. `used` is in dependency order. */
-export type SchemaCompiler = (text: string, used: readonly UsedSchema[]) => Compilation<CompiledSchema>
+export type SchemaCompiler<Result = CompiledSchema> = (text: string, used: readonly UsedSchema[]) => Compilation<Result>
 
 /** Work that can be suspended. Each step yields its weight: an estimate of the bytes that it has allocated, which also stands for its time. */
 export type Compilation<T> = Generator<number, T, void>

@@ -25,6 +25,6 @@ export class WorkBudget {
 /** References let a flat schema describe a deep type. This keeps comparisons from overflowing the stack. */
 const COMPARISON_DEPTH_MAX = 500
 
-export function demandComparableDepth(depth: number): void {
-  if (depth > COMPARISON_DEPTH_MAX) throw new LimitExceeded(`their types are nested deeper than ${COMPARISON_DEPTH_MAX} levels`)
+export function demandComparableDepth(depth: number, limit = COMPARISON_DEPTH_MAX): void {
+  if (depth > limit) throw new LimitExceeded(`their types are nested deeper than ${limit} levels`)
 }

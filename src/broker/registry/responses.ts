@@ -5,6 +5,7 @@ import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { SchemaVersion } from '../schema/schema-versions.ts'
 
 export const CODES = Object.freeze({
+  forbidden: 40301,
   subjectNotFound: 40401,
   versionNotFound: 40402,
   schemaNotFound: 40403,
@@ -53,7 +54,7 @@ export const sourceOf = ({ type, schema, references }: SchemaVersion): object =>
 
 /** The version with its schema in the `format` of the request. Protobuf deserializers that cannot parse text ask for 'serialized'. */
 export async function formatted(registry: SchemaRegistry, version: SchemaVersion, { query }: RegistryRequest): Promise<SchemaVersion> {
-  return query['format']?.toLowerCase() === 'serialized' ? { ...version, schema: await registry.serialize(version) } : version
+  return query['format']?.toLowerCase() === 'serialized' ? { ...version, schema: await registry.parsed.serialize(version) } : version
 }
 
 export const shownOf = (one: SchemaVersion): object => ({ subject: one.subject, version: one.version, id: one.id, ...sourceOf(one) })

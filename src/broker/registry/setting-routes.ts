@@ -1,35 +1,46 @@
 // SPDX-License-Identifier: Apache-2.0
-// Registry routes for the global and per-subject compatibility level and mode.
+// Registry routes for the global and per-subject configuration and mode.
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
-import { ALL_SUBJECTS, COMPATIBILITIES, MODES, type SchemaSetting } from '../schema/schema-setting.ts'
+import { ALL_SUBJECTS, type SchemaSetting } from '../schema/schema-setting.ts'
 import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './responses.ts'
 
-interface SettingForm<Value extends string> {
+interface SettingField {
+  readonly setting: SchemaSetting<string>
+  /** The field name in PUT requests and responses. Other responses use `shownAs`, if it is set. */
+  readonly name: string
+  readonly shownAs?: string
+}
+
+interface SettingForm {
   readonly path: string
-  readonly values: readonly Value[]
-  /** The field name in PUT requests and responses. Other responses use `shownAs`. */
-  readonly sentAs: string
-  readonly shownAs: string
+  /** The first is always shown, and the others once they are set. */
+  readonly fields: readonly [SettingField, ...SettingField[]]
   readonly invalidCode: number
   readonly notSetCode: number
   /** The permission needed to change the setting for one subject. */
   readonly action: RegistryRoute['action']
   /** Returns why the setting cannot be changed or removed, if so. May also throw. */
-  obstacleOf(request: RegistryRequest, value?: Value): string | undefined
+  obstacleOf(request: RegistryRequest, value?: string): string | undefined
 }
 
 export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
   return [
-    ...routesOf(registry.compatibility, {
-      ...{ path: '/config', values: COMPATIBILITIES, sentAs: 'compatibility', shownAs: 'compatibilityLevel' },
+    ...routesOf({
+      path: '/config',
+      fields: [
+        { setting: registry.compatibility, name: 'compatibility', shownAs: 'compatibilityLevel' },
+        { setting: registry.policy, name: 'compatibilityPolicy' },
+        { setting: registry.normalize, name: 'normalize' },
+      ],
       ...{ invalidCode: CODES.invalidCompatibility, notSetCode: CODES.compatibilityNotSet },
       // Some clients set it whenever they register the first version.
       action: 'register',
       obstacleOf: (request) => void registry.demandWritable(subjectOf(request)),
     }),
-    ...routesOf(registry.mode, {
-      ...{ path: '/mode', values: MODES, sentAs: 'mode', shownAs: 'mode' },
+    ...routesOf({
+      path: '/mode',
+      fields: [{ setting: registry.mode, name: 'mode' }],
       ...{ invalidCode: CODES.invalidMode, notSetCode: CODES.modeNotSet },
       action: 'administer',
       obstacleOf: (request, mode) => {
@@ -42,35 +53,55 @@ export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[
   ]
 }
 
-function routesOf<Value extends string>(setting: SchemaSetting<Value>, form: SettingForm<Value>): readonly RegistryRoute[] {
-  const { values, sentAs, shownAs } = form
-  const show = async (request: RegistryRequest): Promise<RegistryResponse> => {
-    const subject = subjectOf(request)
-    const value = subject === ALL_SUBJECTS || isSet(request, 'defaultToGlobal') ? setting.of(subject) : setting.own(subject)
-    if (value === undefined) return refusal(form.notSetCode, `Subject '${subject}' has no ${sentAs} of its own`)
-    return json({ [shownAs]: confluentName(value) })
-  }
-  const set = async (request: RegistryRequest): Promise<RegistryResponse> => {
-    const sent = (request.body as Readonly<Record<string, unknown>> | null | undefined)?.[sentAs]
-    const value = values.find((one) => typeof sent === 'string' && confluentName(one) === sent.toUpperCase())
-    if (value === undefined) return refusal(form.invalidCode, `Invalid ${sentAs}: expected one of ${values.map(confluentName).join(', ')}`)
+const shownValue = (value: string): string | boolean => (value === 'true' || value === 'false' ? value === 'true' : confluentName(value))
+
+async function change(form: SettingForm, request: RegistryRequest): Promise<RegistryResponse> {
+  const subject = subjectOf(request)
+  const body = (request.body ?? {}) as Readonly<Record<string, unknown>>
+  const sent = form.fields.filter(({ name }) => (body[name] ?? '') !== '')
+  const changes: (SettingField & { readonly value: string })[] = []
+  for (const { setting, name } of sent.length > 0 ? sent : [form.fields[0]]) {
+    const given = body[name]
+    const value = setting.values.find((one) => typeof given !== 'object' && confluentName(one) === String(given).toUpperCase())
+    if (value === undefined)
+      return refusal(form.invalidCode, `Invalid ${name}: expected one of ${setting.values.map(shownValue).join(', ')}`)
     const obstacle = form.obstacleOf(request, value)
     if (obstacle !== undefined) return refusal(CODES.notPermitted, obstacle)
-    await setting.set(subjectOf(request), value)
-    return json({ [sentAs]: confluentName(value) })
+    // A producer may confirm the level in force, as some clients do, but not switch off the check of its own schemas.
+    if (request.isRestricted && (setting !== form.fields[0].setting || value !== setting.of(subject)))
+      return refusal(CODES.forbidden, `changing ${name} requires the role admin`)
+    changes.push({ setting, name, value })
+  }
+  for (const { setting, value } of changes) await setting.set(subject, value)
+  return json(Object.fromEntries(changes.map(({ name, value }) => [name, shownValue(value)])))
+}
+
+function routesOf(form: SettingForm): readonly RegistryRoute[] {
+  const { fields } = form
+  const isUnset = (subject: string): boolean =>
+    subject !== ALL_SUBJECTS && fields.every(({ setting }) => setting.own(subject) === undefined)
+  const current = (subject: string): RegistryResponse => {
+    const shown = fields.filter(({ setting }, at) => at === 0 || setting.explicit(subject) !== undefined)
+    return json(Object.fromEntries(shown.map(({ setting, name, shownAs = name }) => [shownAs, shownValue(setting.of(subject))])))
+  }
+  const show = async (request: RegistryRequest): Promise<RegistryResponse> => {
+    const subject = subjectOf(request)
+    if (isUnset(subject) && !isSet(request, 'defaultToGlobal'))
+      return refusal(form.notSetCode, `Subject '${subject}' has no ${fields[0].name} of its own`)
+    return current(subject)
   }
   const remove = async (request: RegistryRequest): Promise<RegistryResponse> => {
     const subject = subjectOf(request)
-    if (subject !== ALL_SUBJECTS && setting.own(subject) === undefined) return subjectNotFound(subject)
+    if (isUnset(subject)) return subjectNotFound(subject)
     const obstacle = form.obstacleOf(request)
     if (obstacle !== undefined) return refusal(CODES.notPermitted, obstacle)
-    const before = setting.of(subject)
-    await setting.remove(subject)
-    return json({ [shownAs]: confluentName(before) })
+    const before = current(subject)
+    for (const { setting } of fields) await setting.remove(subject)
+    return before
   }
   return [form.path, `${form.path}/:subject`].flatMap((path): readonly RegistryRoute[] => [
     { method: 'get', path, action: 'read', handle: show },
-    { method: 'put', path, action: path === form.path ? 'administer' : form.action, handle: set },
+    { method: 'put', path, action: path === form.path ? 'administer' : form.action, handle: (request) => change(form, request) },
     { method: 'delete', path, action: 'administer', handle: remove },
   ])
 }

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { SCHEMA_TYPES } from '#schema'
-import { REFERENCES_MAX } from '../schema/compiled-schemas.ts'
+import { REFERENCES_MAX } from '../schema/compile-job.ts'
 import type { SchemaGuards } from '../schema/schema-guards.ts'
 import { demandReadable, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
@@ -68,14 +68,26 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
     const messages = obstacle === undefined ? [] : [obstacle]
     return json({ is_compatible: obstacle === undefined, ...(isSet(request, 'verbose') && { messages }) })
   }
+  const normalizes = (request: RegistryRequest): boolean =>
+    isSet(request, 'normalize') || registry.normalize.of(subjectOf(request)) === 'true'
+  const register: SchemaAnswer = async (source, request, given) => {
+    const name = subjectOf(request)
+    const options = { ...given, api: 'registry', normalizes: normalizes(request) } as const
+    // A new version would widen what the subject's topics accept, and an import chooses its ids.
+    const isProtected = request.isRestricted && (registry.isInUse(name) || given.id !== undefined)
+    const version = await (isProtected ? registry.findDuplicate(name, source, options) : registry.add(name, source, options))
+    if (version !== undefined) return json(shownOf(version))
+    const what = given.id === undefined ? `'${name}' validates topics, so a new version` : 'an import'
+    return refusal(CODES.forbidden, `${what} requires the role admin`)
+  }
   return [
-    post('/subjects/:subject/versions', 'register', async (source, request, given) =>
-      json(shownOf(await registry.add(subjectOf(request), source, { ...given, reuse: 'any' }))),
-    ),
+    post('/subjects/:subject/versions', 'register', register),
     post('/subjects/:subject', 'read', async (source, request) => {
       const versions = versionsOf(registry, request)
       if (versions.length === 0) return subjectNotFound(subjectOf(request))
-      const found = await registry.versions.findEqual(source, versions)
+      const found =
+        (await registry.versions.findEqual(source, versions)) ??
+        (await registry.parsed.findEquivalent(source, versions, { normalizes: normalizes(request), crossesForms: true }))
       return found === undefined
         ? refusal(CODES.schemaNotFound, 'Schema not found')
         : json(shownOf(await formatted(registry, found, request)))

@@ -9,6 +9,7 @@ import {
   type SchemaRef,
   type SchemaText,
 } from '#schema'
+import { usedBy } from './compile-job.ts'
 import { type SchemaRegistry, VERSIONS_CHECKED } from './schema-registry.ts'
 import type { SchemaVersion } from './schema-versions.ts'
 
@@ -58,7 +59,7 @@ export class StoredSchemaCatalog implements SchemaCatalog {
 
   textOf(ref: SchemaRef): SchemaText {
     const version = ref as SchemaVersion
-    return { serial: version.serial, type: version.type, text: version.schema, used: this.#registry.compiled.usedBy(version) }
+    return { serial: version.serial, type: version.type, text: version.schema, used: usedBy(version, this.#registry.versions) }
   }
 
   /** A subject's name may itself end in a colon and digits. */

@@ -3,6 +3,7 @@
 import type { TopicRow } from '#base/config/topic-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { filterLevels, overlaps } from '#base/filter-relation'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
@@ -17,15 +18,19 @@ export interface GuardServices {
   readonly shard: (topic: string) => Shard
 }
 
+type Counters = Readonly<Record<PayloadErrorReason | 'unchecked', Counter>>
+
 /** Error messages may quote the payload, so they are truncated. */
 const PROBLEM_CHARACTERS_MAX = 300
 
 export class SchemaGuards {
   readonly #registry: SchemaRegistry
   readonly #services: GuardServices
-  readonly #counters: Readonly<Record<PayloadErrorReason, Counter>>
+  readonly #counters: Counters
   readonly #guards = new Map<string, PayloadGuard>()
   #topics: readonly TopicRow[] = []
+  /** Whether Kafka producers can connect, and skip validation. */
+  exemptsKafka = false
 
   constructor(registry: SchemaRegistry, services: GuardServices) {
     this.#registry = registry
@@ -34,7 +39,11 @@ export class SchemaGuards {
       services.metrics.counter('robustmq_messages_invalid_total', 'Messages that do not fit the schema of their topic, by reason.', {
         reason,
       })
-    this.#counters = { malformed: counter('malformed'), mismatch: counter('mismatch'), limit: counter('limit') }
+    const unchecked = services.metrics.counter(
+      'robustmq_messages_unchecked_total',
+      'Messages accepted without validation, because the schema of their topic is missing or unusable.',
+    )
+    this.#counters = { unchecked, malformed: counter('malformed'), mismatch: counter('mismatch'), limit: counter('limit') }
   }
 
   setTopics(topics: TopicResolver): void {
@@ -51,6 +60,12 @@ export class SchemaGuards {
   /** The settings of the topics that use a schema. */
   usersOf(schema: string): readonly TopicRow[] {
     return this.#topics.filter((topic) => topic.schema === schema)
+  }
+
+  /** Says which publishers to these topics bypass their schema. The name of a Kafka topic has one level. */
+  exemptionOf({ filter, schema }: TopicRow): string | undefined {
+    if (schema === undefined || !this.exemptsKafka || !overlaps(filterLevels(filter), ['+'])) return undefined
+    return 'records of Kafka producers are not validated; set kafka.validate_schemas = true'
   }
 
   /** Throws conflict while topics have the schema. */
@@ -82,15 +97,9 @@ class SchemaGuard implements PayloadGuard {
   readonly onInvalid: OnInvalid
   readonly #registry: SchemaRegistry
   readonly #services: GuardServices
-  readonly #counters: Readonly<Record<PayloadErrorReason, Counter>>
+  readonly #counters: Counters
 
-  constructor(
-    schema: string,
-    onInvalid: OnInvalid,
-    registry: SchemaRegistry,
-    services: GuardServices,
-    counters: Readonly<Record<PayloadErrorReason, Counter>>,
-  ) {
+  constructor(schema: string, onInvalid: OnInvalid, registry: SchemaRegistry, services: GuardServices, counters: Counters) {
     this.#schema = schema
     this.onInvalid = onInvalid
     this.#registry = registry
@@ -103,6 +112,11 @@ class SchemaGuard implements PayloadGuard {
     if (retain && start === end) return undefined
     const found = this.#registry.check(this.#schema, bytes, start, end)
     if (found === undefined) return undefined
+    if (typeof found === 'string') {
+      this.#counters.unchecked.add(1)
+      this.#services.refusals.log(author, UNCHECKED, { topic, schema: this.#schema, problem: found }, this.#schema)
+      return undefined
+    }
     this.#counters[found.reason].add(1)
     const problem = found.problem.slice(0, PROBLEM_CHARACTERS_MAX)
     const { userName: user } = author
@@ -121,6 +135,7 @@ class SchemaGuard implements PayloadGuard {
   }
 }
 
+const UNCHECKED = 'a message is published without validation: the schema of its topic cannot be used'
 const LOG_MESSAGES: Readonly<Record<OnInvalid, string>> = {
   reject: 'a message is refused: it does not fit the schema of its topic',
   drop: 'a message is dropped: it does not fit the schema of its topic',

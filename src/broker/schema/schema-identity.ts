@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Schema sources and their equality, which ignores whitespace and the order of object members.
+// Schema sources and their equality, which ignores how a schema is spelled.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseValue } from '#base/value/json'
 import type { SchemaType } from '#schema'
-import { canonicalJson, DEPTH_MAX } from '#schema'
+import { canonicalJson, DEPTH_MAX, SCHEMA_LANGUAGES } from '#schema'
 
 /** A version of another schema that a schema uses. */
 export interface SchemaReference {
@@ -25,8 +25,8 @@ export interface SchemaSource {
 export const SUBJECT_NAME = /^\P{Cc}{1,512}$/u
 export const SUBJECT_NAME_RULE = 'expected 1 to 512 characters, and no control characters'
 
-/** The text of a schema. */
-export const SCHEMA_BYTES_MAX = 64 * 1024
+/** Escaped as JSON, the text must fit a metadata value of 256 KiB. */
+export const SCHEMA_BYTES_MAX = 128 * 1024
 
 /** String literals, comments, words and single characters. */
 const PROTOBUF_TOKEN = /"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?|\/\/.*|\w+|\S/g
@@ -38,11 +38,20 @@ export function demandReadable(schema: string): void {
   if (depthOf(schema) > DEPTH_MAX) throw new PlatformError(ERROR_CODES.configInvalid, `it is nested deeper than ${DEPTH_MAX} levels`)
 }
 
+export const referenceKey = (references: readonly SchemaReference[]): string =>
+  references
+    .map(({ name, subject, version }) => JSON.stringify([name, subject, version]))
+    .sort()
+    .join()
+
 /** A text that is equal for equal schemas, and for no others. */
 export function identityOf({ type, schema, references }: SchemaSource): string {
-  const used = references.map(({ name, subject, version }) => JSON.stringify([name, subject, version])).sort()
-  return `${type} ${used.join()} ${type === 'protobuf' ? schema.match(PROTOBUF_TOKEN)?.join(' ') : plainJson(schema, type)}`
+  return `${type} ${referenceKey(references)} ${SCHEMA_LANGUAGES[type].canonicalForm(schema)}`
 }
+
+/** Ignores only whitespace and the order of members. Release 0.2.0 gave each spelling an id of its own, which it must keep. */
+export const spellingOf = ({ type, schema }: SchemaSource): string =>
+  type === 'protobuf' ? (schema.match(PROTOBUF_TOKEN) ?? []).join(' ') : plainJson(schema, type)
 
 function plainJson(text: string, type: SchemaType): string {
   const parsed = parseValue(text)
@@ -55,7 +64,7 @@ function plainJson(text: string, type: SchemaType): string {
 function depthOf(text: string): number {
   let depth = 0
   let deepest = 0
-  for (const character of text) {
+  for (const character of text.replace(/"(?:[^"\\\n]|\\.)*"?/g, '')) {
     if (character === '{' || character === '[') deepest = Math.max(deepest, ++depth)
     else if (character === '}' || character === ']') depth--
   }

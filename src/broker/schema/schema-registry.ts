@@ -6,22 +6,23 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { Logger } from '#base/port/logger'
 import type { QuotaGuard } from '#contract/client/quota-guard'
+import type { TenantMeta } from '#contract/client/tenant-meta'
+import { FRAME_BYTES, frameIdOf, PAYLOAD_BYTES_MAX, type ParsedSchema, Payload, type PayloadError, payloadError } from '#schema'
+import { CompiledSchemas } from './compiled-schemas.ts'
+import { ParsedSchemas } from './parsed-schemas.ts'
+import { demandReadable, identityOf, type SchemaSource, spellingOf } from './schema-identity.ts'
 import {
-  type CompiledSchema,
-  FRAME_BYTES,
-  frameIdOf,
-  LimitExceeded,
-  PAYLOAD_BYTES_MAX,
-  Payload,
-  type PayloadError,
-  payloadError,
-  WorkBudget,
-} from '#schema'
-import { CompiledSchemas, INLINE_WEIGHT_MAX } from './compiled-schemas.ts'
-import { identityOf, type SchemaSource } from './schema-identity.ts'
-import { ALL_SUBJECTS, COMPATIBILITIES, type Compatibility, MODES, type Mode, SchemaSetting } from './schema-setting.ts'
+  ALL_SUBJECTS,
+  COMPATIBILITIES,
+  type Compatibility,
+  MODES,
+  type Mode,
+  POLICIES,
+  type Policy,
+  SchemaSetting,
+} from './schema-setting.ts'
 import { type GivenNumbers, type SchemaVersion, SchemaVersions } from './schema-versions.ts'
 
 export interface Subject {
@@ -32,8 +33,12 @@ export interface Subject {
 }
 
 export interface AddOptions extends GivenNumbers {
-  /** Which existing version may be returned for an identical schema: only the newest (default), or any. */
-  readonly reuse?: 'newest' | 'any'
+  /**
+   * The admin API (default) adds schemas for validation: they must compile, and only the newest version counts as a duplicate. The
+   * registry API follows Confluent.
+   */
+  readonly api?: 'admin' | 'registry'
+  readonly normalizes?: boolean
 }
 
 /** A payload without a schema id is tried against this many versions, newest first. */
@@ -43,32 +48,43 @@ export class SchemaRegistry {
   readonly versions: SchemaVersions
   readonly compatibility: SchemaSetting<Compatibility>
   readonly mode: SchemaSetting<Mode>
+  readonly policy: SchemaSetting<Policy>
+  readonly normalize: SchemaSetting<'false' | 'true'>
+  readonly parsed: ParsedSchemas
   readonly compiled: CompiledSchemas
-  readonly #share: LoopShare
+  readonly #meta: Pick<TenantMeta, 'isUpgraded'>
+  readonly #logger: Logger
   readonly #quota: QuotaGuard | undefined
   readonly #subjects = new Map<string, Subject>()
   #inUse: ReadonlySet<string> = new Set()
   /** Compiles the subjects in use before their payloads arrive. */
   readonly #warmUp = new CoalescedCall(async () => {
+    this.compiled.retryOverflow()
     for (const subject of this.#inUse) await this.prepare(subject)
   })
   #isStarted = false
 
-  constructor(tables: ClusterTables, clock: Clock, quota?: QuotaGuard) {
+  constructor(meta: Pick<TenantMeta, 'tables' | 'isUpgraded'>, clock: Clock, logger: Logger, quota?: QuotaGuard) {
+    const { tables } = meta
+    this.#meta = meta
+    this.#logger = logger
     this.#quota = quota
     quota?.countStored('schemas', () => this.#subjects.size)
     this.versions = new SchemaVersions(tables, clock)
     this.compatibility = new SchemaSetting<Compatibility>(tables, 'compatibility', COMPATIBILITIES)
     this.mode = new SchemaSetting<Mode>(tables, 'mode', MODES)
-    this.#share = new LoopShare(clock)
-    this.compiled = new CompiledSchemas(this.versions, this.#share, (subject) => this.#inUse.has(subject))
+    this.policy = new SchemaSetting<Policy>(tables, 'policy', POLICIES)
+    this.normalize = new SchemaSetting(tables, 'normalize', ['false', 'true'])
+    const share = new LoopShare(clock)
+    this.parsed = new ParsedSchemas(this.versions, share)
+    this.compiled = new CompiledSchemas(this.versions, share, (subject) => this.#inUse.has(subject))
   }
 
   /** Resolves when payloads can be checked. */
   async start(): Promise<void> {
     await Promise.all([
       this.compatibility.follow((names) => this.#arrange(names.includes(ALL_SUBJECTS) ? this.versions.bySubject.keys() : names)),
-      this.mode.follow(() => undefined),
+      ...[this.mode, this.policy, this.normalize].map((setting) => setting.follow(() => undefined)),
     ])
     await this.versions.follow((names) => {
       this.#arrange(names)
@@ -90,13 +106,16 @@ export class SchemaRegistry {
     for (const version of this.#subjects.get(subject)?.versions.slice(0, VERSIONS_CHECKED) ?? []) await this.compiled.of(version)
   }
 
-  /** A Protobuf schema as a file descriptor in base64; any other as its text. Rejects with configInvalid. */
-  async serialize(version: SchemaVersion): Promise<string> {
-    if (version.type !== 'protobuf') return version.schema
-    const compiled = await this.compiled.of(version)
-    if (typeof compiled === 'string') throw new PlatformError(ERROR_CODES.configInvalid, compiled)
-    await this.#share.enter()
-    return compiled.serialize?.() ?? version.schema
+  isInUse(subject: string): boolean {
+    return this.#inUse.has(subject)
+  }
+
+  /** Why topics cannot be given this schema. One that is in use passes, so that its topics' other settings stay editable. */
+  obstacleToUse(subject: string): string | undefined {
+    const versions = this.#subjects.get(subject)?.versions
+    if (versions === undefined) return `there is no schema '${subject}'`
+    const obstacle = this.#inUse.has(subject) ? undefined : this.compiled.obstacleToPinning(versions.slice(0, VERSIONS_CHECKED))
+    return obstacle && `the schema '${subject}' cannot validate payloads: ${obstacle}`
   }
 
   /** The registry appears empty until it has started. */
@@ -109,25 +128,25 @@ export class SchemaRegistry {
     return this.#subjects
   }
 
-  /** Returns an error if the payload matches no version; undefined if it matches one or none is usable. */
-  check(subject: string, bytes: Buffer, start: number, end: number): PayloadError | undefined {
+  /** Returns an error if the payload matches no version; undefined if it matches one. A string says why it cannot be checked. */
+  check(subject: string, bytes: Buffer, start: number, end: number): PayloadError | string | undefined {
     let first: PayloadError | undefined
-    const versions = this.#subjects.get(subject)?.versions ?? []
-    if (versions.length > 0 && end - start > PAYLOAD_BYTES_MAX) return payloadError('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
+    const versions = this.#subjects.get(subject)?.versions
+    if (versions === undefined) return 'the schema does not exist'
+    if (end - start > PAYLOAD_BYTES_MAX) return payloadError('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
     const id = frameIdOf(bytes, start, end)
     const named = id === undefined ? undefined : withId(versions, id)
     const payload = new Payload(bytes, start, end)
-    const allowance = { weight: INLINE_WEIGHT_MAX }
     if (named !== undefined) {
-      const compiled = this.compiled.now(named, allowance)
-      if (typeof compiled === 'string') return undefined
+      const compiled = this.compiled.now(named)
+      if (typeof compiled === 'string') return compiled
       first = payload.from(start + FRAME_BYTES).checkAgainst(compiled.framed ?? compiled)
       // Otherwise it may be a plain value of Avro that begins with these bytes.
       if (first === undefined) return undefined
     }
     for (let at = 0; at < versions.length && at < VERSIONS_CHECKED; at++) {
-      const compiled = this.compiled.now(versions[at] as SchemaVersion, allowance)
-      if (typeof compiled === 'string') return undefined
+      const compiled = this.compiled.now(versions[at] as SchemaVersion)
+      if (typeof compiled === 'string') return compiled
       const found = payload.checkAgainst(compiled)
       if (found === undefined) return undefined
       // A version that was cut short might have matched: the limit is the reason to report.
@@ -151,25 +170,46 @@ export class SchemaRegistry {
    * mode), tooLarge or quotaExceeded.
    */
   async add(name: string, source: SchemaSource, options: AddOptions = {}): Promise<SchemaVersion> {
+    const { api = 'admin' } = options
+    demandReadable(source.schema)
     await this.versions.catchUp()
-    const compiled = await this.compiled.compile(source)
     for (;;) {
       const serial = this.versions.nextSerial
-      const versions = this.#subjects.get(name)?.versions ?? []
-      const same = await this.versions.findEqual(source, options.reuse === 'any' ? versions : versions.slice(0, 1))
-      if (same !== undefined && (options.id ?? same.id) === same.id) return same
+      const same = await this.findDuplicate(name, source, options)
+      if (same !== undefined) return same
+      const parsed = await this.#parseNew(name, source, api)
       this.demandWritable(name)
       this.#demandFree(name, source, options)
       if (!this.#subjects.has(name) && this.#quota?.admits('schemas') === false)
         throw new PlatformError(ERROR_CODES.quotaExceeded, this.#quota.refuse('schemas'))
-      const obstacle = this.mode.of(name) === 'import' ? undefined : await this.#obstacleAmong(name, source, compiled)
+      const earlier = this.mode.of(name) === 'import' ? [] : this.#comparedVersions(name)
+      const obstacle = await this.#obstacleAmong(earlier, source, parsed, this.policyOf(name, api))
       if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, obstacle)
       const added = await this.versions.add(serial, name, source, options)
       if (added === undefined) continue
+      if (api === 'registry') await this.#warnOfLeniency(earlier, added, parsed)
       // A topic may be given this schema next.
-      await this.compiled.of(added)
+      else await this.compiled.of(added)
       return added
     }
+  }
+
+  /** The version that `add` would return instead of adding one. */
+  async findDuplicate(name: string, source: SchemaSource, { api, id, normalizes = false }: AddOptions): Promise<SchemaVersion | undefined> {
+    const versions = (this.#subjects.get(name)?.versions ?? []).filter((one) => one.id === (id ?? one.id))
+    if (api === 'registry')
+      return (
+        (await this.versions.findEqual(source, versions)) ??
+        (await this.parsed.findEquivalent(source, versions, { normalizes, crossesForms: false }))
+      )
+    // An edit of a comment is kept.
+    const newest = await this.versions.findEqual(source, versions.slice(0, 1))
+    return newest !== undefined && spellingOf(newest) === spellingOf(source) ? newest : undefined
+  }
+
+  /** Release 0.2.0 was always lenient, which remains the default for its installations and for the admin API. */
+  policyOf(name: string, api: AddOptions['api']): Policy {
+    return this.policy.explicit(name) ?? (api === 'registry' && !this.#meta.isUpgraded ? 'strict' : 'lenient')
   }
 
   /**
@@ -177,14 +217,16 @@ export class SchemaRegistry {
    * selects. Rejects if the schema is invalid.
    */
   async obstacleFor(name: string, source: SchemaSource, before?: SchemaVersion): Promise<string | undefined> {
-    return await this.#obstacleAmong(name, source, await this.compiled.compile(source), before)
+    const parsed = await this.#parseNew(name, source, 'registry')
+    return await this.#obstacleAmong(before ? [before] : this.#comparedVersions(name), source, parsed, this.policyOf(name, 'registry'))
   }
 
   /** Deletes versions of a subject. Those that are not erased can still be found by their ids. Rejects with conflict while another version refers to one, and notPermitted. */
   async remove(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): Promise<void> {
     this.demandRemovable(name, versions, how)
     for (const version of versions) await this.versions[how](version)
-    if (!this.#subjects.has(name)) await Promise.all([this.compatibility.remove(name), this.mode.remove(name)])
+    if (!this.#subjects.has(name))
+      await Promise.all([this.compatibility, this.mode, this.policy, this.normalize].map((setting) => setting.remove(name)))
   }
 
   demandRemovable(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): void {
@@ -220,32 +262,54 @@ export class SchemaRegistry {
     else if (version !== undefined && this.versions.find(name, version) !== undefined) refuse(`'${name}' has a version ${version}`)
   }
 
-  async #obstacleAmong(name: string, { type }: SchemaSource, added: CompiledSchema, only?: SchemaVersion): Promise<string | undefined> {
-    const compatibility = this.compatibility.of(name)
-    if (compatibility === 'none') return undefined
-    const versions = only === undefined ? (this.#subjects.get(name)?.versions ?? []) : [only]
-    for (const before of compatibility.endsWith('-transitive') ? versions : versions.slice(0, 1)) {
-      const earlier = before.type === type ? await this.compiled.of(before) : `it is in ${type}, and the version before in ${before.type}`
-      const obstacle = typeof earlier === 'string' ? earlier : await this.#obstacleBetween(earlier, added, compatibility)
-      if (obstacle !== undefined) return `${obstacle} (compatibility of '${name}' with version ${before.version}: ${compatibility})`
+  async #parseNew(name: string, source: SchemaSource, api: AddOptions['api']): Promise<ParsedSchema> {
+    const parsed = await this.parsed.parse(source)
+    if (parsed.defect !== undefined && this.mode.of(name) !== 'import') throw new PlatformError(ERROR_CODES.configInvalid, parsed.defect)
+    const obstacle = api === 'admin' || this.#inUse.has(name) ? await this.compiled.obstacleToAdding(name, source) : undefined
+    if (obstacle === undefined) return parsed
+    throw new PlatformError(
+      ERROR_CODES.configInvalid,
+      api === 'admin' ? obstacle : `it cannot validate the topics that use '${name}': ${obstacle}`,
+    )
+  }
+
+  #comparedVersions(name: string): readonly SchemaVersion[] {
+    const versions = this.#subjects.get(name)?.versions ?? []
+    return this.compatibility.of(name).endsWith('-transitive') ? versions : versions.slice(0, 1)
+  }
+
+  async #obstacleAmong(
+    earlier: readonly SchemaVersion[],
+    { type }: SchemaSource,
+    added: ParsedSchema,
+    policy: Policy,
+  ): Promise<string | undefined> {
+    for (const before of earlier) {
+      const { subject, version } = before
+      const level = this.compatibility.of(subject)
+      if (level === 'none') return undefined
+      const rules = { isLenient: policy === 'lenient', hasPlainPayloads: this.#inUse.has(subject) }
+      const obstacle =
+        before.type === type
+          ? await this.parsed.obstacleBetween(before, added, level, rules)
+          : `it is in ${type}, and the version before in ${before.type}`
+      if (obstacle !== undefined) return `${obstacle} (compatibility of '${subject}' with version ${version}: ${level})`
     }
     return undefined
   }
 
-  async #obstacleBetween(earlier: CompiledSchema, added: CompiledSchema, compatibility: Compatibility): Promise<string | undefined> {
-    const compare = async (writer: CompiledSchema, reader: CompiledSchema): Promise<string | undefined> => {
-      await this.#share.enter()
-      return writer.obstacleFor(reader, new WorkBudget())
-    }
-    try {
-      const backward = compatibility.startsWith('forward') ? undefined : await compare(earlier, added)
-      if (backward !== undefined) return `it does not take all that fitted before: ${backward}`
-      const forward = compatibility.startsWith('backward') ? undefined : await compare(added, earlier)
-      return forward && `the version before does not take all that fits now: ${forward}`
-    } catch (error) {
-      if (error instanceof LimitExceeded) return `the schemas are too large to be compared: ${error.message}`
-      throw error
-    }
+  async #warnOfLeniency(earlier: readonly SchemaVersion[], added: SchemaVersion, parsed: ParsedSchema): Promise<void> {
+    const { subject, version, type } = added
+    if (type !== 'json' || !this.#meta.isUpgraded || this.policy.explicit(subject) !== undefined) return
+    const problem = await this.#obstacleAmong(earlier, added, parsed, 'strict')
+    const advice = 'set compatibilityPolicy to STRICT or LENIENT with PUT /registry/config'
+    if (problem !== undefined)
+      this.#logger.log('warn', 'a schema is accepted only because upgraded installations are lenient', {
+        subject,
+        version,
+        problem,
+        advice,
+      })
   }
 
   #arrange(names: Iterable<string>): void {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A per-subject setting with a global default, stored in the cluster: the compatibility level or the mode.
+// A per-subject setting with a global default, stored in the cluster, such as the compatibility level.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
@@ -15,6 +15,10 @@ export const COMPATIBILITIES = [
 ] as const
 /** 'backward': a new version reads what was written by the one before. 'forward': the reverse. '-transitive': the same with every earlier version. */
 export type Compatibility = (typeof COMPATIBILITIES)[number]
+
+/** 'lenient' lets a JSON Schema add properties to an open content model. */
+export const POLICIES = ['strict', 'lenient'] as const
+export type Policy = (typeof POLICIES)[number]
 
 export const MODES = ['readwrite', 'readonly', 'readonly-override', 'import'] as const
 /**
@@ -32,12 +36,12 @@ const ENTRIES_MAX = 50_000
 export class SchemaSetting<Value extends string> {
   readonly #name: string
   readonly #table: ClusterTable<Readonly<Record<string, Value>>>
-  readonly #default: Value
+  readonly values: readonly [Value, ...Value[]]
 
   /** The first of `values` is the default. */
   constructor(tables: ClusterTables, name: string, values: readonly [Value, ...Value[]]) {
     this.#name = name
-    this.#default = values[0]
+    this.values = values
     this.#table = tables.table(`schema-${name}`, (stored) => {
       const value = values.find((one) => one === (stored as Readonly<Record<string, unknown>>)[name])
       return value && { [name]: value }
@@ -53,9 +57,14 @@ export class SchemaSetting<Value extends string> {
     return this.#table.entries.get(subject)?.[this.#name]
   }
 
+  /** What is set for the subject, or else for all subjects. */
+  explicit(subject: string): Value | undefined {
+    return this.own(subject) ?? this.own(ALL_SUBJECTS)
+  }
+
   /** The subject's effective value. */
   of(subject: string): Value {
-    return this.own(subject) ?? this.own(ALL_SUBJECTS) ?? this.#default
+    return this.explicit(subject) ?? this.values[0]
   }
 
   /** Rejects with quotaExceeded. */

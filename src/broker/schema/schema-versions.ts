@@ -10,7 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { SCHEMA_TYPES, type SchemaType } from '#schema'
-import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'
+import { identityOf, type SchemaReference, type SchemaSource, spellingOf } from './schema-identity.ts'
 
 interface StoredVersion extends Omit<SchemaSource, 'references'> {
   readonly subject: string
@@ -99,9 +99,11 @@ export class SchemaVersions {
     return this.#bySubject.get(subject)?.find((one) => one.version === version)
   }
 
-  /** The first of the candidates that is the same schema. */
+  /** The first candidate with the same spelling, or else the oldest that is the same schema. */
   async findEqual(source: SchemaSource, candidates: Iterable<SchemaVersion>): Promise<SchemaVersion | undefined> {
     const identity = identityOf(source)
+    let spelling: string | undefined
+    let oldest: SchemaVersion | undefined
     let unpaused = source.schema.length
     for (const candidate of candidates) {
       if (candidate.type !== source.type) continue
@@ -110,9 +112,13 @@ export class SchemaVersions {
         await this.#share.enter()
         unpaused = 0
       }
-      if (candidate.identity() === identity) return candidate
+      if (candidate.identity() !== identity) continue
+      if (candidate.schema === source.schema) return candidate
+      spelling ??= spellingOf(source)
+      if (spellingOf(candidate) === spelling) return candidate
+      if (oldest === undefined || candidate.serial < oldest.serial) oldest = candidate
     }
-    return undefined
+    return oldest
   }
 
   /** Versions that have a reference to one of these versions of a subject, with the deleted ones. */

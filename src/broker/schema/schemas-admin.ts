@@ -9,7 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { lossOf } from '#contract/http/preview'
-import { type ApiRoute, COUNT_PARAM, firstOf, LIMIT_QUERY, listOf, TIME, tenantRoute, withField } from '#contract/http/route'
+import { type ApiRoute, COUNT_PARAM, FLAG_PARAM, firstOf, LIMIT_QUERY, listOf, TIME, tenantRoute, withField } from '#contract/http/route'
 import { SCHEMA_TYPES } from '#schema'
 import type { SchemaGuards } from './schema-guards.ts'
 import { SUBJECT_NAME, SUBJECT_NAME_RULE } from './schema-identity.ts'
@@ -38,7 +38,13 @@ const COMPATIBILITY = z
   )
 
 const TOPICS = z
-  .array(z.object({ filter: z.string(), onInvalid: ON_INVALID }))
+  .array(
+    z.object({
+      filter: z.string(),
+      onInvalid: ON_INVALID,
+      exemption: z.string().optional().describe('Which publishers bypass the schema.'),
+    }),
+  )
   .describe('What it is for: filters of settings of topics, in the order in which they count.')
 const PROBLEM = z.string().optional().describe('Why payloads are not checked on the node that answers.')
 
@@ -142,6 +148,12 @@ function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
   ]
 }
 
+const DELETION = z.object({
+  keepIds: FLAG_PARAM.optional().describe('A soft delete: consumers can still fetch the schema by its id. By default it is erased.'),
+})
+
+const deletionOf = ({ keepIds }: z.infer<typeof DELETION>) => (keepIds ? 'delete' : 'erase')
+
 function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
   const allVersions = (name: string): readonly SchemaVersion[] => {
     guards.demandUnused(name)
@@ -155,8 +167,9 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
     if (found === undefined) throw new PlatformError(ERROR_CODES.notFound, `the schema '${name}' has no version ${version}`)
     return [found]
   }
-  const preview = async (name: string, versions: readonly SchemaVersion[], which: string) => {
-    registry.demandRemovable(name, versions, 'erase')
+  const preview = async (name: string, versions: readonly SchemaVersion[], which: string, how: 'delete' | 'erase') => {
+    registry.demandRemovable(name, versions, how)
+    if (how === 'delete') return []
     return lossOf('data-loss', `${which} of schema '${name}' is erased, and can no longer be used to decode stored messages`)
   }
   return [
@@ -166,11 +179,12 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         method: 'delete',
         path: '/schemas/{name}',
         summary: 'Delete a schema that no topics have',
+        query: DELETION,
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         risk: 'data-loss',
-        preview: ({ params: { name } }) => preview(name, allVersions(name), 'every version'),
+        preview: ({ params: { name }, query }) => preview(name, allVersions(name), 'every version', deletionOf(query)),
       },
-      ({ params: { name } }) => registry.remove(name, allVersions(name), 'erase'),
+      ({ params: { name }, query }) => registry.remove(name, allVersions(name), deletionOf(query)),
     ),
     tenantRoute(
       {
@@ -178,12 +192,14 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         method: 'delete',
         path: '/schemas/{name}/versions/{version}',
         summary: 'Delete a version of a schema: payloads are no longer validated against it',
+        query: DELETION,
         params: z.object({ name: NAME, version: COUNT_PARAM }),
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         risk: 'data-loss',
-        preview: ({ params: { name, version } }) => preview(name, oneVersion(name, version), `version ${version}`),
+        preview: ({ params: { name, version }, query }) =>
+          preview(name, oneVersion(name, version), `version ${version}`, deletionOf(query)),
       },
-      ({ params: { name, version } }) => registry.remove(name, oneVersion(name, version), 'erase'),
+      ({ params: { name, version }, query }) => registry.remove(name, oneVersion(name, version), deletionOf(query)),
     ),
   ]
 }
@@ -207,7 +223,8 @@ const checkRoute = (registry: SchemaRegistry, share: LoopShare): ApiRoute =>
       const bytes = await decodePayload(body, share)
       subjectOf(registry, name)
       await registry.prepare(name)
-      const problem = registry.obstacleOf(name) ?? registry.check(name, bytes, 0, bytes.length)?.problem
+      const found = registry.obstacleOf(name) ?? registry.check(name, bytes, 0, bytes.length)
+      const problem = typeof found === 'string' ? found : found?.problem
       return problem === undefined ? { fits: true } : { fits: false, problem }
     },
   )
@@ -233,7 +250,9 @@ function summaryOf(subject: Subject, registry: SchemaRegistry, guards: SchemaGua
 
 function standingOf({ name, compatibility }: Subject, registry: SchemaRegistry, guards: SchemaGuards) {
   const problem = registry.obstacleOf(name)
-  const topics = guards.usersOf(name).map(({ filter, onInvalid = 'reject' }) => ({ filter, onInvalid }))
+  const topics = guards
+    .usersOf(name)
+    .map((row) => ({ filter: row.filter, onInvalid: row.onInvalid ?? 'reject', exemption: guards.exemptionOf(row) }))
   return { compatibility, topics, ...(problem !== undefined && { problem }) }
 }
 

@@ -2,7 +2,7 @@
 // Routes of the Confluent-compatible schema registry under /registry. The server authenticates; the broker implements them.
 import type { Method } from './route.ts'
 
-/** 'register' covers routes that compile a submitted schema; 'administer' covers deletion and global settings. */
+/** 'register' covers routes that add or test a schema; 'administer' covers deletion and global settings. */
 export type RegistryAction = 'read' | 'register' | 'administer'
 
 export interface RegistryRequest {
@@ -10,6 +10,8 @@ export interface RegistryRequest {
   readonly query: Readonly<Record<string, string | undefined>>
   /** Parsed JSON; undefined when there is no body. */
   readonly body: unknown
+  /** The caller may register only through the role 'registry', which must not weaken validation or compatibility. */
+  readonly isRestricted: boolean
 }
 
 /** `errorCode` is Confluent's: an HTTP status, or one with two more digits. */

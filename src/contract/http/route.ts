@@ -16,11 +16,11 @@ import { effectsOfChange, effectsOfDryRun, type PreviewContext } from './preview
 export const ROLES = ['viewer', 'operator', 'admin'] as const
 export type Role = (typeof ROLES)[number]
 
-/** An API key can also be restricted to /ingest. */
-export const KEY_ROLES = ['ingest', ...ROLES] as const
+/** An API key can also be restricted to /ingest, or to /registry. */
+export const KEY_ROLES = ['ingest', 'registry', ...ROLES] as const
 export type KeyRole = (typeof KEY_ROLES)[number]
 
-export const hasRole = (role: KeyRole, needed: Role): boolean => role !== 'ingest' && ROLES.indexOf(role) >= ROLES.indexOf(needed)
+export const hasRole = (role: KeyRole, needed: Role): boolean => KEY_ROLES.indexOf(role) >= KEY_ROLES.indexOf(needed)
 
 /** An authenticated caller. */
 export interface Caller {

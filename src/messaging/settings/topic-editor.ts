@@ -39,6 +39,8 @@ export interface StorageChanges {
 }
 
 interface Review extends EditOutcome {
+  /** Reported with the result only, because they need no confirmation. */
+  readonly notices?: readonly Effect[]
   readonly complete?: () => Promise<readonly Effect[]> | undefined
 }
 
@@ -47,6 +49,7 @@ export class TopicEditor {
   readonly #meta: Pick<TenantMeta, 'topicSettings' | 'supportsFormat10'>
   readonly #settings: TopicSettings | undefined
   readonly #validate: RowValidator | undefined
+  readonly #noticeOf: ((row: PolicyRow) => string | undefined) | undefined
 
   /** A meta-only node has no `settings`. It stores a change as it is, and the engines hold its side effects when they see it. */
   constructor(
@@ -54,7 +57,9 @@ export class TopicEditor {
     settings?: TopicSettings,
     validate?: RowValidator,
     storage?: StorageChanges,
+    noticeOf?: (row: PolicyRow) => string | undefined,
   ) {
+    this.#noticeOf = noticeOf
     this.#storage = storage
     this.#meta = meta
     this.#settings = settings
@@ -103,7 +108,7 @@ export class TopicEditor {
       if (!(await this.#meta.topicSettings.replace(name, previous, outcome.entry))) continue
       // The change is made. If its record fails, the engines write it.
       await this.#settings?.record().catch(ignoreFailure)
-      return { entry: outcome.entry, effects: [...effects, ...((await outcome.complete?.()) ?? [])] }
+      return { entry: outcome.entry, effects: [...effects, ...(outcome.notices ?? []), ...((await outcome.complete?.()) ?? [])] }
     }
   }
 
@@ -126,8 +131,10 @@ export class TopicEditor {
       throw new PlatformError(ERROR_CODES.quotaExceeded, `${HOLDS_MAX} changes are held already; confirm some with robustmq ctl changes`)
     const previous = settings.policyOf(before)
     const forced = isForced ? (row ?? previous.inputs.rows.find((one) => one.name === name))?.filter : undefined
+    const notice = row && this.#noticeOf?.(row)
     return {
       entry,
+      notices: notice ? [{ kind: 'notice', message: `topics '${row.filter}': ${notice}` }] : [],
       effects: [...effects, ...(this.#storage?.preview(previous, policy, isForced) ?? [])],
       complete: () => this.#storage?.complete(previous, policy, forced),
     }

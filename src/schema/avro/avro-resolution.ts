@@ -72,5 +72,5 @@ export class Resolution {
 function isMatch(writer: AvroType, reader: AvroType): boolean {
   if (writer.kind !== reader.kind) return PROMOTIONS[writer.kind]?.includes(reader.kind) === true
   if (!('name' in writer && 'name' in reader) || writer.name === undefined) return true
-  return writer.name === reader.name || reader.aliases.has(writer.name)
+  return writer.unqualifiedName === reader.unqualifiedName || reader.aliases.has(writer.name)
 }

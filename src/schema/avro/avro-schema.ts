@@ -2,8 +2,17 @@
 // Avro payloads: a single binary-encoded value, without a container file.
 import type { Value } from '#base/value/value'
 import type { Payload, PayloadError } from '../payload.ts'
-import { type Compilation, type CompiledSchema, parseSchemaJson, type SchemaLanguage, type UsedSchema, WEIGHT } from '../schema-language.ts'
+import {
+  type Compilation,
+  type CompiledSchema,
+  type ParsedSchema,
+  parseSchemaJson,
+  type SchemaLanguage,
+  type UsedSchema,
+  WEIGHT,
+} from '../schema-language.ts'
 import type { WorkBudget } from '../work-budget.ts'
+import { canonicalAvro } from './avro-canonical.ts'
 import { AvroDecoder } from './avro-decoder.ts'
 import { AvroReader } from './avro-reader.ts'
 import { Resolution } from './avro-resolution.ts'
@@ -26,22 +35,36 @@ class AvroSchema implements CompiledSchema {
   decode(payload: Payload): Value {
     return new AvroDecoder(payload).value(this.#type)
   }
+}
 
-  obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {
-    return new Resolution(budget).obstacle(this.#type, (later as AvroSchema).#type)
+class ParsedAvro implements ParsedSchema {
+  readonly #type: AvroType
+  readonly defect: string | undefined
+
+  constructor(type: AvroType, defect: string | undefined) {
+    this.#type = type
+    this.defect = defect
+  }
+
+  obstacleFor(later: ParsedSchema, budget: WorkBudget): string | undefined {
+    return new Resolution(budget).obstacle(this.#type, (later as ParsedAvro).#type)
   }
 }
 
-function* parse(text: string, parser: AvroParser): Compilation<AvroType> {
+function* read(text: string, used: readonly UsedSchema[], parser: AvroParser): Compilation<AvroType> {
+  for (const other of new Set(used.map((one) => one.text))) yield* read(other, [], parser)
   const { type, elements } = parser.parse(yield* parseSchemaJson(text))
   yield WEIGHT.element * elements
   return type
 }
 
-function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {
+function* parse(text: string, used: readonly UsedSchema[]): Compilation<ParsedSchema> {
   const parser = new AvroParser()
-  for (const other of new Set(used.map((one) => one.text))) yield* parse(other, parser)
-  return new AvroSchema(yield* parse(text, parser))
+  return new ParsedAvro(yield* read(text, used, parser), parser.findDefect())
 }
 
-export const AVRO: SchemaLanguage = { load: async () => compile }
+function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {
+  return new AvroSchema(yield* read(text, used, new AvroParser()))
+}
+
+export const AVRO: SchemaLanguage = { load: async () => compile, loadParser: async () => parse, canonicalForm: canonicalAvro }

@@ -3,11 +3,13 @@
 import { stringifyValue } from '#base/value/json'
 import { toBigInt } from '#base/value/number'
 import { isValueObject, type Value, type ValueObject } from '#base/value/value'
-import { approximate, isJsonNumber } from '../decimal.ts'
+import { approximate, costOf, isJsonNumber } from '../decimal.ts'
+import { LimitExceeded, WorkBudget } from '../work-budget.ts'
 
 const PRIMITIVE_NAMES = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const
 
 interface Named {
+  readonly unqualifiedName: string | undefined
   /** The full name. Some JavaScript clients write anonymous types. */
   readonly name: string | undefined
   readonly aliases: ReadonlySet<string>
@@ -61,16 +63,27 @@ export class AvroParser {
   /** Checked at the end, when recursive records are complete. */
   readonly #defaults: { readonly field: AvroField; readonly value: Value }[] = []
   #elements = 0
+  #defect: string | undefined
 
   /** Throws if the schema is invalid. `elements` counts its types and names. */
   parse(schema: Value): { readonly type: AvroType; readonly elements: number } {
     this.#elements = 0
+    this.#defect = undefined
+    this.#defaults.length = 0
     const type = this.#type(schema, '')
-    for (const { field, value } of this.#defaults.splice(0)) {
-      const hint = field.type.kind === 'union' ? " (a union's default must match its first branch)" : ''
-      if (!isValueOf(field.type, value)) throw invalid(`default of field ${field.name}${hint}`, value)
-    }
     return { type, elements: this.#elements }
+  }
+
+  /** A mistake in the schema parsed last that does not affect the encoding. */
+  findDefect(): string | undefined {
+    const budget = new WorkBudget()
+    try {
+      const wrong = this.#defaults.find(({ field, value }) => !isValueOf(field.type, value, budget))
+      return this.#defect ?? (wrong && invalid(`default of field ${wrong.field.name}`, wrong.value).message)
+    } catch (error) {
+      if (error instanceof LimitExceeded) return `a default: ${error.message}`
+      throw error
+    }
   }
 
   #type(schema: Value | undefined, namespace: string): AvroType {
@@ -95,7 +108,7 @@ export class AvroParser {
   }
 
   #union(schemas: readonly Value[], namespace: string): AvroType {
-    if (schemas.length === 0) throw new Error('empty union')
+    if (schemas.length === 0) this.#defect ??= 'empty union'
     const branches = schemas.map((branch) => this.#type(branch, namespace))
     const names = new Set<string>()
     for (const branch of branches) {
@@ -113,7 +126,8 @@ export class AvroParser {
     const { fields } = schema
     if (!Array.isArray(fields) || !fields.every(isValueObject)) throw invalid(`fields of ${nameOf(record)}`, fields)
     for (const { name, aliases, type, order = 'ascending', default: value } of fields) {
-      if (typeof name !== 'string' || !NAME.test(name)) throw invalid('field name', name)
+      if (typeof name !== 'string') throw invalid('field name', name)
+      if (!NAME.test(name)) this.#defect ??= invalid('field name', name).message
       if (record.fields.has(name)) throw new Error(`duplicate field name: ${name}`)
       if (order !== 'ascending' && order !== 'descending' && order !== 'ignore') throw invalid('order', order)
       const field = { name, aliases: stringsIn(aliases), type: this.#type(type, namespace), hasDefault: value !== undefined }
@@ -129,6 +143,7 @@ export class AvroParser {
     const namespace = namespaceOf(schema, outer)
     if (name !== undefined && (typeof name !== 'string' || primitiveOf(name) !== undefined)) throw invalid('name', name)
     return {
+      unqualifiedName: name?.slice(name.lastIndexOf('.') + 1),
       name: name === undefined ? undefined : this.#fullName(name, namespace),
       aliases: new Set(stringsIn(aliases).map((alias) => this.#fullName(alias, namespace))),
     }
@@ -138,7 +153,7 @@ export class AvroParser {
     this.#elements += 2
     const full = name.includes('.') || namespace === '' ? name.replace(/^\./, '') : `${namespace}.${name}`
     if (full.length > FULL_NAME_LENGTH_MAX) throw new Error(`a name with its namespace has at most ${FULL_NAME_LENGTH_MAX} characters`)
-    if (!FULL_NAME.test(full)) throw invalid('name', full)
+    if (!FULL_NAME.test(full)) this.#defect ??= invalid('name', full).message
     return full
   }
 
@@ -152,7 +167,7 @@ export class AvroParser {
 
 const invalid = (what: string, value: Value | undefined): Error =>
   new Error(value === undefined ? `missing ${what}` : `invalid ${what}: ${stringifyValue(value).slice(0, 200)}`)
-const primitiveOf = (name: string): AvroType | undefined => PRIMITIVES.get(name.slice(name.lastIndexOf('.') + 1))
+export const primitiveOf = (name: string): AvroType | undefined => PRIMITIVES.get(name.slice(name.lastIndexOf('.') + 1))
 const stringsIn = (list: Value | undefined): readonly string[] =>
   Array.isArray(list) ? list.filter((item) => typeof item === 'string') : []
 
@@ -189,8 +204,9 @@ function fitsBits(value: Value, bits: number): boolean {
   return integer !== undefined && BigInt.asIntN(bits, integer) === integer
 }
 
-/** Linear in the value: the defaults of omitted fields are not expanded, which would take exponential time. */
-function isValueOf(type: AvroType, value: Value): boolean {
+/** The defaults of omitted fields are not expanded, which would take exponential time. */
+function isValueOf(type: AvroType, value: Value, budget: WorkBudget): boolean {
+  budget.spend(5 + (isJsonNumber(value) ? costOf(value) : isValueObject(value) ? 10 * Object.keys(value).length : 0))
   switch (type.kind) {
     case 'null':
       return value === null
@@ -210,16 +226,16 @@ function isValueOf(type: AvroType, value: Value): boolean {
     case 'enum':
       return type.symbols.has(value)
     case 'array':
-      return Array.isArray(value) && value.every((item) => isValueOf(type.items, item))
+      return Array.isArray(value) && value.every((item) => isValueOf(type.items, item, budget))
     case 'map':
-      return isValueObject(value) && Object.values(value).every((item) => isValueOf(type.items, item))
+      return isValueObject(value) && Object.values(value).every((item) => isValueOf(type.items, item, budget))
     case 'union':
-      return isValueOf(type.branches[0] as AvroType, value)
+      return type.branches.some((branch) => isValueOf(branch, value, budget))
     case 'record': {
       let missing = type.fieldsWithoutDefault
       for (const [name, member] of isValueObject(value) ? Object.entries(value) : []) {
         const field = type.fields.get(name)
-        if (field !== undefined && !isValueOf(field.type, member)) return false
+        if (field !== undefined && !isValueOf(field.type, member, budget)) return false
         if (field?.hasDefault === false) missing--
       }
       return missing === 0 && (value !== null || type.fields.size === 0)

@@ -1,29 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads in JSON, described by JSON Schema.
-import { stringifyValue } from '#base/value/json'
+import { parseValue, stringifyValue } from '#base/value/json'
 import { isValueObject, type Value, type ValueObject } from '#base/value/value'
+import { canonicalJson } from '../canonical-json.ts'
 import { type Payload, type PayloadError, payloadError } from '../payload.ts'
-import { type Compilation, type CompiledSchema, parseSchemaJson, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
+import {
+  type ComparisonRules,
+  type Compilation,
+  type CompiledSchema,
+  type ParsedSchema,
+  parseSchemaJson,
+  type SchemaLanguage,
+  type UsedSchema,
+} from '../schema-language.ts'
 import type { WorkBudget } from '../work-budget.ts'
+import { Comparison } from './compatibility.ts'
 import { Compiler } from './compiler.ts'
+import type { Located } from './conjuncts.ts'
 import { describeViolation, Evaluation, type Subschema } from './evaluation.ts'
-import { findIncompatibility } from './narrowing.ts'
 import { SchemaIndex } from './schema-index.ts'
 import { draftOf } from './vocabulary.ts'
 
-interface Document {
-  readonly text: string
-  readonly root: ValueObject
-}
-
 class JsonSchema implements CompiledSchema {
-  readonly #schema: ValueObject
-  readonly #used: ReadonlyMap<string, Document>
   readonly #compiled: Subschema
 
-  constructor(schema: ValueObject, used: ReadonlyMap<string, Document>, compiled: Subschema) {
-    this.#schema = schema
-    this.#used = used
+  constructor(compiled: Subschema) {
     this.#compiled = compiled
   }
 
@@ -37,36 +38,57 @@ class JsonSchema implements CompiledSchema {
   decode(payload: Payload): Value {
     return (payload.json() as { readonly value: Value }).value
   }
+}
 
-  obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {
-    for (const [address, now] of (later as JsonSchema).#used) {
-      const before = this.#used.get(address)
-      const obstacle = before === undefined || before.text === now.text ? undefined : findIncompatibility(before.root, now.root, budget)
-      if (obstacle !== undefined) return `${address}: ${obstacle}`
-    }
-    return findIncompatibility(this.#schema, (later as JsonSchema).#schema, budget)
+class ParsedJsonSchema implements ParsedSchema {
+  readonly #root: Located
+  readonly defect: string | undefined
+
+  constructor(root: Located, defect: string | undefined) {
+    this.#root = root
+    this.defect = defect
+  }
+
+  obstacleFor(later: ParsedSchema, budget: WorkBudget, { isLenient = false }: ComparisonRules): string | undefined {
+    return new Comparison(budget, isLenient).compare(this.#root, (later as ParsedJsonSchema).#root, '')
   }
 }
 
-function* parse(text: string): Compilation<ValueObject> {
+function* readDocument(text: string): Compilation<ValueObject> {
   const value = yield* parseSchemaJson(text)
+  if (typeof value === 'boolean') return { allOf: [value] }
   if (!isValueObject(value)) throw new Error('expected an object')
   return value
 }
 
-function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {
-  const schema = yield* parse(text)
-  const draft = '$schema' in schema ? draftOf(schema) : 2020
-  if (draft === undefined) throw new Error(`$schema: expected draft 4, 6, 7, 2019-09 or 2020-12, not ${stringifyValue(schema['$schema'])}`)
+function* read(text: string, used: readonly UsedSchema[]): Compilation<Located> {
+  const schema = yield* readDocument(text)
+  const draft = draftOf(schema) ?? 2020
   const index = new SchemaIndex()
-  const documents = new Map<string, Document>()
   for (const other of used) {
-    const root = yield* parse(other.text)
-    documents.set(other.name, { text: other.text, root })
+    const root = yield* readDocument(other.text)
     yield* index.add(other.name, root, draftOf(root) ?? draft)
   }
-  const main = yield* index.add('', schema, draft)
-  return new JsonSchema(schema, documents, yield* new Compiler(index).compile(main))
+  return { schema, index, resource: yield* index.add('', schema, draft) }
 }
 
-export const JSON_SCHEMA: SchemaLanguage = { load: async () => compile }
+function* parse(text: string, used: readonly UsedSchema[]): Compilation<ParsedSchema> {
+  const root = yield* read(text, used)
+  const dangling = yield* root.index.findDangling(root.resource)
+  return new ParsedJsonSchema(root, dangling && `can't resolve reference ${dangling}`)
+}
+
+function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {
+  const { index, resource } = yield* read(text, used)
+  const { $schema } = resource.root
+  if ($schema !== undefined && draftOf(resource.root) === undefined)
+    throw new Error(`$schema: expected draft 4, 6, 7, 2019-09 or 2020-12, not ${stringifyValue($schema)}`)
+  return new JsonSchema(yield* new Compiler(index).compile(resource))
+}
+
+function canonicalForm(text: string): string {
+  const parsed = parseValue(text)
+  return 'error' in parsed ? text : canonicalJson(parsed.value)
+}
+
+export const JSON_SCHEMA: SchemaLanguage = { load: async () => compile, loadParser: async () => parse, canonicalForm }

@@ -3,7 +3,7 @@
 import { percentDecoded } from '#base/text/percent-decoded'
 import { isValueObject, type Value, type ValueObject } from '#base/value/value'
 import { type Compilation, WEIGHT } from '../schema-language.ts'
-import { type Draft, readKeyword, syntaxOf } from './vocabulary.ts'
+import { type Draft, isConstraint, readKeyword, syntaxOf } from './vocabulary.ts'
 
 /** A document, or a subschema with its own `$id`. */
 export interface Resource {
@@ -59,12 +59,33 @@ export class SchemaIndex {
 
   /** Throws if the reference leads to no schema. */
   resolve(reference: string, from: Resource): Target {
+    const target = this.lookUp(reference, from)
+    if (target === undefined) throw new Error(`can't resolve reference ${reference}`)
+    return target
+  }
+
+  /** The first reference that can be reached from the document's root and leads to no schema. */
+  *findDangling(document: Resource): Compilation<string | undefined> {
+    const reached = new Map<Value, Resource>([[document.root, document]])
+    for (const [schema, resource] of reached) {
+      if (!isValueObject(schema)) continue
+      const { $ref } = schema
+      if (typeof $ref === 'string') {
+        const target = this.lookUp($ref, resource)
+        if (target === undefined) return $ref
+        reached.set(target.schema, target.resource)
+      }
+      for (const child of appliedSubschemas(schema, resource.draft)) reached.set(child, this.resourceOf(child, resource))
+      yield WEIGHT.element
+    }
+    return undefined
+  }
+
+  lookUp(reference: string, from: Resource): Target | undefined {
     const [address = '', fragment = ''] = reference.split('#')
     const resource =
       address === '' ? from : (this.#byUri.get(resolveUri(address, from.uri)) ?? this.#byUri.get(resolveUri(address, DEFAULT_BASE)))
-    const target = resource && this.#find(fragment, resource)
-    if (target === undefined) throw new Error(`can't resolve reference ${reference}`)
-    return target
+    return resource && this.#find(fragment, resource)
   }
 
   #find(fragment: string, start: Resource): Target | undefined {
@@ -100,8 +121,17 @@ export class SchemaIndex {
   }
 }
 
+function appliedSubschemas(schema: ValueObject, draft: Draft): readonly Value[] {
+  if (draft === 4 && '$ref' in schema) return []
+  return Object.entries(schema).flatMap(([keyword, value]) => {
+    const place = isConstraint(keyword, draft) ? syntaxOf(keyword, draft)?.subschemas : undefined
+    if (place === undefined) return []
+    return place === 'members' && isValueObject(value) ? Object.values(value) : value
+  })
+}
+
 /** The member names in the JSON Pointer of a URI fragment. `#/` is commonly written for the root. */
-export function pointerSegments(fragment: string): readonly string[] {
+function pointerSegments(fragment: string): readonly string[] {
   const segments = fragment === '/' ? [] : fragment.split('/').slice(1)
   return segments.map((segment) => percentDecoded(segment).replaceAll('~1', '/').replaceAll('~0', '~'))
 }

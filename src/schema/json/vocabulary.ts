@@ -100,6 +100,13 @@ export function syntaxOf(keyword: string, draft: Draft): Syntax | undefined {
   return known !== undefined && known.since <= draft ? known.syntax : undefined
 }
 
+const ANNOTATIONS: ReadonlySet<string> = new Set(
+  'title description default examples definitions $defs $id $comment $anchor $dynamicAnchor'.split(' '),
+)
+
+/** Whether a keyword can make a payload invalid. */
+export const isConstraint = (keyword: string, draft: Draft): boolean => syntaxOf(keyword, draft) !== undefined && !ANNOTATIONS.has(keyword)
+
 /** The value of a keyword; undefined if the schema or the draft lacks it. Throws if the value is invalid. */
 export function readKeyword(schema: ValueObject, keyword: string, draft: Draft, path: string): Value | undefined {
   const value = schema[keyword]

@@ -15,7 +15,13 @@ export interface Options {
   features?: Record<string, string | number>
 }
 
-export interface FieldDescriptor {
+/** Not part of descriptor.proto. */
+export interface Annotated {
+  /** Of a declaration parsed from text: its options, reservations and services, as written. */
+  annotations?: string[]
+}
+
+export interface FieldDescriptor extends Annotated {
   readonly name: string
   readonly number: number
   readonly label: number
@@ -30,9 +36,9 @@ export interface FieldDescriptor {
   options?: Options
 }
 
-export interface EnumDescriptor {
+export interface EnumDescriptor extends Annotated {
   readonly name: string
-  readonly value: { readonly name: string; readonly number: number }[]
+  readonly value: (Annotated & { readonly name: string; readonly number: number })[]
   options?: Options
 }
 
@@ -42,18 +48,18 @@ export interface NumberRange {
   readonly end: number
 }
 
-export interface MessageDescriptor {
+export interface MessageDescriptor extends Annotated {
   readonly name: string
   readonly field: FieldDescriptor[]
   readonly nestedType: MessageDescriptor[]
   readonly enumType: EnumDescriptor[]
   readonly extension: FieldDescriptor[]
   readonly extensionRange: NumberRange[]
-  readonly oneofDecl: { readonly name: string }[]
+  readonly oneofDecl: (Annotated & { readonly name: string })[]
   options?: Options
 }
 
-export interface FileDescriptor {
+export interface FileDescriptor extends Annotated {
   /** A file parsed from text has none. */
   readonly name?: string
   package?: string
@@ -66,3 +72,18 @@ export interface FileDescriptor {
   readonly extension: FieldDescriptor[]
   options?: Options
 }
+
+export const isSerialized = (file: FileDescriptor): boolean => file.name !== undefined
+
+/** Java serializers send text in which the entry types of maps are spelled out, with this option. */
+export const MAP_ENTRY_OPTION = 'map_entry = true'
+
+export const isMapEntry = ({ options, annotations }: MessageDescriptor): boolean =>
+  options?.mapEntry === true || annotations?.includes(MAP_ENTRY_OPTION) === true
+
+/** Message indexes count what the schema itself lists, which excludes the entry types that `map<…>` generates. */
+export const hasIndex = (message: MessageDescriptor, file: FileDescriptor): boolean => isSerialized(file) || !message.options?.mapEntry
+
+/** The index of a field's declared oneof. A decoded descriptor inherits 0 for an absent index. */
+export const oneofOf = (field: FieldDescriptor): number | undefined =>
+  Object.hasOwn(field, 'oneofIndex') && !field.proto3Optional ? field.oneofIndex : undefined

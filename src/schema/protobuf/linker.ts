@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves the type names in a set of file descriptors, and builds the shapes that payloads are checked against.
 import { type Compilation, WEIGHT } from '../schema-language.ts'
-import { FIELD_TYPES, type FieldDescriptor, type FileDescriptor, LABEL, TYPE } from './descriptor.ts'
+import { FIELD_TYPES, type FieldDescriptor, type FileDescriptor, hasIndex, isMapEntry, LABEL, oneofOf, TYPE } from './descriptor.ts'
 import { type MessageShape, wireTypeOf } from './message-shape.ts'
 
 /** A package, message or enum. */
@@ -28,6 +28,7 @@ export class Linker {
     let scope = this.#root
     for (const name of file.package ? file.package.split('.') : [])
       scope = scope.children.get(name) ?? this.#declare(scope, name, 'package')
+    const packageLength = scope.fullName.length
     const messages: MessageShape[] = []
     const top = { nestedType: file.messageType, enumType: file.enumType, extension: file.extension, field: [] as FieldDescriptor[] }
     const pending = [{ body: top, scope, nested: messages }]
@@ -40,13 +41,15 @@ export class Linker {
         const shape: MessageShape = {
           name: message.name,
           fullName: `${scope.fullName}.${message.name}`,
+          localName: `${scope.fullName}.${message.name}`.slice(packageLength + 1),
+          isMapEntry: isMapEntry(message),
           fields: new Map(),
           required: [],
           nested: [],
         }
         const kind = message.options?.mapEntry ? 'map' : 'message'
         pending.push({ body: message, scope: this.#declare(scope, message.name, kind, shape), nested: shape.nested })
-        if (kind === 'message' || isSerialized(file)) nested.push(shape)
+        if (hasIndex(message, file)) nested.push(shape)
       }
       yield WEIGHT.element * (4 * body.nestedType.length + body.enumType.length)
     }
@@ -91,9 +94,6 @@ export class Linker {
   }
 }
 
-/** Message indexes count what the schema itself lists, and only a serialized descriptor lists the entry types of maps. */
-const isSerialized = (file: FileDescriptor): boolean => file.name !== undefined
-
 function typeWithin(start: Scope | undefined, path: readonly string[]): Scope | undefined {
   let scope = start
   for (let at = 0; scope !== undefined && at < path.length; at++) scope = scope.children.get(path[at] as string)
@@ -111,8 +111,7 @@ function addField({ shape, fullName, kind }: Scope, field: FieldDescriptor, targ
   if (wire === undefined || (declared in TYPE && target === undefined)) throw new Error(`${fullName}.${name} has no valid type`)
   const isRequired = label === LABEL.required || fieldPresence === 'LEGACY_REQUIRED' || fieldPresence === 3
   const type = target?.kind ?? declared
-  // A decoded descriptor inherits 0 for an absent index.
-  const oneof = Object.hasOwn(field, 'oneofIndex') ? field.oneofIndex : undefined
+  const oneof = oneofOf(field)
   const isImplicit = file.syntax === 'proto3' || fieldPresence === 'IMPLICIT' || fieldPresence === 2
   const added = {
     id,
@@ -122,7 +121,7 @@ function addField({ shape, fullName, kind }: Scope, field: FieldDescriptor, targ
     isText: type === 'string',
     isRepeated: label === LABEL.repeated,
     isRequired,
-    hasPresence: !isImplicit || target?.shape !== undefined || oneof !== undefined || Boolean(field.extendee),
+    hasPresence: !isImplicit || target?.shape !== undefined || oneof !== undefined || Boolean(field.extendee || field.proto3Optional),
     oneof,
     enumNames: target?.enumNames,
     message: target?.shape,

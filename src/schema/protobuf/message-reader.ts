@@ -105,4 +105,12 @@ export class MessageReader extends PayloadReader {
   }
 }
 
-const UNKNOWN: MessageShape = Object.freeze({ name: '', fullName: '', fields: new Map(), required: [], nested: [] })
+const UNKNOWN: MessageShape = Object.freeze({
+  name: '',
+  fullName: '',
+  localName: '',
+  isMapEntry: false,
+  fields: new Map(),
+  required: [],
+  nested: [],
+})

@@ -37,6 +37,9 @@ export interface MessageShape {
   readonly name: string
   /** With a leading dot. */
   readonly fullName: string
+  /** The full name without the package. */
+  readonly localName: string
+  readonly isMapEntry: boolean
   readonly fields: Map<number, FieldShape>
   readonly required: FieldShape[]
   /** The messages declared inside of it, in order. */

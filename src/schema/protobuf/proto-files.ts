@@ -10,33 +10,23 @@ const DESCRIPTOR = /^[CEGIK][g-v][A-Za-z0-9+/]+=*$/
 /** The name that Confluent's registry gives to a file that was registered as text. */
 const FILE_NAME = 'default'
 
-const WRAPPED = ['Double', 'Float', 'Int64', 'UInt64', 'Int32', 'UInt32', 'Bool', 'String', 'Bytes']
-/** Files that can be imported without a reference. */
-const WELL_KNOWN: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    any: 'message Any { string type_url = 1; bytes value = 2; }',
-    duration: 'message Duration { int64 seconds = 1; int32 nanos = 2; }',
-    empty: 'message Empty {}',
-    field_mask: 'message FieldMask { repeated string paths = 1; }',
-    struct: `message Struct { map<string, Value> fields = 1; } message ListValue { repeated Value values = 1; } enum NullValue { NULL_VALUE = 0; }
-      message Value { oneof kind { NullValue null_value = 1; double number_value = 2; string string_value = 3; bool bool_value = 4;
-        Struct struct_value = 5; ListValue list_value = 6; } }`,
-    timestamp: 'message Timestamp { int64 seconds = 1; int32 nanos = 2; }',
-    wrappers: WRAPPED.map((type) => `message ${type}Value { ${type.toLowerCase()} value = 1; }`).join(' '),
-  }).map(([name, body]) => [`google/protobuf/${name}.proto`, `syntax = "proto3"; package google.protobuf; ${body}`]),
-)
+export const isDescriptor = (text: string): boolean => DESCRIPTOR.test(text)
 
 export class ProtoFiles {
   /** FileDescriptorProto. */
   readonly #codec: Type
+  readonly #standardFile: (name: string) => string | undefined
 
-  private constructor(codec: Type) {
+  private constructor(codec: Type, standardFile: (name: string) => string | undefined) {
+    this.#standardFile = standardFile
     this.#codec = codec
   }
 
   static async load(): Promise<ProtoFiles> {
     const { default: descriptors } = await import('protobufjs/ext/descriptor/index.js')
-    return new ProtoFiles(descriptors.FileDescriptorProto)
+    const { standardFile } = await import('./standard-files.ts')
+    const codec = descriptors.FileDescriptorProto
+    return new ProtoFiles(codec, (name) => standardFile(name, codec))
   }
 
   /** The file, followed by all that it imports directly or indirectly. */
@@ -45,7 +35,7 @@ export class ProtoFiles {
     const imported: FileDescriptor[] = []
     const names = new Set(main.dependency)
     for (const name of names) {
-      const source = used.find((other) => other.name === name)?.text ?? WELL_KNOWN.get(name)
+      const source = used.find((other) => other.name === name)?.text ?? this.#standardFile(name)
       if (source === undefined) throw new Error(`'${name}' can't be imported: put its messages into this schema, or name it as a reference`)
       const file = yield* this.#parse(source)
       imported.push(file)
@@ -56,7 +46,7 @@ export class ProtoFiles {
 
   /** The descriptor in base64. `file` was read from `text`, and has been linked. */
   serialize(text: string, file: FileDescriptor): string {
-    if (DESCRIPTOR.test(text)) return text
+    if (isDescriptor(text)) return text
     const named = { ...file, name: FILE_NAME }
     // Only editions have enum values by name, which need the slow conversion.
     const message = file.edition === undefined ? named : this.#codec.fromObject(named)
@@ -64,7 +54,7 @@ export class ProtoFiles {
   }
 
   *#parse(text: string): Compilation<FileDescriptor> {
-    const file = DESCRIPTOR.test(text) ? (this.#codec.decode(Buffer.from(text, 'base64')) as unknown as FileDescriptor) : parseProto(text)
+    const file = isDescriptor(text) ? (this.#codec.decode(Buffer.from(text, 'base64')) as unknown as FileDescriptor) : parseProto(text)
     yield WEIGHT.character * text.length
     return file
   }

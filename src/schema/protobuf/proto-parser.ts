@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Parses a .proto file (proto2, proto3, edition 2023) into a file descriptor as protoc would, in one pass. Services, and options that do not affect the encoding, are skipped.
+// Parses a .proto file (proto2, proto3, edition 2023) into a file descriptor as protoc would, in one pass. Services, and options that do not affect the encoding, are kept only as annotations.
 import { DEPTH_MAX } from '../schema-language.ts'
 import {
+  type Annotated,
   type EnumDescriptor,
   FIELD_TYPES,
   type FieldDescriptor,
@@ -16,7 +17,7 @@ import { ProtoTokens, unescapeString } from './proto-tokens.ts'
 
 /** Where the declarations of a file or a message go. */
 type Container = Pick<MessageDescriptor, 'nestedType' | 'enumType' | 'extension'>
-type OptionTarget = Pick<FieldDescriptor, 'options' | 'type' | 'jsonName' | 'defaultValue'>
+type OptionTarget = Pick<FieldDescriptor, 'options' | 'type' | 'jsonName' | 'defaultValue' | 'annotations'>
 
 interface Reserved {
   readonly names: Set<string>
@@ -82,8 +83,10 @@ class ProtoParser {
       const extendee = tokens.typeName()
       this.#block({}, () => container.extension.push({ ...this.#labelledField(container), extendee }))
     } else if (tokens.accept('service')) {
-      tokens.name()
-      if (!tokens.accept(';')) tokens.skipBlock()
+      this.#annotate(this.#file, () => {
+        tokens.name()
+        if (!tokens.accept(';')) tokens.skipBlock()
+      })
     } else return false
     return true
   }
@@ -109,12 +112,13 @@ class ProtoParser {
     const reserved: Reserved = { names: new Set(), ranges: [] }
     const add = (field: FieldDescriptor): number => message.field.push(demandUnreserved(field, reserved))
     this.#block(message, () => {
-      if (tokens.accept('reserved')) this.#ranges(reserved)
+      if (tokens.accept('reserved')) this.#annotate(message, () => this.#ranges(reserved))
       else if (tokens.accept('extensions')) this.#ranges({ names: new Set(), ranges: message.extensionRange })
       else if (tokens.accept('map')) add(this.#mapField(message))
       else if (tokens.accept('oneof')) {
-        const oneofIndex = message.oneofDecl.push({ name: tokens.name() }) - 1
-        this.#block({}, () => add({ ...this.#field(message, LABEL.optional), oneofIndex }))
+        const oneof = { name: tokens.name(), annotations: [] }
+        const oneofIndex = message.oneofDecl.push(oneof) - 1
+        this.#block(oneof, () => add({ ...this.#field(message, LABEL.optional), oneofIndex }))
       } else if (!this.#declaration(message)) add(this.#labelledField(message))
     })
     // Synthetic oneofs must follow the declared ones.
@@ -166,10 +170,11 @@ class ProtoParser {
     const descriptor: EnumDescriptor = { name, value: [] }
     const reserved: Reserved = { names: new Set(), ranges: [] }
     this.#block(descriptor, () => {
-      if (this.#tokens.accept('reserved')) return this.#ranges(reserved)
-      descriptor.value.push(demandUnreserved(this.#assignment(), reserved))
-      this.#inlineOptions({})
-      this.#block({})
+      if (this.#tokens.accept('reserved')) return this.#annotate(descriptor, () => this.#ranges(reserved))
+      const annotations: string[] = []
+      descriptor.value.push({ ...demandUnreserved(this.#assignment(), reserved), annotations })
+      this.#inlineOptions({ annotations })
+      this.#block({ annotations })
     })
     const { value: values, options } = descriptor
     for (const key of options?.allowAlias ? (['name'] as const) : (['name', 'number'] as const))
@@ -203,7 +208,16 @@ class ProtoParser {
     this.#tokens.expect(']')
   }
 
+  #annotate(target: Annotated, parse: () => void): void {
+    target.annotations ??= []
+    target.annotations.push(this.#tokens.record(parse))
+  }
+
   #option(target: OptionTarget): void {
+    this.#annotate(target, () => this.#optionAssignment(target))
+  }
+
+  #optionAssignment(target: OptionTarget): void {
     const tokens = this.#tokens
     let name = ''
     while (/^[\w.()]/.test(tokens.current)) name += tokens.next()

@@ -7,6 +7,15 @@ const NAME = /^[A-Za-z_]\w*$/
 const TYPE_NAME = /^\.?[A-Za-z_]\w*(\.[A-Za-z_]\w*)*$/
 const ESCAPES: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' }
 
+const isComment = (token: string): boolean => token.startsWith('//') || (token.startsWith('/*') && token.endsWith('*/'))
+
+/** The text without its comments and layout. */
+export const plainTokens = (text: string): string =>
+  (text.match(TOKEN) ?? [])
+    .filter((token) => !isComment(token))
+    .flatMap((token) => (/^["']/.test(token) ? token : (token.match(/\w+|\S/g) ?? [])))
+    .join(' ')
+
 /** The methods consume what they name, and throw if something else is next. */
 export class ProtoTokens {
   readonly #text: string
@@ -82,6 +91,13 @@ export class ProtoTokens {
     return text
   }
 
+  /** The tokens that `parse` consumes. */
+  record(parse: () => void): string {
+    const start = this.#offset
+    parse()
+    return plainTokens(this.#text.slice(start, this.#offset))
+  }
+
   /** Everything from `{` to the matching `}`. */
   skipBlock(): void {
     this.expect('{')
@@ -97,7 +113,7 @@ export class ProtoTokens {
       const match = this.#pattern.exec(this.#text)
       this.current = match?.[0] ?? ''
       this.#offset = match?.index ?? this.#text.length
-    } while (this.current.startsWith('//') || (this.current.startsWith('/*') && this.current.endsWith('*/')))
+    } while (isComment(this.current))
   }
 }
 

@@ -4,19 +4,25 @@ import type { Value } from '#base/value/value'
 import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import { PayloadReader } from '../payload-reader.ts'
 import {
+  type ComparisonRules,
   type Compilation,
   type CompiledSchema,
   DEPTH_MAX,
+  type NormalForm,
+  type ParsedSchema,
   type PayloadSchema,
   type SchemaLanguage,
   type UsedSchema,
 } from '../schema-language.ts'
-import { demandComparableDepth, type WorkBudget } from '../work-budget.ts'
+import type { WorkBudget } from '../work-budget.ts'
+import { findIncompatibility, type LinkedFile } from './compatibility.ts'
 import { Linker } from './linker.ts'
 import { MessageDecoder } from './message-decoder.ts'
 import { MessageReader } from './message-reader.ts'
 import type { MessageShape } from './message-shape.ts'
-import { ProtoFiles } from './proto-files.ts'
+import { normalFormOf } from './normal-form.ts'
+import { isDescriptor, ProtoFiles } from './proto-files.ts'
+import { plainTokens } from './proto-tokens.ts'
 
 class ProtobufSchema implements CompiledSchema {
   readonly #messages: readonly MessageShape[]
@@ -27,11 +33,9 @@ class ProtobufSchema implements CompiledSchema {
       return new MessageDecoder(body).message(shape as MessageShape)
     },
   }
-  readonly serialize: () => string
 
-  constructor(messages: readonly MessageShape[], serialize: () => string) {
+  constructor(messages: readonly MessageShape[]) {
     this.#messages = messages
-    this.serialize = serialize
   }
 
   check(payload: Payload): PayloadError | undefined {
@@ -40,12 +44,6 @@ class ProtobufSchema implements CompiledSchema {
 
   decode(payload: Payload): Value {
     return new MessageDecoder(payload).message(this.#messages[0] as MessageShape)
-  }
-
-  obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {
-    const [[before], [now]] = [this.#messages, (later as ProtobufSchema).#messages]
-    if (before === undefined) return undefined
-    return now === undefined ? 'it has no message' : findIncompatibility(before, now, new Set(), budget, 0)
   }
 
   /** payload := count, index*, message. The numbers are zigzag varints, and lead to a message of the file; none stand for the first. */
@@ -78,48 +76,54 @@ function checkMessage(shape: MessageShape | undefined, payload: Payload): Payloa
   return payload.start === payload.end || reader.isRecognized ? undefined : payloadError('mismatch', `${shape.name} has none of its fields`)
 }
 
-/** Field numbers must keep their types, and no required field may be added. `seen` ends recursion. */
-function findIncompatibility(
-  earlier: MessageShape,
-  later: MessageShape,
-  seen: Set<MessageShape>,
-  budget: WorkBudget,
-  depth: number,
-): string | undefined {
-  if (seen.has(earlier)) return undefined
-  seen.add(earlier)
-  demandComparableDepth(depth)
-  budget.spend(5 * later.fields.size)
-  for (const field of later.fields.values()) {
-    const before = earlier.fields.get(field.id)
-    const where = `${later.name}.${field.name}`
-    if (field.isRequired && before?.isRequired !== true) return `${where} has become required`
-    if (before === undefined) continue
-    if (field.type !== before.type || field.wire !== before.wire)
-      return `${where} is ${article(field.type)}, and its number ${field.id} was ${article(before.type)}`
-    if (field.isRepeated !== before.isRepeated) return `${where} ${field.isRepeated ? 'has become' : 'is no longer'} repeated`
-    const inner = field.message && before.message && findIncompatibility(before.message, field.message, seen, budget, depth + 1)
-    if (inner !== undefined) return inner
+class ParsedProtobuf implements ParsedSchema {
+  readonly #files: ProtoFiles
+  readonly #text: string
+  readonly #file: LinkedFile
+
+  constructor(files: ProtoFiles, text: string, file: LinkedFile) {
+    this.#files = files
+    this.#text = text
+    this.#file = file
   }
-  return undefined
+
+  obstacleFor(later: ParsedSchema, budget: WorkBudget, rules: ComparisonRules): string | undefined {
+    return findIncompatibility(this.#file, (later as ParsedProtobuf).#file, budget, rules)
+  }
+
+  serialize(): string {
+    return this.#files.serialize(this.#text, this.#file.descriptor)
+  }
+
+  normalForm(): NormalForm {
+    return normalFormOf(this.#text, this.#file.descriptor)
+  }
 }
 
-const article = (type: string): string => `${/^[aeiou]/.test(type) ? 'an' : 'a'} ${type}`
-
-function* compile(files: ProtoFiles, text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {
-  const [main, ...imported] = yield* files.read(text, used)
+function* link(files: ProtoFiles, text: string, used: readonly UsedSchema[]): Compilation<LinkedFile> {
+  const [descriptor, ...imported] = yield* files.read(text, used)
   const linker = new Linker()
-  const messages = yield* linker.add(main)
+  const messages = yield* linker.add(descriptor)
   for (const file of imported) yield* linker.add(file)
   yield* linker.link()
-  // A file of enums is of use to those that import it.
-  if (messages.length === 0 && main.enumType.length === 0) throw new Error('it has no message')
-  return new ProtobufSchema(messages, () => files.serialize(text, main))
+  return { descriptor, messages }
 }
 
 export const PROTOBUF: SchemaLanguage = {
   load: async () => {
     const files = await ProtoFiles.load()
-    return (text, used) => compile(files, text, used)
+    return function* (text, used) {
+      const { descriptor, messages } = yield* link(files, text, used)
+      // A file of enums is of use to those that import it.
+      if (messages.length === 0 && descriptor.enumType.length === 0) throw new Error('it has no message')
+      return new ProtobufSchema(messages)
+    }
   },
+  loadParser: async () => {
+    const files = await ProtoFiles.load()
+    return function* (text, used) {
+      return new ParsedProtobuf(files, text, yield* link(files, text, used))
+    }
+  },
+  canonicalForm: (text) => (isDescriptor(text) ? text : plainTokens(text)),
 }

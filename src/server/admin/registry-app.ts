@@ -38,7 +38,7 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 }
 
-/** A new version widens what topics accept, so registering one takes the role that the admin API asks for. */
+/** An API key with the role 'registry' may read and register too. */
 const ROLE_OF: Readonly<Record<RegistryAction, Role>> = { read: 'viewer', register: 'admin', administer: 'admin' }
 const OPEN_ACTIONS: Readonly<Record<RegistryAccessLevel, readonly RegistryAction[]>> = {
   none: [],
@@ -122,20 +122,22 @@ const auditEntry = ({ method, path }: RegistryRoute, target: string, caller: Cal
 async function answerInTenant(
   route: RegistryRoute,
   { req }: Context,
-  caller: Pick<Caller, 'tenant'>,
+  caller: Partial<Caller>,
   readBody: BodyReader,
   entry: AuditInput,
   options: RegistryOptions,
 ): Promise<RegistryResponse> {
   let own = route
+  let isRestricted = caller.role === 'registry'
   try {
     const tenant = tenantOfRequest(caller, req.query('tenant'))
     if (tenant !== DEFAULT_TENANT_NAME) own = await options.ofTenant(tenant, route)
+    else if (options.open === 'register') isRestricted = false
   } catch (error) {
     if (!isPlatformError(error) || error.retry !== 'never') throw error
     return refusal(error.code.http, error.message)
   }
-  return await answerOf(own, { params: req.param(), query: req.query(), body: await readBody(req.raw) }, entry, options)
+  return await answerOf(own, { params: req.param(), query: req.query(), body: await readBody(req.raw), isRestricted }, entry, options)
 }
 
 function answerOf(
@@ -162,10 +164,15 @@ function refusalOf(
   if (OPEN_ACTIONS[open].includes(action)) return undefined
   if (caller === undefined)
     return refusal(401, 'Unauthorized: send an API key or an operator by HTTP Basic, or set admin.registry_open at the server')
+  if (caller.role === 'registry' && action !== 'administer') {
+    const isForeign = caller.tenant === undefined && (req.query('tenant') ?? DEFAULT_TENANT_NAME) !== DEFAULT_TENANT_NAME
+    return isForeign ? refusal(40301, `${caller.name} belongs to the tenant '${DEFAULT_TENANT_NAME}'`) : undefined
+  }
   const role = ROLE_OF[action]
+  const needed = action === 'register' ? `${role} or an API key with the role registry` : role
   return hasRole(caller.role, role)
     ? undefined
-    : refusal(40301, `this requires the role ${role}, and ${caller.name} has the role ${caller.role}`)
+    : refusal(40301, `this requires the role ${needed}, and ${caller.name} has the role ${caller.role}`)
 }
 
 function responseOf(answer: RegistryResponse): Response {

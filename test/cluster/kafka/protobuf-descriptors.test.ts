@@ -45,7 +45,7 @@ for (const [syntax, text] of Object.entries(FILES))
     execFileSync('protoc', ['--descriptor_set_out=set', 'default'], { cwd, stdio: 'pipe' })
     const expected = descriptors.FileDescriptorSet.decode(readFileSync(join(cwd, 'set'))).toJSON()
     const schema = compile(text, [UNITS])
-    const serialized = schema.compiled.serialize?.() ?? ''
+    const serialized = schema.parsed.serialize?.() ?? ''
     assert.deepEqual({ file: [descriptors.FileDescriptorProto.decode(Buffer.from(serialized, 'base64')).toJSON()] }, expected)
     const again = compile(serialized, [UNITS])
     assert.deepEqual([schema.obstacleFor(again), again.obstacleFor(schema)], [undefined, undefined])

@@ -154,6 +154,30 @@ test('the schema registry', async (context) => {
     assert.equal((await ask('POST /subjects/later/versions', { schema: '"long"' }))['id'], 100_002)
   })
 
+  await context.test('a key with the role registry registers schemas, and can weaken no check', async () => {
+    const as = `producer:${(await api('POST', '/api-keys', { name: 'producer', role: 'registry' }))['secret']}`
+    const register = (schema: string) => ask('POST /subjects/own/versions', { schema }, { as })
+    const { id } = await register('"int"')
+    assert.deepEqual(await ask('PUT /config/own', { compatibility: 'BACKWARD' }, { as }), { compatibility: 'BACKWARD' })
+    assert.equal(await codeOf('PUT /config/own', { compatibility: 'NONE' }, { as }), 40301)
+    for (const call of ['DELETE /subjects/own', 'GET /subjects?tenant=other']) assert.equal(await codeOf(call, undefined, { as }), 40301)
+    await api('PUT', '/topic-settings/own', { settings: { filter: 'own', schema: 'own' } })
+    assert.equal((await register('"int"'))['id'], id)
+    assert.equal((await register('"long"'))['error_code'], 40301)
+    assert.equal((await fetch(`${urlOf(1)}/api/v1/schemas`, { headers: { authorization: `Basic ${btoa(as)}` } })).status, 403)
+  })
+
+  await context.test('the configuration has a policy and normalization, and the admin API can delete softly', async () => {
+    const config = { compatibilityPolicy: 'LENIENT', normalize: true }
+    assert.deepEqual(await ask('PUT /config/soft', config), config)
+    assert.deepEqual(await ask('GET /config/soft'), { compatibilityLevel: 'BACKWARD', ...config })
+    const { id } = await ask('POST /subjects/soft/versions', { schema: '"float"' })
+    await api('DELETE', '/schemas/soft?keepIds=true')
+    assert.deepEqual(await ask(`GET /schemas/ids/${id}`), { schema: '"float"' })
+    await api('DELETE', '/schemas/soft')
+    assert.equal(await codeOf(`GET /schemas/ids/${id}`), 40403)
+  })
+
   await context.test('callers are limited by their role, and anonymous callers to what is configured as public', async () => {
     const { secret } = await api('POST', '/api-keys', { name: 'reader', role: 'viewer' })
     const register = ['POST /subjects/new/versions', { schema: '"int"' }] as const
@@ -164,7 +188,7 @@ test('the schema registry', async (context) => {
     assert.deepEqual(await ask('GET /mode', undefined, { as: '', node: 3 }), { mode: 'READWRITE' })
     assert.equal(await codeOf(...register, { as: '', node: 3 }), 401)
     assert.equal(await codeOf(...register, { headers: { origin: 'https://example.org' } }), 40301)
-    assert.equal(await codeOf(register[0], { schema: 'x'.repeat(70_000) }), 42209)
+    assert.equal(await codeOf(register[0], { schema: 'x'.repeat(140_000) }), 42209)
     assert.equal(await codeOf(register[0], { schema: '"int"', ruleSet: { domainRules: [{}] } }), 42201)
   })
 })

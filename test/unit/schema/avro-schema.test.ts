@@ -76,6 +76,13 @@ test('a new schema is backward compatible, or the check gives the reason', () =>
   assert.equal(optional.obstacleFor(optional), undefined)
 })
 
+test('a default may match any branch of a union, and a record may change its namespace', () => {
+  const record = (namespace: string, value: unknown) =>
+    compile(JSON.stringify({ type: 'record', name: 'R', namespace, fields: [{ name: 'a', type: ['int', 'null'], default: value }] }))
+  assert.equal(record('old', 1).obstacleFor(record('new', null)), undefined)
+  for (const value of [true, 1.5, 'a', [1], { a: 1 }]) assert.throws(() => record('old', value), /invalid default/)
+})
+
 test('an invalid schema is rejected', () => {
   for (const text of ['', 'record', '{"type": "recrd"}', '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "S"}]}'])
     assert.throws(() => compile(text), Error)
@@ -123,7 +130,7 @@ test('validity and compatibility agree with avsc', () => {
     ...[{}, { name: 'b' }, { name: 'b', aliases: ['a'] }, { name: 'b', default: 1 }, { name: '1' }].map((field) =>
       record({ type: 'int', ...field }),
     ),
-    ...[{ name: 'S', aliases: ['R'] }, { namespace: 'n' }, { name: 'n.R' }, { name: undefined }].map((rest) =>
+    ...[{ name: 'S', aliases: ['R'] }, { namespace: 'n', name: 'T' }, { name: 'n.T' }, { name: undefined }].map((rest) =>
       record({ type: 'int' }, rest),
     ),
   ]
@@ -140,7 +147,9 @@ test('validity and compatibility agree with avsc', () => {
     assert.equal(ours === undefined, theirs === undefined, text)
     return ours && theirs ? [{ text, ours, theirs }] : []
   }
-  for (const type of types) for (const value of [null, true, 1, 1.5, 'a', [1], { a: 1 }]) parse(record({ type, default: value }))
+  // avsc predates the rule that a default may match any branch of a union, and compares qualified names.
+  for (const type of types.filter((one) => !Array.isArray(one)))
+    for (const value of [null, true, 1, 1.5, 'a', [1], { a: 1 }]) parse(record({ type, default: value }))
   const valid = [...types, ...records].flatMap(parse)
   for (const writer of valid)
     for (const reader of valid) {

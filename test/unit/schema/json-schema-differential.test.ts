@@ -44,6 +44,20 @@ test('verdicts agree with ajv', () => {
   }
 })
 
+test('a schema is compatible with itself, and a compatible reader accepts the values of the writer', () => {
+  const values = fc.sample(nested(nested(scalar)), { seed: 2, numRuns: 100 }).map((value) => JSON.stringify(value))
+  const texts = fc
+    .sample(schemaOf(fc.oneof(fc.boolean(), schemaOf(fc.boolean()))), { seed: 2, numRuns: 120 })
+    .map((one) => JSON.stringify(one))
+  for (const text of texts) assert.equal(compile(text).obstacleFor(compile(text)), undefined, text)
+  // As in Confluent's registry, the branches of a oneOf are assumed not to overlap.
+  const schemas = texts.filter((text) => !text.includes('oneOf')).map((text) => ({ text, ...compile(text) }))
+  const verdicts = new Map(schemas.map((schema) => [schema, values.map((value) => schema.check(value) === undefined)]))
+  for (const [writer, written] of verdicts)
+    for (const [reader, read] of verdicts)
+      if (written.some((isValid, at) => isValid && !read[at])) assert.ok(writer.obstacleFor(reader), `${writer.text} as ${reader.text}`)
+})
+
 test('numeric keywords agree with integer arithmetic, however a number is spelled', () => {
   const spelled = (units: bigint, scale: number, hasExponent: boolean): string => {
     if (hasExponent) return `${units}e-${scale}`

@@ -123,7 +123,8 @@ test('a new schema version may accept more payloads, but not fewer', () => {
     [changed({}, { additionalProperties: false }), 'another property is not allowed any more'],
     [changed({}, { not: { required: ['c'] } }), 'the payload: not is new'],
   ]
-  for (const [later, problem] of cases) assert.equal(schemaOf(base).obstacleFor(schemaOf(later)), problem, JSON.stringify(later))
+  for (const [later, problem] of cases)
+    assert.equal(schemaOf(base).obstacleFor(schemaOf(later), { isLenient: true }), problem, JSON.stringify(later))
 })
 
 test('the compatibility check follows references and branches', () => {
@@ -133,6 +134,31 @@ test('the compatibility check follows references and branches', () => {
   const branches = (...types: readonly string[]) => schemaOf({ anyOf: types.map((type) => ({ type })) })
   assert.equal(branches('string').obstacleFor(branches('number', 'string')), undefined)
   assert.equal(branches('number', 'string').obstacleFor(branches('string')), 'the payload: anyOf has lost a branch')
+})
+
+test('compatibility follows content models, unions and defaults, and ignores unknown keywords', () => {
+  const [text, number, none] = [{ type: 'string' }, { type: 'number' }, { type: 'null' }]
+  const object = (properties: object, additionalProperties: unknown = false, rest = {}) => ({ properties, additionalProperties, ...rest })
+  const cases: readonly (readonly [object, object, RegExp?])[] = [
+    [object({}, true), object({ unit: text }, true), /unit .* open content model/],
+    [object({}), object({ unit: text })],
+    [object({ unit: text }), object({}), /unit is not allowed/],
+    [object({}, number), object({ unit: text }, number), /unit can't be of type number/],
+    [object({ unit: text }), object({}, false, { patternProperties: { '^u': text } })],
+    [object({}), object({ unit: { ...text, default: 'K' } }, false, { required: ['unit'] })],
+    [{ ...text, 'connect.index': 0 }, { anyOf: [none, { ...text, 'connect.index': 1 }] }],
+    [{ type: ['string', 'null'], maxLength: 3 }, { oneOf: [none, { ...text, maxLength: 4 }] }],
+    [{ oneOf: [none, text] }, text, /type null/],
+    [{ anyOf: [none, text] }, { oneOf: [none, text] }, /has become oneOf/],
+    [{ multipleOf: 0.3 }, { multipleOf: 0.1 }],
+    [{ prefixItems: [text] }, { prefixItems: [text, text] }, /\[1\] had any type/],
+    [text, { $ref: '#/$defs/text', maxLength: 1, $defs: { text } }, /maxLength has shrunk/],
+    [{ oneOf: times(2000, (at) => ({ const: at + 1 })) }, { oneOf: times(2001, (at) => ({ const: at })) }],
+  ]
+  for (const [before, now, problem = /^$/] of cases)
+    assert.match(schemaOf(before).obstacleFor(schemaOf(now)) ?? '', problem, JSON.stringify(now))
+  const parts = (b: object) => schemaOf({ allOf: [object({ a: text }, true), object({ b }, true)] })
+  assert.match(parts(text).obstacleFor(parts(number), { isLenient: true }) ?? '', /b can't be of type string/)
 })
 
 /** Each row is a schema, payloads that fit it, and payloads that do not. */
@@ -188,11 +214,18 @@ test('keywords that depend on others', () => {
   ])
 })
 
-test('a definition is compiled once, however often it is referenced', () => {
+test('a definition is compiled and compared once, however often it is referenced', () => {
   const properties = (schema: object) => Object.fromEntries(times(300, (at) => [`p${at}`, schema]))
   const schema = schemaOf({ $defs: { a: { properties: properties({ type: 'number' }) } }, properties: properties({ $ref: '#/$defs/a' }) })
+  assert.equal(schema.obstacleFor(schema), undefined)
   assert.ok(schema.weight < 1024 * 1024)
   assert.equal(check(schema, '{"p7": {"p9": "x"}}')?.problem, 'p7.p9: must be number')
+})
+
+test('a comparison reaches its depth limit before the end of the stack', () => {
+  const $defs = Object.fromEntries(times(600, (at) => [at, { properties: { next: { $ref: `#/$defs/${(at + 1) % 600}` } } }]))
+  const chain = schemaOf({ $ref: '#/$defs/0', $defs })
+  assert.throws(() => chain.obstacleFor(chain), /deeper than 200 levels/)
 })
 
 test('every keyword charges payload-dependent work to the budget', () => {

@@ -91,14 +91,46 @@ test('field numbers must keep their types across versions', () => {
   const cases = [
     ['int32 renamed = 1; N c = 3; string e = 5;', undefined],
     ['string a = 1;', 'M.a is a string, and its number 1 was an int32'],
-    ['string b = 2;', 'M.b is no longer repeated'],
-    ['O c = 3;', 'O.a is a string, and its number 1 was an int32'],
-    ['map<string, O> d = 4;', 'O.a is a string, and its number 1 was an int32'],
+    ['uint64 a = 1; bytes b = 2; map<string, N> renamed = 4;', undefined],
+    ['sint32 a = 1;', 'M.a is a sint32, and its number 1 was an int32'],
+    ['repeated int32 a = 1;', 'M.a has become repeated'],
+    ['oneof one { int32 a = 1; bool e = 5; }', undefined],
+    ['oneof one { int32 a = 1; N c = 3; }', 'M.a and c have moved into the same oneof'],
+    ['O c = 3;', 'M.c is an O, and its number 3 was a N'],
+    ['map<string, O> d = 4;', 'DEntry.value is an O, and its number 2 was a N'],
     ['map<int32, N> d = 4;', 'DEntry.key is an int32, and its number 1 was a string'],
   ] as const
   for (const [fields, problem] of cases) assert.equal(before.obstacleFor(schema(fields)), problem, fields)
-  const required = compile('syntax = "proto2"; message M { required int32 a = 1; required int32 z = 9; }')
+  const required = compile('syntax = "proto2"; message M { required int32 a = 1; required int32 z = 9; } message N {} message O {}')
   assert.equal(before.obstacleFor(required), 'M.a has become required')
+  assert.equal(required.obstacleFor(schema('')), 'the required field M.a is missing')
+  assert.equal(schema('oneof one { bool a = 1; }').obstacleFor(schema('')), 'the oneof field M.a is missing')
+  assert.equal(schema('optional bool a = 1;').obstacleFor(schema('')), undefined)
+})
+
+test('every message is compared with the one of the same name', () => {
+  const file = (...parts: readonly string[]) => compile(`syntax = "proto3"; ${parts.join(' ')}`)
+  const [a, b] = ['message A { bool x = 1; }', 'message B { string x = 1; message C { float y = 1; } }']
+  const before = file(a, b)
+  assert.equal(before.obstacleFor(file(b, a)), undefined)
+  assert.match(before.obstacleFor(file(b, a), { hasPlainPayloads: true }) ?? '', /against the first message/)
+  assert.equal(before.obstacleFor(file(a)), 'the message B is missing')
+  assert.match(before.obstacleFor(file(a, b.replace('float', 'double'))) ?? '', /^C.y is a double/)
+  assert.equal(before.obstacleFor(file('package p;', a, b)), "the package '' has become 'p'")
+})
+
+test('standard files need no reference', () => {
+  const types = {
+    'google/type/money': 'google.type.Money',
+    'google/protobuf/api': 'google.protobuf.Api',
+    'google/protobuf/descriptor': 'google.protobuf.FileOptions',
+    'confluent/meta': 'confluent.Meta',
+  }
+  for (const [file, type] of Object.entries(types))
+    assert.match(
+      check(`import "${file}.proto"; message M { optional ${type} a = 1; }`, Buffer.of(10, 2, 8, 1))?.problem ?? '',
+      /it is no string/,
+    )
 })
 
 test('an invalid schema is rejected', () => {
@@ -131,7 +163,7 @@ test('mistakes in a file are named', () => {
     assert.throws(() => compile(`${READING.slice(0, end)} {`), { name: 'Error' }, `cut at ${end}`)
 })
 
-test('versions are compared within limits', () => {
+test('a long chain of messages is compared without recursion', () => {
   const chain = compile(`syntax = "proto3"; ${times(2000, (at) => `message M${at}{M${(at + 1) % 2000} a=1;}`).join('')}`)
-  assert.throws(() => chain.obstacleFor(chain), /deeper than 500 levels/)
+  assert.equal(chain.obstacleFor(chain), undefined)
 })

@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
-import type { Caller } from '#contract/http/route'
+import { type Caller, hasRole } from '#contract/http/route'
 import { fillPayload } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
 import { ReceivedMessage } from '../received-message.ts'
@@ -97,7 +97,7 @@ class HttpSource implements Source, Ingest, Receiver {
 
   #maySend({ name, role }: Caller): boolean {
     const { keys } = this.#settings
-    return role !== 'viewer' && (keys === undefined || keys.some((key) => name === `key ${key}`))
+    return (role === 'ingest' || hasRole(role, 'operator')) && (keys === undefined || keys.some((key) => name === `key ${key}`))
   }
 
   /** A duplicate of an in-flight request shares its outcome. */

@@ -10,7 +10,8 @@ const ROLES: readonly (readonly [Role, string])[] = [
 ]
 
 const INGEST = ['ingest', 'ingest: only publishes over HTTP'] as const
+const REGISTRY = ['registry', 'registry: only reads and registers Kafka schemas'] as const
 
 export const RoleField = ({ value = 'viewer', isForApiKey = false }: { readonly value?: Role; readonly isForApiKey?: boolean }) => (
-  <SelectField name="role" label="Role" options={isForApiKey ? [INGEST, ...ROLES] : ROLES} value={value} />
+  <SelectField name="role" label="Role" options={isForApiKey ? [INGEST, REGISTRY, ...ROLES] : ROLES} value={value} />
 )

@@ -90,7 +90,7 @@ interface TopicsTextProps {
   readonly topics: SchemaBinding
 }
 
-function TopicsText({ schema, topics: { filter, onInvalid } }: TopicsTextProps) {
+function TopicsText({ schema, topics: { filter, onInvalid, exemption } }: TopicsTextProps) {
   const policy = labelOf(onInvalid, ON_INVALID)
   return (
     <div>
@@ -98,6 +98,7 @@ function TopicsText({ schema, topics: { filter, onInvalid } }: TopicsTextProps) 
       <div class="muted small">
         An invalid message {onInvalid === 'dead-letter' ? <a href={linkTo(['topics', `$dlq/schema/${schema}`])}>{policy}</a> : policy}
       </div>
+      {exemption !== undefined && <div class="bad small">Exception: {exemption}</div>}
     </div>
   )
 }

@@ -94,10 +94,10 @@ function Versions({ versions, actions, api, path }: VersionsProps) {
                 <ConfirmedButton
                   text="Delete"
                   question={`Delete version ${version}?`}
-                  explanation="Payloads that match only this version will become invalid."
+                  explanation="Payloads that match only this version will become invalid. Consumers can still fetch it by its id."
                   api={api}
                   actions={actions}
-                  change={['DELETE', `${path}/versions/${version}`]}
+                  change={['DELETE', `${path}/versions/${version}?keepIds=true`]}
                   notice={`Version ${version} was deleted.`}
                 />
               )}

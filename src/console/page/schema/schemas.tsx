@@ -32,10 +32,10 @@ export function SchemasPage({ api, role }: PageProps) {
                   <ConfirmedButton
                     text="Delete"
                     question={`Delete the schema ${name}?`}
-                    explanation="All its versions will be deleted. No topic uses it."
+                    explanation="No topic is validated by it. Consumers can still fetch its versions by id, until robustmq ctl schemas delete erases them."
                     api={api}
                     actions={actions}
-                    change={['DELETE', `/schemas/${segmentOf(name)}`]}
+                    change={['DELETE', `/schemas/${segmentOf(name)}?keepIds=true`]}
                     notice={`${name} was deleted.`}
                   />
                 </div>

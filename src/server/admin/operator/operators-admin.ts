@@ -24,7 +24,11 @@ const PASSWORD = z
 const NAME = z.string().regex(/^[\w.@-]{1,128}$/, 'expected 1 to 128 letters, digits, ".", "_", "-" or "@"')
 const ROLE = z.enum(ROLES).describe('viewer: read-only; operator: also manages clients and messages; admin: full access.')
 
-const KEY_ROLE = z.enum(KEY_ROLES).describe('ingest: only sends messages to /ingest. The other roles are the same as for operators.')
+const KEY_ROLE = z
+  .enum(KEY_ROLES)
+  .describe(
+    'ingest: only sends messages to /ingest. registry: only reads and registers schemas at /registry. The other roles are the same as for operators.',
+  )
 
 const OPERATOR = z.object({ username: NAME, role: ROLE, createdAt: TIME }).meta({ id: 'Operator' })
 const API_KEY = z

@@ -45,15 +45,21 @@ export const SCENARIOS: readonly Scenario[] = [
   register('20000 subschemas', 'JSON', { allOf: times(20_000, () => ({})) }),
   register('1500 patterns', 'JSON', { properties: members(1500, (at) => ({ pattern: `^${at}-[a-z]+$` })) }),
   register('reordered branches', 'JSON', { anyOf: BRANCHES }, { anyOf: [...BRANCHES].reverse() }),
-  register('a growing enum', 'JSON', { enum: times(12_000, Number) }, { enum: times(12_001, Number) }),
+  register('a growing enum', 'JSON', { enum: times(23_000, Number) }, { enum: times(23_001, Number) }),
   {
     name: 'register 2000 large patterns',
-    run: (node) => post(node, 'subjects/large/versions', 'JSON', { allOf: times(2000, (at) => ({ pattern: `${at}.{1,999}` })) }, 422),
+    run: (node) =>
+      node.http(
+        'POST /api/v1/schemas/large',
+        400,
+        JSON.stringify({ type: 'json', schema: textOf({ allOf: times(2000, (at) => ({ pattern: `${at}.{1,999}` })) }) }),
+        JSON_BODY,
+      ),
   },
   register(
-    'a union of 1400 records',
+    'a union of 2800 records',
     'AVRO',
-    times(1400, (at) => ({ type: 'record', name: `R${at}`, fields: [] })),
+    times(2800, (at) => ({ type: 'record', name: `R${at}`, fields: [] })),
   ),
   register(
     'a first message',
@@ -61,14 +67,14 @@ export const SCENARIOS: readonly Scenario[] = [
     proto(1, () => 'int32 a=1;'),
   ),
   register(
-    '4000 fields',
+    '8000 fields',
     'PROTOBUF',
-    proto(4000, (at) => `bool f${at}=${at + 1};`),
+    proto(8000, (at) => `bool f${at}=${at + 1};`),
   ),
   register(
-    '2700 maps',
+    '5400 maps',
     'PROTOBUF',
-    proto(2700, (at) => `map<bool,M>f${at}=${at + 1};`),
+    proto(5400, (at) => `map<bool,M>f${at}=${at + 1};`),
   ),
   register(
     '2800 nested messages',

@@ -2,25 +2,38 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '#base/port/clock'
-import { SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts'
+import type { Logger } from '#base/port/logger'
+import type { SchemaType } from '#schema'
+import { type AddOptions, SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts'
 import { times } from '../../schema/languages.ts'
 import { tablesWith } from './memory-tables.ts'
 
 /** Starts on stored versions of the subject 's'. Every clock read advances time, so each slice of work ends a turn. */
-async function open(schemas: readonly string[], inUse: readonly string[] = ['s']) {
+async function open(
+  schemas: readonly string[],
+  inUse: readonly string[] = ['s'],
+  { type = 'json' as SchemaType, isUpgraded = false } = {},
+) {
   const loop = { nowMs: 0, turns: 0 }
   const endOfTurn = (run: () => void): void => {
     loop.turns++
     setImmediate(run)
   }
   const clock = { realtime: () => 0, monotonic: () => (loop.nowMs += 10), endOfTurn } as Clock
-  const entries = schemas.map((schema, at) => [`${at + 1}`, { subject: 's', version: at + 1, type: 'json', schema, createdMs: 0 }] as const)
-  const registry = new SchemaRegistry(tablesWith(new Map<string, unknown>(entries)), clock)
+  const entries = schemas.map((schema, at) => [`${at + 1}`, { subject: 's', version: at + 1, type, schema, createdMs: 0 }] as const)
+  const warnings: string[] = []
+  const logger = { log: (_: string, message: string) => void warnings.push(message) } as unknown as Logger
+  const registry = new SchemaRegistry({ tables: tablesWith(new Map<string, unknown>(entries)), isUpgraded }, clock, logger)
   registry.setInUse(inUse)
   await registry.start()
-  const check = (text: string) => registry.check('s', Buffer.from(text), 0, text.length)
-  const add = (name: string, schema: string) => registry.add(name, { type: 'json', schema, references: [] })
-  return { registry, loop, check, add }
+  const check = (text: string, name = 's') => {
+    const found = registry.check(name, Buffer.from(text), 0, text.length)
+    return typeof found === 'string' ? { reason: 'unchecked', problem: found } : found
+  }
+  const add = (name: string, schema: string, options?: AddOptions) => registry.add(name, { type, schema, references: [] }, options)
+  const register = async (name: string, schema: string, options?: AddOptions) =>
+    (await add(name, schema, { ...options, api: 'registry' })).id
+  return { registry, loop, warnings, check, add, register }
 }
 
 const LARGE = JSON.stringify({ properties: Object.fromEntries(times(2000, (at) => [`p${at}`, { type: 'number' }])) })
@@ -31,12 +44,8 @@ test('a large stored schema is compiled over many turns, and enforced from the s
   assert.equal(check('{"p1999": "a"}')?.problem, 'p1999: must be number')
 })
 
-test('a payload compiles a small schema at once, and leaves a large one to the background', async () => {
-  assert.equal((await open(['{"type": "string"}'], [])).check('1')?.problem, 'must be string')
+test('a payload that arrives before its schema is compiled is validated', async () => {
   const { registry, check } = await open([LARGE], [])
-  assert.equal(check('{"p0": "a"}'), undefined)
-  assert.equal(registry.obstacleOf('s'), 'the schema is not ready yet')
-  await registry.prepare('s')
   assert.equal(check('{"p0": "a"}')?.reason, 'mismatch')
   assert.equal(registry.obstacleOf('s'), undefined)
 })
@@ -70,12 +79,74 @@ test('a comparison past its budget refuses the version and names the limit', asy
   await assert.rejects(add('s', JSON.stringify({ anyOf: branches.reverse() })), /too large to be compared.*2500000 steps/)
 })
 
-test('a full cache evicts unused schemas before those that topics need', async () => {
-  const { registry, check, add } = await open([LARGE])
-  // Each weighs about 10 MiB, yet compiles quickly.
-  const heavy = (at: number) => JSON.stringify({ type: 'string', title: `${at}`, unknown: times(21_000, () => ({})) })
-  for (let at = 0; at < 12; at++) await add(`unused-${at}`, heavy(at))
-  const isEnforcedAtOnce = (name: string): boolean => registry.check(name, Buffer.from('1'), 0, 1) !== undefined
-  assert.deepEqual([isEnforcedAtOnce('unused-11'), isEnforcedAtOnce('unused-0')], [true, false])
-  assert.equal(check('{"p0": "a"}')?.reason, 'mismatch')
+test('a full cache keeps the schemas that topics need, and refuses to take on more', async () => {
+  const { registry, check, register } = await open([LARGE])
+  const names = times(42, (at) => `heavy-${at}`)
+  // Each weighs about 2.5 MiB, yet compiles quickly.
+  for (const title of names) await register(title, JSON.stringify({ type: 'string', title, description: 'a'.repeat(130_000) }))
+  for (const name of names) await registry.prepare(name)
+  const isCached = (name: string): boolean => registry.subjects.get(name)?.versions.every((one) => registry.compiled.cached(one)) === true
+  assert.deepEqual(['s', 'heavy-0', 'heavy-41'].map(isCached), [true, false, true])
+
+  registry.setInUse(names.slice(0, 38))
+  for (const name of names.slice(0, 38)) assert.equal(check('1', name)?.reason, 'mismatch')
+  assert.match(registry.obstacleToUse('heavy-38') ?? '', /at most 96 MiB/)
+  // A configuration file cannot be refused.
+  registry.setInUse(names)
+  for (const name of names) check('1', name)
+  assert.equal(check('1', 'heavy-0')?.reason, 'mismatch')
+  assert.ok(names.some((name) => check('1', name)?.reason === 'unchecked'))
+})
+
+test('a schema that the validator cannot compile is stored and compared, but never validates a topic', async () => {
+  const { registry, register } = await open(['{}'])
+  const schema = '{"pattern": "(?=a)"}'
+  await register('stored', schema)
+  await assert.rejects(register('stored', '{"pattern": "(?=b)"}'), /pattern has changed/)
+  assert.match(registry.obstacleToUse('stored') ?? '', /cannot validate payloads: version 1: pattern/)
+  await assert.rejects(register('s', schema), /cannot validate the topics/)
+})
+
+test('only an import takes a schema with a defect', async () => {
+  const { registry, register } = await open([], [], { type: 'avro' })
+  const schema = '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "string", "default": null}]}'
+  await assert.rejects(register('s', schema), /invalid default/)
+  await registry.mode.set('s', 'import')
+  await register('s', schema, { id: 70 })
+  await registry.mode.remove('s')
+  assert.equal(await register('s', schema), 70)
+})
+
+test('spellings of a schema share an id, unless an earlier release gave each its own', async () => {
+  const spelled = (names: object, type: unknown) =>
+    JSON.stringify({ type: 'record', ...names, fields: [{ name: 'next', type: [type, 'R'] }] })
+  const stored = [spelled({ name: 'n.R' }, 'null'), spelled({ name: 'R', namespace: 'n' }, 'null')]
+  const { register } = await open(stored, [], { type: 'avro' })
+  for (const [at, schema] of stored.entries())
+    for (const subject of ['s', `other-${at}`]) assert.equal(await register(subject, ` ${schema}`), at + 1)
+  assert.equal(await register('s', spelled({ name: 'n.R' }, { type: 'null' }).replace('"R"]', '"n.R"]')), 1)
+  assert.equal(await register('s', spelled({ name: 'n.R', doc: 'new' }, 'null')), 3)
+})
+
+test('normalizing Protobuf ignores order and qualification, but not options', async () => {
+  const file = (body: string) => `syntax = "proto3"; package p; message M { ${body} }`
+  const { register } = await open([file('M a = 1; bool b = 2;')], [], { type: 'protobuf' })
+  assert.equal(await register('s', file('M a = 1; /* new */ bool b = 2;')), 1)
+  const ids = []
+  for (const end of [';', ' [deprecated = true];', '; reserved 3;'])
+    ids.push(await register('s', file(`bool b = 2; .p.M a = 1${end}`), { normalizes: true }))
+  assert.deepEqual(ids, [1, 2, 3])
+  assert.equal(await register('s', file('bool b = 2; M a = 1;')), 4)
+})
+
+test('the admin API and upgraded installations may extend an open content model, until a policy is set', async () => {
+  const withProperty = (name: string) => JSON.stringify({ properties: { [name]: { type: 'string' } } })
+  const fresh = await open(['{}'])
+  await assert.rejects(fresh.register('s', withProperty('a')), /open content model/)
+  assert.equal((await fresh.add('s', withProperty('a'))).version, 2)
+  const { registry, register, warnings } = await open(['{}'], [], { isUpgraded: true })
+  assert.equal(await register('s', withProperty('a')), 2)
+  assert.match(warnings.join(), /lenient/)
+  await registry.policy.set('', 'strict')
+  await assert.rejects(register('s', withProperty('b')), /open content model/)
 })

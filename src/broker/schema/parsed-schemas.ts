@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Parses schemas in order to store, compare and serialize them. Unlike compiling, that works for every valid schema. Nothing is cached,
+// because clients ask once and remember the answer.
+import type { LoopShare } from '#base/async/loop-share'
+import { Semaphore } from '#base/async/semaphore'
+import { messageOf, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { type ComparisonRules, LimitExceeded, type NormalForm, type ParsedSchema, SCHEMA_LANGUAGES, WorkBudget } from '#schema'
+import { CompileJob, SLICE_WEIGHT, stepsOf } from './compile-job.ts'
+import { referenceKey, type SchemaSource } from './schema-identity.ts'
+import type { Compatibility } from './schema-setting.ts'
+import type { SchemaVersion, SchemaVersions } from './schema-versions.ts'
+
+export interface Equivalence {
+  /** Whether the order of declarations and the spelling of type names are ignored. */
+  readonly normalizes: boolean
+  /** Whether a text equals a descriptor with the same encoding. */
+  readonly crossesForms: boolean
+}
+
+export class ParsedSchemas {
+  readonly #versions: SchemaVersions
+  readonly #share: LoopShare
+  /** One job at a time bounds the memory of unfinished ones. */
+  readonly #slots = new Semaphore(1)
+
+  constructor(versions: SchemaVersions, share: LoopShare) {
+    this.#versions = versions
+    this.#share = share
+  }
+
+  /** Rejects with configInvalid and notReady. */
+  async parse(source: SchemaSource): Promise<ParsedSchema> {
+    const parsed = await this.#tryParse(source)
+    if (typeof parsed === 'string') throw new PlatformError(ERROR_CODES.configInvalid, parsed)
+    return parsed
+  }
+
+  /** A Protobuf schema as a file descriptor in base64; any other as its text. Rejects like `parse`. */
+  async serialize(source: SchemaSource): Promise<string> {
+    if (source.type !== 'protobuf') return source.schema
+    const parsed = await this.parse(source)
+    await this.#share.enter()
+    return parsed.serialize?.() ?? source.schema
+  }
+
+  /** The first candidate with the same normal form. Only Protobuf has one. */
+  async findEquivalent(
+    source: SchemaSource,
+    candidates: readonly SchemaVersion[],
+    { normalizes, crossesForms }: Equivalence,
+  ): Promise<SchemaVersion | undefined> {
+    const wanted = source.type === 'protobuf' && (normalizes || crossesForms) ? await this.#normalFormOf(source) : undefined
+    if (wanted === undefined) return undefined
+    const references = referenceKey(source.references)
+    for (const candidate of candidates) {
+      if (candidate.type !== source.type || referenceKey(candidate.references) !== references) continue
+      const form = await this.#normalFormOf(candidate)
+      if (form?.encoding !== wanted.encoding) continue
+      if (form.isSerialized === wanted.isSerialized ? normalizes && form.complete === wanted.complete : crossesForms) return candidate
+    }
+    return undefined
+  }
+
+  /** Why `added` may not follow `before`, which is of the same language. */
+  async obstacleBetween(
+    before: SchemaSource,
+    added: ParsedSchema,
+    level: Compatibility,
+    rules: ComparisonRules,
+  ): Promise<string | undefined> {
+    const earlier = await this.#tryParse(before)
+    if (typeof earlier === 'string') return earlier
+    const compare = async (writer: ParsedSchema, reader: ParsedSchema): Promise<string | undefined> => {
+      await this.#share.enter()
+      return writer.obstacleFor(reader, new WorkBudget(), rules)
+    }
+    try {
+      const backward = level.startsWith('forward') ? undefined : await compare(earlier, added)
+      if (backward !== undefined) return `it cannot read the data of the earlier version: ${backward}`
+      const forward = level.startsWith('backward') ? undefined : await compare(added, earlier)
+      return forward && `the earlier version cannot read its data: ${forward}`
+    } catch (error) {
+      if (error instanceof LimitExceeded) return `the schemas are too large to be compared: ${error.message}`
+      throw error
+    }
+  }
+
+  async #normalFormOf(source: SchemaSource): Promise<NormalForm | undefined> {
+    const parsed = await this.#tryParse(source)
+    await this.#share.enter()
+    return typeof parsed === 'string' ? undefined : parsed.normalForm?.()
+  }
+
+  /** A string says why the schema is invalid. */
+  async #tryParse(source: SchemaSource): Promise<ParsedSchema | string> {
+    const parse = await SCHEMA_LANGUAGES[source.type].loadParser().catch(messageOf)
+    if (typeof parse === 'string') throw new PlatformError(ERROR_CODES.notReady, parse)
+    const job = new CompileJob(stepsOf(source, this.#versions, parse))
+    return await this.#slots.run(async () => {
+      while (job.result === undefined) {
+        await this.#share.enter()
+        job.advance(SLICE_WEIGHT)
+      }
+      return job.result
+    })
+  }
+}
