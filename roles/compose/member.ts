@@ -319,13 +319,17 @@ function serveMembership(
   view: NodeView,
   service: MetaService,
   { meta, logs, votesMax, replicaModes }: PlacedGroups,
-  { nodes, profiles, view: placement }: Placement,
+  { nodes, profiles, admin, view: placement }: Placement,
   { audit, upgrade }: { readonly audit: AuditRecorder; readonly upgrade: UpgradeFinalizer },
 ): PlacementView {
+  const votesOf = (group: number): number => {
+    const assignment = admin.assignmentOf(group - GROUP.log)
+    return assignment?.factorRevision === undefined ? votesMax(group) : assignment.replicas
+  }
   const kept = {
     groups: () =>
       logs().map((group) =>
-        toLogGroup(group, votesMax(group.id), (node) => !isBrokerNode(node) && replicaModes.of(group.id, node) === 'full'),
+        toLogGroup(group, votesOf(group.id), (node) => !isBrokerNode(node) && replicaModes.of(group.id, node) === 'full'),
       ),
     drop: (group: number) => dropLog(service, group),
   }

@@ -234,6 +234,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'kafka/', mayImport: ['*'] },
     { part: 'kafka/transaction/', mayImport: ['kafka/group/', 'kafka/produce/', 'kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/share/', mayImport: ['kafka/group/', 'kafka/fetch/', 'kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
+    { part: 'kafka/offsets-topic/', mayImport: ['kafka/group/', 'kafka/fetch/', 'kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
     { part: 'kafka/connection/', mayImport: ['kafka/quota/', 'kafka/security/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/group/', mayImport: ['kafka/fetch/', 'kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/produce/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },

@@ -185,13 +185,8 @@ export class EngineService implements Component {
     this.#sharedPartitions = this.#createSharedPartitions(logger, queries, cluster)
     const common = { ...deps, queries, node: options.node, unpacker: this.#unpacker, reader: this.#reader }
     const partitions = new Partitions({ ...common, searches, clock: ports.clock })
-    this.placement = new LogPlacement({
-      ...deps,
-      partitions,
-      peers: cluster,
-      retention: this.#retention,
-      policies: this.#partitionRegistry,
-    })
+    const settings = { retention: this.#retention, policies: this.#partitionRegistry }
+    this.placement = new LogPlacement({ ...deps, ...settings, partitions, peers: cluster })
     const queueWiring = { ...common, logs: this.queueLogs, peers: cluster }
     const queues = createQueues(ports, queueWiring)
     this.nodeQueues = queues

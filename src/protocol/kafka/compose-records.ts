@@ -11,6 +11,7 @@ import { DelayedFetches } from './fetch/delayed-fetches.ts'
 import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.ts'
 import { FetchService } from './fetch/fetch-service.ts'
 import { FetchSessions } from './fetch/fetch-sessions.ts'
+import { type GeneratedPartition, withGeneratedPartition } from './fetch/generated-partition.ts'
 import { OffsetService } from './fetch/offset-service.ts'
 import { PartitionEnds } from './fetch/partition-ends.ts'
 import { PartitionLookup } from './fetch/partition-lookup.ts'
@@ -21,7 +22,8 @@ import { type Service, serve } from './service.ts'
 import type { Topics } from './topic/topics.ts'
 
 export interface RecordComponents {
-  readonly services: readonly Service[]
+  /** Takes the partition of __consumer_offsets, which is built on the other components. Undefined if the node serves no Kafka clients. */
+  readonly servicesWith: (generated: GeneratedPartition | undefined) => readonly Service[]
   readonly ends: PartitionEnds
   readonly search: TimeSearch
   readonly lookup: PartitionLookup
@@ -58,14 +60,16 @@ export function composeRecords({ ports, shared, partitions, liveness }: KafkaCon
     brokers,
     partitions,
   })
-  const sessions = new FetchSessions(clock, metrics, fetches)
   const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })
-  const offsets = new OffsetService({ shared: partitions.shared, topics, epochs, lookup, ends, search, share })
-
-  const services = [
-    serve(FETCH, (request, call) => sessions.answer(request, call)),
-    serve(LIST_OFFSETS, (request, { caller }) => offsets.list(request, caller)),
-    serve(OFFSET_FOR_LEADER_EPOCH, (request, { caller }) => offsets.endOfEpoch(request, caller)),
-  ]
-  return { services, ends, search, lookup, reader, onSent: fetches.onSent }
+  const servicesWith = (generated: GeneratedPartition | undefined): readonly Service[] => {
+    const sessions = new FetchSessions(clock, metrics, generated ? withGeneratedPartition({ topics, lookup, fetches, generated }) : fetches)
+    if (generated === undefined) return []
+    const offsets = new OffsetService({ shared: partitions.shared, topics, epochs, lookup, ends, search, share, generated })
+    return [
+      serve(FETCH, (request, call) => sessions.answer(request, call)),
+      serve(LIST_OFFSETS, (request, { caller }) => offsets.list(request, caller)),
+      serve(OFFSET_FOR_LEADER_EPOCH, (request, { caller }) => offsets.endOfEpoch(request, caller)),
+    ]
+  }
+  return { servicesWith, ends, search, lookup, reader, onSent: fetches.onSent }
 }

@@ -24,6 +24,8 @@ import { FramePool } from './connection/frame-pool.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
 import { groupReaders } from './group/operator/group-readers.ts'
+import { OffsetsCollector } from './offsets-topic/offsets-collector.ts'
+import { OffsetsReader } from './offsets-topic/offsets-reader.ts'
 import { PRODUCE } from './produce/produce-api.ts'
 import { ProduceService } from './produce/produce-service.ts'
 import { ClientQuotas } from './quota/client-quotas.ts'
@@ -97,6 +99,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store })
   const groups = composeGroups(context, topicDeps, { ...records, shares })
   const transactions = composeTransactions(context, topics, groups.deps)
+  const collector = groups.deps && new OffsetsCollector(groups.deps, nodes)
   const produce = produceService(context, topics, transactions.cluster)
   const services = [
     serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true }),
@@ -105,7 +108,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     ...quotaServices(context, quotas),
     ...topicServices(topicDeps),
     ...delegationTokenServices(),
-    ...records.services,
+    ...records.servicesWith(groups.deps && collector && new OffsetsReader(groups.deps, collector)),
     ...groups.services,
     ...(groups.deps === undefined ? [] : shareServices(context, { ...shareDeps, ...groups.deps, shares })),
     ...transactions.services,
@@ -113,7 +116,9 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const audited = withAudit(services, audit, (id) => topics.byId(id)?.name)
   return {
     name: NAME,
-    components: [topics, quotas, brokers, topicDeps.groupSettings, ...groups.components, ...transactions.components],
+    components: [topics, quotas, brokers, topicDeps.groupSettings, ...groups.components, ...transactions.components].concat(
+      collector ?? [],
+    ),
     routes: [
       ...kafkaTopicRoutes(topicDeps),
       ...kafkaViewRoutes(topicDeps),

@@ -92,10 +92,10 @@ test('MQTT: topics, sessions, retained and delayed messages', async () => {
 
 test('Kafka topics: lower limits, compaction, configs without effect and deletion', async () => {
   await send('PUT /topic-settings/events', { settings: { filter: 'events', max_age: '30d' } })
-  const overruled = { 'retention.ms': -1, 'flush.ms': 1 }
+  const overruled = { 'retention.ms': -1, 'segment.jitter.ms': 1 }
   assert.match(
     await preview('POST /kafka/topics', { name: 'events', settings: overruled }),
-    /\(30d\) acts before retention.ms.*\nno-effect.*flush.ms/,
+    /\(30d\) acts before retention.ms.*\nno-effect.*segment.jitter.ms/,
   )
   await send('POST /kafka/topics', { name: 'events', partitions: 1 })
   assert.match(JSON.stringify(await send('GET /kafka/topics/events/settings')), /"retention.ms","value":"2592000000","isSet":false/)

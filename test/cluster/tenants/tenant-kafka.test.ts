@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A tenant's Kafka clients find the brokers and coordinators of three nodes, and cannot manage those nodes.
+
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
@@ -13,6 +14,7 @@ import { ALTER_PARTITION_REASSIGNMENTS, LIST_PARTITION_REASSIGNMENTS } from '../
 import { RESOURCE } from '../../../src/protocol/kafka/topic/request/resource.ts'
 import { eventually } from '../eventually.ts'
 import { runKcat } from '../kafka/kcat.ts'
+import { TopicClient } from '../kafka/shared/shared-topic.ts'
 import { KAFKA } from '../rules/drivers.ts'
 import { signedToken } from '../rules/matrix-node.ts'
 import { suiteFixture } from './suite-fixture.ts'
@@ -46,6 +48,20 @@ describe('Kafka clients of a tenant on three nodes', () => {
         brokers.map(({ port }) => port),
         NODES.map((other) => fixture.at(other).ports.kafka),
       )
+    }
+  })
+
+  test("a tenant changes a replication factor, and __consumer_offsets has only the tenant's own groups", async () => {
+    const fixture = started()
+    const { api } = fixture.at(1, 'fresh')
+    await api.ask('PATCH', '/kafka/topics/orders', { replicas: 1 })
+    await eventually(async () => assert.match(JSON.stringify(await api.ask('GET', '/kafka/topics/orders/partitions')), /"replicas":\[\d\]/))
+    for (const [tenant, count] of [
+      ['fresh', 2],
+      ['default', 0],
+    ] as const) {
+      const { wire } = await fixture.connect(KAFKA, await fixture.createUser(tenant, 'monitor', { superuser: true }))
+      await eventually(async () => assert.equal((await new TopicClient(wire, '__consumer_offsets').readAll(0)).length, count))
     }
   })
 

@@ -55,6 +55,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaBrokers',
   'kafkaConnections',
   'kafkaGroups',
+  'kafkaGroupRecords',
   'kafkaReaders',
   'kafkaShareGroups',
   'kafkaShareSessions',

@@ -13,7 +13,7 @@ import { PRODUCE } from '../produce/produce-api.ts'
 import type { ProduceService } from '../produce/produce-service.ts'
 import { encodeHeaders, KafkaBatchWriter } from '../record/kafka-batch-writer.ts'
 import type { Caller } from '../service.ts'
-import { hasPartition, type KafkaTopics } from '../topic/topic.ts'
+import { hasPartition, type KafkaTopics, OFFSETS_TOPIC_USE } from '../topic/topic.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
 const ALL_PERMISSIONS = { can: () => true, may: () => true, mayReadCopy: () => true }
@@ -83,6 +83,7 @@ async function requirePartition(topics: KafkaTopics, name: string, partition: nu
   await topics.upToDate()
   const topic = topics.byName(name)
   if (topic === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no Kafka topic '${name}'`)
+  if (topic.isInternal) throw new PlatformError(ERROR_CODES.conflict, OFFSETS_TOPIC_USE)
   if (topic.filter !== undefined) throw new PlatformError(ERROR_CODES.conflict, `'${name}' is a view: publish to one of its MQTT topics`)
   if (!hasPartition(topic, partition))
     throw new PlatformError(ERROR_CODES.notFound, `the Kafka topic '${name}' has no partition ${partition}`)

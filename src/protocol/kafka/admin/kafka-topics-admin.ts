@@ -22,6 +22,7 @@ import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
 import { SOURCE } from '../topic/setting/setting-describer.ts'
 import { type SettingChange, TOPIC_SETTINGS } from '../topic/setting/topic-settings.ts'
+import { OFFSETS_TOPIC_USE } from '../topic/topic.ts'
 import type { TopicDeps } from '../topic/topic-deps.ts'
 import { modelOf } from '../topic/topic-index.ts'
 import type { KnownTopic } from '../topic/topics.ts'
@@ -282,6 +283,7 @@ async function requireTopic({ topics }: TopicDeps, name: string): Promise<KnownT
   })
   const topic = topics.byName(name)
   if (topic === undefined) throw failureOf(unknownTopic(name))
+  if (topic.isInternal) throw new PlatformError(ERROR_CODES.notFound, OFFSETS_TOPIC_USE)
   return topic
 }
 

@@ -71,19 +71,30 @@ export const FETCH = api(
   },
 )
 
+/** Kafka 4 begins at version 1. Burrow sends version 0, whatever the broker offers. */
 export const LIST_OFFSETS = api(
-  { name: 'ListOffsets', key: 2, versions: [1, 11], flexibleFrom: 6 },
+  { name: 'ListOffsets', key: 2, versions: [0, 11], flexibleFrom: 6 },
   {
     replica: int32.or(-1),
     isolation: int8.since(2, 0),
-    topics: list({ name: string, partitions: list({ index: int32, leaderEpoch: int32.since(4, -1), timeMs: int64 }) }),
+    topics: list({
+      name: string,
+      partitions: list({ index: int32, leaderEpoch: int32.since(4, -1), timeMs: int64, offsetsMax: int32.until(0, 1) }),
+    }),
     timeoutMs: int32.since(10, 0),
   },
   {
     throttleMs: int32.since(2, 0),
     topics: list({
       name: string,
-      partitions: list({ index: int32, error: int16, timeMs: int64.or(-1), offset: int64.or(-1), leaderEpoch: int32.since(4, -1) }),
+      partitions: list({
+        index: int32,
+        error: int16,
+        offsets: array(int64).until(0, []),
+        timeMs: int64.since(1, -1),
+        offset: int64.since(1, -1),
+        leaderEpoch: int32.since(4, -1),
+      }),
     }),
   },
 )

@@ -10,6 +10,7 @@ import type { Caller } from '../service.ts'
 import type { EpochStarts, LeaderEpochs } from '../topic/leader-epochs.ts'
 import { type KafkaTopic, type KafkaTopics, partitionOf } from '../topic/topic.ts'
 import { type LIST_OFFSETS, type OFFSET_FOR_LEADER_EPOCH, READ_COMMITTED } from './fetch-api.ts'
+import type { GeneratedPartition } from './generated-partition.ts'
 import type { PartitionEnds } from './partition-ends.ts'
 import type { NamedTopic, PartitionLookup } from './partition-lookup.ts'
 import { codeOfFailure } from './read-failure.ts'
@@ -23,6 +24,7 @@ export interface OffsetDeps {
   readonly ends: PartitionEnds
   readonly search: TimeSearch
   readonly share: LoopShare
+  readonly generated: GeneratedPartition
 }
 
 /** Sentinel timestamps of ListOffsets. -5 (latest tiered) and -6 (earliest pending upload) find nothing, as without tiered storage. */
@@ -50,10 +52,12 @@ export class OffsetService {
         topics,
         caller,
         ({ leaderEpoch }) => leaderEpoch,
-        async (topic, { index, timeMs }) => {
+        async (topic, { index, timeMs, offsetsMax }) => {
+          const withList = (found: FoundOffset | undefined) => found && { ...found, offsets: offsetsMax > 0 ? [found.offset] : [] }
+          if (topic.isInternal) return withList(await this.#generatedOffsetAt(caller, timeMs))
           const isStable = isolation === READ_COMMITTED && topic.filter === undefined
           const found = await (isStable ? this.#stableOffsetAt(topic, index, timeMs) : this.#offsetAt(topic, index, timeMs))
-          return found && { ...found, leaderEpoch: epochs.at(await this.#epochStartsOf(topic, index), found.offset) }
+          return found && { ...withList(found), leaderEpoch: epochs.at(await this.#epochStartsOf(topic, index), found.offset) }
         },
       ),
     }
@@ -118,6 +122,13 @@ export class OffsetService {
     const log = topics.logOf(topic, index)
     if (log === undefined || topic.shared === undefined) return log
     return epochs.startsIn(log, (position) => shared.offsetAt(log, partitionOf(topic, index), position))
+  }
+
+  async #generatedOffsetAt(caller: Caller, timeMs: number): Promise<FoundOffset | undefined> {
+    const { generated } = this.#deps
+    if (timeMs === TIMESTAMP.earliest || timeMs === TIMESTAMP.earliestLocal) return { offset: 0 }
+    if (timeMs === TIMESTAMP.latest) return { offset: await generated.end(caller) }
+    return timeMs < 0 ? undefined : await generated.firstSince(caller, timeMs)
   }
 
   /** A search by time finds nothing at or after the last stable offset. */

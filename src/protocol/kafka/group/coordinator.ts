@@ -189,6 +189,11 @@ export class Coordinator implements Component {
     return true
   }
 
+  /** The ids of the groups of all coordinators. Rejects with a retriable code. */
+  async storedIds(): Promise<ReadonlySet<string>> {
+    return new Set((await this.#store.claims('linearizable')).keys())
+  }
+
   /** Deletes a group that this node holds, with its offsets. */
   async delete(group: LoadedGroup): Promise<KafkaError> {
     if (group.members.size > 0 || !group.staged.isEmpty) return KAFKA_ERROR.nonEmptyGroup

@@ -63,6 +63,7 @@ export class LoadedGroup {
   #haveMembersChanged = false
   /** The latest write, in flight or queued. */
   #saved = SAVED
+  #saveCount = 0
   #isSaveWaiting = false
   #nextSaveMs = 0
   #timer: Timer | undefined
@@ -102,6 +103,11 @@ export class LoadedGroup {
 
   get claimRevision(): number {
     return this.#record.revision
+  }
+
+  /** The writes begun under this claim. Every change is followed by one. */
+  get saveCount(): number {
+    return this.#saveCount
   }
 
   /** Wall-clock time; 0 if the group has members or never had any. */
@@ -260,6 +266,7 @@ export class LoadedGroup {
     if (pauseMs > 0) await sleep(clock, pauseMs)
     const members = this.#haveMembersChanged ? { snapshot: this.#members.snapshot(), emptySinceMs: this.#emptySinceMs } : undefined
     this.#haveMembersChanged = this.#isSaveWaiting = false
+    this.#saveCount++
     const bytes = await this.#record.save(this.offsets.takeChanges(), this.staged.takeChanges(), members)
     if (bytes > UNPACED_BYTES_MAX) this.#nextSaveMs = clock.monotonic() + bytes / MEMBER_BYTES_PER_MS
   }

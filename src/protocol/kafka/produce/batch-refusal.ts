@@ -4,7 +4,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import type { LogIntake } from '#contract/client/log-intake'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
-import { EXTERNAL_NOT_COMPACTED, notForShared, type ProduceRules } from '../topic/topic.ts'
+import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC_USE, type ProduceRules } from '../topic/topic.ts'
 
 export class BatchRefusal {
   readonly error: KafkaError
@@ -44,6 +44,7 @@ export const VIEW = new BatchRefusal(
   KAFKA_ERROR.policyViolation,
   'the topic is a view of MQTT messages; publish by MQTT, or to another topic',
 )
+export const INTERNAL_TOPIC = new BatchRefusal(KAFKA_ERROR.invalidTopic, OFFSETS_TOPIC_USE)
 export const SHARED_TRANSACTION = new BatchRefusal(KAFKA_ERROR.policyViolation, notForShared('transactions'))
 export const SHARED_EXTERNAL = new BatchRefusal(KAFKA_ERROR.policyViolation, notForShared('external storage'))
 export const LOG_BEHIND = retriable('too many bytes wait for the log of the partition')
@@ -105,6 +106,7 @@ export const PERMANENT: ReadonlySet<BatchRefusal> = new Set([
   TRANSACTION_NOT_ALLOWED,
   ...COORDINATOR_REFUSALS.values(),
   VIEW,
+  INTERNAL_TOPIC,
   COMPACTED_EXTERNAL,
   SHARED_TRANSACTION,
   SHARED_EXTERNAL,

@@ -29,6 +29,7 @@ import {
   BatchRefusal,
   CUT_OFF,
   EARLIER_BATCH_MISSING,
+  INTERNAL_TOPIC,
   INVALID_ACKS,
   INVALID_NAME,
   LOG_BEHIND,
@@ -176,6 +177,7 @@ export class ProduceService {
     expired: Promise<void>,
   ): Promise<void> {
     const { ports, topics } = this.#deps
+    for (const entry of entries) if (this.#topicOf(entry)?.isInternal) entry.refusal ??= INTERNAL_TOPIC
     const open = entries.filter(({ refusal }) => refusal === undefined)
     const blocker = await waitForAdmission(ports.clock, caller, owes, expired)
     if (blocker !== undefined) {

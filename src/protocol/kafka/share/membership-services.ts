@@ -9,7 +9,7 @@ import { asMember, hostOfMember, logRejection } from '../group/service/group-dep
 import { type Call, type Caller, type Service, serve } from '../service.ts'
 import { excerpt, Refusal } from '../topic/refusal.ts'
 import { groupOperations } from '../topic/request/operations.ts'
-import { notForShared } from '../topic/topic.ts'
+import { notForShared, OFFSETS_TOPIC } from '../topic/topic.ts'
 import { SHARE_GROUP_DESCRIBE, SHARE_GROUP_HEARTBEAT } from './share-api.ts'
 import { checkIds, invalid, NOT_A_SHARE_GROUP, type ShareDeps } from './share-deps.ts'
 
@@ -43,6 +43,7 @@ function check({ topics }: ShareDeps, { groupId, memberId, epoch, topicNames }: 
   if (epoch === EPOCH.joining && !topicNames?.length) return invalid('A joining member must specify its topics.')
   const denied = topicNames?.find((name) => !caller.permissions.may('read', 'topic', name, topics.byName(name)?.filter))
   if (epoch === EPOCH.leaving) return checkIds(groupId, memberId)
+  if (topicNames?.some((name) => topics.byName(name)?.isInternal)) return invalid(`A share group cannot read '${OFFSETS_TOPIC.name}'.`)
   const shared = topicNames?.find((name) => topics.byName(name)?.shared !== undefined)
   if (denied === undefined && shared !== undefined) return invalid(`Cannot subscribe to '${shared}': ${notForShared('share groups')}.`)
   if (denied === undefined) return checkIds(groupId, memberId)

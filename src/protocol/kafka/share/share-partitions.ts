@@ -17,7 +17,7 @@ import type { PartitionEnds, TopicPartition } from '../fetch/partition-ends.ts'
 import type { TimeSearch } from '../fetch/time-search.ts'
 import type { ShareState } from '../group/share-state.ts'
 import type { GroupSettings } from '../topic/setting/group-settings.ts'
-import { type KafkaTopic, type KafkaTopics, notForShared } from '../topic/topic.ts'
+import { type KafkaTopic, type KafkaTopics, notForShared, OFFSETS_TOPIC_USE } from '../topic/topic.ts'
 import { isViewable } from '../topic/view/view-layout.ts'
 
 export interface SharePartitionDeps {
@@ -99,6 +99,7 @@ export class SharePartitions implements ShareState {
 
   async #create(groupId: string, partition: TopicPartition, start: Position, replaces: boolean): Promise<void> {
     const { topic, index } = partition
+    if (topic.isInternal) throw new PlatformError(ERROR_CODES.conflict, OFFSETS_TOPIC_USE)
     if (topic.shared !== undefined) throw new PlatformError(ERROR_CODES.conflict, `'${topic.name}': ${notForShared('share groups')}`)
     if (topic.filter === undefined) await this.#deps.topics.createLog(topic, index)
     const queue = this.queueOf(groupId, partition)

@@ -17,7 +17,7 @@ import type { RequestQuota } from '../service.ts'
 import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
 import { withSettings } from './setting/config-hold.ts'
 import { changeSettings, hasPolicy, MODEL, type SettingChange, type TopicOverrides, withHeld } from './setting/topic-settings.ts'
-import { EXTERNAL_NOT_COMPACTED, notForShared } from './topic.ts'
+import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC, OFFSETS_TOPIC_USE } from './topic.ts'
 import { modelOf, type TopicEntry, type TopicModel } from './topic-index.ts'
 import type { Decision, TopicTable } from './topic-table.ts'
 
@@ -253,6 +253,7 @@ export class TopicChanges {
   }
 
   #missing(name: string): Refusal {
+    if (name === OFFSETS_TOPIC.name) return new Refusal(KAFKA_ERROR.policyViolation, `${OFFSETS_TOPIC_USE}.`)
     if (!this.#host.isView(name)) return unknownTopic(name)
     return new Refusal(
       KAFKA_ERROR.policyViolation,
@@ -261,7 +262,8 @@ export class TopicChanges {
   }
 
   #checkTaken(name: string, entries: TopicEntries): Refusal | undefined {
-    if (entries.get(name) !== undefined) return new Refusal(KAFKA_ERROR.topicAlreadyExists, `Topic '${name}' already exists.`)
+    if (entries.get(name) !== undefined || name === OFFSETS_TOPIC.name)
+      return new Refusal(KAFKA_ERROR.topicAlreadyExists, `Topic '${name}' already exists.`)
     if (this.#host.isView(name))
       return new Refusal(KAFKA_ERROR.topicAlreadyExists, `Topic '${name}' already exists, as a view of MQTT topics.`)
     // As in Kafka, so that every topic can be mirrored there.

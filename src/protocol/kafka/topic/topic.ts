@@ -6,6 +6,10 @@ import type { SharedLayout, SharedPartitionClient } from '#contract/client/share
 
 export const EXTERNAL_NOT_COMPACTED = 'a topic with storage = "external" cannot be compacted, because the nodes do not have its keys'
 
+/** The topic from which lag monitors read committed offsets. It is served from memory, and has no log. */
+export const OFFSETS_TOPIC = Object.freeze({ name: '__consumer_offsets', id: Buffer.from('consumer_offsets').toString('hex') })
+export const OFFSETS_TOPIC_USE = `'${OFFSETS_TOPIC.name}' is generated from the groups' offsets, and can only be read by Kafka consumers`
+
 /** The reason for refusing a feature on a topic with shared partitions. */
 export const notForShared = (feature: string): string =>
   `a topic with robustmq.model=shared does not support ${feature}; create it with robustmq.model=independent`
@@ -36,6 +40,8 @@ export interface KafkaTopic {
   readonly firstAddedPartition?: number
   /** Set if the partitions share their logs. Their offsets then differ from the logs' positions. */
   readonly shared?: SharedLayout | undefined
+  /** Set for `OFFSETS_TOPIC`. */
+  readonly isInternal?: boolean
   readonly rules: ProduceRules
 }
 
@@ -43,7 +49,7 @@ export interface KafkaTopic {
 export interface KafkaTopics {
   byName(name: string): KafkaTopic | undefined
   byId(id: string): KafkaTopic | undefined
-  /** Sorted by name. */
+  /** Sorted by name. Omits `OFFSETS_TOPIC`, so that no pattern subscription or mirror picks it up. */
   all(): readonly KafkaTopic[]
   /** Resolves once the cache reflects all earlier changes. Call before reporting a topic as unknown. Rejects with a retriable code. */
   upToDate(): Promise<void>

@@ -26,7 +26,7 @@ import {
   retentionOf,
   type TopicOverrides,
 } from './setting/topic-settings.ts'
-import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics, notForShared, partitionOf } from './topic.ts'
+import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics, notForShared, OFFSETS_TOPIC, partitionOf } from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import type { TopicEntry } from './topic-index.ts'
 import { StrayPublishes } from './topic-notices.ts'
@@ -41,6 +41,16 @@ export interface KnownTopic extends KafkaTopic {
   readonly settings: TopicOverrides
   /** As stored, so it may have ended. */
   readonly held?: ConfigHold | undefined
+}
+
+const INTERNAL: KnownTopic = {
+  ...OFFSETS_TOPIC,
+  isInternal: true,
+  partitionCount: 1,
+  filter: undefined,
+  replicas: undefined,
+  settings: { 'cleanup.policy': 'compact' },
+  rules: { batchBytesMax: 0, isCompacted: true, hasAppendTime: false },
 }
 
 const SWEEP_PAUSE_MS = 60_000
@@ -150,12 +160,13 @@ export class Topics implements KafkaTopics, Component {
     ]
   }
 
+  /** Earlier releases could store a topic with the internal one's name, which then keeps it. */
   byName(name: string): KnownTopic | undefined {
-    return this.#byName.get(name)
+    return this.#byName.get(name) ?? (name === INTERNAL.name ? INTERNAL : undefined)
   }
 
   byId(id: string): KnownTopic | undefined {
-    return this.#byId.get(id)
+    return this.#byId.get(id) ?? (id === INTERNAL.id ? INTERNAL : undefined)
   }
 
   all(): readonly KnownTopic[] {

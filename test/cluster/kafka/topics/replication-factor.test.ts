@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A topic's replication factor changes while a producer writes to it, through a broker that stores no logs.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Effect } from '#contract/change/effect'
@@ -9,7 +10,8 @@ import { ALTER_PARTITION_REASSIGNMENTS, LIST_PARTITION_REASSIGNMENTS } from '../
 import { ConnectorApi, PASSWORD } from '../../connector-api.ts'
 import { eventually } from '../../eventually.ts'
 import { MetaCluster } from '../../meta-cluster.ts'
-import { freePort } from '../../server-process.ts'
+import { freePort, ServerProcess, temporaryDirectory } from '../../server-process.ts'
+import { startKafkaCluster } from '../kafka-nodes.ts'
 import { TopicClient } from '../shared/shared-topic.ts'
 import { WireClient } from '../wire-client.ts'
 
@@ -92,4 +94,23 @@ test('the replication factor goes from one copy to three and back, by the admin 
   await cluster.process(4).kill()
   const written = await finish()
   for (const index of [0, 1]) await eventually(async () => assert.deepEqual(await orders.readAll(index), written))
+})
+
+test('a factor that ctl has changed survives a restore', async (context) => {
+  const run = async (directory: string, ...words: readonly string[]): Promise<void> => {
+    const command = await ServerProcess.run([...words, '--set', `data_path=${directory}`])
+    assert.equal(await command.exited, 0, command.stderr)
+  }
+  const options = { nodes: 1, settings: [`admin.password=${PASSWORD}`] }
+  const { cluster, kafkaPortOf } = await startKafkaCluster(context, options)
+  const ctl = (...words: readonly string[]) =>
+    run(cluster.directoryOf(1), 'ctl', ...words, '--set', `http_port=${cluster.process(1).httpPort}`)
+  const orders = new TopicClient(await WireClient.connect(context, kafkaPortOf(1)), 'orders')
+  await orders.tryCreate(1, {})
+  assert.equal(await orders.produce(0, ['a']), 0)
+  const file = `${temporaryDirectory(context)}/backup`
+  await ctl('kafka-topics', 'update', 'orders', '--replicas', '5')
+  await ctl('backup', file)
+  const restored = await startKafkaCluster(context, { ...options, prepare: (directory) => run(directory, 'restore', file) })
+  await eventually(async () => assert.equal((await restored.cluster.status(1)).filter(({ votesMax }) => votesMax === 5).length, 1))
 })

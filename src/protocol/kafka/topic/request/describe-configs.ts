@@ -73,5 +73,8 @@ function settingsOf(deps: TopicDeps, caller: Caller, { type, name }: Resource): 
   if (type !== RESOURCE.topic) return unknownResource(type)
   const topic = deps.topics.byName(name)
   const refusal = checkName(name) ?? (caller.permissions.can('describeConfigs', 'topic', name, topic?.filter) ? undefined : notAuthorized())
-  return refusal ?? (topic && deps.settings.ofTopic(topic.settings, topic.filter !== undefined, deps.topics.defaultsOf(topic)))
+  return (
+    refusal ??
+    (topic && deps.settings.ofTopic(topic.settings, topic.isInternal ?? topic.filter !== undefined, deps.topics.defaultsOf(topic)))
+  )
 }

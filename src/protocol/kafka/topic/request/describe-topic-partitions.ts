@@ -97,7 +97,7 @@ async function pageOf(
       leaderEpoch: topics.epochs.current,
       ...places.of(topic, first + at, [], listed),
     }))
-    results.push({ name, id: topic.id, partitions, operations: topicOperations(permissions, topic) })
+    results.push({ name, id: topic.id, isInternal: topic.isInternal === true, partitions, operations: topicOperations(permissions, topic) })
     left -= length
     if (first + length < topic.partitionCount) next = { name, index: first + length }
   })

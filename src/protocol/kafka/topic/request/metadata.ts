@@ -56,8 +56,8 @@ type Response = ResponseOf<typeof METADATA>
 type RequestedTopic = NonNullable<Request['topics']>[number]
 type TopicResult = Response['topics'][number]
 
-/** Kafka's internal topics. They do not exist here, and empty ones would mislead tools. */
-const NEVER_AUTO_CREATED: ReadonlySet<string> = new Set(['__consumer_offsets', '__transaction_state', '__cluster_metadata'])
+/** Kafka's other internal topics. They do not exist here, and empty ones would mislead tools. */
+const NEVER_AUTO_CREATED: ReadonlySet<string> = new Set(['__transaction_state', '__cluster_metadata'])
 const NULL_NAMES_FROM = 12
 /** kafkajs refreshes metadata as soon as it loses a broker, and spends five seconds on each dead one listed (D-881). */
 const KAFKAJS_VERSION = 6
@@ -211,6 +211,7 @@ function describe(
     error: KAFKA_ERROR.none,
     name: topic.name,
     id: topic.id,
+    isInternal: topic.isInternal === true,
     partitions: Array.from({ length: topic.partitionCount }, (_, index) => {
       const { leader, replicas, inSync, offline } = placeOf(index)
       return { index, leaderEpoch, leader, replicas, inSync, offline }

@@ -8,7 +8,7 @@ import { array, bool, int16, int32, list, nullableArray, nullableList, nullableS
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { authorizeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
-import { hasPartition, type KafkaTopic, notForShared } from '../topic.ts'
+import { hasPartition, type KafkaTopic, notForShared, OFFSETS_TOPIC_USE } from '../topic.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { checkAssignments, invalidAssignment } from './create-topics.ts'
 import { allPartitions, topicWithPartition } from './named-partitions.ts'
@@ -110,6 +110,7 @@ async function adoptCommonFactor({ topics }: TopicDeps, placement: PlacementAdmi
 
 function validate({ context, topics, brokers }: TopicDeps, topic: KafkaTopic, { index, replicas }: Target): Refusal | undefined {
   const isStandalone = context.placement === undefined
+  if (topic.isInternal) return invalidAssignment(`${OFFSETS_TOPIC_USE}.`)
   if (topic.filter !== undefined) return invalidAssignment(`'${topic.name}' is a view of shared logs, which cannot be reassigned.`)
   if (topic.shared !== undefined) return invalidAssignment(`'${topic.name}' cannot be reassigned: ${notForShared('reassignment')}.`)
   if (replicas === null) return isStandalone || topics.logOf(topic, index) === undefined ? NOT_IN_PROGRESS : undefined
