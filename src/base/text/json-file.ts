@@ -92,6 +92,7 @@ function causeOf(before: string, after: string): readonly [number, string] {
   if (after === '')
     return [written.length, written === '' ? 'the file is empty' : 'the file ends early: a closing bracket or quote is missing']
   if (last === ',' && /^[\]}]/.test(after)) return [written.length, `remove the comma before ${after[0]}`]
+  if (after.startsWith('```')) return [before.length, 'delete the fence of the code block']
   if (last === '\\') return [before.length, 'write a backslash as \\\\']
   if (/^(\/[/*]|#)/.test(after)) return [before.length, 'comments are not allowed']
   if (/^['\u2018-\u201f]/.test(after)) return [before.length, 'use straight double quotes']

@@ -11,6 +11,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import type { MessageClient, MessageExcerpt, MessageProperties, NewMessage, ReadStart, WithRecords } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
+import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { DEPTH_MAX, readJson } from '#contract/http/json-body'
 import { decodePayload, isBase64, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import {
@@ -199,7 +200,7 @@ async function parseMessages(json: Buffer, messages: MessageClient, clock: Clock
   for (const [index, { start, end }] of outline.members.entries()) {
     await share.enter()
     try {
-      const parsed = NEW_MESSAGE.safeParse(await readJson(json.subarray(start, end), share, 'payload'))
+      const parsed = NEW_MESSAGE.safeParse(await readJson(json.subarray(start, end), share, 'payload'), PLAIN_MESSAGES)
       if (!parsed.success) throw new RequestProblem(fieldProblems('body', parsed.error))
       const message = await decodeMessage(parsed.data, clock, share)
       const problem = messages.validate(message)

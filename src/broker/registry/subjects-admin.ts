@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registry routes that take a schema in the request body or delete versions.
 import { z } from 'zod'
+import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { SCHEMA_TYPES } from '#schema'
 import { REFERENCES_MAX } from '../schema/compile-job.ts'
@@ -52,7 +53,7 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
     path,
     action,
     handle: async (request) => {
-      const { data, error } = BODY.safeParse(request.body)
+      const { data, error } = BODY.safeParse(request.body, PLAIN_MESSAGES)
       if (data === undefined)
         return refusal(CODES.invalidSchema, `Invalid schema: ${error.issues[0]?.path.join('.')}: ${error.issues[0]?.message}`)
       demandReadable(data.schema)

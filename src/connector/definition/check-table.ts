@@ -3,6 +3,7 @@
 
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { PAYLOAD_TYPES } from '#contract/record/payload'
 import { compileExpression } from '#search'
 import { type ConnectorTable, schemaOf, TYPES } from './definition.ts'
@@ -29,7 +30,7 @@ export async function checkTable(table: ConnectorTable, environment: SecretStore
       return value
     })
   }
-  const { error } = schema.safeParse(resolved)
+  const { error } = schema.safeParse(resolved, PLAIN_MESSAGES)
   const refused = error === undefined ? [] : settingErrorsIn(error, schema, resolved)
   const known = refused.filter(({ key }) => !unknown.has(key.split('.', 1)[0] as string))
   return [...mistakes, ...known, ...(await checkExpressions(table))]

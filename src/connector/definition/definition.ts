@@ -9,6 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { AUDIT_FILTER } from '#contract/client/audit'
+import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { isUnparsed, PAYLOAD_TYPES } from '#contract/record/payload'
 import { type DefaultZone, isTimeZone } from '#search'
 import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
@@ -188,7 +189,7 @@ export async function readDefinition(
   if (schema === undefined || kind === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
   if (places.allowedHosts !== undefined) checkConfinement(table, places.allowedHosts())
   const { resolved, redact } = await resolveTable(table, kind.secrets, places)
-  const { success, data, error } = schema.safeParse(resolved)
+  const { success, data, error } = schema.safeParse(resolved, PLAIN_MESSAGES)
   if (!success)
     throw new PlatformError(ERROR_CODES.configInvalid, redact(settingErrorsIn(error, schema, resolved).map(formatSettingError).join('; ')))
   const refusal = roleRefusal(data, places.environment)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Words schema violations in plain language. Loading this module replaces Zod's default messages in the whole process; a message that
-// a schema states itself takes precedence. No string value is quoted, because it may be a secret.
-import { z } from 'zod'
+// Words schema violations in plain language. No value is quoted, because it may be a secret.
+import type { z } from 'zod'
 import { isExactNumber } from '#base/value/value'
 
 type Issue = z.core.$ZodIssue
@@ -20,7 +19,8 @@ const TYPE_NAMES: Readonly<Record<string, string>> = {
 const FORMAT_NAMES: Readonly<Record<string, string>> = { datetime: 'a time such as 2026-01-31T09:30:00Z', url: 'a URL' }
 const UNITS: Readonly<Record<string, string>> = { string: 'character', array: 'item' }
 
-z.config({ customError: defaultMessage })
+/** Pass this to `safeParse` wherever a user sees the messages. A message that a schema states itself takes precedence. */
+export const PLAIN_MESSAGES = { error: defaultMessage } as const
 
 /** For an invalid key of a record, the message of the key's own schema. */
 export const issueMessage = (issue: Issue): string => (issue.code === 'invalid_key' ? issue.issues[0]?.message : undefined) ?? issue.message

@@ -9,7 +9,7 @@ import type { Clock } from '#base/port/clock'
 import { fromPathSegment } from '#base/text/path-segment'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '../change/effect.ts'
-import { issueMessage } from './issue-message.ts'
+import { issueMessage, PLAIN_MESSAGES } from './issue-message.ts'
 import { effectsOfChange, effectsOfDryRun, type PreviewContext } from './preview.ts'
 
 /** Each role includes the previous ones: viewers read, operators manage clients and messages, admins manage access. */
@@ -282,7 +282,7 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
   const problems: FieldProblem[] = []
   const read = <T extends z.ZodType>(part: 'path' | 'query' | 'body', schema: T | undefined, value: unknown): z.output<T> => {
     if (schema === undefined) return undefined as z.output<T>
-    const { success, data, error } = schema.safeParse(value)
+    const { success, data, error } = schema.safeParse(value, PLAIN_MESSAGES)
     if (success) return data
     problems.push(...fieldProblems(part, error))
     return undefined as z.output<T>

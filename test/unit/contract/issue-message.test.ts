@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { z } from 'zod'
 import { ExactNumber } from '#base/value/value'
-import { issueMessage } from '#contract/http/issue-message'
+import { issueMessage, PLAIN_MESSAGES } from '#contract/http/issue-message'
 
 it('a violation is worded without internal type names', () => {
   const cases: readonly (readonly [z.ZodType, unknown, string])[] = [
@@ -21,5 +21,6 @@ it('a violation is worded without internal type names', () => {
     [z.string().or(z.array(z.string())), ['a', 7], 'expected a string, not a number (at 1)'],
     [z.string('its own message'), 7, 'its own message'],
   ]
-  for (const [schema, value, message] of cases) assert.deepEqual(schema.safeParse(value).error?.issues.map(issueMessage), [message])
+  for (const [schema, value, message] of cases)
+    assert.deepEqual(schema.safeParse(value, PLAIN_MESSAGES).error?.issues.map(issueMessage), [message])
 })

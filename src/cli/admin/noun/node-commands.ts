@@ -230,7 +230,10 @@ export const NODE_COMMANDS: readonly Command[] = [
       'ALL_OUT/S total.messagesOut number',
     ),
   }),
-  command('nodes show', 'GET /node', 'Show one node: version, health, warnings, addresses, Raft groups', { options: [OTHER_NODE] }),
+  command('nodes show', 'GET /node', 'Show one node: version, health, warnings, addresses, Raft groups', {
+    operands: [{ ...operand('NODE', 'query.node', 'The same as --node', 'number'), isOptional: true }],
+    options: [OTHER_NODE],
+  }),
   command('nodes stats', 'GET /stats', 'Count clients, sessions, messages and bytes of all nodes', {
     options: [NODE],
   }),

@@ -4,7 +4,7 @@ import { SPLIT_KINDS } from '#contract/client/cluster/group-split'
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 export const SPLIT_COMMANDS: readonly Command[] = [
-  command('cluster split', 'POST /splits', 'Raise the number of data groups, offset groups or stripes, which cannot be undone', {
+  command('cluster split', 'POST /splits', 'Raise the number of data groups, offset groups or stripes with --to, which cannot be undone', {
     shows: 'split',
     operands: [operand('KIND', 'body.kind', 'data, offset or stripes', SPLIT_KINDS)],
     options: [

@@ -121,9 +121,13 @@ export function validateDefinition(kind: PolicyKind, definition: FieldTable, isI
       const bare = key.replace(/^x-/, '')
       throw refuse(`'${key}' is not a policy key${VALUES[kind].has(bare) ? `; use '${bare}'` : ''}`)
     }
-    if (rule?.accepts(field) === false) throw refuse(`'${key}' must be ${rule.expected}, not ${JSON.stringify(fieldToJson(field))}`)
+    if (rule?.accepts(field) === false) throw refuse(`'${key}' must be ${rule.expected}, not ${valueText(field)}`)
   }
 }
+
+/** A whole double keeps its point, which is why it is not an integer. */
+const valueText = (field: FieldValue): string =>
+  field.type === 'double' && Number.isInteger(field.value) ? field.value.toFixed(1) : JSON.stringify(fieldToJson(field))
 
 export const hasEffect = (key: string): boolean => Object.values(PRECEDENCE).some((keys) => Object.hasOwn(keys, key))
 

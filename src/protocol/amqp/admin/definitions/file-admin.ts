@@ -4,6 +4,7 @@ import { z } from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { outlineJson } from '#base/text/json-outline'
 import { parseValue } from '#base/value/json'
+import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { RequestProblem } from '#contract/http/route'
 import { QUEUE_TYPES } from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
@@ -124,7 +125,7 @@ async function parseSection(name: string, bytes: Buffer, schema: z.ZodObject, sh
 function parseEntry(section: string, index: number, bytes: Buffer, schema: z.ZodObject, report: ImportReport): unknown {
   const parsed = bytes.length > ENTRY_BYTES_MAX ? { error: `an entry is limited to ${ENTRY_BYTES_MAX} bytes` } : parseValue(bytes)
   if ('error' in parsed) return report.refuse([section, index], parsed.error)
-  const { data, error } = schema.safeParse(parsed.value)
+  const { data, error } = schema.safeParse(parsed.value, PLAIN_MESSAGES)
   for (const { path, message } of error?.issues ?? []) report.refuse([section, index, ...path], message)
   for (const field of Object.keys((data && parsed.value) ?? {}))
     if (!Object.hasOwn(schema.shape, field)) report.warn(`section '${section}'`, `the field '${field}' is not imported`)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the virtual hosts of a definitions file, and then creates the missing ones and updates the properties that the file gives.
+
+import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { DEFAULT_VHOST, type QueueType } from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
 import { type VirtualHostChange, validateVhost } from '../../topology/virtual-hosts.ts'
@@ -42,7 +44,7 @@ export class VhostPlan {
   #addEntry({ name, limits, metadata, ...fields }: Entry<'vhosts'>, index: number): void {
     const lost = Object.keys({ ...metadata, ...limits }).filter((key) => !Object.hasOwn(VHOST_PROPERTIES.shape, key))
     if (lost.length > 0) this.#report.warn(`vhost '${name}'`, `not imported: ${lost.join(', ')}`)
-    const { data, error } = VHOST_PROPERTIES.safeParse({ ...fields, ...metadata })
+    const { data, error } = VHOST_PROPERTIES.safeParse({ ...fields, ...metadata }, PLAIN_MESSAGES)
     for (const { path, message } of error?.issues ?? []) this.#report.refuse(['vhosts', index, ...path], message)
     if (data === undefined) return
     const isStockText = name === DEFAULT_VHOST && data.description === 'Default virtual host'

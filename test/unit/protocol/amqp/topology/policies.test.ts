@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NamePattern } from '#base/text/name-pattern'
+import { ExactNumber } from '#base/value/value'
 import { tableFromJson, tableToJson } from '../../../../../src/protocol/amqp/codec/field-json.ts'
 import { effectiveArguments } from '../../../../../src/protocol/amqp/topology/arguments.ts'
 import { policyRowOf } from '../../../../../src/protocol/amqp/topology/policies.ts'
@@ -70,6 +71,7 @@ test('invalid policies are refused with their cause', async () => {
   const refusals: readonly (readonly [PolicyDeclaration, RegExp])[] = [
     [policyOf('p', {}), /empty/],
     [policyOf('p', { 'x-max-length': 1 }), /use 'max-length'/],
+    [policyOf('p', { 'max-length': new ExactNumber('1.0') }), /not 1\.0/],
     [policyOf('p', { 'max-length': '1' }), /'max-length' must be an integer of at least 0, not "1"/],
     [policyOf('p', { expires: 0 }), /at least 1/],
     [policyOf('p', { expires: 1 }, { pattern: '(' }), /pattern/],
