@@ -100,7 +100,7 @@ function composeStandalone(
   const clock = new ClusterClock(basePorts.clock, { isStandalone: true, holdMs: config.meta.clockJumpHold })
   const ports = { ...basePorts, clock }
   const meta = composeMeta(ports, config, host)
-  const time = new ClockCheckpoints(clock, meta.tables, () => true)
+  const time = new ClockCheckpoints(clock, meta.tables, () => true, config.engine.qos0BatchTime > 0)
   // Stored topic settings may keep more than the file, so nothing expires until they are loaded.
   const engine = composeEngine(ports, withoutLimits(config), host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)

@@ -3,7 +3,6 @@
 // released when the instance stops.
 
 import { Alarms } from '#base/alarms'
-import type { TimerGrid } from '#base/async/timer-grid'
 import type { Config } from '#base/config/schema'
 import { tenantConfig } from '#base/config/tenant-config'
 import { PlatformError } from '#base/error'
@@ -25,7 +24,7 @@ import type { EngineService } from '#engine'
 import type { MetaService } from '#meta'
 import { AllNodes, type TenantRoutes, type TenantRpc } from '#server'
 import { Node } from '../node.ts'
-import { tenantPorts } from '../wiring/tenant-ports.ts'
+import { type TenantTimers, tenantPorts } from '../wiring/tenant-ports.ts'
 import { lazyRoutes, type RouteHints } from '../wiring/tenant-routes.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
 
@@ -37,7 +36,7 @@ export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'aud
   readonly tenants: TenantDirectory
   readonly node: Broker['node']
   readonly quotas: QuotaExchange
-  readonly timers: TimerGrid
+  readonly timers: TenantTimers
   readonly routeHints: RouteHints
   /** Each is called when its tenant has changed. */
   readonly watchers: Map<Tenant['id'], () => void>
@@ -70,6 +69,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED })
   host.watchers.set(id, () => stack.topics.onTenantChanged())
   const components = [...stack.settings, ...stack.components]
+  const reporters = components.filter((component) => component.reportAlarms !== undefined)
   const lifecycle = new Node(host.ports.clock, ports.logger)
   let stopping: Promise<void> | undefined
   const stop = async (): Promise<void> => {
@@ -91,7 +91,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),
     rollbackRisks: () => lifecycle.rollbackRisks().map((risk) => `tenant '${name}': ${risk}`),
     checkAlarms: () => {
-      for (const component of components) component.reportAlarms?.(alarms)
+      for (const component of reporters) component.reportAlarms?.(alarms)
       alarms.report('tenant_quota', quotaProblem(quota))
     },
     whenStopped: (stopped) => {

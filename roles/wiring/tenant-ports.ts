@@ -3,6 +3,7 @@
 
 import { AllowedHosts } from '#base/allowed-hosts'
 import { must } from '#base/assert'
+import { Poller } from '#base/async/poller'
 import { TimerGrid } from '#base/async/timer-grid'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -23,7 +24,7 @@ export const NO_METRICS: Metrics = Object.freeze({
 })
 
 export const tenantPorts = (
-  { ports, timers }: { readonly ports: Ports; readonly timers: TimerGrid },
+  { ports, timers }: { readonly ports: Ports; readonly timers: TenantTimers },
   tenant: string,
   isClosed: () => boolean,
   hosts: () => readonly string[],
@@ -31,7 +32,7 @@ export const tenantPorts = (
   ...ports,
   ...confinedPorts(ports, hosts),
   authenticationSources: ports.sources,
-  clock: closableClock(ports.clock, timers, isClosed),
+  clock: closableClock(ports.clock, timers.grid, timers.nextPoller(), isClosed),
   logger: loggerOf(ports.logger, tenant),
   metrics: NO_METRICS,
   // Both are reserved for the node's operator.
@@ -79,15 +80,35 @@ const loggerOf = (logger: Logger, tenant: string): Logger => ({
 /** Longer delays end on a grid, so that the periodic tasks of many tenants share their wake-ups of the event loop. */
 const GRID = { fromMs: 250, stepMs: 50 } as const
 
-export const tenantTimers = (clock: Clock): TimerGrid => new TimerGrid(clock, GRID.stepMs)
+/** Tenants take turns among several pollers, so that their work does not all fall into one turn of the event loop. */
+const POLLERS = { count: 8, offsetMs: 625 } as const
 
-const closableClock = (clock: Clock, grid: TimerGrid, isClosed: () => boolean): Clock => ({
+export interface TenantTimers {
+  readonly grid: TimerGrid
+  nextPoller(): Poller
+}
+
+export function tenantTimers(clock: Clock): TenantTimers {
+  const pollers = Array.from({ length: POLLERS.count }, (_, at) => new Poller(clock, at * POLLERS.offsetMs))
+  let taken = 0
+  return { grid: new TimerGrid(clock, GRID.stepMs), nextPoller: () => pollers[taken++ % pollers.length] as Poller }
+}
+
+const closableClock = (clock: Clock, grid: TimerGrid, poller: Poller, isClosed: () => boolean): Clock => ({
   monotonic: () => clock.monotonic(),
   realtime: () => clock.realtime(),
   after: (delayMs, fire) =>
     (delayMs < GRID.fromMs || !Number.isFinite(delayMs) ? clock : grid).after(delayMs, () => {
       if (!isClosed()) fire()
     }),
+  poller: {
+    poll: (intervalMs, fire, isDue) =>
+      poller.poll(
+        intervalMs,
+        () => isClosed() || fire(),
+        () => isClosed() || isDue(),
+      ),
+  },
   endOfJob: (fire) => clock.endOfJob(fire),
   endOfTurn: (fire) => clock.endOfTurn(fire),
   get fastPath() {

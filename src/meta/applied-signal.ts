@@ -9,12 +9,18 @@ export type WriteObserver = (writes: readonly KvOperation[]) => void
 export class AppliedSignal {
   readonly #listeners = new Set<() => void>()
   readonly #observers = new Set<WriteObserver>()
+  #changes = 0
   #replacements = 0
   #isReplacing = false
 
   /** True while a snapshot is being installed and the store holds only part of the state. */
   get isReplacing(): boolean {
     return this.#isReplacing
+  }
+
+  /** How often the signal was raised. */
+  get changes(): number {
+    return this.#changes
   }
 
   /** The number of snapshot installations started so far. */
@@ -40,6 +46,7 @@ export class AppliedSignal {
 
   /** `writes` is empty if the whole state was replaced. */
   raise(writes: readonly KvOperation[] = NONE): void {
+    this.#changes++
     if (writes.length > 0) for (const observer of this.#observers) observer(writes)
     for (const listener of this.#listeners) listener()
   }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time from the operating system and the event loop.
+
 import { performance } from 'node:perf_hooks'
 import { IdleFastPath } from '#base/async/idle-fast-path'
+import { Poller } from '#base/async/poller'
 import { soon } from '#base/async/soon'
 import type { Clock, Timer } from '#base/port/clock'
 import { LoopCoalescer } from './loop-coalescer.ts'
@@ -11,6 +13,7 @@ const TIMEOUT_MS_MAX = 0x7fff_ffff
 
 export class NodeClock implements Clock {
   readonly fastPath = new IdleFastPath(() => performance.nodeTiming.idleTime)
+  readonly poller: Poller = new Poller(this)
   readonly coalescer: LoopCoalescer
 
   constructor(coalescer = new LoopCoalescer()) {

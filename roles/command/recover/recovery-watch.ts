@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The node's part in `robustmq recover`: it completes a pending recovery before starting, and exits when a new one is requested.
+
 import { DataReplacement } from '#backup'
 import { PeriodicTask } from '#base/async/periodic-task'
+import { always } from '#base/async/poller'
 import type { LoadedConfig } from '#base/config/load'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -36,5 +38,5 @@ export async function yieldToRecovery(
       if (!isPlatformError(error)) throw error
     }
   }
-  new PeriodicTask(clock, CHECK_MS, endIfRequested).start()
+  new PeriodicTask(clock, CHECK_MS, endIfRequested, always).start()
 }

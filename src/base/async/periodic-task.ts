@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs an asynchronous task repeatedly, with a fixed delay between runs.
+
 import type { Clock, Timer } from '../port/clock.ts'
+import { poll } from './poller.ts'
 
 export class PeriodicTask {
-  readonly #clock: Pick<Clock, 'after'>
+  readonly #clock: Pick<Clock, 'after' | 'poller'>
   readonly #pauseMs: number
   readonly #task: () => Promise<void>
+  readonly #hasWork: (() => boolean) | undefined
   #timer: Timer | undefined
 
-  constructor(clock: Pick<Clock, 'after'>, pauseMs: number, task: () => Promise<void>) {
+  /** With `hasWork`, the task is polled: it runs only while there is work, and on shared ticks, so a delay may be shorter. */
+  constructor(clock: Pick<Clock, 'after' | 'poller'>, pauseMs: number, task: () => Promise<void>, hasWork?: () => boolean) {
     this.#clock = clock
     this.#pauseMs = pauseMs
     this.#task = task
+    this.#hasWork = hasWork
   }
 
   get isRunning(): boolean {
@@ -20,11 +25,12 @@ export class PeriodicTask {
 
   /** The first run follows one delay. */
   start(): void {
-    this.#timer = this.#clock.after(this.#pauseMs, () => {
+    const run = (): void => {
       void this.#task().then(() => {
         if (this.isRunning) this.start()
       })
-    })
+    }
+    this.#timer = this.#hasWork ? poll(this.#clock, this.#pauseMs, run, this.#hasWork) : this.#clock.after(this.#pauseMs, run)
   }
 
   /** Does not interrupt a run in progress. */

@@ -25,6 +25,8 @@ export interface Clock {
   readonly fastPath?: IdleFastPath | undefined
   /** Makes fewer, larger turns out of steady input from many clients. */
   readonly coalescer?: Coalescer | undefined
+  /** Shares timers between the callers of `poll` in `async/poller.ts`. */
+  readonly poller?: { poll(intervalMs: number, fire: () => void, isDue: () => boolean): Timer } | undefined
   /** Set on a clock that guards stored data against jumps of the time. */
   readonly expiry?: ExpiryClock | undefined
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Pauses publishers while the disk is nearly full: a full disk would also stall the consumers, whose progress frees space.
+
 import type { Alarms } from '#base/alarms'
+import { poll } from '#base/async/poller'
 import { formatSize } from '#base/config/text/size'
 import { compactionHeadroom, diskLimits, metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
@@ -110,7 +112,7 @@ export class DiskAlarm {
       this.#logger.log('warn', `the free space of the disk is unknown: ${messageOf(error)}`)
     }
     if (this.#isRunning)
-      this.#timer = this.#clock.after(this.raised || this.full.isFull ? RAISED_CHECK_MS : this.#checkMs, () => void this.#check())
+      this.#timer = poll(this.#clock, this.raised || this.full.isFull ? RAISED_CHECK_MS : this.#checkMs, () => void this.#check())
   }
 
   #update({ freeBytes, sizeBytes }: DiskSpace, tableBytes: number): void {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Pauses publishers while the process is near its memory limit. Beyond the limit, V8 or the operating system would kill the process
 // before consumers could drain the backlog.
+
 import type { Alarms } from '#base/alarms'
+import { poll } from '#base/async/poller'
 import { formatSize } from '#base/config/text/size'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -102,7 +104,7 @@ export class MemoryAlarm {
     this.#alarms.report('memory', this.raised ? this.#alarmMessage : undefined)
     if (this.raised) this.#estimator.decay()
     this.#reclaimBuffers()
-    this.#timer = this.#clock.after(CHECK_MS, this.#check)
+    this.#timer = poll(this.#clock, CHECK_MS, this.#check)
   }
 
   get #alarmMessage(): string {

@@ -21,7 +21,8 @@ const SLICE_MS = 10_000
 
 export class RecentLatency {
   readonly #clock: Clock
-  readonly #slices = Array.from({ length: SLICES }, () => ({ number: -1, counts: new Float64Array(BUCKETS) }))
+  /** Sparse: a slice is allocated by its first sample. */
+  readonly #slices: { number: number; readonly counts: Float64Array }[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -29,6 +30,7 @@ export class RecentLatency {
 
   observe(delayMs: number, count = 1): void {
     const number = this.#now()
+    this.#slices[number % SLICES] ??= { number, counts: new Float64Array(BUCKETS) }
     const slice = this.#slices[number % SLICES] as { number: number; readonly counts: Float64Array }
     if (slice.number !== number) {
       slice.number = number

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The clients connected to this broker, sorted by client id for the admin API.
+
 import { hostOf } from '#base/address'
+import { poll } from '#base/async/poller'
 import { SortedKeys } from '#base/collection/sorted-keys'
 import type { Clock, Timer } from '#base/port/clock'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
@@ -142,7 +144,7 @@ export class ConnectedClients implements ClientDirectory {
       if (done === true) break
       value.noteTraffic()
     }
-    this.#timer = this.#clock.after(SAMPLE_STEP_MS, this.#sample)
+    this.#timer = poll(this.#clock, SAMPLE_STEP_MS, this.#sample)
   }
 }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Defines the $SYS topics: RobustMQ's under $SYS/brokers/NODE, and Mosquitto's under $SYS/broker for existing dashboards.
+
 import type { Alarms } from '#base/alarms'
+import { poll } from '#base/async/poller'
 import type { Clock, Timer } from '#base/port/clock'
 import { VERSION } from '#base/version'
 import { LOAD_MINUTES, LoadAverage } from '../metric/load-average.ts'
@@ -82,7 +84,7 @@ export class SystemValues {
 
   /** Load averages must be sampled even without subscribers. */
   start(): void {
-    this.#timer = this.#clock.after(SAMPLE_MS, this.#sample)
+    this.#timer = poll(this.#clock, SAMPLE_MS, this.#sample)
   }
 
   stop(): void {

@@ -2,6 +2,7 @@
 // Which sites are connected, as state topics, metrics and an alarm. A site's node announces each connection and its end. A killed
 // node announces nothing, so every broker also compares the topics with the sites' saved owners (D-2992).
 
+import { poll } from '#base/async/poller'
 import { ignoreFailure } from '#base/error'
 import { type Clock, expiryTime, type Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
@@ -52,7 +53,8 @@ export class SitePresence {
   }
 
   start(): void {
-    this.#timer = this.#clock.after(SWEEP_MS, () => void this.#sweep())
+    const hasSites = (): boolean => this.#deps.sites().size + this.#offline.size + this.#verified.size + this.#announced.size > 0
+    this.#timer = poll(this.#clock, SWEEP_MS, () => void this.#sweep(), hasSites)
   }
 
   stop(): void {

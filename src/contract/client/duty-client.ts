@@ -50,6 +50,15 @@ export interface NoticeListener {
   resync(): Promise<void>
 }
 
+export type DutyTable = 'timers' | 'delayed' | 'owners'
+
+/** A table's rows in all data groups, wherever their duties are. */
+export interface DutyRows {
+  isEmpty(): boolean
+  /** Call while the table is empty. */
+  onceFilled(listener: () => void): void
+}
+
 export interface DutyClient {
   readonly clock: TimerClock
   readonly sessionTimers: DueQueue<SessionTimer>
@@ -60,6 +69,7 @@ export interface DutyClient {
   offlineCount(): number
   /** The brokers that own client sessions in the groups whose duties this node has. */
   owners(): readonly BrokerIdentity[]
+  rowsOf(table: DutyTable): DutyRows
   /** Pages of a broker's sessions in those groups. */
   sessionsOf(owner: BrokerIdentity): AsyncIterable<readonly SessionRef[]>
   /** Reports the notices for `node` that are committed from now on, in any group. */

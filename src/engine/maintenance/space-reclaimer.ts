@@ -7,6 +7,7 @@
 //
 // Among several tenants, those over their quota or share come first, and the others lose only messages that were read (D-2365).
 
+import { poll } from '#base/async/poller'
 import { compactionHeadroom, diskLimits, purgeMargin, SPACE_AMPLIFICATION } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
@@ -219,7 +220,7 @@ export class SpaceReclaimer {
     this.#timer?.cancel()
     this.#checking = this.#check().finally(() => {
       this.#checking = undefined
-      if (!this.#stopping) this.#timer = this.#deps.clock.after(this.#isPaused ? PAUSED_CHECK_MS : CHECK_MS, () => this.check())
+      if (!this.#stopping) this.#timer = poll(this.#deps.clock, this.#isPaused ? PAUSED_CHECK_MS : CHECK_MS, () => this.check())
     })
   }
 

@@ -72,7 +72,8 @@ export class StorageQuotas {
     for (const [tenant, report] of reports) {
       const recent = this.#quotas.get(tenant)?.sizes.filter((size) => size.atMs > atMs - REPORT_LAG_MS) ?? []
       const sizes = report.bytesMax === undefined ? [] : [...recent, { atMs, bytes: this.#deps.bytes.totalOf(tenant) }]
-      this.#quotas.set(tenant, { ...report, sizes })
+      const { bytesMax, dropsOldest, hasExactSizes = false, usedBytes } = report
+      this.#quotas.set(tenant, { bytesMax, dropsOldest, hasExactSizes, usedBytes, sizes })
     }
     if (this.#isEnforcing) return
     this.#isEnforcing = true

@@ -35,7 +35,12 @@ export class DelayedReceipts {
 
   constructor(meta: Pick<DelayedClient, 'arePending' | 'forget'>, clock: Clock) {
     this.#meta = meta
-    this.#reviews = new PeriodicTask(clock, REVIEW_INTERVAL_MS, () => this.#review().catch(ignoreFailure))
+    this.#reviews = new PeriodicTask(
+      clock,
+      REVIEW_INTERVAL_MS,
+      () => this.#review().catch(ignoreFailure),
+      () => this.#messages.size > 0,
+    )
   }
 
   start(): void {

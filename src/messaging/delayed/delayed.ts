@@ -105,6 +105,7 @@ export class DelayedMessages {
     this.#duties = duties
     this.#duty = new Duty(clock, duties.clock, {
       version: () => duties.delayedMessages.version(),
+      rows: duties.rowsOf('delayed'),
       pass: (nowMs) => this.#publishDue(nowMs),
     })
   }

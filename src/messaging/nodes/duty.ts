@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs passes over stored work, one at a time: whenever the work has changed, and when its next item is due. Only that time is in memory.
+import { poll } from '#base/async/poller'
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
-import type { TimerClock } from '#contract/client/duty-client'
+import type { DutyRows, TimerClock } from '#contract/client/duty-client'
 
 /** Interval at which the version is compared, which needs no I/O. */
 const CHECK_INTERVAL_MS = 250
@@ -12,6 +13,8 @@ const PASS_INTERVAL_MS_MAX = 30_000
 export interface DutyWork {
   /** Changes whenever the work does. Empty while this node has none. */
   version(): string
+  /** While there are none, the duty has no timer. */
+  readonly rows: DutyRows
   /** Handles what is due, and returns the time of the next pass. A pass that rejects with a PlatformError is repeated. */
   pass(nowMs: number): Promise<number>
 }
@@ -57,9 +60,28 @@ export class Duty {
       this.#nextMs = Number.POSITIVE_INFINITY
       if (version !== '') await this.#pass(nowMs)
     }
+    if (this.#canSleep()) this.#work.rows.onceFilled(() => this.#schedule())
+    else this.#schedule()
+  }
+
+  #schedule(): void {
     if (this.#isStopped) return
-    const waitMs = Math.min(Math.max(this.#nextMs - this.#time.now(), 0), CHECK_INTERVAL_MS)
-    this.#timer = this.#clock.after(waitMs, () => void this.start())
+    const check = (): void => void this.start()
+    this.#timer = this.#isDueSoon()
+      ? this.#clock.after(Math.max(this.#nextMs - this.#time.now(), 0), check)
+      : poll(this.#clock, CHECK_INTERVAL_MS, check, () => this.#needsCheck())
+  }
+
+  #canSleep(): boolean {
+    return this.#version === '' && this.#work.rows.isEmpty()
+  }
+
+  #needsCheck(): boolean {
+    return this.#canSleep() || this.#work.version() !== this.#version || this.#isDueSoon()
+  }
+
+  #isDueSoon(): boolean {
+    return this.#nextMs !== Number.POSITIVE_INFINITY && this.#nextMs - this.#time.now() < CHECK_INTERVAL_MS
   }
 
   async #pass(nowMs: number): Promise<void> {

@@ -3,6 +3,7 @@
 
 import { LoopShare } from '#base/async/loop-share'
 import { type KafkaListener, kafkaListenersOf } from '#base/config/kafka-listener'
+import { lazy } from '#base/lazy'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { clusterReaders } from '#contract/client/message-readers'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
@@ -101,19 +102,22 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const transactions = composeTransactions(context, topics, groups.deps)
   const collector = groups.deps && new OffsetsCollector(groups.deps, nodes)
   const produce = produceService(context, topics, transactions.cluster)
-  const services = [
+  const sharing = groups.deps === undefined ? [] : shareServices(context, { ...shareDeps, ...groups.deps, shares })
+  const reading = records.servicesWith(groups.deps && collector && new OffsetsReader(groups.deps, collector))
+  // Built on first use, so whatever registers a query, watch or metric belongs above.
+  const services = (): readonly Service[] => [
     serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true }),
     ...aclServices(context),
     ...scramServices(context),
     ...quotaServices(context, quotas),
     ...topicServices(topicDeps),
     ...delegationTokenServices(),
-    ...records.servicesWith(groups.deps && collector && new OffsetsReader(groups.deps, collector)),
+    ...reading,
     ...groups.services,
-    ...(groups.deps === undefined ? [] : shareServices(context, { ...shareDeps, ...groups.deps, shares })),
+    ...sharing,
     ...transactions.services,
   ]
-  const audited = withAudit(services, audit, (id) => topics.byId(id)?.name)
+  const audited = (): readonly Service[] => withAudit(services(), audit, (id) => topics.byId(id)?.name)
   return {
     name: NAME,
     components: [topics, quotas, brokers, topicDeps.groupSettings, ...groups.components, ...transactions.components].concat(
@@ -186,7 +190,7 @@ function endpointOf({ shared, config, liveness }: KafkaContext, listener: KafkaL
 function createFrontend(
   context: KafkaContext,
   brokers: Pick<LiveBrokers, 'announce'>,
-  services: readonly Service[],
+  services: () => readonly Service[],
   quotas: ClientQuotas,
   topics: Topics,
 ): Frontend {
@@ -226,9 +230,11 @@ function createFrontend(
       const sink = shared.observers.traces.sinkFor(NAME, channel, header.clientId)
       if (sink !== undefined) for (const packet of summarize(topics, name, header, body)) sink(direction, packet)
     },
-    dispatcher: new Dispatcher(ports, services, quotas),
+    dispatcher: lazy(() => new Dispatcher(ports, services(), quotas)),
     clusterAdmins: () => config().kafka.clusterAdmins,
   }
+  // The dispatcher of `default` declares the request metrics. That of a tenant waits for its first request.
+  if (!context.isConfined) deps.dispatcher()
   const endpoints: readonly Endpoint[] = listeners.map((listener) => endpointOf(context, listener, deps))
   return {
     endpoints,

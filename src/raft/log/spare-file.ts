@@ -3,6 +3,7 @@
 // write metadata, delete messages and open its stores. It is recreated when space returns. The same check tells the rest
 // of the node whether it is out of space.
 
+import { poll } from '#base/async/poller'
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
 import { diskLimits, metadataWaitsBelow } from '#base/disk-limits'
@@ -75,7 +76,7 @@ export class SpareFile implements Component {
 
   #schedule(): void {
     if (!this.#isRunning) return
-    this.#timer = this.#ports.clock.after(CHECK_MS, () => {
+    this.#timer = poll(this.#ports.clock, CHECK_MS, () => {
       this.#checking = this.#check().then(() => this.#schedule())
     })
   }

@@ -23,6 +23,7 @@ export class FileSystemSpace {
   readonly #queryBlockSize: (root: string) => Promise<string>
   /** Determined once. */
   #blockBytes: Promise<number> | undefined
+  #nextStats: Promise<FileSystemStats> | undefined
 
   constructor(root: string, stats: (root: string) => Promise<FileSystemStats> = files.statfs, queryBlockSize = blockBytesByCommand) {
     this.#root = root
@@ -31,10 +32,19 @@ export class FileSystemSpace {
   }
 
   async measure(): Promise<DiskSpace> {
-    const stats = await this.#statfs(this.#root)
+    const stats = await this.#sharedStatfs()
     this.#blockBytes ??= this.#findBlockBytes(stats)
     const blockBytes = await this.#blockBytes
     return { freeBytes: stats.bavail * blockBytes, sizeBytes: stats.blocks * blockBytes }
+  }
+
+  /** Several components check the disk on the same tick. A call is shared only until it starts, so no result is stale. */
+  #sharedStatfs(): Promise<FileSystemStats> {
+    this.#nextStats ??= Promise.resolve().then(() => {
+      this.#nextStats = undefined
+      return this.#statfs(this.#root)
+    })
+    return this.#nextStats
   }
 
   async #findBlockBytes({ bsize, frsize }: FileSystemStats): Promise<number> {

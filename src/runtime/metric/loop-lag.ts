@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Event-loop lag under prom-client's metric names. The library samples at 100 Hz, which dominates an idle node's CPU time; this
-// samples at 10 Hz and subtracts the period from the lag.
+// samples at 10 Hz, from the first scrape on, and subtracts the period from the lag.
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { Gauge, type Registry } from 'prom-client'
 
@@ -23,10 +23,10 @@ type Statistic = keyof typeof STATISTICS
 /** Replaces the metrics that prom-client has put into the registry. */
 export function exposeLoopLag(registry: Registry): void {
   const periods = monitorEventLoopDelay({ resolution: PERIOD_MS })
-  periods.enable()
   let seconds: Readonly<Record<Statistic, number>> | undefined
   const lagOf = (periodNs: number): number => Math.max(0, periodNs / 1e6 - PERIOD_MS) / 1000
   const take = (): void => {
+    periods.enable()
     // No new samples: keep the previous values.
     if (periods.count === 0) return
     const [p50, p90, p99] = [lagOf(periods.percentile(50)), lagOf(periods.percentile(90)), lagOf(periods.percentile(99))]

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Samples a node's traffic and resource usage, and keeps 24 hours of them at three resolutions (D-1340). The history is expendable: a
 // file that cannot be read or written causes a warning and nothing else.
+
 import { PeriodicTask } from '#base/async/periodic-task'
+import { always } from '#base/async/poller'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -94,8 +96,8 @@ export class NodeHistory implements Component {
     this.#ports = ports
     this.#traffic = traffic
     this.#tasks = [
-      new PeriodicTask(ports.clock, SAMPLE_MS, async () => this.#sample()),
-      new PeriodicTask(ports.clock, SAMPLE_MS, () => this.#measureDisk().catch(ignoreFailure)),
+      new PeriodicTask(ports.clock, SAMPLE_MS, async () => this.#sample(), always),
+      new PeriodicTask(ports.clock, SAMPLE_MS, () => this.#measureDisk().catch(ignoreFailure), always),
       new PeriodicTask(ports.clock, sparesFlash ? FLASH_SAVE_MS : SAVE_MS, () => this.#save()),
     ]
   }

@@ -124,7 +124,10 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
     }))
     return new MetaService(
       { ...ports, clock: ownClock },
-      { ...shared, data: accessTo(views, seesWrites ? dataSignals : []) },
+      {
+        ...shared,
+        data: seesWrites ? accessTo(views) : accessTo(views, []).map((group) => Object.defineProperty(group, 'isRemote', { value: true })),
+      },
       options.program,
     )
   }

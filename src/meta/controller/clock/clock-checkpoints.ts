@@ -10,12 +10,14 @@ import { ignoreFailure } from '#base/error'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ClusterClock } from './cluster-clock.ts'
 import { readCorrections } from './correction-history.ts'
-import type { Checkpoint, Jump } from './trusted-time.ts'
+import { type Checkpoint, type Jump, STEP_MS_MAX } from './trusted-time.ts'
 
 const LAST = 'last'
 const ROUND_MS = 1_000
 /** A checkpoint that is this far from the trusted time is replaced. */
 const AGE_MS_MAX = 60_000
+/** The same on flash storage, outside a hold. A start that resumes from it steps back by less than a running clock may (D-3121). */
+const FLASH_AGE_MS_MAX = STEP_MS_MAX - AGE_MS_MAX
 
 export class ClockCheckpoints implements Component {
   readonly name = 'clock-checkpoints'
@@ -24,13 +26,15 @@ export class ClockCheckpoints implements Component {
   /** A table of its own, because release 0.2.0 rewrites the checkpoint. */
   readonly #corrections: ClusterTable<readonly Correction[]>
   readonly #rounds: PeriodicTask
+  readonly #sparesFlash: boolean
 
   /** `isWriter` is true on the metadata leader. */
-  constructor(clock: ClusterClock, tables: ClusterTables, isWriter: () => boolean) {
+  constructor(clock: ClusterClock, tables: ClusterTables, isWriter: () => boolean, sparesFlash = false) {
     this.#clock = clock
+    this.#sparesFlash = sparesFlash
     this.#table = tables.table('clock-checkpoint', readCheckpoint)
     this.#corrections = tables.table('clock-corrections', readCorrections)
-    this.#rounds = new PeriodicTask(clock, ROUND_MS, async () => (isWriter() ? await this.#save().catch(ignoreFailure) : undefined))
+    this.#rounds = new PeriodicTask(clock, ROUND_MS, () => this.#save().catch(ignoreFailure), isWriter)
   }
 
   async start(): Promise<void> {
@@ -66,9 +70,10 @@ export class ClockCheckpoints implements Component {
     // First, because the checkpoint forgets a correction when its hold ends.
     if (jump === undefined && !isSame(corrections, this.#corrections.entries.get(LAST))) await this.#corrections.put(LAST, corrections)
     const stored = this.#table.entries.get(LAST)
+    const ageMsMax = this.#sparesFlash && jump === undefined ? FLASH_AGE_MS_MAX : AGE_MS_MAX
     const isCurrent =
       stored !== undefined &&
-      Math.abs(checkpoint.timeMs - stored.timeMs) < AGE_MS_MAX &&
+      Math.abs(checkpoint.timeMs - stored.timeMs) < ageMsMax &&
       checkpoint.isUnset === stored.isUnset &&
       isSame(checkpoint.pending, stored.pending) &&
       (checkpoint.heldMs === undefined) === (stored.heldMs === undefined)

@@ -20,6 +20,7 @@ export interface ClusterClockOptions {
 export class ClusterClock implements Clock, ExpiryClock {
   readonly fastPath: Clock['fastPath']
   readonly coalescer: Clock['coalescer']
+  readonly poller: Clock['poller']
   readonly expiry: ExpiryClock = this
   readonly #machine: Clock
   readonly #isStandalone: boolean
@@ -34,6 +35,7 @@ export class ClusterClock implements Clock, ExpiryClock {
     this.#trusted = new TrustedTime(holdMs)
     this.fastPath = machine.fastPath
     this.coalescer = machine.coalescer
+    this.poller = machine.poller
   }
 
   /** The machine's uncorrected wall time. */

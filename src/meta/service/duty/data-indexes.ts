@@ -29,8 +29,8 @@ export class DataIndexes {
     this.initial = groups
     this.#groups = [...groups]
     this.clock = new SteadyClock(clock, tables)
-    const refreshes = groups.map((group) => this.#repeat(() => group.refresh()))
-    this.#tasks = [...refreshes, this.#repeat(async () => leadsRoot() && this.clock.reconcile())]
+    const refreshes = groups.map((group) => this.#follow(group))
+    this.#tasks = [...refreshes, this.#repeat(() => this.clock.reconcile(), leadsRoot)]
   }
 
   /** Grows when a split creates a group. */
@@ -40,7 +40,7 @@ export class DataIndexes {
 
   /** Adds a group that a split has created. */
   add(group: IndexedGroup): void {
-    const task = this.#repeat(() => group.refresh())
+    const task = this.#follow(group)
     this.#groups.push(group)
     this.#tasks.push(task)
     for (const visit of this.#visitors) visit(group)
@@ -81,8 +81,15 @@ export class DataIndexes {
     await Promise.all(this.#groups.map((group) => group.catchUp()))
   }
 
-  #repeat(task: () => Promise<unknown>): PeriodicTask {
-    return new PeriodicTask(this.#clock, POLL_MS, () => task().then(() => undefined, ignoreFailure))
+  #follow(group: IndexedGroup): PeriodicTask {
+    return this.#repeat(
+      () => group.refresh(),
+      () => group.needsPoll,
+    )
+  }
+
+  #repeat(task: () => Promise<void>, hasWork: () => boolean): PeriodicTask {
+    return new PeriodicTask(this.#clock, POLL_MS, () => task().catch(ignoreFailure), hasWork)
   }
 
   async #start(): Promise<void> {

@@ -24,9 +24,10 @@ export class DueScan<Entry> implements DueQueue<Entry> {
   }
 
   version(): string {
-    return this.#active()
-      .map((group) => `${group.client.keys.group}@${this.#table.summary(group).changedAt}`)
-      .join()
+    let version = ''
+    for (const group of this.#groups)
+      if (this.#isActive(group)) version += `${group.client.keys.group}@${this.#table.summary(group).changedAt},`
+    return version
   }
 
   async *due(nowMs: number): AsyncGenerator<readonly Entry[], void> {
@@ -53,8 +54,12 @@ export class DueScan<Entry> implements DueQueue<Entry> {
     return Math.min(...(await Promise.all(this.#active().map(firstOf))).flat().map(({ key }) => dueOfKey(key)))
   }
 
-  /** An empty table is not scanned, because the store would step over all its deleted rows. */
   #active(): readonly IndexedGroup[] {
-    return this.#groups.filter((group) => this.#table.summary(group).count > 0 && group.hasDuties())
+    return this.#groups.filter((group) => this.#isActive(group))
+  }
+
+  /** An empty table is not scanned, because the store would step over all its deleted rows. */
+  #isActive(group: IndexedGroup): boolean {
+    return this.#table.summary(group).count > 0 && group.hasDuties()
   }
 }

@@ -1,16 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements a tenant's DutyClient by reading the data groups' indexes, on local or remote replicas.
 import type { DelayedEntry } from '#contract/client/delayed-client'
-import type { DueQueue, DutyClient, NoticeKind, NoticeListener, SessionRef, SessionTimer } from '#contract/client/duty-client'
+import type {
+  DueQueue,
+  DutyClient,
+  DutyRows,
+  DutyTable,
+  NoticeKind,
+  NoticeListener,
+  SessionRef,
+  SessionTimer,
+} from '#contract/client/duty-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
-import { decodeSessionRef, dueOfKey } from '../../codec/index-codec.ts'
+import { decodeSessionRef, dueOfKey, type IndexSummary } from '../../codec/index-codec.ts'
 import type { SteadyClock } from '../../controller/clock/steady-clock.ts'
 import { scanPages } from '../../scan.ts'
 import { delayedEntryOf } from '../delayed-service.ts'
 import type { DataIndexes } from './data-indexes.ts'
 import { DueScan } from './due-scan.ts'
 import { NoticeReader } from './notice-reader.ts'
+
+const hasRows = (summary: Readonly<IndexSummary>, table: DutyTable): boolean =>
+  (table === 'owners' ? summary.owners.length : summary[table].count) > 0
 
 export class DutyService implements DutyClient {
   readonly clock: SteadyClock
@@ -19,6 +31,8 @@ export class DutyService implements DutyClient {
   readonly #indexes: DataIndexes
   readonly #tenant: TenantId
   readonly #followers: { stop(): void }[] = []
+  /** Undefined until the summaries are watched. */
+  #waiters: Map<() => void, DutyTable> | undefined
   #isStopped = false
 
   constructor(indexes: DataIndexes, tenant: TenantId) {
@@ -59,6 +73,30 @@ export class DutyService implements DutyClient {
       if (group.hasDuties())
         for (const { node, bootEpoch } of group.summaryOf(this.#tenant).owners) owners.set(`${node}.${bootEpoch}`, { node, bootEpoch })
     return [...owners.values()]
+  }
+
+  rowsOf(table: DutyTable): DutyRows {
+    return {
+      isEmpty: () => !this.#indexes.groups.some((group) => hasRows(group.summaryOf(this.#tenant), table)),
+      onceFilled: (listener) => {
+        if (this.#isStopped) return
+        this.#waiters ??= this.#watchSummaries()
+        this.#waiters.set(listener, table)
+      },
+    }
+  }
+
+  #watchSummaries(): Map<() => void, DutyTable> {
+    const waiters = new Map<() => void, DutyTable>()
+    const stop = this.#indexes.visitAll((group) => {
+      const wake = (): void => {
+        const summary = group.summaryOf(this.#tenant)
+        for (const [listener, table] of waiters) if (hasRows(summary, table) && waiters.delete(listener)) listener()
+      }
+      this.#followers.push({ stop: group.listen(this.#tenant, wake) })
+    })
+    this.#followers.push({ stop })
+    return waiters
   }
 
   async *sessionsOf(owner: BrokerIdentity): AsyncGenerator<readonly SessionRef[], void> {

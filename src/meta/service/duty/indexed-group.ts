@@ -30,6 +30,8 @@ export class IndexedGroup {
   readonly #afterPoll = new Set<() => void>()
   /** The header up to which the polls have read all summaries. */
   #polled = decodeHeader(undefined)
+  /** The local replica's count of changes before the last poll. */
+  #polledChanges: number | undefined
   readonly #polls = new CoalescedCall(() => this.#poll())
   readonly #catchUps = new CoalescedCall(() => this.client.barrier().then(() => this.refresh()))
 
@@ -38,6 +40,11 @@ export class IndexedGroup {
     this.keys = new IndexKeys(client.keys)
     this.hasDuties = hasDuties
     this.stop = client.signal.observeWrites((writes) => this.#onWrites(writes))
+  }
+
+  /** False while a local replica has not changed since the last poll. */
+  get needsPoll(): boolean {
+    return this.client.isRemote || this.#polledChanges !== this.client.signal.changes || this.#afterPoll.size > 0
   }
 
   summaryOf(tenant: TenantId): Readonly<IndexSummary> {
@@ -73,12 +80,14 @@ export class IndexedGroup {
   }
 
   async #poll(): Promise<void> {
+    const changes = this.client.isRemote ? undefined : this.client.signal.changes
     const [headerBytes, summary] = await this.client.kv.getMany([this.keys.header, this.keys.summary])
     const header = decodeHeader(headerBytes)
     this.#update(DEFAULT_TENANT, decodeSummary(summary, header))
     if (header.builtAt !== this.#polled.builtAt) await this.#readAll(header)
     else if (header.tenantsChangedAt > this.#polled.applied) await this.#readFrom(this.#polled.applied + 1)
     this.#polled = header
+    this.#polledChanges = changes
     const retries = [...this.#afterPoll]
     this.#afterPoll.clear()
     for (const retry of retries) retry()

@@ -51,14 +51,13 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   #stopped = false
   #isInterrupted = false
   /** Interruptible delay between attempts at the initial load. */
-  readonly #sleeper: Sleeper
+  #sleeper: Sleeper | undefined
 
   constructor(name: string, read: (value: unknown) => Entry | undefined, kv: KvClient, clock: Clock, logger: Logger) {
     this.#name = name
     this.#read = read
     this.#kv = kv
     this.#clock = clock
-    this.#sleeper = new Sleeper(clock)
     this.#logger = logger
     this.#prefix = prefixOfTable(name)
     // '.' sorts immediately before '/', and '0' immediately after it.
@@ -142,7 +141,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   /** Makes an initial load that is waiting for a leader reject. */
   interrupt(): void {
     this.#isInterrupted = true
-    this.#sleeper.wake()
+    this.#sleeper?.wake()
   }
 
   stop(): void {
@@ -178,6 +177,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
         return await this.#load()
       } catch (error) {
         if (!isPlatformError(error) || this.#clock.monotonic() >= deadlineAtMs) throw error
+        this.#sleeper ??= new Sleeper(this.#clock)
         if (!this.#isInterrupted) await this.#sleeper.sleep(RETRY_MS)
         if (this.#isInterrupted) throw error
       }
@@ -211,12 +211,14 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   async #watchLoop(): Promise<void> {
     while (!this.#stopped) {
       try {
-        this.#watch = this.#kv.watch({ ...this.#span, fromRevision: this.#revision + 1 })
-        for await (const message of this.#watch) {
+        this.#watch = this.#kv.watch({ gte: this.#head, lt: this.#span.lt, fromRevision: this.#revision + 1 })
+        // `for await` would keep a generator alive for each table of each tenant.
+        for (let message = await this.#watch.next(); message !== undefined; message = await this.#watch.next()) {
           if (message.kind === 'compacted') await this.#load()
           else this.#apply(message)
         }
       } catch (error) {
+        this.#watch?.close()
         if (!isPlatformError(error)) throw error
         if (this.#stopped) return
         this.#logger.log('warn', 'table watch failed, retrying', { table: this.#name, error: messageOf(error) })

@@ -81,21 +81,26 @@ export class KvWatcher implements KvWatch {
       if (failure !== undefined) throw failure
       if (this.#state === 'closed') return undefined
       const change = this.#page[this.#at++]
-      if (change === undefined) {
-        const compacted = await this.#nextPage()
-        if (compacted !== undefined) return compacted
-        continue
-      }
-      const message = this.#messageOf(change)
+      const message = change === undefined ? await this.#nextPage() : this.#messageOf(change)
       if (message !== undefined) return message
     }
   }
 
   /** Loads the next page, or waits for the next revision. */
-  async #nextPage(): Promise<KvWatchMessage | undefined> {
+  #nextPage(): Promise<KvWatchMessage | undefined> {
     const wanted = (this.#seen ?? 0) + 1
     const { changes } = this.#options
-    if (changes !== undefined && wanted > this.#readTo) return this.#skipToChange(changes)
+    if (changes === undefined || wanted <= this.#readTo) return this.#readPage(wanted)
+    const unchangedTo = changes.take()
+    if (unchangedTo !== undefined) return this.#skipTo(unchangedTo)
+    this.#page = []
+    return new Promise((resolve) => {
+      this.#wake = () => resolve(undefined)
+      changes.onChange = this.#wake
+    })
+  }
+
+  async #readPage(wanted: KvRevision): Promise<KvWatchMessage | undefined> {
     const page = await this.#history.read(wanted)
     if (page.kind === 'compacted') {
       this.close()
@@ -115,16 +120,7 @@ export class KvWatcher implements KvWatch {
     return undefined
   }
 
-  async #skipToChange(changes: SpanChanges): Promise<undefined> {
-    const unchangedTo = changes.take()
-    if (unchangedTo === undefined) {
-      this.#page = []
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve
-        changes.onChange = resolve
-      })
-      return
-    }
+  async #skipTo(unchangedTo: KvRevision): Promise<undefined> {
     this.#seen = Math.max(this.#seen ?? 0, unchangedTo)
     // If the read fails, the watch examines every revision from here on.
     this.#readTo = Number.POSITIVE_INFINITY

@@ -43,7 +43,8 @@ export class QueueMetrics implements Component {
     const { clock, metrics } = deps.ports
     this.#deps = deps
     this.#rates = rates
-    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure())
+    const hasQueues = (): boolean => this.#sums.queues > 0 || !deps.engine.queues.led(PROTOCOL_NAME)[Symbol.iterator]().next().done
+    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure(), hasQueues)
     metrics.gauge('robustmq_amqp_queues', 'Queues that this node leads, without streams.', () => this.#sums.queues)
     for (const [field, name, help] of GAUGES) {
       metrics.gauge(`robustmq_amqp_${name}`, `${help}, in all queues that this node leads.`, () => this.#sums[field])

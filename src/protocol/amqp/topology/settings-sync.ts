@@ -43,9 +43,8 @@ export class SettingsSync {
     const { nodes, cluster, ports } = context
     this.#context = context
     this.#store = store
-    this.#retries = new PeriodicTask(ports.clock, RETRY_MS, async () => {
-      if (this.#newLogs.size + this.#changed.size + this.#newQueues.size > 0) await this.#passes.join()
-    })
+    const hasWork = (): boolean => this.#newLogs.size + this.#changed.size + this.#newQueues.size > 0
+    this.#retries = new PeriodicTask(ports.clock, RETRY_MS, () => this.#passes.join(), hasWork)
     const peers = nodes.share('amqpSettings', {
       apply: async (revision: number, uids: readonly number[]) => {
         await store.reached(revision)

@@ -69,6 +69,10 @@ export class TopologyStore {
     return this.#table.isComplete
   }
 
+  get isEmpty(): boolean {
+    return this.#table.entries.size === 0
+  }
+
   get revision(): number {
     return this.#table.revision
   }

@@ -40,7 +40,12 @@ export class Sweeper {
     this.#exclusive = exclusive
     this.#vhosts = vhosts
     this.#tasks = [
-      new PeriodicTask(clock, METADATA_SWEEP_MS, () => this.#metadataSweep.join()),
+      new PeriodicTask(
+        clock,
+        METADATA_SWEEP_MS,
+        () => this.#metadataSweep.join(),
+        () => !store.isEmpty,
+      ),
       new PeriodicTask(clock, ORPHAN_SWEEP_MS, () => this.#sweepOrphans().catch(ignoreFailure)),
     ]
   }

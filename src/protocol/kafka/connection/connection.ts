@@ -33,7 +33,7 @@ import { ResponseSender, type ResponseSenderDeps } from './response-sender.ts'
 /** Dependencies shared by all connections of a listener. */
 export interface KafkaConnectionDeps extends SaslDeps, PermissionDeps, RequestReceiverDeps, ResponseSenderDeps {
   readonly listener: string
-  readonly dispatcher: Dispatcher
+  readonly dispatcher: () => Dispatcher
   /** Undefined in a tenant other than `default`. */
   readonly handOvers?: HandOvers | undefined
   readonly trace: (channel: Channel, ...packet: Parameters<TracedCaller['trace']>) => void
@@ -335,7 +335,7 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
     if (last !== undefined) {
       const { dispatcher, requestPool } = this.#deps
       const hasRoom = this.#inFlight.length < IN_FLIGHT_MAX && this.#receiver.inFlightBytes < IN_FLIGHT_BYTES_MAX && !requestPool.isFull
-      if (!last.overlaps || !hasRoom || !dispatcher.overlaps(key)) return false
+      if (!last.overlaps || !hasRoom || !dispatcher().overlaps(key)) return false
     }
     return !this.#waitsForDebt() && this.#sender.hasCapacity(key === FETCH_KEY)
   }
@@ -353,7 +353,7 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
 
   #startRequest(): void {
     const { dispatcher, clock, crash } = this.#deps
-    const overlaps = !this.login.isExchanging && dispatcher.overlaps(this.#receiver.frames.nextKey ?? -1)
+    const overlaps = !this.login.isExchanging && dispatcher().overlaps(this.#receiver.frames.nextKey ?? -1)
     const frame = this.#receiver.take(overlaps)
     const turn: InFlightRequest = { overlaps, bytes: frame.length, response: undefined }
     this.#inFlight.push(turn)
@@ -417,7 +417,7 @@ export class KafkaConnection implements Departing, TracedCaller, SaslPeer, Conne
     const { header, reader } = readHeader(frame)
     this.#clientId = header.clientId
     const { dispatcher, frameMemory } = this.#deps
-    return dispatcher.respond(this, header, reader, frameMemory.lend(frame))
+    return dispatcher().respond(this, header, reader, frameMemory.lend(frame))
   }
 
   #settle(turn: InFlightRequest, response: Response): void {

@@ -70,7 +70,8 @@ export class Coordinator implements Component {
     this.#brokers = brokers
     this.#topics = topics
     this.#store = new ClaimStore(ports.clock, kv, kvShards, brokers.self, GROUP_KEYS, context.watchedKv)
-    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep())
+    const hasWork = (): boolean => this.#loaded.size > 0 || this.#haveBrokersChanged || this.#store.mayHaveClaims
+    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep(), hasWork)
     this.#expiries = new PeriodicTask(ports.clock, EXPIRY_PAUSE_MS, () =>
       inTurns(ports.clock, this.#loaded.values(), (group) => this.#expire(group)),
     )

@@ -70,7 +70,11 @@ export class TransactionCoordinator implements Component {
     this.#context = context
     this.#producerIds = producerIds
     this.#writer = writer
-    this.#tasks = [new PeriodicTask(clock, TICK_MS, () => this.#tick()), new PeriodicTask(clock, EXPIRY_PAUSE_MS, () => this.#expire())]
+    const hasWork = (): boolean => slots.mayExist
+    this.#tasks = [
+      new PeriodicTask(clock, TICK_MS, () => this.#tick(), hasWork),
+      new PeriodicTask(clock, EXPIRY_PAUSE_MS, () => this.#expire(), hasWork),
+    ]
     this.#counters = {
       committed: metrics.counter('robustmq_kafka_transactions_committed_total', 'Transactions that this node has committed.'),
       aborted: metrics.counter('robustmq_kafka_transactions_aborted_total', 'Transactions that this node has aborted, for any reason.'),

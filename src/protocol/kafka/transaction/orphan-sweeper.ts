@@ -41,7 +41,8 @@ export class OrphanSweeper implements Component {
     this.#context = context
     this.#transactions = transactions
     this.#groups = groups
-    this.#sweeps = new PeriodicTask(context.ports.clock, PAUSE_MS, () => this.#sweep())
+    const hasWork = (): boolean => this.#skips.size + (groups?.groups.size ?? 0) > 0 || context.partitions.openTransactions().length > 0
+    this.#sweeps = new PeriodicTask(context.ports.clock, PAUSE_MS, () => this.#sweep(), hasWork)
   }
 
   async start(): Promise<void> {

@@ -39,6 +39,10 @@ export class Slots {
     return !this.#isClosed && this.#context.liveness?.hasMetadata !== false
   }
 
+  get mayExist(): boolean {
+    return this.#loaded.size > 0 || this.#store.mayHaveClaims
+  }
+
   get loaded(): readonly Slot[] {
     return this.isAvailable ? [...this.#loaded.values()] : []
   }

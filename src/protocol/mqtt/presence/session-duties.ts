@@ -39,10 +39,15 @@ export class SessionDuties {
     this.#logger = logger
     this.#timers = new Duty(clock, duties.clock, {
       version: () => duties.sessionTimers.version(),
+      rows: duties.rowsOf('timers'),
       pass: (nowMs) => this.#fireTimers(nowMs),
     })
     const version = (): string => this.#deadOwners().reduce((text, { node, bootEpoch }) => `${text} ${node}.${bootEpoch}`, '')
-    this.#orphans = new Duty(clock, duties.clock, { version, pass: () => this.#closeOrphans() })
+    this.#orphans = new Duty(clock, duties.clock, {
+      version,
+      rows: duties.rowsOf('owners'),
+      pass: () => this.#closeOrphans(),
+    })
   }
 
   /** Resolves when the sessions of dead brokers are closed. Overdue timers, which may be millions, fire in the background. */

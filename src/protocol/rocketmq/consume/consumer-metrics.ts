@@ -28,7 +28,8 @@ export class ConsumerMetrics implements Component {
     this.#context = context
     this.#groups = groups
     this.#share = new LoopShare(clock)
-    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure().catch(ignoreFailure))
+    const hasWork = (): boolean => this.#lags.length > 0 || groups.store.subscriptions().length > 0
+    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure().catch(ignoreFailure), hasWork)
     this.delivered = metrics.counter('robustmq_rocketmq_delivered_total', 'Messages delivered to RocketMQ consumers, including retries.')
     this.acknowledged = metrics.counter('robustmq_rocketmq_acknowledged_total', 'Acknowledgements from RocketMQ consumers.')
     this.deadLetters = metrics.counter(

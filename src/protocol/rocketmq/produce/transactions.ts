@@ -20,8 +20,8 @@ import { expiryOf, type HalfMessage, HalfStore, type StoredTransaction, transact
 type Decision = 'committed' | 'aborted'
 
 const SWEEP_INTERVAL_MS = 1_000
-/** A tenant without producers or known transactions on this broker skips this many sweeps after each one. */
-const IDLE_SKIPS = 9
+/** A tenant without producers or known transactions on this broker looks for those of other brokers at this interval. */
+const IDLE_SWEEP_MS = 9_500
 const IDLE_PRUNE_MS = 600_000
 const SWEEP_CONCURRENCY = 8
 /** How long the deciding broker has to finish a transaction before another one does. */
@@ -42,7 +42,8 @@ export class Transactions implements Component {
   /** Sizes of the half messages that are being written, by id. A sweep may not list them yet. */
   readonly #creating = new Map<string, number>()
   #prunedMs = Number.NEGATIVE_INFINITY
-  #skipsLeft = 0
+  /** When a sweep is due even if the tenant is idle, on the monotonic clock. */
+  #idleSweepAtMs = 0
 
   constructor(context: RocketmqContext, writer: TopicWriter, telemetry: Telemetry) {
     const { ports, meta } = context
@@ -50,7 +51,8 @@ export class Transactions implements Component {
     this.#writer = writer
     this.#telemetry = telemetry
     this.#store = new HalfStore(meta.kvShards.of('rocketmq/txn'))
-    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_INTERVAL_MS, () => this.#sweep().catch(ignoreFailure))
+    const isDue = (): boolean => !this.#isIdle || ports.clock.monotonic() >= this.#idleSweepAtMs
+    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_INTERVAL_MS, () => this.#sweep().catch(ignoreFailure), isDue)
     context.shared.quota?.storage.countMetadata(() => this.#open.bytes)
     ports.metrics.gauge('robustmq_rocketmq_transactions_open', 'Open RocketMQ transactions in the cluster.', () => this.#open.count)
   }
@@ -132,15 +134,20 @@ export class Transactions implements Component {
     this.#count(-1, -bytes)
   }
 
+  get #isIdle(): boolean {
+    return this.#context.shared.quota !== undefined && this.#open.count === 0 && this.#telemetry.producers.length === 0
+  }
+
   async #sweep(): Promise<void> {
-    const isIdle = this.#context.shared.quota !== undefined && this.#open.count === 0 && [...this.#telemetry.producers].length === 0
-    if (isIdle && this.#skipsLeft-- > 0) return
+    const { cluster, ports } = this.#context
+    const isIdle = this.#isIdle
     const all = await this.#store.list()
-    this.#skipsLeft = IDLE_SKIPS
+    const canMissNothing = cluster === undefined && isIdle && this.#isIdle
+    this.#idleSweepAtMs = ports.clock.monotonic() + (canMissNothing ? IDLE_PRUNE_MS : IDLE_SWEEP_MS)
     const sizes = new Map(this.#creating)
     for (const { id, bytes } of all) sizes.set(id, bytes)
     this.#open = { count: sizes.size, bytes: [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0) }
-    const checkers = new Checkers(all.length === 0 ? [] : this.#telemetry.producers, this.#context.ports.random)
+    const checkers = new Checkers(all.length === 0 ? [] : this.#telemetry.producers, ports.random)
     const pending = all.values()
     const work = async (): Promise<void> => {
       for (const transaction of pending) if (this.#sweeps.isRunning) await this.#advance(transaction, checkers)

@@ -46,6 +46,19 @@ test('timers of several groups come in due order across pages, and a reconnect c
   assert.deepEqual([duties.offlineCount(), duties.owners(), await idsIn(duties.sessionsOf(B))], [399, [B], ['c0']])
 })
 
+test('a waiter for rows is woken once, by the first row of its own table', async () => {
+  const node = await createMetaNode({ dataGroups: 3 })
+  const { duties, poll } = await clientOf(node)
+  const woken: string[] = []
+  for (const table of ['timers', 'owners', 'delayed'] as const) duties.rowsOf(table).onceFilled(() => woken.push(table))
+  const session = await open(node, 'c', { expirySeconds: 60 })
+  await poll()
+  assert.deepEqual(woken, ['owners'])
+  await close(node, session)
+  await poll()
+  assert.deepEqual([woken, duties.rowsOf('owners').isEmpty(), duties.rowsOf('timers').isEmpty()], [['owners', 'timers'], true, false])
+})
+
 for (const state of ['missing', 'outdated'])
   test(`an index that is ${state}, as after running an earlier release, is rebuilt at start-up`, async () => {
     const node = await createMetaNode()

@@ -35,7 +35,8 @@ export class GroupMetrics implements Component {
     this.#coordinator = coordinator
     this.#newCalculator = calculator
     this.#share = new LoopShare(clock)
-    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure())
+    const hasWork = (): boolean => coordinator.groups.size + this.#lags.length > 0
+    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure(), hasWork)
     const { groups } = coordinator
     metrics.gauge('robustmq_kafka_groups', 'Consumer groups that this node coordinates.', () => groups.size)
     metrics.gauge('robustmq_kafka_group_members', 'Members of the consumer groups that this node coordinates.', () =>

@@ -41,6 +41,11 @@ export class ClaimStore {
     this.#staleClaims = watched && new SpanCache(watched, spanOf(Buffer.from(space.claims)), () => this.#readClaims('stale'))
   }
 
+  /** False if a stale read is known to find no claim. */
+  get mayHaveClaims(): boolean {
+    return this.#staleClaims?.current?.size !== 0
+  }
+
   /** All claims, by resource id. */
   claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
     return consistency === 'stale' && this.#staleClaims !== undefined ? this.#staleClaims.get() : this.#readClaims(consistency)

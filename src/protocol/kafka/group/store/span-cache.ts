@@ -8,6 +8,8 @@ export class SpanCache<Value> {
   readonly #kv: Pick<KvClient, 'get' | 'watch'>
   readonly #span: KvSpan
   readonly #read: () => Promise<Value>
+  /** The result, while it is known and unchanged. */
+  current: Value | undefined
   #value: Promise<Value> | undefined
 
   /** The owner of `kv` ends the watch. */
@@ -29,6 +31,7 @@ export class SpanCache<Value> {
     const { revision } = await this.#kv.get(this.#span.gte, { ...READ, consistency: 'stale' })
     const value = await this.#read()
     void this.#expireBy(this.#kv.watch({ ...this.#span, fromRevision: revision + 1 }))
+    this.current = value
     return value
   }
 
@@ -36,6 +39,7 @@ export class SpanCache<Value> {
   async #expireBy(watch: KvWatch): Promise<void> {
     for (let isUnchanged = true; isUnchanged; ) isUnchanged = (await watch.next().catch(ignoreFailure))?.kind === 'progress'
     watch.close()
+    this.current = undefined
     this.#value = undefined
   }
 }

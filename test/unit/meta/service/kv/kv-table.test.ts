@@ -82,12 +82,12 @@ describe('a table of the cluster', () => {
     const { service, clock, idle } = await createMetaNode()
     const table = service.tables.table('bans', readBan)
     const range = context.mock.method(service.kv, 'range')
-    const compacted = async function* () {
+    const compacted = async () => {
       await Promise.all(Array.from({ length: 1_001 }, (_, at) => service.kv.put(Buffer.from(`table/bans/${at}`), BAN)))
       range.mock.mockImplementationOnce(() => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'there is no leader')), 2)
-      yield { kind: 'compacted', firstRevision: 1 }
+      return { kind: 'compacted', firstRevision: 1 }
     }
-    context.mock.method(service.kv, 'watch').mock.mockImplementationOnce(compacted as never)
+    context.mock.method(service.kv, 'watch').mock.mockImplementationOnce(() => ({ next: compacted, close: () => undefined }) as never)
     const reported: string[] = []
     await table.watch((changed) => void reported.push(...changed))
     while (range.mock.callCount() < 3) await idle()

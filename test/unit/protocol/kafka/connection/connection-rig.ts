@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { LoopShare } from '#base/async/loop-share'
+import { lazy } from '#base/lazy'
 import type { Metrics } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
 import { MemoryPool, type SecuritySettings, securitySettings } from '#broker'
@@ -79,7 +80,7 @@ export class ConnectionRig {
       security,
       refusals,
       trace: () => {},
-      dispatcher: new Dispatcher({ clock, metrics: NO_METRICS }, services, new ClientQuotas(clock, { serialTable })),
+      dispatcher: lazy(() => new Dispatcher({ clock, metrics: NO_METRICS }, services, new ClientQuotas(clock, { serialTable }))),
       clusterAdmins: () => [],
       deadlines,
       scopes,
