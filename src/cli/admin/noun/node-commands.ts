@@ -315,7 +315,11 @@ export const OPERATOR_COMMANDS: readonly Command[] = [
   riskyCommand('api-keys create', 'POST /api-keys', 'Create an API key; its secret is shown once', {
     operands: [
       operand('NAME', 'body.name', KEY_NAME),
-      operand('ROLE', 'body.role', `${ROLE_TEXT}; ingest only sends messages by HTTP`, [...ROLE, 'ingest']),
+      operand('ROLE', 'body.role', `${ROLE_TEXT}; ingest only sends messages by HTTP; registry only reads and registers schemas`, [
+        ...ROLE,
+        'ingest',
+        'registry',
+      ]),
     ],
     options: [
       option('description TEXT', 'body.description', 'Purpose of the key'),
