@@ -117,10 +117,10 @@ const STEPS: Readonly<Record<string, (page: Page, api: ConnectorApi) => Promise<
     assert.deepEqual(data, [{ ...rule, name: 'no-secrets', source: 'cluster', topics: ['a/#', 'secret/#'] }])
     await checkLayout(page, 'rules')
     await visit(page, 'audit?by=summary&text=acl+rule')
-    const twice = new Array(2).fill('Set or change an ACL rule no-secrets')
+    const twice = new Array(2).fill('Set or change an ACL rule')
     await eventually(async () => assert.deepEqual(await page.locator('main summary').allTextContents(), twice))
     await visit(page, 'audit')
-    await page.getByText('Create a Kafka topic orders').waitFor()
+    await page.locator('tr', { hasText: 'Create a Kafka topic' }).getByRole('cell', { name: 'orders', exact: true }).waitFor()
     await checkLayout(page, 'audit')
   },
   'a list in the configuration is edited whole, and a key says that it needs a restart': async (page, api) => {

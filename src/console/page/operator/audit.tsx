@@ -17,6 +17,7 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
   { title: 'Address', isWide: true, render: ({ address }) => <span>{address}</span> },
   { title: 'Node', kind: 'number', isWide: true, render: ({ node }) => node },
   { title: 'Action', kind: 'text', render: (entry) => <Action entry={entry} /> },
+  { title: 'Target', kind: 'text', render: ({ action, target }) => namesIn(action, target) },
   {
     title: 'Outcome',
     render: ({ outcome, count }) => (
@@ -30,9 +31,7 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
 
 const Action = ({ entry: { summary, api, action, target, parameters, before, after } }: { readonly entry: AuditEntry }) => (
   <details>
-    <summary>
-      {summary} <b>{namesIn(action, target)}</b>
-    </summary>
+    <summary>{summary}</summary>
     <pre>{JSON.stringify({ api, action, target, parameters, before, after }, undefined, 2)}</pre>
   </details>
 )
