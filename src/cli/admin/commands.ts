@@ -8,6 +8,7 @@ import { ACCESS_COMMANDS } from './noun/access-commands.ts'
 import { AMQP_COMMANDS } from './noun/amqp-commands.ts'
 import { ARCHIVE_COMMANDS } from './noun/archive-commands.ts'
 import { AUDIT_COMMANDS } from './noun/audit-commands.ts'
+import { BACKLOG_COMMANDS } from './noun/backlog-commands.ts'
 import { CHANGE_COMMANDS } from './noun/change-commands.ts'
 import {
   CLIENT_COMMANDS,
@@ -65,6 +66,7 @@ export const COMMANDS: readonly Command[] = [
   ...TENANT_COMMANDS,
   ...OPERATOR_COMMANDS,
   ...AUDIT_COMMANDS,
+  ...BACKLOG_COMMANDS,
   ...LOGIN_COMMANDS,
   ...CONTEXT_COMMANDS,
 ]

@@ -46,6 +46,7 @@ test('the audit log of a node', async (context) => {
     await change('PUT', '/operators/vera', { role: 'viewer', password: PASSWORD })
     const { id, time, before, ...entry } = await newest('target=/operators/vera')
     assert.deepEqual(entry, {
+      summary: 'Change the role or password of an operator',
       ...{ tenant: 'default', actor: 'admin', login: 'password', address: '127.0.0.1', node: 1, api: 'admin' },
       ...{ action: 'PUT /operators/{username}', target: '/operators/vera', after: { role: 'viewer', password: '…' }, outcome: 'done' },
     })
@@ -152,7 +153,8 @@ test('the audit log of a node', async (context) => {
     const byId = (a: AuditEntry, b: AuditEntry): number => a.id.localeCompare(b.id)
     await eventually(async () => {
       const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : []
-      assert.deepEqual(lines.map((line) => JSON.parse(line).payload).sort(byId), (await auditEntries(node)).toSorted(byId))
+      const listed = (await auditEntries(node)).map((entry) => ({ ...entry, summary: undefined }))
+      assert.deepEqual(lines.map((line) => ({ ...JSON.parse(line).payload, summary: undefined })).sort(byId), listed.sort(byId))
     })
     await until(async () => (await adminCall<{ state: string }>(node, 'GET', '/connectors/refused')).body.state === 'blocked')
     assert.deepEqual((await adminCall<{ data: unknown[] }>(node, 'GET', '/connectors/refused/dead-letters')).body.data, [])

@@ -12,6 +12,7 @@ export const AUDIT_COMMANDS: readonly Command[] = [
       option('actor NAME', 'query.actor', 'Only this operator or user; "key NAME" for an API key'),
       option('api NAME', 'query.api', 'Only requests to this API', AUDIT_APIS),
       option('action TEXT', 'query.action', 'Only actions that contain TEXT, such as DELETE or login'),
+      option('summary TEXT', 'query.summary', 'Only actions whose description contains TEXT, such as purge'),
       option('target TEXT', 'query.target', 'Only targets that contain TEXT'),
       option('outcome NAME', 'query.outcome', 'Only this outcome, such as done, unknown or not-permitted'),
     ],
