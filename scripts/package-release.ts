@@ -9,6 +9,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { messageOf } from '#base/error'
 import { VERSION } from '#base/version'
+import { requireEmbeddable } from './package/executable.ts'
 import { writePackages } from './package/packages.ts'
 import { hostTarget, prepareArm64Target, type Target } from './package/target.ts'
 
@@ -22,6 +23,7 @@ async function main([arm64Node, given = path.join(ROOT, 'dist/release'), ...extr
   if (arm64Node === undefined || arm64Node.startsWith('-') || extra.length > 0)
     throw new Error('usage: npm run package:release -- ARM64_NODE [DIRECTORY]')
   if (process.platform !== 'linux' || process.arch !== 'x64') throw new Error('a release is built on Linux x64')
+  requireEmbeddable(process.execPath)
   const targets = [hostTarget(ROOT), prepareArm64Target(ROOT, arm64Node, SCRATCH, say)]
   const directory = path.resolve(given)
   mkdirSync(directory, { recursive: true })

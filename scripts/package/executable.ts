@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Puts the program into a copy of Node.js: https://nodejs.org/api/single-executable-applications.html
 import { execFileSync } from 'node:child_process'
-import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Bundle } from './bundle.ts'
@@ -10,6 +10,15 @@ import type { Target } from './target.ts'
 /** The executable section that holds the program, and the fuse that tells Node.js to load it. */
 const SECTION = 'NODE_SEA_BLOB'
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2'
+
+/** Throws unless this Node.js executable can receive a program. */
+export function requireEmbeddable(node: string): void {
+  if (readFileSync(node).includes(FUSE)) return
+  throw new Error(
+    `${node} cannot become a single binary: it loads Node.js from a shared library, as the builds of many distributions do, or lacks ` +
+      'support for single executables. Run this command with an official build from https://nodejs.org',
+  )
+}
 
 /** Writes `file` atomically. */
 export function writeExecutable(root: string, file: string, bundle: Bundle, target: Target): void {
