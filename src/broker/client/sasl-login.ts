@@ -297,7 +297,7 @@ function refusalOf(verdict: Exclude<LoginVerdict | LoginStep, { kind: 'accepted'
     case 'invalid':
       return refused('what its client sent does not follow the SASL mechanism')
     case 'throttled':
-      return refused('its client has to wait after wrong passwords')
+      return refused('its client has to wait after wrong passwords for its user from its address')
     case 'busy':
       return { ...refused('too many passwords wait to be checked'), isRetriable: true }
     case 'failed':

@@ -26,6 +26,7 @@ export interface BrokerMetrics extends OperationMetrics {
   readonly droppedOfflineAge: Tally
   readonly droppedOfflineCount: Tally
   readonly droppedSessionMoved: Tally
+  readonly droppedDenied: Tally
   /** Messages that were not retained, by the limit exceeded. */
   readonly unretained: { readonly payload: Counter; readonly messages: Counter; readonly bytes: Counter }
   readonly malformedPackets: Counter
@@ -81,6 +82,7 @@ export function createBrokerMetrics(clock: Clock, metrics: Metrics, gauges: Brok
     droppedOfflineAge: dropped('offline_age'),
     droppedOfflineCount: dropped('offline_count'),
     droppedSessionMoved: dropped('session_moved'),
+    droppedDenied: dropped('denied'),
     unretained: { payload: unretained('payload'), messages: unretained('messages'), bytes: unretained('bytes') },
     malformedPackets: metrics.counter(
       'robustmq_malformed_packets_total',

@@ -453,7 +453,9 @@ export class Security {
   #endAttempt(userName: string, address: string, outcome: AttemptOutcome, lane?: string): void {
     const waitMs = this.#throttle.end(address, userName, outcome, lane)
     if (waitMs === 0) return
-    this.#logger.log('warn', 'a client gave a wrong user name or password', { user: userName, address, wait_ms: waitMs })
+    const advice =
+      'all clients of this user at this address must wait; behind a NAT, give each its own user, or raise security.login_attempts_max'
+    this.#logger.log('warn', 'a client gave a wrong user name or password', { user: userName, address, wait_ms: waitMs, advice })
   }
 
   #count<V extends LoginVerdict | LoginStep>(verdict: V): V {

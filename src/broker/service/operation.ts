@@ -79,6 +79,7 @@ const figuresOf = (metrics: BrokerMetrics, others: ExtraStats, slow: SlowSubscri
     metrics.droppedTooLarge.count +
     metrics.droppedRetention.count +
     metrics.droppedExpired.count +
+    metrics.droppedDenied.count +
     metrics.droppedOfflineAge.count +
     metrics.droppedOfflineCount.count,
   bytesReceived: () => metrics.bytesReceived.count,

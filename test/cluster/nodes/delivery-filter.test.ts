@@ -6,6 +6,7 @@ import mqtt from 'mqtt'
 import { must } from '#base/assert'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
+import { metric } from '../process-figures.ts'
 
 const denying = (topic: string): string =>
   `[security]\ndenied_subscribe = "filter"\n[[security.acl]]\npermission = "deny"\naction = "subscribe"\ntopics = ["${topic}"]\n`
@@ -65,4 +66,11 @@ test('a new deny rule filters existing subscriptions and in-flight messages, and
       'both members still receive messages',
     )
   })
+
+  const drops = await Promise.all(cluster.brokers.map((broker) => metric(broker, 'robustmq_messages_dropped_total{reason="denied"}')))
+  assert.ok(drops.reduce((sum, count) => sum + count) >= 300, String(drops))
+  const broker = must(cluster.brokers[0], 'the broker exists')
+  await broker.untilWritten('drops a message that the chosen member may not read')
+  await publisher.subscribeAsync('$share/late/a/#', { qos: 1 })
+  await broker.untilWritten('may read only part of its shared subscription')
 })

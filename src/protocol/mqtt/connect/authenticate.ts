@@ -269,7 +269,10 @@ const UNKNOWN_METHOD = refused(REASON.badAuthenticationMethod, 'a client is refu
 const WRONG_PASSWORD = refused(REASON.badUserNameOrPassword, 'a client is refused: wrong user name or password')
 const NO_EXCHANGE = refused(REASON.notAuthorized, 'a client is refused: what it sent does not follow its method of authentication')
 const OTHER_USER = refused(REASON.notAuthorized, 'a client is refused: it wants to act for another user')
-const THROTTLED = refused(REASON.connectionRateExceeded, 'a client is refused: it has to wait after wrong passwords')
+const THROTTLED = refused(
+  REASON.connectionRateExceeded,
+  'a client is refused: it has to wait after wrong passwords for its user from its address',
+)
 const BUSY = refused(REASON.serverBusy, 'a client is refused: too many passwords wait to be checked')
 const UNCHECKED = refused(REASON.serverUnavailable, 'a client is refused: its password could not be checked')
 

@@ -40,7 +40,7 @@ import type { OutboundWindow } from '../window/outbound-window.ts'
 import type { PacketIdSweep } from '../window/packet-id-sweep.ts'
 import { ChangeQueue } from './change-queue.ts'
 import type { DestinationCache } from './destination.ts'
-import { reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
+import { reportDenied, reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
 import type { Link } from './link.ts'
 import { acknowledgePublish } from './publish-acks.ts'
 import { reportConnectedHolds } from './retention-holds.ts'
@@ -197,7 +197,10 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     const qos = Math.min(claim.qos, cursor.qos)
     const isDenied = this.#isDenied(claim, batch, cursor, group)
     // A shared subscription waits for the end of each message above QoS 0, so a denied one passes through the window.
-    if (isDenied && (group === 0 || qos === 0)) return true
+    if (isDenied && (group === 0 || qos === 0)) {
+      if (group !== 0) reportDenied(this, batch.topics[cursor.topic] as string)
+      return true
+    }
     if (qos === 0) {
       if (!this.#acceptsQos0()) return false
       this.#sendQos0(claim, log, batch, cursor)
@@ -205,6 +208,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     }
     if (this.outbound.full || !this.link.isBelowHighWater || this.#resends?.blocks(log) === true) return false
     const packetId = this.outbound.push(log, cursor.position, qos as 1 | 2, group)
+    if (isDenied) reportDenied(this, batch.topics[cursor.topic] as string)
     if (isDenied || !this.#send(claim, log, batch, cursor, qos, packetId, false)) this.finish(packetId)
     else if (claim.offsets !== true) this.sample.sent(packetId, qos, batch, cursor)
     return true

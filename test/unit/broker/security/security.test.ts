@@ -128,6 +128,7 @@ test('after failed logins even the correct password is throttled without being v
   assert.equal(await login('ann', 'wonderland'), 'accepted')
   assert.equal(counts.get('throttled'), 1)
   assert.equal(lines.filter(({ fields }) => fields?.['wait_ms'] === 1000).length, 1)
+  assert.match(JSON.stringify(lines), /all clients of this user at this address must wait.*login_attempts_max/)
 })
 
 test('the maximum backoff and the attempt limit can be changed at run time', async () => {
