@@ -21,6 +21,11 @@ interface Entry {
   readonly archive: Archive & { readonly store: ArchiveStore }
 }
 
+const AMAZON_UNTESTED =
+  'S3 archives are tested with MinIO and SeaweedFS, but not with Amazon S3; verify this one with robustmq ctl archive snapshot and a trial restore'
+
+const isAmazon = ({ type, url }: ArchiveRow): boolean => type === 's3' && (url === undefined || url.includes('.amazonaws.com'))
+
 export class ConfiguredArchives implements Archives, Component {
   readonly name = 'archives'
   readonly #ports: ArchivePorts
@@ -49,6 +54,7 @@ export class ConfiguredArchives implements Archives, Component {
       config.archive.map((row) => {
         const store = before.get(row.name)?.archive.store ?? new ArchiveStore(this.#ports, config.dataPath, row)
         store.change(row)
+        if (!before.has(row.name) && isAmazon(row)) this.#ports.logger.scope('archive').log('info', AMAZON_UNTESTED, { archive: row.name })
         return [row.name, { row, archive: archiveOf(row, store) }]
       }),
     )
@@ -84,5 +90,5 @@ function archiveOf(row: ArchiveRow, store: ArchiveStore): Entry['archive'] {
   const { name, packBytes, packAge, maxAge, deleteAfter, snapshotInterval, flushBytes } = { ...ARCHIVE_DEFAULTS, ...row }
   const flushIntervalMs = row.flushInterval ?? defaultFlushIntervalMs(row.type)
   const limits = { packBytes, packAgeMs: packAge, maxAgeMs: maxAge, deleteAfterMs: deleteAfter, snapshotIntervalMs: snapshotInterval }
-  return { name, store, ...limits, flushBytes, flushIntervalMs }
+  return { name, store, ...limits, flushBytes, flushIntervalMs, ...(row.encryption !== undefined && { isEncrypted: true }) }
 }

@@ -58,6 +58,8 @@ const GAP_MS_MIN = 60_000
 /** Snapshots triggered by new series are spaced by this multiple of their duration. */
 const GAP_DURATION_FACTOR = 20
 const RETRY_BACKOFF = { initialMs: 2_000, maxMs: 300_000 }
+const UNENCRYPTED =
+  'snapshots hold password hashes, connector secrets and retained messages, and the node does not encrypt them; restrict access to the archive, and encrypt its storage'
 
 export class Snapshots implements Component {
   readonly name = 'snapshots'
@@ -191,6 +193,7 @@ export class Snapshots implements Component {
       stamp: random.bytes(4).toString('hex'),
     }
     const last = await putSnapshot(store, name, this.#chunks(formatRfc3339(name.createdAtMs)), progress.failure?.count)
+    if (progress.mark === undefined && archive.isEncrypted !== true) logger.log('warn', UNENCRYPTED, { archive: archive.name })
     progress.known = { last }
     progress.mark = mark
     progress.gapMs = Math.max(GAP_MS_MIN, GAP_DURATION_FACTOR * (clock.monotonic() - startedMs))

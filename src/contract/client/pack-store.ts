@@ -51,6 +51,8 @@ export interface Archive {
   readonly deleteAfterMs: number
   /** Time between two snapshots of the metadata; Infinity for none. */
   readonly snapshotIntervalMs: number
+  /** The store confirms that it has encrypted each object. */
+  readonly isEncrypted?: boolean
 }
 
 /** The currently configured archives. A reload may change them. */

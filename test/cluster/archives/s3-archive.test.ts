@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { networkSuite, noise, packStoreSuite } from '../../suite/pack-store.ts'
 import { failure, openStore } from '../../unit/storage/open-archives.ts'
-import { createBucket, startSeaweedfs } from '../sinks/message-servers.ts'
+import { createBucket, startMinio, startSeaweedfs } from '../sinks/message-servers.ts'
 
 test('an archive in S3', async (context) => {
   const server = await startSeaweedfs(context)
@@ -33,5 +33,20 @@ test('an archive in S3', async (context) => {
     await failure(openStore(context, { ...table, access_key: 'nobody' }).put('x', large), 'configInvalid', /does not know access_key/)
     await failure(openStore(context, { ...table, access_key: 'writer' }).list(''), 'configInvalid', /needs the permission/)
     await failure(openStore(context, { ...table, bucket: 'none' }).read('x', [{ offset: 0, length: 1 }]), 'configInvalid', /no bucket none/)
+  })
+})
+
+test('an archive in MinIO', async (context) => {
+  const server = await startMinio(context)
+  if (server === undefined) return
+  const table = { type: 's3', url: `http://127.0.0.1:${server.port}`, bucket: 'plant', access_key: 'admin', secret_key: 'long-secret' }
+  await packStoreSuite(context, { ...table, prefix: 'site=1/mq' })
+
+  await context.test('ranges of encrypted objects are readable', async () => {
+    for (const settings of [{ encryption: 'sse-s3' }, { encryption: 'sse-kms', kms_key_id: 'test-key' }]) {
+      const store = openStore(context, { ...table, ...settings })
+      await store.put(settings.encryption, [Buffer.from('confidential')])
+      assert.deepEqual(await store.read(settings.encryption, [{ offset: 3, length: 4 }]), [Buffer.from('fide')])
+    }
   })
 })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Servers for sink tests. Each runs as a child process with its own directory and port.
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { AwsV4Signer } from 'aws4fetch'
@@ -67,6 +67,25 @@ export async function startSeaweedfs(context: TestContext, volumeMiB = 16): Prom
     '-volume.max=50',
   ]
   return await launch(context, directory, port, [program, 'server', ...options, ...ports])
+}
+
+/** From conda-forge, as above. It has the bucket 'plant', and the key 'admin' with the secret 'long-secret'. */
+export async function startMinio(context: TestContext): Promise<UserServer | undefined> {
+  const program = findOnPath(context, 'minio', 'minio-server')
+  if (program === undefined) return undefined
+  const [directory, port] = [temporaryDirectory(context), await freePort()]
+  mkdirSync(join(directory, 'data/plant'), { recursive: true })
+  const env = {
+    HOME: directory,
+    MINIO_ROOT_USER: 'admin',
+    MINIO_ROOT_PASSWORD: 'long-secret',
+    MINIO_KMS_SECRET_KEY: `test-key:${Buffer.alloc(32, 1).toString('base64')}`,
+    MINIO_UPDATE: 'off',
+    MINIO_BROWSER: 'off',
+  }
+  const server = await launch(context, directory, port, [program, 'server', '--quiet', '--address', `127.0.0.1:${port}`, 'data'], { env })
+  await until(async () => (await fetch(`http://127.0.0.1:${port}/minio/health/cluster`)).ok)
+  return server
 }
 
 /** Sends a request as `admin`, signed by an independent implementation. */

@@ -92,3 +92,14 @@ test('the queue of calls to an archive is bounded, and stopping cancels them', a
   await archives.stop()
   await Promise.all(waiting)
 })
+
+test('an archive at Amazon is logged as untested, once', (context) => {
+  const lines: string[] = []
+  const logger = { log: (_level: string, message: string) => void lines.push(message), scope: () => logger }
+  const amazon = { name: 'far', type: 's3', region: 'eu-central-1', bucket: 'plant', access_key: 'a', secret_key: 'b' }
+  const archives = openArchives(context, { ...amazon, name: 'near', url: 'http://store.invalid' }, { logger })
+  assert.equal(lines.length, 0)
+  archives.reload(configOf([amazon]))
+  archives.reload(configOf([amazon]))
+  assert.equal(lines.filter((line) => line.includes('not with Amazon S3')).length, 1)
+})

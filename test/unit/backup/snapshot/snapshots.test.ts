@@ -13,7 +13,6 @@ import { MemoryStore } from '../../engine/archive/memory-store.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { FakeSplits } from '../fake-splits.ts'
 
-const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 
@@ -22,18 +21,20 @@ class Bucket {
   readonly clock = new HandClock(1_800_000_000_000)
   readonly store = new MemoryStore()
   readonly splits = new FakeSplits()
+  readonly logged: string[] = []
+  readonly #logger: Logger = { log: (_level, message) => void this.logged.push(message), scope: () => this.#logger }
   readonly #random = new SimRandom(1)
 
   constructor() {
     this.store.listedMax = 2
   }
 
-  async node(owner: string) {
+  async node(owner: string, isEncrypted = false) {
     const state = { isWriter: true, mayDelete: true, mark: 1 as number | undefined, values: ['first'] as (string | Buffer)[] }
     const limits = { packBytes: 1, packAgeMs: 1, maxAgeMs: 1, deleteAfterMs: 1, snapshotIntervalMs: HOUR_MS }
-    const archive = { name: 'cold', store: this.store, ...limits, flushBytes: 8 << 20, flushIntervalMs: 5 }
+    const archive = { name: 'cold', store: this.store, ...limits, flushBytes: 8 << 20, flushIntervalMs: 5, isEncrypted }
     const snapshots = new Snapshots(
-      { clock: this.clock, random: this.#random, logger: SILENT, crash: assert.ifError },
+      { clock: this.clock, random: this.#random, logger: this.#logger, crash: assert.ifError },
       { get: () => archive, all: () => [archive] },
       {
         about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
@@ -219,4 +220,14 @@ test('a part that breaks off is repeated, and the parts shrink after a failed sn
   await bucket.pass()
   await bucket.pass(MINUTE_MS)
   assert.deepEqual([sizes, await bucket.numbers('a')], [[4, 4, 4, 2, 2, 1], [1]])
+})
+
+test('the first snapshot warns of its secrets, unless the archive encrypts it', async () => {
+  for (const isEncrypted of [false, true]) {
+    const bucket = new Bucket()
+    const { snapshots } = await bucket.node('a', isEncrypted)
+    await snapshots.writeNow()
+    await snapshots.writeNow()
+    assert.equal(bucket.logged.filter((line) => line.includes('does not encrypt')).length, isEncrypted ? 0 : 1)
+  }
 })
