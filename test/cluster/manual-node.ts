@@ -3,6 +3,7 @@
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { until } from './eventually.ts'
 import { rememberLog } from './node-logs.ts'
@@ -20,6 +21,9 @@ export function codeBlocksAfter(page: string, heading: string): readonly string[
 
 /** The command that writes a file. */
 export const save = (file: string, text: string): string => `cat > ${file} <<'END'\n${text}\nEND\n`
+
+/** The command that stands in for installing npm packages that the checkout has. */
+export const LINK_PACKAGES = `ln -s '${fileURLToPath(new URL('../../../node_modules', import.meta.url))}' node_modules\n`
 
 /** `program` is what the command `robustmq` runs. */
 function shellOptions(scope: TestScope, program: readonly string[] = [process.execPath, EXECUTABLE]) {

@@ -2,18 +2,15 @@
 // Runs the README's examples with an installed `robustmq` command, outside the checkout and on the default ports.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import type { TestContext } from 'node:test'
 import { VERSION } from '#base/version'
 import { eventually } from '../eventually.ts'
-import { codeBlocksAfter, hasNetworkNamespaces, printedBy, save, startManualShell } from '../manual-node.ts'
+import { codeBlocksAfter, hasNetworkNamespaces, LINK_PACKAGES, printedBy, save, startManualShell } from '../manual-node.ts'
 import { withoutClient } from '../rocketmq/clients.ts'
 
 type Shell = (command: string) => Promise<string>
 
-const canRun = hasNetworkNamespaces && ['/usr/bin/amqp-consume', '/usr/bin/kcat'].every(existsSync)
-const OPTIONS = { skip: withoutClient || (!canRun && 'it needs amqp-tools, kcat, iproute2 and root') }
-const PRINT_METRICS = `node -e "fetch('http://127.0.0.1:58080/metrics').then((response) => response.text()).then(console.log)"`
+const OPTIONS = { skip: withoutClient || (!hasNetworkNamespaces && 'it needs iproute2 and root') }
 
 export const HEAD = execFileSync('git', ['rev-parse', 'HEAD'], { cwd: import.meta.dirname, encoding: 'utf8' }).trim()
 
@@ -53,15 +50,14 @@ async function quickStart(run: Shell): Promise<void> {
 }
 
 async function fourProtocols(run: Shell): Promise<void> {
-  const [config = '', commands = '', script = ''] = codeBlocksAfter('README.md', '## One message, four protocols')
-  await run(save('robustmq.toml', config) + save('consumer.cjs', script))
+  const [config = '', script = '', commands = ''] = codeBlocksAfter('README.md', '## One message, four protocols')
+  const [read = '', publish = ''] = commands.replaceAll('npx ', '').split('\n')
+  await run(`${LINK_PACKAGES}mkdir demo\n${save('robustmq.toml', config)}${save('demo/read.cjs', script)}`)
   await startNode(run, 'robustmq.toml')
-  const [background = '', ...others] = commands.split('\n')
-  assert.deepEqual([background, ...others].map(printedBy), ['21.5', '', '21.5', '21.5'])
-  await run(`exec > consumed 2> consumer.log\n${background}`)
-  await eventually(async () => assert.match(await run(PRINT_METRICS), /^robustmq_amqp_consumers 1$/m))
-  for (const command of others) assert.equal(await run(command), printedBy(command))
-  await eventually(async () => assert.equal(await run('cat consumed'), printedBy(background)))
+  await run(`exec > consumed 2> consumer.log\n${read}`)
+  await eventually(async () => assert.match(await run('cat consumed consumer.log'), /^ready$/m))
+  await run(publish)
+  await eventually(async () => assert.deepEqual((await run('grep -F 21.5 consumed | sort')).split('\n'), printedBy(publish).split(', ')))
 }
 
 async function remoteClients(run: Shell): Promise<void> {
