@@ -2,12 +2,13 @@
 // Renders the configuration schema as the Markdown reference of all keys.
 import type { Column, Key, Kind, OtherKeys, Presence, Section, Tables } from '#base/config/key'
 import { SCHEMA, snakeCase } from '#base/config/schema'
+import { type KeyGroup, keyGroupsOf } from './connector-keys.ts'
 
 export const REFERENCE_PAGE = 'docs/reference/configuration-keys.md'
 
 const INTRODUCTION = `# Configuration keys
 
-<!-- Generated from src/base/config by "npm run config". Do not edit. -->
+<!-- Generated from src/base/config and src/connector by "npm run config". Do not edit. -->
 
 Every key has a default, so an empty file is valid. [\`config.toml\`](../../config.toml) is a starting point.
 
@@ -42,7 +43,20 @@ function keyRow(name: string, key: Key<unknown>): string {
 function renderTables(path: string, { text, columns, reload }: Tables): string {
   const heading = `\n## \`[[${path}]]\`\n\n${escaped(text)}\n\nRepeatable; none by default. Change: ${reload ? 'reload' : 'restart'}.\n`
   const rows = Object.entries(columns).map(([name, column]) => columnRow(snakeCase(name), column))
-  return heading + tableHeader('key', 'example', 'presence', 'description', 'values') + rows.join('')
+  return (
+    heading +
+    tableHeader('key', 'example', 'presence', 'description', 'values') +
+    rows.join('') +
+    keyGroupsOf(path).map(renderGroup).join('')
+  )
+}
+
+function renderGroup({ title, summary, keys }: KeyGroup): string {
+  const rows = keys.map((key) => {
+    const fallback = key.default === undefined ? (key.isRequired ? 'required' : 'optional') : code(JSON.stringify(key.default))
+    return row(code(key.name), fallback, escaped(key.description), escaped(key.values))
+  })
+  return `\n### ${title}\n\n${escaped(summary)}\n${tableHeader('key', 'default', 'description', 'values')}${rows.join('')}`
 }
 
 function columnRow(name: string, column: Column<unknown, Presence>): string {

@@ -11,6 +11,7 @@ import {
   FileTenants,
   TenantEraser,
   TenantInstances,
+  TenantNotices,
   type TenantTable,
   tableEffects,
   tenantRoutes,
@@ -77,14 +78,16 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
       : undefined
   const file = new FileTenants(ports, config, tenants, conflictOf, deps.audit)
   const usage = tenantUsage({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
+  const notices = new TenantNotices(ports.logger.scope('tenants'), config, tenants)
   const routes = tenantRoutes({
     table: tenants,
     conflictOf,
     isInFile: (name) => file.has(name),
     storedBytes: usage.storedBytes,
     previewQuota,
+    creationNotices: notices.effects,
   })
-  const components = [file.configuration, file, eraser, exchange, monitor, instances.configuration, instances]
+  const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances]
   return {
     instances,
     eraser,

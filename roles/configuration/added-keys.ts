@@ -24,6 +24,8 @@ export const ADDED_KEYS: readonly string[] = [
   'kafka.listener',
   'kafka.purge_on_low_disk',
   'kafka.strict_topic_configs',
+  'prometheus.require_login',
+  'rocketmq.group_start',
   'security.kafka_acl_scope',
   'security.link_authenticators',
   'security.password_storage',

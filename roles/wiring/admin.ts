@@ -221,6 +221,11 @@ function adminAppOf(
     ...view,
     logger,
     metrics,
+    mayScrape: async (context) => {
+      if (!config.prometheus.requireLogin) return true
+      const caller = await logins.identify(context.req.header('authorization') ?? '', apiOptions.addressOf(context))
+      return caller !== undefined && caller.tenant === undefined && hasRole(caller.role, 'viewer')
+    },
     api,
     registry: registryApp,
     ...(ingest && { ingest: createIngestApp(ingest, { ...apiOptions, ofTenant: ingestOfTenant(openTenant, tenants) }) }),

@@ -11,6 +11,7 @@ const PYTHON_SERIALIZERS =
   'python=3.12 fastavro jsonschema protobuf googleapis-common-protos httpx authlib cachetools attrs orjson requests'
 const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'socat', 'systemd', 'redis-server']
+const EXAMPLE_CLIENTS = ['golang-go', 'golang-github-rabbitmq-amqp091-go-dev', 'default-jdk-headless', 'librabbitmq-client-java']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
 /** The Node.js that .github/workflows/release.yml embeds in the packages. */
@@ -112,9 +113,9 @@ export const FULL_AREAS = {
     steps: [files('helm')],
   },
   tenants: { debian: [...CLIENTS, 'chromium', 'openssl'], npm: ROCKETMQ_CLIENT, steps: [files('tenants')] },
-  archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
+  archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs', minio: 'minio-server' }, steps: [files('archives')] },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, steps: [files('operation')] },
-  packaging: { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, steps: [files('packaging')] },
+  packaging: { debian: [...INSTALLATION, ...EXAMPLE_CLIENTS], npm: ROCKETMQ_CLIENT, steps: [files('packaging')] },
   arm64: {
     debian: ['g++-aarch64-linux-gnu', 'binutils', 'qemu-user'],
     arm64Node: RELEASE_NODE,

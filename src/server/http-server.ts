@@ -101,9 +101,10 @@ export class HttpServer implements Component {
         if (!isRetriable || !(await whenHeld?.nobodyListens(host, port))) throw error
       }
       if (tries === 1) {
-        const advice = `keep it free with: sysctl net.ipv4.ip_local_reserved_ports=${port}`
+        const advice = `set http_port below 32768, or keep it free with: sysctl net.ipv4.ip_local_reserved_ports=${port}`
         whenHeld?.logger.log('warn', 'http: waiting for the port, which a local connection is using', {
           address: joinAddress(host, port),
+          wait_ms_max: BIND_RETRY_MS * BIND_ATTEMPTS_MAX,
           advice,
         })
       }

@@ -21,6 +21,9 @@ const NODE_SPECIFIC =
 
 export const isNodeSpecific = (path: string): boolean => NODE_SPECIFIC.test(path.replace(/\[.*$/, ''))
 
+/** Listener keys that may differ between nodes too, but that releases up to 0.2.0 accepted as overrides. */
+export const isListenerKey = (path: string): boolean => /^(kafka|amqp|rocketmq)\.(bind|(\w+_)?port|advertised_\w+)$/.test(path)
+
 interface RuntimeKey {
   /** Why it can't be set at run time; undefined when it can. */
   readonly obstacle: string | undefined

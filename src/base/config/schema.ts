@@ -72,7 +72,7 @@ export const SCHEMA = section('', {
   httpHost: text({
     default: '127.0.0.1',
     ...HOST,
-    text: 'Bind address of the admin HTTP server. /health/live, /health/ready and /metrics need no authentication.',
+    text: 'Bind address of the admin HTTP server. /health/live, /health/ready and by default /metrics need no authentication.',
   }),
   httpPort: integer({ default: 58080, min: 0, max: 65535, text: 'Port of the admin HTTP server; 0 turns it off.' }),
   ...DEFAULT_USER,
@@ -90,6 +90,10 @@ export const SCHEMA = section('', {
   }),
   prometheus: section('Metrics.', {
     enable: boolean({ default: true, text: 'Serve /metrics on the admin HTTP server.' }),
+    requireLogin: boolean({
+      default: false,
+      text: 'Whether /metrics, which names tenants, queues and groups, needs an API key or operator of the cluster with the viewer role.',
+    }),
   }),
   alarm: ALARM,
   tracing: TRACING,

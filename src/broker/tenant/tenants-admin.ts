@@ -6,6 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import type { Effect } from '#contract/change/effect'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, widening } from '#contract/http/preview'
 import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
@@ -20,6 +21,7 @@ export interface TenantsAdminDeps {
   /** Whether this node's configuration file defines the tenant. */
   readonly isInFile: (name: string) => boolean
   readonly previewQuota: QuotaPreview
+  readonly creationNotices: readonly Effect[]
   readonly storedBytes: (id: Tenant['id']) => Promise<number>
 }
 
@@ -99,10 +101,12 @@ function setRoute(deps: TenantsAdminDeps, method: 'put' | 'patch', summary: stri
       body: z.strictObject({ settings: SETTINGS.default({}) }),
       reply: TENANT,
       risk: 'both',
-      preview: ({ params: { name }, body, estimate }) => {
+      preview: async ({ params: { name }, body, estimate }) => {
         const tenant = table.named(name)
         const after = settingsAfter(name, tenant?.settings, body.settings)
-        return settingsEffects(name, tenant, after, deps.previewQuota, async () => tenant && (await estimate(storedBytes(tenant.id))))
+        const size = async () => tenant && (await estimate(storedBytes(tenant.id)))
+        const effects = await settingsEffects(name, tenant, after, deps.previewQuota, size)
+        return tenant === undefined ? [...effects, ...deps.creationNotices] : effects
       },
     },
     async ({ params: { name }, body }) => toReply(await table.set(name, (current) => settingsAfter(name, current, body.settings))),
@@ -147,7 +151,7 @@ function deleteRoute(deps: TenantsAdminDeps): ApiRoute {
         const bytes = await estimate(deps.storedBytes(tenantNamed(deps.table, name).id))
         return lossOf(
           'data-loss',
-          `all messages, sessions, users and settings of tenant '${name}' are erased`,
+          `all messages, sessions, users and settings of tenant '${name}' are erased, and a backup cannot restore one tenant alone`,
           bytes ? { bytes } : undefined,
         )
       },

@@ -22,7 +22,7 @@ import type { Edit } from '../run/hold/connector-holds.ts'
 import { selectionOf } from '../run/hold/filter-change.ts'
 import type { Totals } from '../run/progress-store.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
-import { settingEffects } from './connector-changes.ts'
+import { secretEffects, settingEffects } from './connector-changes.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
 import { definitionHints } from './rule-hints.ts'
 
@@ -122,6 +122,7 @@ export class ConnectorService {
   async effectsOfSet(name: string, given: ConnectorTable): Promise<readonly Effect[]> {
     const { before, table, definition } = await this.#validate(name, given)
     const notices = this.#hintsOf(definition, table, []).map((message): Effect => ({ kind: 'notice', message }))
+    notices.push(...secretEffects(before?.table, table, this.#connectors.secrets.allowedHosts === undefined))
     if (before === undefined) return notices
     return [
       ...notices,

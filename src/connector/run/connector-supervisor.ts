@@ -15,6 +15,7 @@ import { finalizingProblem, MACHINE_ZONE_WARNING, readEarlierDefinition } from '
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
+import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { AuditStore } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
@@ -217,6 +218,8 @@ export class ConnectorSupervisor {
     if (revision === undefined) return
     reportGivenUp(this.#deps, this.#name, before, next)
     if (isEarlier && lacksTimeZone(table)) this.#log('warn', MACHINE_ZONE_WARNING)
+    const risk = isEarlier ? sinkTypeOf(String(table['type']))?.earlierDefaultsRisk?.(table) : undefined
+    if (risk !== undefined) this.#log('warn', risk)
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)

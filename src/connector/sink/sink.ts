@@ -205,6 +205,8 @@ export interface SinkType<Settings = unknown> {
   readonly deduplicatesBatches?: boolean
   /** The defaults of release 0.2.0 that have changed since. Its connectors keep them. */
   readonly earlierDefaults?: Readonly<Record<string, unknown>>
+  /** Says what a connector risks by keeping the `earlierDefaults`, if anything. */
+  earlierDefaultsRisk?(table: Readonly<Record<string, unknown>>): string | undefined
   /** The settings that release 0.2.0 rejects. */
   readonly addedSettings?: readonly string[]
   batch(settings: Settings): BatchSize

@@ -23,6 +23,8 @@ export interface AdminOptions {
   readonly warnings?: () => readonly string[]
   /** Undefined disables /metrics. */
   readonly metrics: MetricsSource | undefined
+  /** If set, only the requests that it accepts get the metrics. */
+  readonly mayScrape?: (context: Context) => Promise<boolean>
   /** The admin API. Like `ingest` and `registry`, it enforces its own body limits. */
   readonly api?: Hono
   /** HTTP publishing, at /ingest. */
@@ -32,7 +34,8 @@ export interface AdminOptions {
   readonly console?: readonly ConsoleFile[]
 }
 
-export function createAdminApp({ logger, unready, warnings = () => [], metrics, api, ingest, registry, console = [] }: AdminOptions): Hono {
+export function createAdminApp(options: AdminOptions): Hono {
+  const { logger, unready, warnings = () => [], metrics, mayScrape, api, ingest, registry, console = [] } = options
   const app = new Hono()
   const log = logger.scope('admin')
 
@@ -61,7 +64,16 @@ export function createAdminApp({ logger, unready, warnings = () => [], metrics, 
   app.get('/health', (context) => context.redirect('/health/ready'))
 
   if (metrics !== undefined) {
-    app.get('/metrics', async (context) => context.body(await metrics.exposition(), 200, { 'content-type': metrics.contentType }))
+    app.get('/metrics', async (context) => {
+      if ((await mayScrape?.(context)) !== false)
+        return context.body(await metrics.exposition(), 200, { 'content-type': metrics.contentType })
+      context.header('www-authenticate', 'Basic realm="metrics"')
+      return errorResponse(
+        context,
+        ERROR_CODES.notAuthenticated,
+        'prometheus.require_login is set: send an API key of the cluster with the viewer role',
+      )
+    })
   }
 
   app.notFound((context) => errorResponse(context, ERROR_CODES.notFound, `there is no ${context.req.method} ${context.req.path}`))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Previews runtime overrides. Files may differ by role, so each effect is described by the nodes that act on its key (D-2711).
-import type { RuntimeValues } from '#base/config/runtime-keys'
+import { isListenerKey, type RuntimeValues } from '#base/config/runtime-keys'
 import { accessEffects } from '#contract/change/access-effects'
 import type { ConfigChange, ConfigPreview, ResolveConfig } from '#contract/change/config-change'
 import type { Effect, EffectKind } from '#contract/change/effect'
@@ -43,7 +43,11 @@ export class ConfigEffects {
     })
   }
 
-  async of({ values, paths }: ProposedValues, estimate: PreviewContext['estimate']): Promise<readonly Effect[]> {
+  async of(proposed: ProposedValues, estimate: PreviewContext['estimate']): Promise<readonly Effect[]> {
+    return [...(await this.#ofNodes(proposed, estimate)), ...listenerEffects(proposed)]
+  }
+
+  async #ofNodes({ values, paths }: ProposedValues, estimate: PreviewContext['estimate']): Promise<readonly Effect[]> {
     if (paths.length === 0) return []
     const change = { ...(await this.#resolve(values)), paths }
     const { before, after } = change
@@ -64,6 +68,14 @@ export class ConfigEffects {
     return [...(ofMessages ?? []), ...keys.flatMap((key) => keyEffects(key, change)), ...accessEffects(before, after)]
   }
 }
+
+const listenerEffects = ({ values: { values }, paths }: ProposedValues): readonly Effect[] =>
+  paths
+    .filter((path) => isListenerKey(path) && values[path] !== undefined)
+    .map((path) => ({
+      kind: 'notice',
+      message: `every node gets the same ${path} at its next start, whatever its file says; if nodes need different values, unset it and use their files`,
+    }))
 
 function keyEffects(key: LimitKey | ListKey, { before, after, paths }: ConfigChange): readonly Effect[] {
   if (!paths.includes(key.path)) return []

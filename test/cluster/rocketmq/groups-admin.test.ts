@@ -91,3 +91,21 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
   })
   await untilDisconnected(process)
 })
+
+test('rocketmq.group_start', { skip: withoutClient }, async (context) => {
+  const { endpoints, process } = await startRocketmqNode(context, { config: '' })
+  const mqtt = await connectMqtt(context, process)
+  await mqtt.publishAsync('orders', 'old', { qos: 1 })
+
+  await context.test('decides where a new group starts, and moves no existing one', async (scope) => {
+    const early = await startSimple(scope, { endpoints, topic: 'orders', group: 'early' })
+    await process.untilWritten('a group starts at the oldest stored message')
+
+    await process.reload('rocketmq.group_start = "latest"')
+    const late = await startSimple(scope, { endpoints, topic: 'orders', group: 'late' })
+    await mqtt.publishAsync('orders', 'new', { qos: 1 })
+    assert.equal(summaryOf(await take(late)), 'new#1')
+    assert.equal(summaryOf(await take(early, 2)), 'old#1 new#1')
+  })
+  await untilDisconnected(process)
+})

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { test } from 'node:test'
+import { connect as connectTls } from 'node:tls'
 import { deflateSync, gzipSync } from 'node:zlib'
 import { SignJWT } from 'jose'
 import { type Message, StatusResponse, TelemetryCommand } from '#contract/proto/generated/rocketmq'
@@ -110,10 +111,15 @@ const CHECKS: Readonly<Record<string, (client: RocketmqWireClient, node: Rocketm
     await assert.rejects(client.call('SendMessage', Buffer.alloc(21 << 20), SHOP), /gRPC status 8/)
     assert.equal((await client.status('Heartbeat', EMPTY, SHOP)).code, CODE.OK)
   },
-  'a client of the remoting protocol is disconnected': async (_client, { endpoints }) => {
+  'a client of the remoting protocol is disconnected, and the log says why': async (_client, { endpoints, process }) => {
     const socket = connect(Number(endpoints.split(':')[1]), '127.0.0.1').on('error', () => {})
     socket.resume().write('\0\0\0\x22\0\0\0\x1e{"code":105,"language":"JAVA"}')
     await until(() => socket.closed, { timeoutMs: 20_000 })
+    await process.untilWritten('it uses the remoting protocol')
+  },
+  'TLS on the plaintext port is named in the log': async (_client, { endpoints, process }) => {
+    await once(connectTls(Number(endpoints.split(':')[1]), '127.0.0.1'), 'error')
+    await process.untilWritten('it uses TLS on the plaintext port')
   },
   'incomplete requests have a memory limit, and other clients continue': async (client, node, scope) => {
     const stalled = new RocketmqWireClient(scope, node.endpoints)

@@ -6,6 +6,8 @@ import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
 import { keysOf, SCHEMA } from '#base/config/schema'
 import { REFERENCE_PAGE, renderReference } from '../../../scripts/config-reference.ts'
+import { CONNECTOR_TYPES } from '../../../src/connector/admin/connector-types.ts'
+import { schemaOf } from '../../../src/connector/definition/definition.ts'
 
 const read = (path: string): string => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8')
 
@@ -57,6 +59,18 @@ describe('the reference of configuration keys', () => {
       assert.ok(!(key.reload && key.fixed), path)
       const row = lines[source.line - 1]
       assert.deepEqual([row?.name, row?.change], [path.split('.').at(-1), key.fixed ? 'fixed' : key.reload ? 'reload' : 'restart'])
+    }
+  })
+
+  it('lists every key that a connector or link accepts', () => {
+    const group = (title: string): string => page.split(`### ${title}\n`)[1]?.split('\n##')[0] ?? ''
+    const common = { out: group('Keys of every sink'), in: group('Keys of every source'), both: '' }
+    for (const { type, direction } of CONNECTOR_TYPES) {
+      const text = common[direction] + group(type === 'link' ? 'Keys of a link' : `\`type = "${type}"\``)
+      const missing = Object.keys(schemaOf({ type })?.shape ?? assert.fail(type)).filter(
+        (key) => key !== 'type' && !text.includes(`| \`${key}\` |`),
+      )
+      assert.deepEqual(missing, [], type)
     }
   })
 

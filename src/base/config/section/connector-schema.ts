@@ -33,7 +33,7 @@ export const LINKS = tables(
     name: text({ example: 'cloud', ...NAME, text: 'Link name. Messages that the hub rejects are published to $dlq/NAME.' }),
     settings: otherKeys({
       example: { url: 'wss://mq.example:8084/link', username: 'site7', password: '${env:CONNECTOR_LINK}', up: [{ filter: 'plant/#' }] },
-      text: 'The remaining keys: url, username, password, up, down, byte_rate, batch_time, ca, client_cert, client_key.',
+      text: 'The remaining keys are those of the connector type "link".',
     }),
   },
   { reload: true },

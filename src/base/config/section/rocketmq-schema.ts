@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of the listener for RocketMQ 5 clients, and of its topics, transactions and consumer groups.
 import { isValidFilter } from '../../topic-filter.ts'
-import { boolean, duration, integer, section, size, tables, text } from '../key.ts'
+import { boolean, choice, duration, integer, section, size, tables, text } from '../key.ts'
 import { HOST } from '../text/path-and-host.ts'
 import { OWNING_TENANT } from './tenant-schema.ts'
 
@@ -44,6 +44,14 @@ export const ROCKETMQ = section('Access for RocketMQ 5 clients (gRPC). Off until
     text: 'An open transaction is rolled back after this time.',
   }),
   transactionsMax: integer({ default: 10_000, min: 1, max: 100_000, reload: true, text: 'Maximum open transactions in the cluster.' }),
+
+  // Consumers.
+  groupStart: choice({
+    default: 'earliest',
+    values: ['earliest', 'latest'] as const,
+    reload: true,
+    text: 'Where a group starts in a topic that is new to it: at the oldest stored message, or after the newest.',
+  }),
 
   topic: tables(
     'RocketMQ names for MQTT topics. Nothing is copied.',

@@ -127,6 +127,10 @@ export const HTTP_SINK = sinkType({
   schema: SCHEMA,
   secrets: ['headers'],
   earlierDefaults: { escape_formulas: false },
+  earlierDefaultsRisk: ({ escape_formulas: isEscaped, headers }) =>
+    isEscaped === undefined && Object.values(headers ?? {}).some((value) => CSV_TYPE.test(String(value)))
+      ? 'a spreadsheet would run formulas that publishers put into these CSV bodies: set escape_formulas to true, or false'
+      : undefined,
   batch: (settings) => (settings.array && !variesPerMessage(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),
   open: (settings, services) =>
     webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, connectionsMax: 16 }, (records, send) =>

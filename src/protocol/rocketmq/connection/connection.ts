@@ -43,6 +43,11 @@ const RESERVED_BYTES = 64 * 1024
 const CALL_BYTES = 4 * 1024
 /** Only the client ends a stream, so a connection whose streams hold more than this is closed while the pool stays full. */
 const STREAM_BYTES_MAX = 1024 * 1024
+/** Explanations by a connection's first byte. HTTP/2 begins with 'P', a remoting frame with its length, and TLS with a record type. */
+const FOREIGN_PROTOCOLS: Readonly<Record<number, string>> = {
+  0: 'it uses the remoting protocol, which is not served; use a RocketMQ 5 gRPC client',
+  22: 'it uses TLS on the plaintext port; connect to rocketmq.tls_port, or turn TLS off in the client',
+}
 
 export class RocketmqConnection implements ClientConnection, ChannelHandler, GrpcHandler, PoolUser {
   /** Taken from the latest authenticated call, like `userName` and `scope`. */
@@ -70,6 +75,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   #views: TenantViews | undefined
   /** For a tenant's view: the connection that has the channel. */
   #host: RocketmqConnection | undefined
+  #hasInput = false
   #isClosed = false
   #onClosed: (() => void) | undefined
 
@@ -88,6 +94,9 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
 
   onData(chunk: Buffer): void {
     this.#deps.ports.clock.coalescer?.noteInput(this.#cadence)
+    const problem = this.#hasInput ? undefined : FOREIGN_PROTOCOLS[chunk[0] as number]
+    this.#hasInput = true
+    if (problem !== undefined) this.#logRefusal(`a RocketMQ client is refused: ${problem}`, {})
     this.#session.onData(chunk)
   }
 

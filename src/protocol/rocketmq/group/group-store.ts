@@ -87,15 +87,17 @@ export class GroupStore implements Component {
   }
 
   /** Creates the group if necessary, as do `configure` and `reset`. */
-  async subscribe({ group, topic }: Subscription): Promise<void> {
+  async subscribe(subscription: Subscription): Promise<void> {
+    const { group, topic } = subscription
     if (hasTopic(this.get(group), topic)) return
-    if (isRetryTopic(topic.filter)) await this.#skipEarlierRetries({ group, topic })
-    await this.#update(group, (stored) => {
-      if (hasTopic(stored, topic)) return stored
-      if (stored.topics.length >= TOPICS_MAX)
-        throw new PlatformError(ERROR_CODES.quotaExceeded, `the group '${group}' has the maximum of ${TOPICS_MAX} topics`)
-      return { ...stored, topics: [...stored.topics, { name: topic.name, filter: topic.filter }] }
-    })
+    const { config, ports } = this.#context
+    // A deleted group of the same name may have left retries. This group writes none before it has subscribed.
+    const skipsStored = isRetryTopic(topic.filter) || config().rocketmq.groupStart === 'latest'
+    if (skipsStored) await this.#skipStored(subscription)
+    await this.#addTopic(subscription)
+    if (skipsStored) return
+    const advice = 'to skip the backlog, run robustmq ctl rocketmq-groups reset GROUP latest; for new groups, set rocketmq.group_start'
+    ports.logger.log('info', 'a group starts at the oldest stored message', { group, topic: topic.name, advice })
   }
 
   configure(name: string, change: (settings: GroupSettings) => GroupSettings): Promise<void> {
@@ -116,7 +118,7 @@ export class GroupStore implements Component {
 
   /** Discards leases and attempt counts. Not atomic across logs, but idempotent. */
   async reset(subscription: Subscription, to: ResetTarget): Promise<void> {
-    await this.subscribe(subscription)
+    await this.#addTopic(subscription)
     await this.#inEachLog(subscription.topic, async (log) =>
       this.#createQueue(subscription, log, await this.#positionOf(subscription, log, to), true),
     )
@@ -132,9 +134,29 @@ export class GroupStore implements Component {
       throw new PlatformError(ERROR_CODES.conflict, `the group '${group}' changed while it was being deleted; try again`)
   }
 
-  /** A deleted group of the same name may have left records. This group writes none before it has subscribed. */
-  #skipEarlierRetries(subscription: Subscription): Promise<void> {
+  #addTopic({ group, topic }: Subscription): Promise<void> {
+    return this.#update(group, (stored) => {
+      if (hasTopic(stored, topic)) return stored
+      this.#checkTopicLimit(group)
+      return { ...stored, topics: [...stored.topics, { name: topic.name, filter: topic.filter }] }
+    })
+  }
+
+  #checkGroupLimit(group: string): void {
+    if (!this.#table.entries.has(group) && this.#table.entries.size >= GROUPS_MAX)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `the cluster has the maximum of ${GROUPS_MAX} RocketMQ groups; delete unused ones`)
+  }
+
+  #checkTopicLimit(group: string): void {
+    if (this.get(group).topics.length >= TOPICS_MAX)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `the group '${group}' has the maximum of ${TOPICS_MAX} topics`)
+  }
+
+  /** Creates the queues before the subscription is stored, so that no other broker opens one at the start of its log. */
+  #skipStored(subscription: Subscription): Promise<void> {
     const { group, topic } = subscription
+    this.#checkGroupLimit(group)
+    this.#checkTopicLimit(group)
     return this.#inEachLog(topic, async (log) => {
       const end = await this.#positionOf(subscription, log, 'latest')
       await this.current()
@@ -170,11 +192,7 @@ export class GroupStore implements Component {
     await this.#writes.run(async () => {
       for (;;) {
         const stored = this.#table.entries.get(name)
-        if (stored === undefined && this.#table.entries.size >= GROUPS_MAX)
-          throw new PlatformError(
-            ERROR_CODES.quotaExceeded,
-            `the cluster has the maximum of ${GROUPS_MAX} RocketMQ groups; delete unused ones`,
-          )
+        this.#checkGroupLimit(name)
         const changed = change(stored ?? NEW_GROUP)
         if (changed === stored || (await this.#commit(name, this.#table.revisionOf(name), changed))) return
       }

@@ -57,7 +57,7 @@ async function takeOver(table: Record<string, unknown>, progress: object | undef
   }
   const clock = { monotonic: () => 0, realtime: () => 0, endOfTurn() {}, after: () => ({ cancel() {} }) }
   const ports = { clock, random: { stream() {} }, sources: {} }
-  const services = { ...given, ports, logger: { log() {} }, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
+  const services = { logger: { log() {} }, ...given, ports, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
   const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, epochBase: () => 0, isFinalized: () => true }
   const deps = { ...cluster, holds: HOLDS, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
@@ -95,14 +95,24 @@ test('a restored source has a higher epoch than a newer copy of a log can know',
   assert.equal(epoch, 1005)
 })
 
-test('only a connector that an earlier release has saved keeps its CSV unescaped', async (context) => {
+test('only a connector that an earlier release has saved keeps its CSV unescaped, with a warning', async (context) => {
   const open = context.mock.method(HTTP_SINK, 'open', () => ({}))
-  const table = { type: 'http', filter: 'in', url: 'http://sink.invalid', start: 'earliest' }
+  const table = {
+    type: 'http',
+    filter: 'in',
+    url: 'http://sink.invalid',
+    start: 'earliest',
+    body: '${payload}',
+    headers: { 'Content-Type': 'text/csv' },
+  }
+  const lines: string[] = []
+  const logger = { log: (_level: string, message: string) => void lines.push(message) }
   const saved = { filters: ['in'], places: [] }
   for (const progress of [undefined, { ...saved, hasCurrentDefaults: true }, saved])
-    await acquire(table, progress, { store: { logs: () => [], confirm: async () => new Map() } }, 2)
+    await acquire(table, progress, { logger, store: { logs: () => [], confirm: async () => new Map() } }, 2)
   const escapes = open.mock.calls.map(({ arguments: [settings] }) => (settings as Record<string, unknown>)['escape_formulas'])
   assert.deepEqual(escapes, [undefined, undefined, false])
+  assert.equal(lines.filter((line) => line.includes('set escape_formulas')).length, 1)
 })
 
 test('only a connector that an earlier release has saved reads a time without an offset in the zone of the machine', async (context) => {
