@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compares RobustMQ with the other installed brokers under typical workloads. Prints a table with ratios and goals;
-// docs/reference/benchmarks.md explains its rows.
+// test/bench/README.md explains its rows.
 //
 //   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--beside EXECUTABLE] [--skip BROKER] [--goals FILE] [--check] [--list]
 // [PART-OF-A-ROW ...]]
