@@ -208,12 +208,13 @@ export class Broker implements Component {
     this.#warnOfMissedRules()
   }
 
-  /** Returns an error message if the topic settings refer to an unknown schema, or do not suit a protocol's topic. */
+  /** Returns an error message if the topic settings refer to an unknown or unusable schema, or do not suit a protocol's topic. */
   validateTopic(table: TopicRow, policy: TopicPolicy): string | undefined {
     const { schema } = table
     if (table.archive !== undefined && this.#deps.tenancy.kind === 'tenant')
       return 'archives and external storage are not available to tenants'
-    if (schema !== undefined && !this.schemas.subjects.has(schema)) return `there is no schema '${schema}'`
+    const obstacle = schema === undefined ? undefined : this.schemas.obstacleToUse(schema)
+    if (obstacle !== undefined) return obstacle
     return this.protocols.map((protocol) => protocol.validateTopic?.(table, policy)).find((problem) => problem !== undefined)
   }
 
@@ -282,6 +283,7 @@ export class Broker implements Component {
 
   #warnOfMissedRules(): void {
     const open = this.protocols.flatMap(({ name, frontend }) => (frontend === undefined || frontend.endpoints.length === 0 ? [] : name))
+    this.guards.exemptsKafka = open.includes('kafka') && !this.#config.kafka.validateSchemas
     this.shared.scopes.warnOfMissedRules(open, this.guards.isInUse)
   }
 
