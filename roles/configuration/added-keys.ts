@@ -9,6 +9,7 @@ import { PREVIOUS_RELEASE } from '#contract/client/cluster/finalization'
 /** 'list[].name' is a key of the tables in a list. A test compares these paths with the schema of that release. */
 export const ADDED_KEYS: readonly string[] = [
   'amqp.definitions_file',
+  'amqp.management_requires_tag',
   'archive[].bucketKey',
   'archive[].encryption',
   'archive[].kmsKeyId',

@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { splitQualifiedName } from '#base/tenant-name'
 import type { TenantDirectory } from '#contract/client/tenant-directory'
 import type { Ingest } from '#contract/http/ingest'
-import type { ManagementApi, OperatorLogins } from '#contract/http/management'
+import type { ManagementApi, NodeStatus, OperatorLogins } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
 import type { Caller } from '#contract/http/route'
 import { type OperatorAccess, untilStopped } from '#server'
@@ -42,18 +42,20 @@ export interface ManagementDeps {
   readonly access: OperatorAccess
   readonly logins: OperatorLogins
   readonly tenants: TenantDirectory
+  readonly status: NodeStatus
 }
 
 /** The user name or the token chooses the tenant. That of `default` refuses the logins of unknown and suspended ones. */
-export function managementOfAll(ofDefault: ManagementApi, { open, access, logins, tenants }: ManagementDeps): ManagementHandler {
-  const own = ofDefault(loginsOf(logins, undefined))
+export function managementOfAll(ofDefault: ManagementApi, { open, access, logins, tenants, status }: ManagementDeps): ManagementHandler {
+  const own = ofDefault(loginsOf(logins, undefined), status)
   const handlers = new WeakMap<RunningTenant, ManagementHandler>()
   return async (request, peer) => {
     try {
       const name = tenants.size === 0 ? undefined : tenantNamedBy(request.headers.get('authorization') ?? '', access, peer.address)
       if (name === undefined || tenants.named(name)?.state !== 'active') return await own(request, peer)
       const instance = await open(name)
-      const handle = handlers.get(instance) ?? must(instance.stack.management, 'every stack has the same protocols')(loginsOf(logins, name))
+      const handle =
+        handlers.get(instance) ?? must(instance.stack.management, 'every stack has the same protocols')(loginsOf(logins, name), status)
       handlers.set(instance, handle)
       return await untilStopped(instance, Promise.resolve(handle(request, peer)))
     } catch (error) {

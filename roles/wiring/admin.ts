@@ -15,7 +15,7 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ReplicaDirectory } from '#contract/client/cluster/replica-directory'
 import type { Ingest } from '#contract/http/ingest'
-import type { ManagementApi } from '#contract/http/management'
+import type { ManagementApi, NodeStatus } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
 import { type ApiRoute, type Caller, hasRole } from '#contract/http/route'
 import type { TenantId } from '#contract/record/tenant'
@@ -42,6 +42,7 @@ import {
   locationsRoute,
   type MembershipChanges,
   type MetricsSource,
+  memberLister,
   membershipRoutes,
   NodeHistory,
   type NodeInfo,
@@ -66,6 +67,7 @@ import { auditPolicyOf } from './admin-audit.ts'
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf, managementPortsOf } from './admin-port.ts'
 import { ingestOfTenant, managementOfAll, type OpenTenant, registryOfTenant } from './admin-tenants.ts'
+import { certificatesOf } from './certificate-expiry.ts'
 
 /** The node state that the admin server exposes. */
 export interface NodeView {
@@ -148,7 +150,7 @@ export function composeAdmin(
   const { audit, tenants } = view
   const ofTenants = new TenantAccounts(tables, tenants)
   eraseWith?.((id) => ofTenants.erase(id))
-  const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables, apis)
+  const { routes: processRoutes, watchers, status } = composeProcessAdmin(ports, config, view, nodes, tables, apis)
   const ownRoutes = withNodeSelector(
     [...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])],
     nodes,
@@ -163,9 +165,10 @@ export function composeAdmin(
   const logins = new BasicLogins(access, ports)
   const common = {
     access: [ofTenants, access, ...(sso ? [sso] : []), ...watchers],
-    management: management
-      ? managementServers(ports, config, managementOfAll(management, { open: openTenant, access, logins, tenants }), addressOf)
-      : [],
+    management:
+      management && status
+        ? managementServers(ports, config, managementOfAll(management, { open: openTenant, access, logins, tenants, status }), addressOf)
+        : [],
   }
   if (config.httpPort === 0) return { ...common, server: [] }
   const apiOptions: ApiOptions = {
@@ -252,21 +255,23 @@ const managementServers = (
 /** Status, history and runtime configuration, which need a real process. */
 function composeProcessAdmin(
   ports: Ports,
-  { nodeId, clusterName, roles, zone, engine }: Config,
+  config: Config,
   view: AdminView & PlacementView,
   nodes: ClusterQueries,
   tables: ClusterTables,
   { previewConfig }: OtherApis,
-): { readonly routes: readonly ApiRoute[]; readonly watchers: readonly Component[] } {
+): { readonly routes: readonly ApiRoute[]; readonly watchers: readonly Component[]; readonly status?: NodeStatus } {
+  const { nodeId, clusterName, roles, zone, engine } = config
   const { process } = view
   if (process === undefined) return { routes: [], watchers: [] }
   const runtime = new RuntimeConfig(ports.clock, tables, process.config)
   const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic, engine.qos0BatchTime > 0)
   const info = { ...view, ...process, nodeId, clusterName, roles, zone, resources: () => history.resources() }
+  const listMembers = memberLister(nodes, info, ports.clock)
   const differences = differencesRoute(nodes, () => ({ roles, settings: process.settings() }), view.agreedLimits ?? (() => new Map()))
   return {
     routes: [
-      ...nodeRoutes(nodes, info, ports.clock),
+      ...nodeRoutes(info, listMembers),
       ...membershipRoutes(nodeId, view.openChanges),
       ...replicaRoutes(view.replicas),
       historyRoute(nodes, history, ports.clock),
@@ -274,6 +279,7 @@ function composeProcessAdmin(
       differences,
     ],
     watchers: [runtime, history],
+    status: { ...info, members: async () => (await listMembers()).data, certificates: () => certificatesOf(ports, config) },
   }
 }
 

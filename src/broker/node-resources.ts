@@ -48,6 +48,8 @@ export class NodeResources {
   readonly membership: Membership | undefined
   /** Each running broker adds the function that disconnects its clients for a failover. */
   readonly evictors = new Set<() => Promise<void>>()
+  /** By protocol. They count the connections of all tenants and workers. */
+  readonly acceptors = new Map<string, { readonly isFull: boolean }>()
   readonly security = new ClusterSecurity()
   readonly #deps: NodeResourcesDeps
   readonly #singletons = new Map<unknown, unknown>()
@@ -77,6 +79,15 @@ export class NodeResources {
   /** This process's current incarnation. */
   readonly identity = (): BrokerIdentity =>
     this.membership?.incarnation ?? must(this.#identity, 'the broker accepts connections after it has registered')
+
+  /** The memory use and the free disk space at which publishers are paused. */
+  get watermarks(): { readonly memoryBytes: number | undefined; readonly diskFreeBytes: number | undefined } {
+    const { watermarkBytes } = this.memoryAlarm
+    return {
+      memoryBytes: Number.isFinite(watermarkBytes) ? Math.floor(watermarkBytes) : undefined,
+      diskFreeBytes: this.diskAlarm.watermarkBytes,
+    }
+  }
 
   /** The process's one instance of a protocol's class. The broker of `default` is composed first, so it is the one that creates it. */
   singleton<T>(type: new (...parameters: never[]) => T, create: () => T): T {

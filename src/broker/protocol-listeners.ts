@@ -65,6 +65,7 @@ export class ProtocolListeners implements Component, ConnectionSource {
       () => config().mqtt,
       ports.clock,
     )
+    services.node.acceptors.set(protocol, this.#acceptor)
   }
 
   addresses(): readonly string[] {

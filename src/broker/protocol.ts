@@ -40,7 +40,7 @@ export interface BrokerServices extends BrokerDeps {
   /** The current configuration, which a reload replaces. */
   readonly config: () => Config
   readonly shared: SharedServices
-  readonly node: Pick<NodeResources, 'singleton'>
+  readonly node: Pick<NodeResources, 'singleton' | 'acceptors' | 'watermarks'>
   /** The users, ACL rules and bans that are stored in the cluster, for a protocol's admin requests. */
   readonly managedSecurity: ManagedSecurity
   readonly users: UserService

@@ -9,7 +9,7 @@ export { type Destination, type ForwardingPeers, relayedAddressOf, withForwardin
 export { createIngestApp } from './admin/ingest-app.ts'
 export { type Locators, locationsRoute } from './admin/locations-admin.ts'
 export { type MembershipChanges, membershipRoutes } from './admin/membership-admin.ts'
-export { type NodeInfo, nodeRoutes, type ProcessView, type RaftGroupReport } from './admin/node-admin.ts'
+export { memberLister, type NodeInfo, nodeRoutes, type ProcessView, type RaftGroupReport } from './admin/node-admin.ts'
 export { withNodeSelector } from './admin/node-selector.ts'
 export { BasicLogins } from './admin/operator/basic-logins.ts'
 export { OperatorAccess } from './admin/operator/operator-access.ts'

@@ -37,6 +37,7 @@ export class DiskAlarm {
   #freeMinBytes: number
   /** As of the last check. */
   #freeBytes = 0
+  #watermarkBytes: number | undefined
   #checkMs = CHECK_MS
   #timer: Timer | undefined
   #isRunning = false
@@ -66,6 +67,11 @@ export class DiskAlarm {
 
   get raised(): boolean {
     return this.#hold.raised
+  }
+
+  /** The effective minimum of free space; undefined until the disk has been measured. */
+  get watermarkBytes(): number | undefined {
+    return this.#watermarkBytes
   }
 
   get #alarmMessage(): string | undefined {
@@ -119,6 +125,7 @@ export class DiskAlarm {
     const { publishersWaitBelow, replicationWaitsBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
     const minimum = Math.max(publishersWaitBelow, compactionHeadroom(sizeBytes, this.#freeMinBytes, tableBytes))
     this.#freeBytes = freeBytes
+    this.#watermarkBytes = Math.ceil(minimum)
     const marginMs = tableBytes === 0 ? CHECK_MS : Math.floor((freeBytes - minimum) / MARGIN_BYTES_PER_MS)
     this.#checkMs = Math.max(CHECK_MS_MIN, Math.min(CHECK_MS, marginMs))
     this.full.update(freeBytes >= Math.max(metadataWaitsBelow(sizeBytes), this.#hasReplicas ? replicationWaitsBelow : 0))

@@ -83,6 +83,11 @@ export class Acceptor<L extends ListenerSettings> {
     return this.#connections >= this.#connectionsMax || this.#stormEndMs - this.#clock.monotonic() > LONG_WAIT_MS
   }
 
+  /** Whether the node or one of the listeners is at its connection limit. */
+  get isFull(): boolean {
+    return this.#connections >= this.#connectionsMax || [...this.#counts].some(([listener, count]) => count >= listener.connectionsMax)
+  }
+
   start(): Promise<void> {
     return this.#listeners.start((channel, listener) => this.#admit(channel, listener))
   }

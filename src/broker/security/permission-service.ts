@@ -87,8 +87,8 @@ export class PermissionService {
     }))
   }
 
-  /** Returns whether the topic permission existed. */
-  async deleteTopic(vhost: string, user: string, exchange: string): Promise<boolean> {
+  /** Without `exchange`, deletes all of the user's topic permissions in the virtual host. Returns whether one existed. */
+  async deleteTopic(vhost: string, user: string, exchange: string | undefined): Promise<boolean> {
     const isKept = isOtherThan(vhost, exchange)
     const before = await this.#change(user, (record) => record && { ...record, topicPermissions: record.topicPermissions.filter(isKept) })
     return before?.topicPermissions.every(isKept) === false
@@ -149,9 +149,9 @@ export class PermissionService {
 }
 
 const isOtherThan =
-  (vhost: string, exchange: string) =>
+  (vhost: string, exchange: string | undefined) =>
   (one: TopicPermission): boolean =>
-    one.vhost !== vhost || one.exchange !== exchange
+    one.vhost !== vhost || one.exchange !== (exchange ?? one.exchange)
 
 function checkPatterns(patterns: Readonly<Record<string, string>>): void {
   const problems = Object.entries(patterns).flatMap(([name, source]) =>

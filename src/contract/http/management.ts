@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RabbitMQ's management API, which has ports of its own. The node supplies the listeners and the operators; AMQP implements the rest.
+// RabbitMQ's management API, which has ports of its own. The node supplies the listeners, the operators and its own status.
 import type { Caller } from './route.ts'
 
 export interface HttpPeer {
@@ -18,4 +18,30 @@ export interface OperatorLogins {
   identify(authorization: string, address: string): Promise<Caller | undefined>
 }
 
-export type ManagementApi = (operators: OperatorLogins) => (request: Request, peer: HttpPeer) => Response | Promise<Response>
+/** A node of the cluster, as the admin API lists it. */
+export interface MemberStatus {
+  readonly nodeId: number
+  readonly state: 'up' | 'slow' | 'down'
+  readonly ready?: boolean | undefined
+  readonly drained?: string | undefined
+  readonly startedAt?: string | undefined
+  readonly resources?: Readonly<Record<'cpuCores' | 'memoryBytes' | 'diskUsedBytes' | 'diskTotalBytes', number>> | undefined
+  readonly openFiles?: { readonly used: number; readonly max: number } | undefined
+}
+
+/** The node that serves the request. All tenants get the same. */
+export interface NodeStatus {
+  /** Why the node is not ready. */
+  unready(): readonly string[]
+  /** Such as 'amqp 127.0.0.1:5672'. */
+  addresses(): readonly string[]
+  raftGroups(): readonly { readonly id: number; readonly kind: string; readonly voters: readonly number[] }[]
+  /** Of the client and HTTP listeners, with their chains and issuers. Rejects if a file is unreadable. */
+  certificates(): Promise<readonly { readonly path: string; readonly expiresMs: number }[]>
+  members(): Promise<readonly MemberStatus[]>
+}
+
+export type ManagementApi = (
+  operators: OperatorLogins,
+  node: NodeStatus,
+) => (request: Request, peer: HttpPeer) => Response | Promise<Response>

@@ -17,6 +17,7 @@ import type { KnownNode } from '#contract/client/meta-admin-client'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import { type TrafficSplit, totalOf } from '#contract/http/traffic'
 import type { ConfigTarget } from '../config/runtime-config.ts'
+import type { DescriptorUsage } from '../health/process-checks.ts'
 import type { CpuUsage, NodeResources } from '../history/node-history.ts'
 
 /** Process-level state and controls that the admin API exposes. */
@@ -66,6 +67,7 @@ export interface NodeInfo extends Omit<ProcessView, 'settings' | 'sourceOf' | 'c
   /** Undefined on a meta-only node. */
   readonly traffic?: { byProtocol(): TrafficSplit } | undefined
   readonly resources: () => NodeResources | undefined
+  readonly descriptors?: () => DescriptorUsage
   /** What the cluster knows about its members. Absent on a standalone node. */
   readonly members?: (() => Promise<readonly (KnownNode & { readonly zone: string | undefined })[]>) | undefined
   /** The size of the local replicas of logs. */
@@ -155,16 +157,24 @@ const MEMBER = z
     groups: z.number().int().optional().describe('Number of Raft groups that the node is a member of.'),
     addresses: z.array(z.string()).optional(),
     resources: RESOURCES.optional(),
+    openFiles: z.object({ used: z.number().int(), max: z.number() }).optional().describe('Absent if the system does not report them.'),
   })
   .meta({ id: 'Member' })
 
+const MEMBERS = z.object({ data: z.array(MEMBER).describe('Sorted by id.'), meta: z.object(MISSING_NODES) })
+
+type ListMembers = () => Promise<z.input<typeof MEMBERS>>
+
 const LEVEL = z.object({ level: z.enum(['debug', 'info', 'warn', 'error']) })
 
-export function nodeRoutes(nodes: ClusterQueries, info: NodeInfo, clock: Clock): readonly ApiRoute[] {
+export function nodeRoutes(info: NodeInfo, listMembers: ListMembers): readonly ApiRoute[] {
   const { nodeId, clusterName } = info
   const common = { tag: 'Node', isNodeScoped: true } as const
   return [
-    membersRoute(nodes, info, clock),
+    route(
+      { method: 'get', path: '/nodes', tag: 'Node', summary: 'List all nodes of the cluster', role: 'viewer', reply: MEMBERS },
+      listMembers,
+    ),
     route({ ...common, method: 'get', path: '/node', summary: 'Show the status of a node', role: 'viewer', reply: NODE }, async () => ({
       nodeId,
       clusterName,
@@ -193,10 +203,12 @@ export function nodeRoutes(nodes: ClusterQueries, info: NodeInfo, clock: Clock):
   ]
 }
 
-function membersRoute(nodes: ClusterQueries, info: NodeInfo, clock: Clock): ApiRoute {
+/** Also answers the other nodes, so call it once. */
+export function memberLister(nodes: ClusterQueries, info: NodeInfo, clock: Clock): ListMembers {
   const reports = nodes.share('reports', {
     show: async () => {
       const groups = info.raftGroups()
+      const files = info.descriptors?.()
       const groupsLed = groups.filter(({ role }) => role === 'leader').length
       const totalConnections = totalOf(info.traffic?.byProtocol() ?? {}).connections
       return {
@@ -206,6 +218,7 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo, clock: Clock): ApiR
         groupsLed,
         groups: groups.length,
         logBytes: info.logBytes?.(),
+        openFiles: files !== undefined && files.used > 0 && Number.isFinite(files.max) ? files : undefined,
       }
     },
   })
@@ -214,46 +227,36 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo, clock: Clock): ApiR
     const report = await reports.at(node, 'show', [], PROBE_MS).catch(ignoreFailure)
     return report !== undefined || clock.monotonic() - startedMs > 0.9 * PROBE_MS
   }
-  return route(
-    {
-      method: 'get',
-      path: '/nodes',
-      tag: 'Node',
-      summary: 'List all nodes of the cluster',
-      role: 'viewer',
-      reply: z.object({ data: z.array(MEMBER).describe('Sorted by id.'), meta: z.object(MISSING_NODES) }),
-    },
-    async () => {
-      const { answers, missing } = await reports.all('show', [])
-      const known = new Map((await info.members?.())?.map((member) => [member.node, member]))
-      const silent = missing.map(async (node): Promise<z.input<typeof MEMBER>> => {
-        const { roles = [], zone, release, commit, build, drained, isAlive = false } = known.get(node) ?? {}
-        const state = isAlive && (await isSlow(node)) ? 'slow' : 'down'
-        return {
-          nodeId: node,
-          answers: false,
-          state,
-          drained,
-          ...(roles.length > 0 && { roles: [...roles] }),
-          zone,
-          ...(release && { version: release }),
-          ...(commit && { commit }),
-          ...(build && { build }),
-        }
-      })
-      const data = [
-        ...answers.map(({ node, value }) => ({
-          nodeId: node,
-          answers: true,
-          state: 'up' as const,
-          drained: known.get(node)?.drained,
-          ...value,
-        })),
-        ...(await Promise.all(silent)),
-      ]
-      return { data: data.sort((a, b) => a.nodeId - b.nodeId), meta: missingIn(missing) }
-    },
-  )
+  return async () => {
+    const { answers, missing } = await reports.all('show', [])
+    const known = new Map((await info.members?.())?.map((member) => [member.node, member]))
+    const silent = missing.map(async (node): Promise<z.input<typeof MEMBER>> => {
+      const { roles = [], zone, release, commit, build, drained, isAlive = false } = known.get(node) ?? {}
+      const state = isAlive && (await isSlow(node)) ? 'slow' : 'down'
+      return {
+        nodeId: node,
+        answers: false,
+        state,
+        drained,
+        ...(roles.length > 0 && { roles: [...roles] }),
+        zone,
+        ...(release && { version: release }),
+        ...(commit && { commit }),
+        ...(build && { build }),
+      }
+    })
+    const data = [
+      ...answers.map(({ node, value }) => ({
+        nodeId: node,
+        answers: true,
+        state: 'up' as const,
+        drained: known.get(node)?.drained,
+        ...value,
+      })),
+      ...(await Promise.all(silent)),
+    ]
+    return { data: data.sort((a, b) => a.nodeId - b.nodeId), meta: missingIn(missing) }
+  }
 }
 
 function stateOf({ commit, roles, zone, startedMs, unready, warnings, addresses, resources }: NodeInfo) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The management API answers as that of RabbitMQ 4.2 does, in status codes and in the fields that tools read. So does rabbitmqadmin.
+// The management API answers as that of RabbitMQ 4.2 does, in status codes, errors and the fields that tools read. So does rabbitmqadmin.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
@@ -24,6 +24,16 @@ const BINDING = 'source vhost destination destination_type routing_key arguments
 const VHOST = 'name description tags tracing default_queue_type'
 const POLICY = 'name vhost pattern apply-to priority definition'
 const PERMISSION = 'user vhost configure write read'
+const TOPIC_PERMISSION = 'user vhost exchange write read'
+const NODE =
+  'type running partitions being_drained mem_alarm disk_free_alarm uptime:type processors:type ' +
+  'mem_used:type mem_limit:type disk_free:type disk_free_limit:type'
+const CHANNEL =
+  'number vhost user state confirm transactional consumer_count prefetch_count messages_unacknowledged ' +
+  'messages_unconfirmed messages_uncommitted acks_uncommitted name:type connection_details.peer_host'
+const CONSUMER =
+  'consumer_tag queue ack_required exclusive prefetch_count arguments active activity_status consumer_timeout ' +
+  'channel_details.number channel_details.user channel_details.peer_port:type'
 const MESSAGE = 'payload_bytes redelivered exchange routing_key message_count properties payload payload_encoding'
 const PAGE = 'page page_count page_size item_count filtered_count total_count items'
 const ALL = { configure: '.*', write: '.*', read: '.*' }
@@ -43,7 +53,7 @@ const PROPERTIES = {
   app_id: 'a',
 }
 
-/** A request, the fields of the answer to compare, and the body. */
+/** A request, the fields of the answer to compare, and the body. Of 'uptime:type', only the type is compared. */
 type Step = readonly [call: string, fields?: string, body?: object | string]
 
 const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
@@ -221,6 +231,69 @@ const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     ['DELETE /users/ann'],
     ['GET /users/ann'],
   ],
+  'topic permissions': [
+    ['PUT /users/tom', '', { password: 'pw', tags: '' }],
+    ['GET /topic-permissions/shop/tom'],
+    ['DELETE /topic-permissions/shop/tom'],
+    ...['a', 'a', 'b/c', 'd'].map(
+      (exchange): Step => ['PUT /topic-permissions/shop/tom', '', { exchange, write: '^{username}', read: '' }],
+    ),
+    ['PUT /topic-permissions/%2F/tom', '', { exchange: 'amq.topic', ...ALL }],
+    ['PUT /topic-permissions/shop/tom', '', { exchange: 'a', write: '(', read: '' }],
+    ['PUT /topic-permissions/shop/tom', '', ALL],
+    ['PUT /topic-permissions/shop/nobody', '', { exchange: 'a', ...ALL }],
+    ['PUT /topic-permissions/nowhere/tom', '', { exchange: 'a', ...ALL }],
+    ['GET /topic-permissions?sort=exchange', TOPIC_PERMISSION],
+    ['GET /vhosts/%2F/topic-permissions', TOPIC_PERMISSION],
+    ['GET /users/nobody/topic-permissions'],
+    ['DELETE /topic-permissions/shop/tom/b%2Fc'],
+    ['DELETE /topic-permissions/shop/tom/b%2Fc'],
+    ['GET /topic-permissions/shop/tom', TOPIC_PERMISSION],
+    ['DELETE /topic-permissions/shop/tom'],
+    ['GET /users/tom/topic-permissions', TOPIC_PERMISSION],
+    ['GET /users/without-permissions', 'name'],
+    ['POST /users/bulk-delete', '', { users: ['tom', 'nobody'] }],
+    ['GET /topic-permissions', TOPIC_PERMISSION],
+    ['GET /users', 'name'],
+  ],
+  'health checks': [
+    'local-alarms',
+    'virtual-hosts',
+    'is-in-service',
+    'below-node-connection-limit',
+    'ready-to-serve-clients',
+    'node-is-quorum-critical',
+    'metadata-store/initialized',
+    'metadata-store/initialized/with-data',
+    'port-listener/1',
+    'port-listener/x',
+    'protocol-listener/AMQP091,http',
+    'protocol-listener/amqp,stomp,amqps,mqtts',
+    'certificate-expiration/1/months',
+    'certificate-expiration/1/ages',
+    'certificate-expiration/x/days',
+    'quorum-queues-without-elected-leaders/all-vhosts',
+    'quorum-queues-without-elected-leaders/vhost/shop/pattern/%5EQ',
+  ].map((check) => [`GET /health/checks/${check}`, 'status reason missing']),
+  'what monitors and Terraform ask for': [
+    ['GET /aliveness-test/%2F', 'status'],
+    ['GET /aliveness-test/nowhere'],
+    ['GET /healthchecks/node', 'status'],
+    ['GET /healthchecks/node/nobody'],
+    ['GET /nodes', NODE],
+    ['GET /nodes/nobody'],
+    ['GET /cluster-name', 'name:type'],
+    ['GET /queues/detailed', QUEUE],
+    ['GET /user-limits', 'value'],
+    ['GET /user-limits/nobody'],
+    ['DELETE /vhost-limits/shop/max-queues'],
+    ['GET /parameters/shovel/shop', 'name'],
+    ['GET /parameters/shovel/shop/s'],
+    ['PUT /parameters/shovel/shop/s', '', { value: {} }],
+    ['PUT /policies/shop/float', '', '{"pattern": "^z", "priority": 1.0, "definition": {"max-length": 1}}'],
+    ['GET /policies/shop/float', POLICY],
+    ['DELETE /policies/shop/float'],
+  ],
   definitions: [
     ['POST /definitions/shop', '', { queues: [{ vhost: 'other', name: 'imported', durable: true, auto_delete: false, arguments: {} }] }],
     ['GET /queues/shop/imported', QUEUE],
@@ -264,6 +337,16 @@ const TAGGED_STEPS: readonly Step[] = [
   ['DELETE /exchanges/shop/events'],
   ['DELETE /queues/shop/own'],
   ['GET /connections', 'user'],
+  ['GET /connections/username/guest', 'user'],
+  ['DELETE /connections/username/nobody'],
+  ['GET /channels', 'number'],
+  ['GET /consumers?sort=consumer_tag', 'consumer_tag'],
+  ['GET /consumers/%2F', 'consumer_tag'],
+  ['GET /queues/shop/imported?columns=consumer_details.consumer_tag', 'consumer_details'],
+  ['GET /nodes', 'running'],
+  ['GET /aliveness-test/shop', 'status'],
+  ['GET /topic-permissions'],
+  ['GET /parameters'],
   ['GET /users/guest', 'name tags'],
   ['GET /definitions/shop'],
 ]
@@ -271,14 +354,23 @@ const TAGGED_STEPS: readonly Step[] = [
 /** We lack the exchanges of RabbitMQ's tracer and log. */
 const isComparable = ({ name }: Row): boolean => !String(name).startsWith('amq.rabbitmq.')
 
+/** The reasons of a 400 that are fixed texts. Many others are Erlang terms. */
+const FIXED_REASON = /^inequivalent|^invalid arg|^40[35] |^Page out|_not_found$|in use$|not empty$/
+
+function fieldOf(row: Row, field: string): unknown {
+  const [path = '', aspect] = field.split(':')
+  const value = path.split('.').reduce<unknown>((parent, name) => (parent as Row | undefined)?.[name], row)
+  return aspect === 'type' ? typeof value : value
+}
+
 function summaryOf({ status, headers, body }: Answer, fields: string): object {
-  const pick = (row: Row): Row =>
-    Object.fromEntries(
-      fields
-        .split(' ')
-        .map((field) => [field, field.split('.').reduce<unknown>((parent, name) => (parent as Row | undefined)?.[name], row)]),
-    )
-  const picked = status !== 200 || fields === '' ? undefined : Array.isArray(body) ? body.filter(isComparable).map(pick) : pick(body as Row)
+  if ([400, 401, 404].includes(status)) {
+    const { error, reason } = body as Row
+    return { status, error, reason: status !== 400 || FIXED_REASON.test(String(reason)) ? reason : undefined }
+  }
+  const pick = (row: Row): Row => Object.fromEntries(fields.split(' ').map((field) => [field, fieldOf(row, field)]))
+  const hasFields = fields !== '' && [200, 503].includes(status)
+  const picked = hasFields && (Array.isArray(body) ? body.filter(isComparable).map(pick) : pick(body as Row))
   return { status, key: headers.get('location')?.split('/').at(-1), picked }
 }
 
@@ -335,6 +427,8 @@ const RABBITMQADMIN_LINES = [
   'list policies',
   'list users name tags',
   'list connections user channels client_properties.connection_name',
+  'list channels number user',
+  'list nodes type running',
   '-V cli export FILE',
   'declare vhost name=copy',
   '-V copy import FILE',
@@ -360,7 +454,7 @@ test('the management API answers as that of RabbitMQ', async (context) => {
   const settings = [`management.tcp.port = ${port}`, 'management.tcp.ip = 127.0.0.1', 'collect_statistics_interval = 250']
   const [rabbitmq, { node, api }] = await Promise.all([
     launchRabbitmq(context, program, settings, ['rabbitmq_management']),
-    startManagedNode(context, { config: GUEST }),
+    startManagedNode(context, { config: GUEST, settings: ['amqp.consumer_timeout=30m', 'amqp.management_requires_tag=true'] }),
   ])
   const clientsOf = (credentials: string) => [port, api.port].map((one) => new ManagementClient(one, credentials))
   const guests = clientsOf('guest:guest')
@@ -381,7 +475,8 @@ test('the management API answers as that of RabbitMQ', async (context) => {
       for (let count = 0; count < 5; count++) channel.sendToQueue('imported', Buffer.from('x'))
       await channel.waitForConfirms()
       await channel.prefetch(2)
-      await channel.consume('imported', () => {})
+      await channel.consume('imported', () => {}, { consumerTag: 'first', priority: 3 })
+      await (await connection.createChannel()).consume('mine', () => {}, { consumerTag: 'second', noAck: true, exclusive: true })
     }
     await run([
       ['GET /queues/shop', `${QUEUE} ${DEPTH}`],
@@ -398,6 +493,35 @@ test('the management API answers as that of RabbitMQ', async (context) => {
       ['DELETE /queues/shop/mine'],
       ['DELETE /connections/nobody'],
     ])
+  })
+
+  await context.test('channels, consumers, and objects whose names differ', async () => {
+    await run([
+      ['GET /channels', CHANNEL],
+      ['GET /vhosts/%2F/channels', CHANNEL],
+      ['GET /channels?page=2&page_size=1&columns=number', PAGE],
+      ['GET /channels/nobody'],
+      ['GET /consumers/shop?sort=consumer_tag', CONSUMER],
+      ['GET /consumers/nowhere'],
+    ])
+    for (const [kind, rest, fields] of [
+      ['nodes', '', NODE],
+      ['nodes', '/memory', 'memory.total.rss:type'],
+      ['connections', '/channels?sort=number', CHANNEL],
+      ['channels', '', `${CHANNEL} consumer_details.length consumer_details.0.consumer_tag`],
+    ] as const) {
+      const summaries = guests.map(async (client) => {
+        const [name] = await client.names(`/${kind}`)
+        return summaryOf(await client.send(`GET /${kind}/${encodeURIComponent(String(name))}${rest}`), fields)
+      })
+      const [expected, actual] = await Promise.all(summaries)
+      assert.deepEqual(actual, expected)
+    }
+  })
+
+  await context.test('a user without a tag, and a wrong password', async () => {
+    await run([['PUT /users/plain', '', { password: 'pw', tags: '' }]])
+    for (const login of ['plain:pw', 'plain:wrong']) await run([['GET /overview']], clientsOf(login))
   })
 
   for (const tag of ['management', 'policymaker', 'monitoring', 'administrator'])

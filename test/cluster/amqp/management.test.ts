@@ -97,7 +97,11 @@ test('a node with users and operators', async (context) => {
     assert.deepEqual(await billing.names('/queues'), ['open'])
     assert.deepEqual(await api.as('maker:pw').names('/queues'), ['locked', 'open', 'private'])
     assert.deepEqual(await billing.names('/vhosts'), ['/'])
-    assert.deepEqual(await billing.names('/connections'), [])
+    await channel.consume('locked', () => {})
+    for (const path of ['/connections', '/channels', '/consumers']) assert.deepEqual(await billing.names(path), [])
+    assert.deepEqual(await billing.ask('GET /queues/%2F/open?columns=consumer_details'), {})
+    assert.deepEqual(await billing.ask('GET /health/checks/protocol-listener/mqtt'), { status: 'ok' })
+    await until(() => node.process.stderr.includes('amqp.management_requires_tag'))
     assert.ok(!(await billing.names('/exchanges')).includes('private'))
     assert.deepEqual(await billing.ask('GET /bindings?columns=source'), [{ source: '' }, { source: 'amq.direct' }])
     assert.deepEqual(await billing.ask('GET /overview?columns=object_totals.queues'), { object_totals: { queues: 1 } })
@@ -186,6 +190,28 @@ test('a node with users and operators', async (context) => {
     assert.deepEqual(await page('page=1&page_size=2&sort=messages&sort_reverse=true'), ['q4000', 'q77'])
   })
 
+  await context.test("shows a tenant only its own channels, and none of the node's resources", async () => {
+    await admin.ask('PUT', '/tenants/acme', {})
+    await admin.ask('POST', '/users?tenant=acme', { username: 'ops', password: 'pw', tags: ['administrator'] })
+    const ops = api.as('acme+ops:pw')
+    await openChannel(await connectAmqp({ url: `amqp://acme%2Bops:pw@127.0.0.1:${node.amqpPort}` }))
+    assert.equal((await ops.names('/channels')).length, 1)
+    assert.deepEqual(await ops.ask('GET /consumers'), [])
+    assert.deepEqual(await ops.ask('GET /nodes'), [
+      { name: 'robustmq@1', type: 'disc', running: true, partitions: [], mem_alarm: false, disk_free_alarm: false },
+    ])
+    assert.equal(await ops.status('GET /health/checks/ready-to-serve-clients'), 200)
+    assert.equal(await ops.status('GET /health/checks/port-listener/1'), 401)
+  })
+
+  await context.test("closes a user's connections, and refuses a limit that it would not enforce", async () => {
+    await connectAmqp({ url: `amqp://maker:pw@127.0.0.1:${node.amqpPort}` })
+    await api.as('maker:pw').ask('DELETE /connections/username/maker')
+    await until(async () => (await api.send('GET /connections?columns=user')).text === '[{"user":"billing"}]')
+    assert.match((await api.send('PUT /vhost-limits/%2F/max-queues', { value: 5 })).text, /bad_request.*quotas/)
+    assert.deepEqual(await api.names('/users/without-permissions'), [])
+  })
+
   await context.test('refuses changes from web pages, and audits the others', async () => {
     assert.equal(await api.as(`admin:${PASSWORD}`, { origin: 'https://example.com' }).status('POST /definitions', {}), 403)
     await billing.ask('PUT /queues/%2F/audited')
@@ -210,6 +236,9 @@ test('a node without users takes any login as an anonymous client, and its alarm
     reason: 'resource alarm(s) in effect',
     alarms: [{ node: 'robustmq@1', resource: 'memory' }],
   })
+  assert.deepEqual(await api.ask('GET /nodes/rabbit@127.0.0.1?columns=name'), { name: 'robustmq@1' })
+  assert.equal(await guest.status('GET /health/checks/local-alarms'), 503)
+  assert.deepEqual(await api.ask('GET /nodes?columns=mem_alarm,mem_limit'), [{ mem_alarm: true, mem_limit: 1 << 20 }])
   assert.match((await guest.send('POST /exchanges/%2F/amq.fanout/publish', message(''))).text, /low on memory/)
   await guest.ask('PUT /queues/%2F/jobs')
   assert.equal(await guest.status('POST /queues/%2F/jobs/get', get('ack_requeue_true')), 429)
@@ -221,8 +250,8 @@ test('a node with workers asks remote clients for TLS, and those for a certifica
   const port = await freePort()
   const tls = [`tls.cert=${cert}`, `tls.key=${key}`, `tls.ca=${authority.cert}`, 'tls.verify_client=required']
   const proxy = ['admin.forwarded_for=true', 'security.trusted_proxies=127.0.0.1', 'amqp.plain_without_tls=false']
-  const workers = ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`]
-  const { api } = await startManagedNode(context, { settings: [...tls, ...proxy, ...workers, `amqp.management_tls_port=${port}`] })
+  const workers = ['broker.workers=2', 'amqp.connections_max=2', `grpc_port=${await freePortsFrom(3)}`]
+  const { node, api } = await startManagedNode(context, { settings: [...tls, ...proxy, ...workers, `amqp.management_tls_port=${port}`] })
   const remote = { 'x-forwarded-for': '192.0.2.7' }
   const overTls = async (options: RequestOptions) => {
     const target = { host: '127.0.0.1', port, path: '/api/overview', auth: `admin:${PASSWORD}`, headers: remote }
@@ -235,6 +264,27 @@ test('a node with workers asks remote clients for TLS, and those for a certifica
   assert.deepEqual([refused.status, refused.headers.get('www-authenticate')], [403, null])
   assert.equal(await overTls(readPair(authority.issue('client'))), 200)
   await assert.rejects(overTls({}))
+
+  await context.test('its checks cover the certificates, and the connections of all workers', async () => {
+    const passing = [
+      'certificate-expiration/0/days',
+      'protocol-listener/amqp,https',
+      `port-listener/${node.amqpPort}`,
+      'node-is-quorum-critical',
+    ]
+    for (const check of passing) await api.ask(`GET /health/checks/${check}`)
+    const expiring = await api.send('GET /health/checks/certificate-expiration/200/years')
+    assert.ok(expiring.status === 503 && expiring.text.includes(cert), expiring.text)
+    for (const status of [200, 503]) {
+      await openChannel(await connectAmqp(node))
+      assert.equal(await api.status('GET /health/checks/ready-to-serve-clients'), status)
+    }
+    const nodes = await api.names('/nodes')
+    assert.deepEqual(
+      (await api.ask<Row[]>('GET /channels')).map((row) => nodes.includes(row['node'])),
+      [true, true],
+    )
+  })
 })
 
 test('in a cluster with split roles, any broker knows the depths, rates and connections of all', async (context) => {
@@ -268,6 +318,18 @@ test('in a cluster with split roles, any broker knows the depths, rates and conn
 
   const [listed] = await api.ask<Row[]>('GET /connections')
   assert.deepEqual([listed?.['user_provided_name'], listed?.['channels'], listed?.['port']], ['worker', 1, first.amqpPort])
+  // More than one page, which ends within a connection.
+  const numbers = Array.from({ length: 1100 }, (_, at) => at + 1)
+  const other = await connectAmqp(first)
+  await Promise.all(numbers.map(() => other.createChannel()))
+  const channels = await api.ask<Row[]>('GET /channels?sort=number')
+  assert.deepEqual(
+    channels.map(({ number }) => number),
+    [1, ...numbers],
+  )
+  assert.deepEqual(await api.ask('GET /consumers?columns=queue.name,channel_details.node'), [
+    { queue: { name: 'busy' }, channel_details: { node: listed?.['node'] } },
+  ])
   const closed = once(connection, 'close')
   await api.ask(`DELETE /connections/${encodeURIComponent(String(listed?.['name']))}`)
   assert.match(String((await closed)[0]), /320.*Closed via management plugin/)
@@ -276,6 +338,28 @@ test('in a cluster with split roles, any broker knows the depths, rates and conn
   await Promise.all([cluster.process(2).kill(), cluster.process(3).kill()])
   await until(async () => (await api.status('GET /queues/%2F/jobs')) === 503)
   assert.deepEqual(await api.ask('GET /queues/%2F?page=1&name=jobs&columns=state,messages').then(({ items }) => items), [{ state: 'down' }])
+  assert.match((await api.send('GET /health/checks/quorum-queues-without-elected-leaders/all-vhosts')).text, /"failed".*"jobs"/)
+  assert.deepEqual(await api.ask('GET /nodes/robustmq@2?columns=running,mem_used,mem_alarm'), { running: false })
+  assert.deepEqual(await api.ask('GET /nodes/robustmq@1?columns=running'), { running: true })
   await cluster.spawnJoiner(2, 1)
   await until(async () => (await api.send(`GET /queues/%2F/jobs${DEPTH}`)).text.includes('"messages_ready":5'))
+})
+
+test('the health checks follow the quorum of a cluster', async (context) => {
+  const api = new ManagementClient(await freePort())
+  const own = [`amqp.port=${await freePort()}`, `amqp.management_port=${api.port}`]
+  const settingsOf = (id: number) => ['roles=meta,broker,engine', `admin.password=${PASSWORD}`, ...(id === 1 ? own : [])]
+  const cluster = await MetaCluster.start(context, { settingsOf })
+  const checks = ['node-is-quorum-critical', 'virtual-hosts', 'is-in-service']
+  const verdicts = async () => {
+    const answers = await Promise.all(checks.map((check) => api.send(`GET /health/checks/${check}`)))
+    return answers.map(({ body }) => (body as Row)['status']).join(' ')
+  }
+
+  await until(async () => (await verdicts()) === 'ok ok ok')
+  await cluster.process(3).kill()
+  await until(async () => (await verdicts()) === 'failed ok ok')
+  await cluster.process(2).kill()
+  await until(async () => (await verdicts()) === 'failed failed failed', { timeoutMs: 60_000 })
+  assert.deepEqual(await api.ask('GET /nodes?columns=running'), [{ running: true }, { running: false }, { running: false }])
 })

@@ -19,6 +19,11 @@ export const AMQP = section('Queues for RabbitMQ clients (AMQP 0-9-1). Off until
     max: 65535,
     text: 'Port of the management API with TLS, usually 15671; 0 turns it off. Needs [tls].',
   }),
+  managementRequiresTag: boolean({
+    default: false,
+    reload: true,
+    text: 'Refuse users without a management tag at the management API, as RabbitMQ does.',
+  }),
   bind: text({ default: '127.0.0.1', ...HOST, text: 'Bind address of the AMQP listeners. If unset, mqtt.bind applies.' }),
   proxyProtocol: boolean({
     default: false,

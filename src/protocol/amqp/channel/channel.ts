@@ -70,6 +70,11 @@ export class AmqpChannel {
     return this.#deliveries.unacked.size
   }
 
+  /** What the open transaction holds. */
+  get uncommitted(): { readonly messages: number; readonly acks: number } {
+    return { messages: this.#publisher.uncommitted, acks: this.#deliveries.unacked.uncommitted }
+  }
+
   get prefetch(): number {
     return this.#deliveries.prefetch
   }

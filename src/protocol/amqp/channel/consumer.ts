@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // One basic.consume: turns its prefetch limit into credit for its source of messages, unless a limit of the channel rations the credit.
+
 import type { ConsumerListener, QueueConsumer, QueueMessage, SharingConsumer } from '#contract/client/queue-client'
+import { tableToJson } from '../codec/field-json.ts'
 import type { Method } from '../codec/methods.ts'
 import { consumerTimeoutOf } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
+
+/** Keeps a consumer within the memory that it is charged. */
+const ARGUMENTS_LENGTH_MAX = 512
 
 export interface CreditPool {
   offer(consumer: Consumer): void
@@ -31,6 +36,8 @@ export class Consumer implements ConsumerListener {
   readonly isLimitable: boolean
   /** Overrides the acknowledgement timeout of the queue. */
   readonly timeoutMs: number | undefined
+  /** For display. Undefined if too long. */
+  readonly argumentsJson: string | undefined
   readonly #owner: ConsumerOwner
   /** Undefined before the start, and after cancellation or the queue's deletion. */
   #source: Source | undefined
@@ -49,6 +56,8 @@ export class Consumer implements ConsumerListener {
     this.isExclusive = exclusive
     this.isLimitable = !noAck && queue.type !== 'stream'
     this.timeoutMs = consumerTimeoutOf(table)
+    const json = JSON.stringify(tableToJson(table))
+    this.argumentsJson = json.length <= ARGUMENTS_LENGTH_MAX ? json : undefined
   }
 
   /** 0 for no limit. */

@@ -55,6 +55,10 @@ export class Publisher implements EnqueueListener {
     return this.#inFlight
   }
 
+  get uncommitted(): number {
+    return this.#uncommitted.length
+  }
+
   select(mode: 'confirm' | 'tx'): void {
     if (this.#mode === mode) return
     if (this.#mode !== 'plain') throw new AmqpError('PRECONDITION_FAILED', `cannot switch from ${this.#mode} to ${mode} mode`)

@@ -34,6 +34,10 @@ export class Unacked {
     return this.#deliveries.size
   }
 
+  get uncommitted(): number {
+    return this.#uncommitted.length
+  }
+
   /** Excludes those whose settlement awaits the commit. */
   get deliveries(): Iterable<Delivery> {
     return this.#deliveries.values()

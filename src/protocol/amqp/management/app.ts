@@ -9,57 +9,74 @@ import { BODY_BYTES_MAX } from '#contract/http/json-body'
 import type { HttpPeer, ManagementApi, OperatorLogins } from '#contract/http/management'
 import { RequestBodies } from '#contract/http/request-bodies'
 import type { AdminServices } from '../admin/compose-admin.ts'
+import { absentFeatureRoutes } from './absent-features.ts'
 import { handleAudited, managementEntry } from './audit-entry.ts'
 import { bindingRoutes } from './bindings.ts'
-import type { Caller } from './caller.ts'
+import { type Caller, type Requirement, requirementRefusal } from './caller.ts'
+import { channelRoutes } from './channels.ts'
 import { connectionRoutes } from './connections.ts'
 import { definitionRoutes } from './definitions.ts'
 import { exchangeRoutes } from './exchanges.ts'
+import { healthRoutes } from './health.ts'
 import { RequestLogin } from './login.ts'
 import { messageRoutes } from './messages.ts'
+import { nodeRoutes } from './nodes.ts'
 import { overviewRoutes } from './overview.ts'
+import { permissionRoutes } from './permissions.ts'
 import { policyRoutes } from './policies.ts'
 import { queueRoutes } from './queues.ts'
-import { notAuthorised, notFound, Refusal, refusalOf } from './reply.ts'
-import { ManagementRequest, type Route } from './route.ts'
+import { notFound, Refusal, refusalOf } from './reply.ts'
+import { type ManagementDeps, ManagementRequest, type Route } from './route.ts'
 import { userRoutes } from './users.ts'
 import { vhostRoutes } from './vhosts.ts'
+
+const TAGGED: Requirement = { role: 'viewer', tag: 'management' }
+const UNTAGGED = 'the management API admits users without a tag, within their permissions; amqp.management_requires_tag refuses them'
 
 type Env = { Bindings: HttpPeer }
 
 export const ROUTES: readonly Route[] = [
   ...overviewRoutes,
+  ...healthRoutes,
+  ...nodeRoutes,
   ...queueRoutes,
   ...exchangeRoutes,
   ...bindingRoutes,
   ...messageRoutes,
   ...connectionRoutes,
+  ...channelRoutes,
   ...vhostRoutes,
   ...policyRoutes,
   ...userRoutes,
+  ...permissionRoutes,
   ...definitionRoutes,
+  ...absentFeatureRoutes,
 ]
 
 export const managementApi =
   (deps: AdminServices): ManagementApi =>
-  (operators) => {
+  (operators, status) => {
     const app = new Hono<Env>({ strict: false })
-    const pipeline = new Pipeline(deps, operators)
+    const pipeline = new Pipeline({ ...deps, status }, operators)
+    for (const route of ROUTES) app.on(route.method, `/api${route.path}`, (context) => pipeline.run(route, context))
     for (const [path, routes] of groupBy(ROUTES, (route) => route.path)) {
-      for (const route of routes) app.on(route.method, `/api${path}`, (context) => pipeline.run(route, context))
       const allow = routes.map(({ method }) => method).join(', ')
-      app.all(`/api${path}`, () => new Refusal(405, 'method_not_allowed', `this path only allows ${allow}`, { allow }).response)
+      app.all(
+        `/api${path}`,
+        () => new Refusal(405, 'method_not_allowed', `this path only allows ${allow}`, { headers: { allow } }).response,
+      )
     }
     app.notFound(({ req }) => notFound(`there is no ${req.path}: this port serves a subset of RabbitMQ's HTTP API, and no web UI`).response)
     return (request, peer) => app.fetch(request, peer)
   }
 
 class Pipeline {
-  readonly #deps: AdminServices
+  readonly #deps: ManagementDeps
   readonly #operators: OperatorLogins
   readonly #bodies = new RequestBodies()
+  #hasAdmittedUntagged = false
 
-  constructor(deps: AdminServices, operators: OperatorLogins) {
+  constructor(deps: ManagementDeps, operators: OperatorLogins) {
     this.#deps = deps
     this.#operators = operators
   }
@@ -97,11 +114,14 @@ class Pipeline {
   async #handle(route: Route, { req, env }: Context<Env>, caller: Caller): Promise<Response> {
     const { audit } = this.#deps
     const entry = managementEntry(route, req.url, env.address, caller)
-    if (!caller.meets(route)) {
+    const unmet = (this.#deps.config().amqp.managementRequiresTag ? [TAGGED, route] : [route]).find((one) => !caller.meets(one))
+    if (unmet !== undefined) {
       audit.record(entry, ERROR_CODES.notPermitted.name)
-      throw notAuthorised(
-        `this requires the ${caller.kind === 'user' ? `tag ${route.tag}` : `role ${route.role}`}, which ${caller.name} lacks`,
-      )
+      throw requirementRefusal(caller, unmet)
+    }
+    if (!this.#hasAdmittedUntagged && !caller.meets(TAGGED)) {
+      this.#hasAdmittedUntagged = true
+      this.#deps.ports.logger.log('warn', UNTAGGED, { user: caller.name.slice(0, 256), address: env.address })
     }
     return await this.#bodies.use(req.raw, route.bodyBytesMax ?? BODY_BYTES_MAX, async (bytes) => {
       // A 404 from an outdated copy would make Terraform forget the object.

@@ -6,9 +6,9 @@ import type { AuditActor } from '#contract/client/audit'
 import { hasRole, type Caller as Operator, type Role } from '#contract/http/route'
 import type { ConnectionFilter } from '../admin/brokers.ts'
 import { Authorizer } from '../channel/authorizer.ts'
-import { AmqpError } from '../codec/amqp-error.ts'
 import { isPermitted, mayOpen, mayUse, type ResourceType } from '../permissions.ts'
 import type { BindingDeclaration, ConnectionId, Exchange, Queue } from '../topology/model.ts'
+import { FOREIGN_OBJECT, notAuthorised, Refusal } from './reply.ts'
 
 /** Each of RabbitMQ's tags, with the tags that grant it. */
 const GRANTED_BY = {
@@ -40,12 +40,24 @@ export interface Caller {
   seesName(type: ResourceType, vhost: string, name: string): boolean
   sees(object: Queue | Exchange): boolean
   seesBinding(binding: BindingDeclaration): boolean
-  /** Undefined for an operator, to whom ACL rules do not apply. Throws ACCESS_REFUSED if a user may not open the virtual host. */
+  /** Undefined for an operator, to whom ACL rules do not apply. Throws if a user may not open the virtual host. */
   authorizer(vhost: string): Authorizer | undefined
 }
 
-export const vhostRefusal = (vhost: string, userName: string): AmqpError =>
-  new AmqpError('ACCESS_REFUSED', `access to vhost '${vhost}' refused for user '${userName}'`)
+export const vhostRefusal = (vhost: string, userName: string): Refusal =>
+  notAuthorised(`access to vhost '${vhost}' refused for user '${userName}'`, 'User not authorised to access virtual host')
+
+const TAG_REASONS = {
+  management: 'Not management user',
+  policymaker: FOREIGN_OBJECT,
+  monitoring: 'Not monitor user',
+  administrator: 'Not administrator user',
+}
+
+export const requirementRefusal = ({ kind, name }: Caller, { role, tag }: Requirement): Refusal =>
+  kind === 'user'
+    ? notAuthorised(`this requires the tag ${tag}, which ${name} lacks`, tag && TAG_REASONS[tag])
+    : new Refusal(401, 'not_authorised', `this requires the role ${role}, which ${name} lacks`)
 
 export const operatorCaller = ({ name, role, login }: Operator): Caller => ({
   kind: 'operator',

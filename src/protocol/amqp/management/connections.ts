@@ -3,34 +3,47 @@
 import { hostOf, portOf } from '#base/address'
 import type { ConnectionSummary } from '../admin/brokers.ts'
 import { eachRow, list, type Row, show } from './listing.ts'
-import { nodeName } from './overview.ts'
-import { noContent, notAuthorised, notFound } from './reply.ts'
+import { nodeName } from './nodes.ts'
+import { FOREIGN_OBJECT, noContent, notAuthorised, notFound } from './reply.ts'
 import { type ManagementRequest, READ, type Route } from './route.ts'
 
 const ONE = { path: '/connections/:name', tag: 'management' } as const
+const OF_USER = { path: '/connections/username/:user', tag: 'management' } as const
+const CLOSE = { method: 'DELETE', role: 'operator' } as const
 
 export const connectionRoutes: readonly Route[] = [
   { ...READ, path: '/connections', handle: listConnections },
   { ...READ, path: '/vhosts/:vhost/connections', handle: listConnections },
-  { ...READ, ...ONE, handle: async (request) => show(request, connectionRow(await findConnection(request))) },
-  {
-    ...ONE,
-    method: 'DELETE',
-    role: 'operator',
-    handle: async (request) => {
-      const { deps, caller, raw } = request
-      const connection = await findConnection(request, !caller.meets({ role: 'operator', tag: 'administrator' }))
-      await deps.brokers.close(connection, raw.headers.get('x-reason') ?? 'Closed via management plugin')
-      return noContent()
-    },
-  },
+  { ...READ, ...ONE, handle: async (request) => show(request, connectionRow(await findConnection(request, request.param('name')))) },
+  { ...ONE, ...CLOSE, handle: closeOne },
+  { ...OF_USER, ...READ, handle: listConnections },
+  { ...OF_USER, ...CLOSE, handle: closeAllOfUser },
 ]
 
+const reasonOf = ({ raw }: ManagementRequest): string => raw.headers.get('x-reason') ?? 'Closed via management plugin'
+
+async function closeOne(request: ManagementRequest): Promise<Response> {
+  await request.deps.brokers.close(await findConnection(request, request.param('name')), reasonOf(request))
+  return noContent()
+}
+
+async function closeAllOfUser(request: ManagementRequest): Promise<Response> {
+  requireAccess(request, request.param('user'))
+  await request.deps.brokers.closeAll(request.param('user'), reasonOf(request))
+  return noContent()
+}
+
+async function selectConnections(request: ManagementRequest): Promise<readonly ConnectionSummary[]> {
+  const { user } = request.params
+  if (user !== undefined) requireAccess(request, user)
+  const filter = user === undefined ? request.caller.connections : { user }
+  return filter === undefined ? [] : await request.deps.brokers.connections(filter)
+}
+
 async function listConnections(request: ManagementRequest): Promise<Response> {
-  const { deps, caller, params } = request
-  const only = params['vhost'] === undefined ? undefined : request.vhost()
+  const only = request.params['vhost'] === undefined ? undefined : request.vhost()
   return await list(request, {
-    items: caller.connections === undefined ? [] : await deps.brokers.connections(caller.connections),
+    items: await selectConnections(request),
     isVisible: ({ vhost }) => (only ?? vhost) === vhost,
     keyOf: ({ name }) => name,
     nameOf: ({ name }) => name,
@@ -38,13 +51,17 @@ async function listConnections(request: ManagementRequest): Promise<Response> {
   })
 }
 
-async function findConnection(request: ManagementRequest, mustBeOwn = request.caller.connections?.user !== undefined) {
-  const { deps, caller } = request
-  const name = request.param('name')
-  const [connection] = await deps.brokers.connections({ name })
+export async function findConnection(request: ManagementRequest, name: string): Promise<ConnectionSummary> {
+  const [connection] = await request.deps.brokers.connections({ name })
   if (connection === undefined) throw notFound(`there is no connection '${name}'`)
-  if (mustBeOwn && connection.user !== caller.name) throw notAuthorised('the connection belongs to another user')
+  requireAccess(request, connection.user)
   return connection
+}
+
+function requireAccess({ caller, raw }: ManagementRequest, owner: string): void {
+  const tag = raw.method === 'DELETE' ? 'administrator' : 'monitoring'
+  if (owner !== caller.name && !caller.meets({ ...READ, tag }))
+    throw notAuthorised(`the connections of other users require the tag ${tag}`, FOREIGN_OBJECT)
 }
 
 const connectionRow = (connection: ConnectionSummary): Row => ({

@@ -45,5 +45,5 @@ export const definitionRoutes: readonly Route[] = [
 /** RabbitMQ answers an export of an unknown virtual host with 400. */
 function exportedVhost({ deps, params: { vhost } }: ManagementRequest): string | undefined {
   if (vhost === undefined || deps.topology.vhosts.has(vhost)) return vhost
-  throw badRequest(`there is no virtual host '${vhost}'`)
+  throw badRequest('vhost_not_found')
 }

@@ -65,6 +65,7 @@ function select(row: Row, paths: readonly (readonly string[])[]): Row {
   const entries = Object.entries(row).flatMap(([field, value]) => {
     const rests = paths.flatMap((path) => (path[0] === field ? [path.slice(1)] : []))
     if (rests.some((rest) => rest.length === 0)) return [[field, value] as const]
+    if (rests.length > 0 && Array.isArray(value)) return [[field, value.filter(isJsonObject).map((item) => select(item, rests))] as const]
     return rests.length > 0 && isJsonObject(value) ? [[field, select(value, rests)] as const] : []
   })
   return Object.fromEntries(entries)
@@ -102,7 +103,11 @@ function pageOf({ page, page_size: size = String(PAGE_SIZE_DEFAULT) }: Managemen
   if (page === undefined) return undefined
   const isCount = (text: string): boolean => /^\d{1,9}$/.test(text) && Number(text) > 0
   if (isCount(page) && isCount(size) && Number(size) <= PAGE_SIZE_MAX) return { number: Number(page), size: Number(size) }
-  throw badRequest(`Invalid pagination parameters: page starts at 1, and page_size is 1 to ${PAGE_SIZE_MAX}`)
+  throw new Refusal(
+    400,
+    'invalid_pagination_parameters',
+    `Invalid pagination parameters: page starts at 1, and page_size is 1 to ${PAGE_SIZE_MAX}`,
+  )
 }
 
 /** Ignores case, as RabbitMQ does. */

@@ -8,7 +8,7 @@ import { SaslLogin } from '#broker'
 import type { HttpPeer, OperatorLogins } from '#contract/http/management'
 import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
 import { type Caller, operatorCaller, userCaller } from './caller.ts'
-import { Refusal } from './reply.ts'
+import { loginFailed, Refusal } from './reply.ts'
 
 interface Credentials {
   readonly userName: string
@@ -44,7 +44,7 @@ export class RequestLogin {
     if (!this.#isPrivate) throw new Refusal(403, 'forbidden', 'passwords need TLS (amqp.plain_without_tls): use amqp.management_tls_port')
     if (authorization === undefined)
       throw new Refusal(401, 'not_authorized', 'send a user or an operator by HTTP Basic', {
-        'www-authenticate': 'Basic realm="RabbitMQ Management"',
+        headers: { 'www-authenticate': 'Basic realm="RabbitMQ Management"' },
       })
     const known = await this.#operators.recall(authorization, this.#address)
     if (known !== undefined) return operatorCaller(known)
@@ -58,7 +58,7 @@ export class RequestLogin {
       if (user !== undefined) return user
     }
     const operator = await this.#operators.identify(authorization, this.#address)
-    if (operator === undefined) throw new Refusal(401, 'not_authorized', WRONG)
+    if (operator === undefined) throw loginFailed(WRONG)
     return operatorCaller(operator)
   }
 
@@ -91,6 +91,6 @@ export class RequestLogin {
       user: userName?.slice(0, 256),
       reason,
     })
-    return new Refusal(401, 'not_authorized', reason)
+    return loginFailed(reason)
   }
 }

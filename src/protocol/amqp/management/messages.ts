@@ -13,7 +13,7 @@ import { AmqpError } from '../codec/amqp-error.ts'
 import { exactTable } from '../codec/field-json.ts'
 import type { Properties } from '../codec/properties.ts'
 import { arrayText, type Row } from './listing.ts'
-import { badRequest, json, streamedJson } from './reply.ts'
+import { badRequest, json, notAuthorised, streamedJson } from './reply.ts'
 import { FIELD_TABLE, INTEGER, type ManagementRequest, objectOrEmpty, type Route, UINT64 } from './route.ts'
 
 /** Holds the largest message in base64. */
@@ -90,15 +90,27 @@ async function getMessages(request: ManagementRequest): Promise<Response> {
   const { deps, caller, raw } = request
   const { vhost, name } = request.queue()
   const authorizer = caller.authorizer(vhost)
-  authorizer?.require('read', 'queue', name)
+  const queue = asChannel(() => {
+    authorizer?.require('read', 'queue', name)
+    return deps.topology.queueFor(vhost, name, caller.connection)
+  })
   const { count, ackmode, encoding, truncate } = await request.body(GET)
-  const queue = deps.topology.queueFor(vhost, name, caller.connection)
   const options = { count, settlement: SETTLEMENTS[ackmode], authorizer, payloadBytesMax: truncate ?? undefined }
   const messages = await takeMessages(deps, queue, { ...options, isAbandoned: () => raw.signal.aborted })
   const rows = async function* () {
     for (const message of messages) yield [messageRow(message, encoding)]
   }
   return streamedJson(arrayText(deps.share, rows()))
+}
+
+/** RabbitMQ gets messages through a channel, and gives that channel's error as the reason. */
+function asChannel<T>(step: () => T): T {
+  try {
+    return step()
+  } catch (error) {
+    if (!(error instanceof AmqpError)) throw error
+    throw error.reply === 'ACCESS_REFUSED' ? notAuthorised(error.text, error.message) : badRequest(`${error.code} ${error.message}`)
+  }
 }
 
 function messageRow({ exchange, routingKey, properties, payload, payloadBytes, isRedelivered, ready }: Taken, encoding: string): Row {

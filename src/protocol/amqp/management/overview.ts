@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about the cluster as a whole: overview, feature flags, health, and the caller's identity.
+// Routes about the cluster as a whole: overview, feature flags, name, version, and the caller's identity.
 
 import { sectionListenersOf } from '#base/config/listener'
-import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { VERSION } from '#base/version'
 import { roundRate } from '#contract/http/route'
 import { PROTOCOL_NAME, RABBITMQ_VERSION } from '../context.ts'
 import { exchangesIn } from './exchanges.ts'
 import { eachRow, list, show } from './listing.ts'
+import { nodeName } from './nodes.ts'
 import { json } from './reply.ts'
 import { type ManagementRequest, READ, type Route } from './route.ts'
 import { sumQueues } from './statistics.ts'
@@ -20,7 +20,8 @@ const FEATURE_FLAGS = [
   { name: 'virtual_host_metadata', desc: 'Descriptions and default queue types of virtual hosts' },
 ]
 
-export const nodeName = (node: number): string => `robustmq@${node}`
+const clusterName = ({ deps, isOfTenant }: ManagementRequest): string =>
+  isOfTenant ? deps.shared.scopes.security.claims.own : deps.config().clusterName
 
 export const overviewRoutes: readonly Route[] = [
   { ...READ, path: '/overview', handle: overview },
@@ -35,15 +36,8 @@ export const overviewRoutes: readonly Route[] = [
         rowsOf: eachRow((flag) => ({ ...flag, doc_url: '', state: 'enabled', stability: 'required', provided_by: 'rabbit' })),
       }),
   },
-  {
-    ...READ,
-    path: '/health/checks/alarms',
-    isLocal: true,
-    handle: async ({ deps }) => {
-      const alarms = (await deps.brokers.alarms()).map(({ node, resource }) => ({ node: nodeName(node), resource }))
-      return alarms.length === 0 ? json({ status: 'ok' }) : json({ status: 'failed', reason: 'resource alarm(s) in effect', alarms }, 503)
-    },
-  },
+  { ...READ, path: '/cluster-name', isLocal: true, handle: (request) => json({ name: clusterName(request) }) },
+  { ...READ, path: '/version', isLocal: true, handle: () => json(RABBITMQ_VERSION) },
   { ...READ, path: '/whoami', isLocal: true, handle: ({ caller: { name, tags } }) => json({ name, tags }) },
 ]
 
@@ -52,9 +46,8 @@ async function overview(request: ManagementRequest): Promise<Response> {
   const config = deps.config()
   const vhosts = request.vhosts()
   const node = nodeName(deps.nodes.self)
-  const { own: tenant } = deps.shared.scopes.security.claims
   // A tenant learns neither the cluster's name nor the node's addresses.
-  const listeners = tenant === DEFAULT_TENANT_NAME ? sectionListenersOf(config, PROTOCOL_NAME) : []
+  const listeners = request.isOfTenant ? [] : sectionListenersOf(config, PROTOCOL_NAME)
   let exchanges = 0
   const [sums, clients] = await Promise.all([
     sumQueues(request, vhosts),
@@ -68,7 +61,7 @@ async function overview(request: ManagementRequest): Promise<Response> {
     management_version: RABBITMQ_VERSION,
     product_name: 'RobustMQ',
     product_version: VERSION,
-    cluster_name: tenant === DEFAULT_TENANT_NAME ? config.clusterName : tenant,
+    cluster_name: clusterName(request),
     node,
     disable_stats: false,
     rates_mode: 'basic',

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, declare, purge and delete queues.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -8,6 +9,7 @@ import { exactTable } from '../codec/field-json.ts'
 import { queueSettingsOf } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
 import { effectiveDefinition } from '../topology/policy-keys.ts'
+import { consumerRow } from './channels.ts'
 import { Columns, eachRow, type Listing, list, type Row, show } from './listing.ts'
 import { noContent, notFound, stored } from './reply.ts'
 import { FIELD_TABLE, FLAG, type ManagementRequest, READ, type Route } from './route.ts'
@@ -62,8 +64,10 @@ const rowsFor =
   }
 
 function listQueues(request: ManagementRequest): Promise<Response> {
+  // RabbitMQ's /queues/detailed is the whole list, but it must not hide a virtual host of that name.
+  const isDetailed = request.param('vhost') === 'detailed' && !request.deps.topology.vhosts.has('detailed')
   return list(request, {
-    items: queuesIn(request, request.vhosts()),
+    items: queuesIn(request, isDetailed ? request.visibleVhosts() : request.vhosts()),
     isVisible: (queue) => request.caller.sees(queue),
     keyOf: ({ vhost, name }) => sortKey(vhost, name),
     nameOf: ({ name }) => name,
@@ -77,7 +81,11 @@ async function showQueue(request: ManagementRequest): Promise<Response> {
   for await (const [row] of rowsFor(request)([queue], isWanted)) {
     // An autoscaler would read missing counts as an empty queue.
     if (row?.['state'] === 'down') throw new PlatformError(ERROR_CODES.notReady, `the log of queue '${queue.name}' does not respond`)
-    if (row !== undefined) return show(request, row)
+    if (row === undefined) continue
+    if (!isWanted('consumer_details') || request.caller.connections === undefined || request.query['disable_stats'] === 'true')
+      return show(request, row)
+    const consumers = row['consumers'] === 0 ? [] : await request.deps.brokers.consumers({ vhost: queue.vhost, queue: queue.name })
+    return show(request, { ...row, consumer_details: consumers.map(consumerRow) })
   }
   throw notFound(`queue '${queue.name}' was deleted`)
 }

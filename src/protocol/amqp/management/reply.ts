@@ -23,29 +23,34 @@ export class Refusal extends Error {
   /** The `error` of the body. The message is its `reason`. */
   readonly error: string
   readonly headers: HeaderValues
+  /** The cause, where `reason` is one of RabbitMQ's fixed texts, which clients compare (D-3021). */
+  readonly detail: string | undefined
 
-  constructor(status: number, error: string, reason: string, headers: HeaderValues = {}) {
+  constructor(status: number, error: string, reason: string, { headers = {}, detail }: { headers?: HeaderValues; detail?: string } = {}) {
     super(reason)
     this.status = status
     this.error = error
     this.headers = headers
+    this.detail = detail
   }
 
   get response(): Response {
-    return json({ error: this.error, reason: this.message }, this.status, this.headers)
+    return json({ error: this.error, reason: this.message, detail: this.detail }, this.status, this.headers)
   }
 }
 
 export const badRequest = (reason: string): Refusal => new Refusal(400, 'bad_request', reason)
-export const notAuthorised = (reason: string): Refusal => new Refusal(401, 'not_authorised', reason)
-/** Clients compare `error` with this text. */
-export const notFound = (reason: string): Refusal => new Refusal(404, 'Object Not Found', reason)
+export const notAuthorised = (detail: string, reason = 'Access refused.'): Refusal => new Refusal(401, 'not_authorised', reason, { detail })
+export const loginFailed = (detail: string): Refusal => new Refusal(401, 'not_authorized', 'Not_Authorized', { detail })
+export const notFound = (detail: string): Refusal => new Refusal(404, 'Object Not Found', 'Not Found', { detail })
+
+export const FOREIGN_OBJECT = 'User not authorised to access object'
 
 /** Undefined for a bug, whose message could leak internal data. */
 export function refusalOf(thrown: unknown): Refusal | undefined {
   if (thrown instanceof Refusal) return thrown
   if (thrown instanceof AmqpError) {
-    if (thrown.reply === 'NOT_FOUND') return notFound(thrown.text)
+    if (thrown.reply === 'NOT_FOUND') return new Refusal(404, 'not_found', thrown.text)
     return thrown.reply === 'ACCESS_REFUSED' ? notAuthorised(thrown.text) : badRequest(thrown.text)
   }
   if (!isPlatformError(thrown)) return undefined

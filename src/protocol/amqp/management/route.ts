@@ -1,17 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a route of the management API is declared, and how it reads its request.
+
 import { z } from 'zod'
+import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { isExactNumber } from '#base/value/value'
 import { splitTags } from '#broker'
 import { readJson } from '#contract/http/json-body'
+import type { NodeStatus } from '#contract/http/management'
 import { fieldProblems, RequestProblem } from '#contract/http/route'
 import { anyNotation, NAME, SHORT_STRING } from '../admin/common-admin.ts'
 import type { AdminServices } from '../admin/compose-admin.ts'
+import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import type { ResourceType } from '../permissions.ts'
 import type { Exchange, Queue } from '../topology/model.ts'
 import { type Caller, type Requirement, vhostRefusal } from './caller.ts'
-import { notAuthorised, notFound } from './reply.ts'
+import { notAuthorised, notFound, Refusal } from './reply.ts'
+
+export interface ManagementDeps extends AdminServices {
+  readonly status: NodeStatus
+}
 
 export interface Route extends Requirement {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
@@ -63,20 +71,25 @@ export interface RequestParts {
 }
 
 export class ManagementRequest {
-  readonly deps: AdminServices
+  readonly deps: ManagementDeps
   readonly caller: Caller
   readonly params: RequestParts['params']
   readonly query: RequestParts['query']
   readonly raw: Request
   readonly bytes: Buffer
 
-  constructor(deps: AdminServices, caller: Caller, { params, query, raw, bytes }: RequestParts) {
+  constructor(deps: ManagementDeps, caller: Caller, { params, query, raw, bytes }: RequestParts) {
     this.deps = deps
     this.caller = caller
     this.params = params
     this.query = query
     this.raw = raw
     this.bytes = bytes
+  }
+
+  /** Whether the caller belongs to a tenant other than `default`. */
+  get isOfTenant(): boolean {
+    return this.deps.shared.scopes.security.claims.own !== DEFAULT_TENANT_NAME
   }
 
   param(name: string): string {
@@ -103,17 +116,25 @@ export class ManagementRequest {
     return this.param(param) === 'amq.default' ? '' : this.param(param)
   }
 
+  existingVhost(): string {
+    const vhost = this.param('vhost')
+    if (!this.deps.topology.vhosts.has(vhost)) throw this.#missing('vhost', `there is no virtual host '${vhost}'`)
+    return vhost
+  }
+
   /** The virtual host of the path. Throws unless it exists and the caller sees into it. */
   vhost(): string {
-    const vhost = this.param('vhost')
-    if (!this.deps.topology.vhosts.has(vhost)) throw notFound(`there is no virtual host '${vhost}'`)
+    const vhost = this.existingVhost()
     if (!this.caller.seesInto(vhost)) throw vhostRefusal(vhost, this.caller.name)
     return vhost
   }
 
   /** The virtual host of the path, or else all that the caller sees into. */
   vhosts(): readonly string[] {
-    if (this.params['vhost'] !== undefined) return [this.vhost()]
+    return this.params['vhost'] === undefined ? this.visibleVhosts() : [this.vhost()]
+  }
+
+  visibleVhosts(): readonly string[] {
     return this.deps.topology.vhosts.list().flatMap(({ name }) => (this.caller.seesInto(name) ? name : []))
   }
 
@@ -121,7 +142,7 @@ export class ManagementRequest {
   queue(): Queue {
     const [vhost, name] = [this.vhost(), this.param('name')]
     this.#requireName('queue', vhost, name)
-    const queue = this.deps.topology.queueFor(vhost, name, undefined)
+    const queue = this.#find('queue', () => this.deps.topology.queueFor(vhost, name, undefined))
     if (!this.caller.sees(queue)) throw notAuthorised(`queue '${name}' is exclusive to another connection`)
     return queue
   }
@@ -130,7 +151,7 @@ export class ManagementRequest {
   exchange(): Exchange {
     const [vhost, name] = [this.vhost(), this.exchangeName('name')]
     this.#requireName('exchange', vhost, name)
-    return this.deps.topology.exchangeFor(vhost, name)
+    return this.#find('exchange', () => this.deps.topology.exchangeFor(vhost, name))
   }
 
   /** An empty body counts as {}. See `readJson` for `verbatim`. */
@@ -139,6 +160,19 @@ export class ManagementRequest {
     const { success, data, error } = objectOrEmpty(schema).safeParse(value)
     if (success) return data
     throw new RequestProblem(fieldProblems('body', error))
+  }
+
+  #find<T>(type: ResourceType, lookUp: () => T): T {
+    try {
+      return lookUp()
+    } catch (error) {
+      throw error instanceof AmqpError && error.reply === 'NOT_FOUND' ? this.#missing(type, error.text) : error
+    }
+  }
+
+  /** RabbitMQ has another body for an object that a PUT or POST depends on. */
+  #missing(type: ResourceType | 'vhost', detail: string): Refusal {
+    return ['PUT', 'POST'].includes(this.raw.method) ? new Refusal(404, 'not_found', `${type}_not_found`, { detail }) : notFound(detail)
   }
 
   #requireName(type: ResourceType, vhost: string, name: string): void {

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes that list, show, set and delete users and their permissions. These are the users of every protocol.
+// Routes that list, show, set and delete users. These are the users of every protocol.
 import { z } from 'zod'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { User } from '#broker'
-import { sortKey } from '../admin/page.ts'
 import { eachRow, list, type Row, show } from './listing.ts'
 import { badRequest, noContent, notFound, stored } from './reply.ts'
 import { type ManagementRequest, READ, type Route, TAGS } from './route.ts'
@@ -17,73 +16,29 @@ const USER = z.object({
     .regex(/^((rabbit_password_hashing_)?sha(256|512))?$/i, 'expected rabbit_password_hashing_sha256 or rabbit_password_hashing_sha512')
     .nullish(),
 })
-const PERMISSION = z.object({ configure: z.string(), write: z.string(), read: z.string() })
+const NAMES = z.object({ users: z.array(z.string()) })
 
-const VIEW = { ...READ, tag: 'administrator' } as const
-const CHANGE = { role: 'admin', tag: 'administrator' } as const
+export const VIEW = { ...READ, tag: 'administrator' } as const
+export const CHANGE = { role: 'admin', tag: 'administrator' } as const
 
 export const userRoutes: readonly Route[] = [
-  {
-    ...VIEW,
-    path: '/users',
-    handle: (request) =>
-      list(request, {
-        items: request.deps.users.list(),
-        // A user of the configuration file hides the cluster's user of that name.
-        isVisible: ({ name, source }) => request.deps.users.get(name)?.source === source,
-        keyOf: ({ name }) => name,
-        nameOf: ({ name }) => name,
-        rowsOf: eachRow(userRow),
-      }),
-  },
+  { ...VIEW, path: '/users', handle: (request) => listUsers(request, () => true) },
+  { ...VIEW, path: '/users/without-permissions', handle: (request) => listUsers(request, (name) => hasNoAccess(request, name)) },
   { ...VIEW, path: '/users/:user', handle: (request) => show(request, userRow(findUser(request))) },
   { ...CHANGE, method: 'PUT', path: '/users/:user', handle: putUser },
+  { ...CHANGE, method: 'DELETE', path: '/users/:user', handle: (request) => deleteUsers(request, [findUser(request)]) },
   {
     ...CHANGE,
-    method: 'DELETE',
-    path: '/users/:user',
+    method: 'POST',
+    path: '/users/bulk-delete',
     handle: async (request) => {
-      const { name, source } = findUser(request)
-      if (source === 'file') throw badRequest(`'${name}' is a user of the configuration file`)
-      await request.deps.users.delete(name)
-      return noContent()
-    },
-  },
-  { ...VIEW, path: '/permissions', handle: (request) => listPermissions(request, {}) },
-  { ...VIEW, path: '/users/:user/permissions', handle: (request) => listPermissions(request, { user: findUser(request).name }) },
-  { ...VIEW, path: '/vhosts/:vhost/permissions', handle: (request) => listPermissions(request, { vhost: request.vhost() }) },
-  {
-    ...VIEW,
-    path: '/permissions/:vhost/:user',
-    handle: (request) => {
-      const permission = request.deps.permissions.get(request.vhost(), request.param('user'))
-      if (permission === undefined) throw noPermission(request)
-      return show(request, { ...permission })
-    },
-  },
-  {
-    ...CHANGE,
-    method: 'PUT',
-    path: '/permissions/:vhost/:user',
-    handle: async (request) => {
-      const { topology, users, permissions } = request.deps
-      const [vhost, user] = [request.param('vhost'), request.param('user')]
-      if (!topology.vhosts.has(vhost) || users.get(user) === undefined) throw badRequest('vhost_or_user_not_found')
-      return stored(await permissions.put(vhost, user, await request.body(PERMISSION)))
-    },
-  },
-  {
-    ...CHANGE,
-    method: 'DELETE',
-    path: '/permissions/:vhost/:user',
-    handle: async (request) => {
-      if (!(await request.deps.permissions.delete(request.vhost(), request.param('user')))) throw noPermission(request)
-      return noContent()
+      const users = (await request.body(NAMES)).users.flatMap((name) => request.deps.users.get(name) ?? [])
+      return await deleteUsers(request, users)
     },
   },
 ]
 
-function findUser(request: ManagementRequest): User {
+export function findUser(request: ManagementRequest): User {
   const user = request.deps.users.get(request.param('user'))
   if (user === undefined) throw notFound(`there is no user '${request.param('user')}'`)
   return user
@@ -101,15 +56,34 @@ async function putUser(request: ManagementRequest): Promise<Response> {
   return stored(await users.put(request.param('user'), { password: password || undefined, passwordHash, tags: tags ?? [] }, options))
 }
 
-const listPermissions = (request: ManagementRequest, filter: { readonly vhost?: string; readonly user?: string }): Promise<Response> =>
-  list(request, {
-    items: request.deps.permissions.list(filter),
-    keyOf: ({ vhost, user }) => sortKey(vhost, user),
-    rowsOf: eachRow((permission) => ({ ...permission })),
+function listUsers(request: ManagementRequest, isSelected: (name: string) => boolean): Promise<Response> {
+  const { users } = request.deps
+  return list(request, {
+    items: users.list(),
+    // A user of the configuration file hides the cluster's user of that name.
+    isVisible: ({ name, source }) => users.get(name)?.source === source && isSelected(name),
+    keyOf: ({ name }) => name,
+    nameOf: ({ name }) => name,
+    rowsOf: eachRow(userRow),
   })
+}
 
-const noPermission = (request: ManagementRequest) =>
-  notFound(`user '${request.param('user')}' has no permissions in vhost '${request.param('vhost')}'`)
+/** Scripts delete the users of this list, so it leaves out those that have their access from ACL rules or a role. */
+function hasNoAccess({ deps: { users, permissions } }: ManagementRequest, name: string): boolean {
+  const { superuser, link } = users.get(name) ?? {}
+  return !superuser && !link && permissions.recordOf(name)?.permissions.length === 0
+}
+
+async function deleteUsers({ deps }: ManagementRequest, users: readonly User[]): Promise<Response> {
+  const fixed = users.find(({ source }) => source === 'file')
+  if (fixed !== undefined) throw badRequest(`'${fixed.name}' is a user of the configuration file`)
+  try {
+    for (const { name } of users) await deps.users.remove(name)
+  } finally {
+    await deps.managedSecurity.applyNow()
+  }
+  return noContent()
+}
 
 /** Hashes are never shown, but rabbitmqadmin v2 needs the field. */
 const userRow = ({ name, tags }: User): Row => ({ name, tags, password_hash: '', limits: {} })

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { QUEUE_TYPES } from '../topology/model.ts'
 import type { VirtualHost } from '../topology/virtual-hosts.ts'
 import { Columns, list, type Row, show, type Wanted } from './listing.ts'
-import { json, noContent, notFound, stored } from './reply.ts'
+import { noContent, notFound, stored } from './reply.ts'
 import { FLAG, type ManagementRequest, READ, type Route, TAGS } from './route.ts'
 import { DEPTH_FIELDS, sumQueues } from './statistics.ts'
 
@@ -49,15 +49,6 @@ export const vhostRoutes: readonly Route[] = [
       const name = request.param('vhost')
       if (!(await request.deps.topology.vhosts.delete(name))) throw notFound(`there is no virtual host '${name}'`)
       return noContent()
-    },
-  },
-  // Virtual hosts have no limits. Terraform asks for them with every virtual host, and takes a 404 for its deletion.
-  {
-    ...READ,
-    path: '/vhost-limits/:vhost?',
-    handle: (request) => {
-      request.vhosts()
-      return json([])
     },
   },
 ]
