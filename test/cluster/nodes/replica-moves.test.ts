@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows docs/cluster/placement.md on three nodes: finds topics, watches and limits moves, and drains and removes a node by the admin API.
+// Follows docs/cluster/placement.md and membership.md: finds topics, watches and limits moves, and removes a node by the admin API.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { GroupReplicas, ReplicaMove } from '#contract/client/cluster/replica-directory'
