@@ -5,7 +5,7 @@ import { adminTlsOf, LISTENER_SECTIONS, listenersOf, managementListenersOf, sect
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { NodeStatus } from '#contract/http/management'
-import { parseIssuers } from '#runtime'
+import { expiriesOf } from '#runtime'
 
 export async function certificatesOf({ files }: Pick<Ports, 'files'>, config: Config): ReturnType<NodeStatus['certificates']> {
   const listeners = [
@@ -19,5 +19,5 @@ export async function certificatesOf({ files }: Pick<Ports, 'files'>, config: Co
     tls === undefined ? [] : [tls.pair, ...tls.others].map(({ cert }) => cert).concat(tls.ca ?? []),
   )
   const contents = await Promise.all(Array.from(new Set(paths), async (path) => ({ path, bytes: await files.read(path) })))
-  return contents.flatMap((file) => parseIssuers(file).map(({ validTo }) => ({ path: file.path, expiresMs: Date.parse(validTo) })))
+  return contents.flatMap((file) => expiriesOf(file).map((expiresMs) => ({ path: file.path, expiresMs })))
 }

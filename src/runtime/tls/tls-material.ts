@@ -54,6 +54,9 @@ function checkPair({ cert, key }: KeyPair): X509Certificate {
 
 const CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g
 
+/** When each certificate of a file expires, in milliseconds since the epoch. */
+export const expiriesOf = (file: PemFile): readonly number[] => parseIssuers(file).map(({ validTo }) => Date.parse(validTo))
+
 /** OpenSSL accepts a file without certificates, and would then reject every client. */
 export function parseIssuers(ca: PemFile): readonly X509Certificate[] {
   return attempt(ca, 'use the issuers', (bytes) => {

@@ -215,9 +215,11 @@ it("a tenant's administrator gets only its own data from every route, and change
     const answer = await send(...request)
     const what = `${request[2]} ${request[3]}`
     callCount++
-    // A connector that has only just been resumed cannot replay yet.
-    const refusals = [400, 403, 404, 409, 422, ...(what.includes('/replay') ? [503] : [])]
-    expect(answer.status < 300 || refusals.includes(answer.status), `${what} has an unexpected status`, answer)
+    // A connector that has only just been resumed cannot replay yet, and no protocol has one of the walked names.
+    const refusals = [400, 403, 404, 409, 422, ...(/\/replay|\/protocol-listener\//.test(what) ? [503] : [])]
+    const isClusterCheck = /\/health\/checks\/(port-listener|certificate-expiration|node-is-quorum-critical)/.test(what)
+    const isExpected = isClusterCheck ? answer.status === 401 : answer.status < 300 || refusals.includes(answer.status)
+    expect(isExpected, `${what} has an unexpected status`, answer)
     expect(!MARKERS.some((marker) => answer.text.includes(marker)), `${what} leaks`, answer)
     return answer
   }

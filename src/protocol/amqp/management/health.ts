@@ -19,7 +19,7 @@ type Check = (request: ManagementRequest) => Verdict | Promise<Verdict>
 
 const OK: Verdict = { status: 'ok' }
 const DAY_MS = 86_400_000
-const DAYS_PER_UNIT = new Map(Object.entries({ days: 1, weeks: 7, months: 30, years: 365 }))
+const DAYS_PER_UNIT: ReadonlyMap<string, number> = new Map(Object.entries({ days: 1, weeks: 7, months: 30, years: 365 }))
 const LISTED_MAX = 1000
 
 /** RabbitMQ's name of each protocol, with the other spellings that a request may use. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list and show the nodes of the cluster, including workers. A figure that a node has not reported is left out.
+import { parseRfc3339 } from '#base/text/rfc3339'
 import type { MemberStatus } from '#contract/http/management'
 import { eachRow, list, show } from './listing.ts'
 import { notFound } from './reply.ts'
@@ -60,6 +61,7 @@ async function nodeRows({ deps, isOfTenant }: ManagementRequest, selected: Promi
     deps.brokers.alarms(),
     isOfTenant ? undefined : deps.brokers.watermarks(),
   ])
+  const elapsedMs = (sinceMs?: number): number | undefined => sinceMs && Math.max(0, Math.floor(deps.ports.clock.realtime() - sinceMs))
   return members.map(({ nodeId, state, drained, startedAt, resources, openFiles }) => ({
     name: nodeName(nodeId),
     type: 'disc',
@@ -67,7 +69,7 @@ async function nodeRows({ deps, isOfTenant }: ManagementRequest, selected: Promi
     being_drained: isOfTenant ? undefined : drained !== undefined,
     // RabbitMQ lists the nodes whose metadata has diverged, which Raft rules out.
     partitions: [],
-    uptime: startedAt && Math.max(0, Math.floor(deps.ports.clock.realtime() - Date.parse(startedAt))),
+    uptime: startedAt && elapsedMs(parseRfc3339(startedAt)),
     processors: resources?.cpuCores,
     mem_used: resources?.memoryBytes,
     mem_limit: watermarks?.get(nodeId)?.memoryBytes,

@@ -5,6 +5,7 @@ import { z } from 'zod'
 import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { isExactNumber } from '#base/value/value'
 import { splitTags } from '#broker'
+import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { readJson } from '#contract/http/json-body'
 import type { NodeStatus } from '#contract/http/management'
 import { fieldProblems, RequestProblem } from '#contract/http/route'
@@ -99,14 +100,14 @@ export class ManagementRequest {
   /** A query parameter that guards a deletion. Any spelling counts and an unclear value is refused, because ignoring it would lose data. */
   condition(name: 'empty' | 'unused'): boolean {
     const [, text = 'false'] = Object.entries(this.query).find(([key]) => key.toLowerCase().replace(/[-_]/, '') === `if${name}`) ?? []
-    const { success, data, error } = FLAG.safeParse(text)
+    const { success, data, error } = FLAG.safeParse(text, PLAIN_MESSAGES)
     if (success) return data
     throw new RequestProblem(fieldProblems(`if-${name}`, error))
   }
 
   /** The name of the path, for a new queue or exchange. */
   declaredName(): string {
-    const { success, data, error } = NAME.safeParse(this.param('name'))
+    const { success, data, error } = NAME.safeParse(this.param('name'), PLAIN_MESSAGES)
     if (success) return data
     throw new RequestProblem(fieldProblems('name', error))
   }
@@ -157,7 +158,7 @@ export class ManagementRequest {
   /** An empty body counts as {}. See `readJson` for `verbatim`. */
   async body<T extends z.ZodType>(schema: T, verbatim?: string): Promise<z.output<T>> {
     const value = await readJson(this.bytes, this.deps.share, verbatim, { keepsExactNumbers: true })
-    const { success, data, error } = objectOrEmpty(schema).safeParse(value)
+    const { success, data, error } = objectOrEmpty(schema).safeParse(value, PLAIN_MESSAGES)
     if (success) return data
     throw new RequestProblem(fieldProblems('body', error))
   }
