@@ -152,7 +152,7 @@ export function composeMember(
   const watched = { ...adminView, components, engineShortage, isMoving, zoneOf, unavailableLogs: () => engine?.unavailableLogs() ?? [] }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...splitRoutes(splits), ...upgradeRoutes(upgrade), ...backups.routes, ...health.routes]
-  const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
+  const admin = composeAdmin(ports, config, adminView, nodes, service, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.replicaModes)
   const metaUsers = [...trust.late, audit, tenants, ...admin.access, directory, ...time, controller, ...placement.late]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]

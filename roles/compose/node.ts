@@ -123,7 +123,7 @@ function composeStandalone(
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const upgrade = composeUpgrade(ports, config, view, meta, nodes, () => true)
   const routes = [...messaging.routes, ...splitRoutes(splits), ...upgradeRoutes(upgrade), ...backups.routes, ...health.routes]
-  const { server, access, management } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
+  const { server, access, management } = composeAdmin(ports, config, adminView, nodes, meta, routes, messaging)
   return [
     ...server,
     host,

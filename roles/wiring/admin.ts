@@ -140,12 +140,13 @@ export function composeAdmin(
   config: Config,
   view: ServedView,
   nodes: ClusterQueries,
-  tables: ClusterTables,
+  meta: { readonly tables: ClusterTables; readonly supportsFormat10: boolean },
   routes: readonly ApiRoute[],
   apis: OtherApis = {},
   peers?: ForwardingPeers,
 ): AdminComponents {
   const { roles } = config
+  const { tables } = meta
   const { ingest, management, locators, openTenant = needsLogs, eraseWith } = apis
   const { audit, tenants } = view
   const ofTenants = new TenantAccounts(tables, tenants)
@@ -181,7 +182,7 @@ export function composeAdmin(
     commandLineOf,
     hasIngest: ingest !== undefined,
   }
-  const served = [...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
+  const served = [...operatorRoutes(access, meta), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
   const app = adminAppOf(config, view, [...served, auditRoute(audit, clock, tenants, served)], { ...apis, openTenant }, logins, apiOptions)
   const forwarding = {
     destinationOf: destinationOf.bind(undefined, roles),

@@ -7,6 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { FRAME_BYTES, frameIdOf, PAYLOAD_BYTES_MAX, type ParsedSchema, Payload, type PayloadError, payloadError } from '#schema'
@@ -52,7 +53,7 @@ export class SchemaRegistry {
   readonly normalize: SchemaSetting<'false' | 'true'>
   readonly parsed: ParsedSchemas
   readonly compiled: CompiledSchemas
-  readonly #meta: Pick<TenantMeta, 'isUpgraded'>
+  readonly #meta: Pick<TenantMeta, 'isUpgraded' | 'supportsFormat10'>
   readonly #logger: Logger
   readonly #quota: QuotaGuard | undefined
   readonly #subjects = new Map<string, Subject>()
@@ -64,7 +65,7 @@ export class SchemaRegistry {
   })
   #isStarted = false
 
-  constructor(meta: Pick<TenantMeta, 'tables' | 'isUpgraded'>, clock: Clock, logger: Logger, quota?: QuotaGuard) {
+  constructor(meta: Pick<TenantMeta, 'tables' | 'isUpgraded' | 'supportsFormat10'>, clock: Clock, logger: Logger, quota?: QuotaGuard) {
     const { tables } = meta
     this.#meta = meta
     this.#logger = logger
@@ -178,6 +179,7 @@ export class SchemaRegistry {
       const same = await this.findDuplicate(name, source, options)
       if (same !== undefined) return same
       const parsed = await this.#parseNew(name, source, api)
+      if (!this.#meta.supportsFormat10) await this.#demandPreviousReleaseCompiles(name, source, parsed)
       this.demandWritable(name)
       this.#demandFree(name, source, options)
       if (!this.#subjects.has(name) && this.#quota?.admits('schemas') === false)
@@ -271,6 +273,13 @@ export class SchemaRegistry {
       ERROR_CODES.configInvalid,
       api === 'admin' ? obstacle : `it cannot validate the topics that use '${name}': ${obstacle}`,
     )
+  }
+
+  /** With a version that it cannot compile, release 0.2.0 stops validating the subject's topics, and cannot compare a later version. */
+  async #demandPreviousReleaseCompiles(name: string, source: SchemaSource, { defect, addedFeature }: ParsedSchema): Promise<void> {
+    const problem = defect ?? (await this.compiled.obstacleToAdding(name, source))
+    const feature = problem === undefined ? addedFeature : `a construct that the previous release rejects (${problem})`
+    if (feature !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, needsFinalizing(`a schema with ${feature}`))
   }
 
   #comparedVersions(name: string): readonly SchemaVersion[] {

@@ -40,10 +40,12 @@ class AvroSchema implements CompiledSchema {
 class ParsedAvro implements ParsedSchema {
   readonly #type: AvroType
   readonly defect: string | undefined
+  readonly addedFeature: string | undefined
 
-  constructor(type: AvroType, defect: string | undefined) {
+  constructor(type: AvroType, parser: AvroParser) {
     this.#type = type
-    this.defect = defect
+    this.defect = parser.findDefect()
+    this.addedFeature = parser.findInvalidDefault('first') && "a default that does not match its union's first branch"
   }
 
   obstacleFor(later: ParsedSchema, budget: WorkBudget): string | undefined {
@@ -60,7 +62,7 @@ function* read(text: string, used: readonly UsedSchema[], parser: AvroParser): C
 
 function* parse(text: string, used: readonly UsedSchema[]): Compilation<ParsedSchema> {
   const parser = new AvroParser()
-  return new ParsedAvro(yield* read(text, used, parser), parser.findDefect())
+  return new ParsedAvro(yield* read(text, used, parser), parser)
 }
 
 function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {

@@ -21,7 +21,7 @@ import { MessageDecoder } from './message-decoder.ts'
 import { MessageReader } from './message-reader.ts'
 import type { MessageShape } from './message-shape.ts'
 import { normalFormOf } from './normal-form.ts'
-import { isDescriptor, ProtoFiles } from './proto-files.ts'
+import { addedImportOf, isDescriptor, ProtoFiles } from './proto-files.ts'
 import { plainTokens } from './proto-tokens.ts'
 
 class ProtobufSchema implements CompiledSchema {
@@ -80,11 +80,14 @@ class ParsedProtobuf implements ParsedSchema {
   readonly #files: ProtoFiles
   readonly #text: string
   readonly #file: LinkedFile
+  readonly addedFeature: string | undefined
 
-  constructor(files: ProtoFiles, text: string, file: LinkedFile) {
+  constructor(files: ProtoFiles, text: string, used: readonly UsedSchema[], file: LinkedFile) {
     this.#files = files
     this.#text = text
     this.#file = file
+    const added = addedImportOf(file.descriptor, used)
+    this.addedFeature = added && `the built-in import '${added}'`
   }
 
   obstacleFor(later: ParsedSchema, budget: WorkBudget, rules: ComparisonRules): string | undefined {
@@ -122,7 +125,7 @@ export const PROTOBUF: SchemaLanguage = {
   loadParser: async () => {
     const files = await ProtoFiles.load()
     return function* (text, used) {
-      return new ParsedProtobuf(files, text, yield* link(files, text, used))
+      return new ParsedProtobuf(files, text, used, yield* link(files, text, used))
     }
   },
   canonicalForm: (text) => (isDescriptor(text) ? text : plainTokens(text)),

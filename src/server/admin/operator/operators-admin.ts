@@ -7,8 +7,10 @@ import { ERROR_CODES } from '#base/error-code'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { notFinalized } from '#contract/client/cluster/finalization'
+import type { TenantMeta } from '#contract/client/tenant-meta'
 import { widening } from '#contract/http/preview'
-import { type ApiRoute, type Caller, hasRole, KEY_ROLES, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
+import { type ApiRoute, type Caller, hasRole, KEY_ROLES, type KeyRole, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 import { TENANT_ROLES, tenantOfRequest } from '../tenant-selector.ts'
 import type { ApiKey, Operator } from './operator.ts'
@@ -71,8 +73,10 @@ async function realmOf(
   return { tenant: name, operators: operators.of(tenant), apiKeys: apiKeys.of(tenant) }
 }
 
-export function operatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  return [...loginRoutes(access), logoutRoute(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access)]
+type Upgrade = Pick<TenantMeta, 'supportsFormat10'>
+
+export function operatorRoutes(access: OperatorAccess, upgrade: Upgrade): readonly ApiRoute[] {
+  return [...loginRoutes(access), logoutRoute(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access, upgrade)]
 }
 
 const operatorResponse = (username: string, { role, createdMs }: Operator) => ({
@@ -253,7 +257,7 @@ function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
   ]
 }
 
-function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
+function apiKeyRoutes(access: OperatorAccess, upgrade: Upgrade): readonly ApiRoute[] {
   const common = { ...IN_REALM, tag: 'API keys' } as const
   return [
     route(
@@ -288,12 +292,14 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
         risk: 'access',
         preview: async ({ body: { name, role }, ...request }) => {
           const realm = await realmOf(access, request)
+          requireAvailable(role, upgrade)
           if (realm.apiKeys.entries.has(name)) throw nameTaken('API key', name)
           return role === 'admin' ? widening(`API key '${name}' gets full access to ${scopeOf(realm)}`) : []
         },
       },
       async ({ body: { name, role, description, expiresAt }, ...request }) => {
         const { tenant, apiKeys } = await realmOf(access, request)
+        requireAvailable(role, upgrade)
         const secret = await access.createKey(apiKeys, name, { role, description, expiresMs: expiresAt ?? 0 })
         return { name: tenant === undefined ? name : qualifiedName(tenant, name), secret }
       },
@@ -314,6 +320,11 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
       },
     ),
   ]
+}
+
+/** Release 0.2.0 rejects a key whose role it does not know. */
+function requireAvailable(role: KeyRole, { supportsFormat10 }: Upgrade): void {
+  if (role === 'registry' && !supportsFormat10) throw notFinalized('an API key with the role registry')
 }
 
 const scopeOf = ({ tenant }: Realm): string => (tenant === undefined ? 'the cluster and all its tenants' : `tenant '${tenant}'`)

@@ -23,7 +23,8 @@ async function open(
   const entries = schemas.map((schema, at) => [`${at + 1}`, { subject: 's', version: at + 1, type, schema, createdMs: 0 }] as const)
   const warnings: string[] = []
   const logger = { log: (_: string, message: string) => void warnings.push(message) } as unknown as Logger
-  const registry = new SchemaRegistry({ tables: tablesWith(new Map<string, unknown>(entries)), isUpgraded }, clock, logger)
+  const meta = { tables: tablesWith(new Map<string, unknown>(entries)), isUpgraded, supportsFormat10: true }
+  const registry = new SchemaRegistry(meta, clock, logger)
   registry.setInUse(inUse)
   await registry.start()
   const check = (text: string, name = 's') => {
@@ -33,7 +34,7 @@ async function open(
   const add = (name: string, schema: string, options?: AddOptions) => registry.add(name, { type, schema, references: [] }, options)
   const register = async (name: string, schema: string, options?: AddOptions) =>
     (await add(name, schema, { ...options, api: 'registry' })).id
-  return { registry, loop, warnings, check, add, register }
+  return { registry, meta, loop, warnings, check, add, register }
 }
 
 const LARGE = JSON.stringify({ properties: Object.fromEntries(times(2000, (at) => [`p${at}`, { type: 'number' }])) })
@@ -149,4 +150,23 @@ test('the admin API and upgraded installations may extend an open content model,
   assert.match(warnings.join(), /lenient/)
   await registry.policy.set('', 'strict')
   await assert.rejects(register('s', withProperty('b')), /open content model/)
+})
+
+test('schemas that the previous release cannot compile wait for finalizing', async () => {
+  const importing = (file: string) => `syntax = "proto3"; import "google/${file}.proto"; message M {}`
+  const defaulting = (value: unknown) =>
+    JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'a', type: ['null', 'int'], default: value }] })
+  for (const [type, known, added] of [
+    ['protobuf', importing('protobuf/timestamp'), importing('type/date')],
+    ['avro', defaulting(null), defaulting(1)],
+    ['json', '{}', 'true'],
+    ['json', '{}', '{"$schema": "urn:custom"}'],
+  ] as const) {
+    const { meta, register } = await open([], [], { type })
+    meta.supportsFormat10 = false
+    assert.equal(await register('known', known), 1)
+    await assert.rejects(register('added', added), /once the upgrade is finalized/)
+    meta.supportsFormat10 = true
+    assert.equal(await register('added', added), 2)
+  }
 })
