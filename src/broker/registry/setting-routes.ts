@@ -72,7 +72,8 @@ async function change(form: SettingForm, request: RegistryRequest): Promise<Regi
       return refusal(CODES.forbidden, `changing ${name} requires the role admin`)
     changes.push({ setting, name, value })
   }
-  for (const { setting, value } of changes) await setting.set(subject, value)
+  // Storing a confirmation would exempt the subject from later changes of the global level.
+  if (!request.isRestricted) for (const { setting, value } of changes) await setting.set(subject, value)
   return json(Object.fromEntries(changes.map(({ name, value }) => [name, shownValue(value)])))
 }
 

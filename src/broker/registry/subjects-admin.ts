@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
-import { SCHEMA_TYPES } from '#schema'
+import { isPayloadFormat, SCHEMA_TYPES } from '#schema'
 import { REFERENCES_MAX } from '../schema/compile-job.ts'
 import type { SchemaGuards } from '../schema/schema-guards.ts'
 import { demandReadable, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
@@ -74,12 +74,10 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
   const register: SchemaAnswer = async (source, request, given) => {
     const name = subjectOf(request)
     const options = { ...given, api: 'registry', normalizes: normalizes(request) } as const
-    // A new version would widen what the subject's topics accept, and an import chooses its ids.
-    const isProtected = request.isRestricted && (registry.isInUse(name) || given.id !== undefined)
-    const version = await (isProtected ? registry.findDuplicate(name, source, options) : registry.add(name, source, options))
+    const reserved = request.isRestricted ? reservedChange(registry, name, given) : undefined
+    const version = await (reserved !== undefined ? registry.findDuplicate(name, source, options) : registry.add(name, source, options))
     if (version !== undefined) return json(shownOf(version))
-    const what = given.id === undefined ? `'${name}' validates topics, so a new version` : 'an import'
-    return refusal(CODES.forbidden, `${what} requires the role admin`)
+    return refusal(CODES.forbidden, `${reserved} requires the role admin`)
   }
   return [
     post('/subjects/:subject/versions', 'register', register),
@@ -101,6 +99,13 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
       return isLatest(request) ? await verdict(source, request) : found
     }),
   ]
+}
+
+/** Describes a registration that affects more than its producer, and so is reserved for admins. */
+function reservedChange(registry: SchemaRegistry, name: string, { id }: GivenNumbers): string | undefined {
+  if (id !== undefined) return 'an import'
+  if (registry.isInUse(name)) return `'${name}' validates topics, so a new version`
+  return isPayloadFormat(name) ? `'${name}' takes the place of a built-in format in connectors and searches, so a new version` : undefined
 }
 
 export function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly RegistryRoute[] {

@@ -159,6 +159,8 @@ test('the schema registry', async (context) => {
     const register = (schema: string) => ask('POST /subjects/own/versions', { schema }, { as })
     const { id } = await register('"int"')
     assert.deepEqual(await ask('PUT /config/own', { compatibility: 'BACKWARD' }, { as }), { compatibility: 'BACKWARD' })
+    assert.equal(await codeOf('GET /config/own'), 40408)
+    assert.equal(await codeOf('POST /subjects/cbor/versions', { schema: '"int"' }, { as }), 40301)
     assert.equal(await codeOf('PUT /config/own', { compatibility: 'NONE' }, { as }), 40301)
     for (const call of ['DELETE /subjects/own', 'GET /subjects?tenant=other']) assert.equal(await codeOf(call, undefined, { as }), 40301)
     await api('PUT', '/topic-settings/own', { settings: { filter: 'own', schema: 'own' } })
