@@ -43,9 +43,9 @@ export interface ParsedSchema {
   /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. Throws LimitExceeded. */
   obstacleFor(later: ParsedSchema, budget: WorkBudget, rules: ComparisonRules): string | undefined
   /** The binary form in base64, if the language has one. */
-  serialize?(): string
+  serialize?(): Compilation<string>
   /** Absent if the canonical form leaves nothing to normalize. */
-  normalForm?(): NormalForm
+  normalForm?(): Compilation<NormalForm>
 }
 
 export interface SchemaLanguage {

@@ -5,7 +5,15 @@ import type { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ComparisonRules, LimitExceeded, type NormalForm, type ParsedSchema, SCHEMA_LANGUAGES, WorkBudget } from '#schema'
+import {
+  type ComparisonRules,
+  type Compilation,
+  LimitExceeded,
+  type NormalForm,
+  type ParsedSchema,
+  SCHEMA_LANGUAGES,
+  WorkBudget,
+} from '#schema'
 import { CompileJob, SLICE_WEIGHT, stepsOf } from './compile-job.ts'
 import { referenceKey, type SchemaSource } from './schema-identity.ts'
 import type { Compatibility } from './schema-setting.ts'
@@ -31,17 +39,13 @@ export class ParsedSchemas {
 
   /** Rejects with configInvalid and notReady. */
   async parse(source: SchemaSource): Promise<ParsedSchema> {
-    const parsed = await this.#tryParse(source)
-    if (typeof parsed === 'string') throw new PlatformError(ERROR_CODES.configInvalid, parsed)
-    return parsed
+    return await this.#withParsed(source, async (result) => demandValid(result))
   }
 
   /** A Protobuf schema as a file descriptor in base64; any other as its text. Rejects like `parse`. */
   async serialize(source: SchemaSource): Promise<string> {
     if (source.type !== 'protobuf') return source.schema
-    const parsed = await this.parse(source)
-    await this.#share.enter()
-    return parsed.serialize?.() ?? source.schema
+    return await this.#withParsed(source, async (result) => (await this.#inSlices(demandValid(result).serialize?.())) ?? source.schema)
   }
 
   /** The first candidate with the same normal form. Only Protobuf has one. */
@@ -69,7 +73,7 @@ export class ParsedSchemas {
     level: Compatibility,
     rules: ComparisonRules,
   ): Promise<string | undefined> {
-    const earlier = await this.#tryParse(before)
+    const earlier = await this.#withParsed(before, async (result) => result)
     if (typeof earlier === 'string') return earlier
     const compare = async (writer: ParsedSchema, reader: ParsedSchema): Promise<string | undefined> => {
       await this.#share.enter()
@@ -86,14 +90,25 @@ export class ParsedSchemas {
     }
   }
 
-  async #normalFormOf(source: SchemaSource): Promise<NormalForm | undefined> {
-    const parsed = await this.#tryParse(source)
-    await this.#share.enter()
-    return typeof parsed === 'string' ? undefined : parsed.normalForm?.()
+  #normalFormOf(source: SchemaSource): Promise<NormalForm | undefined> {
+    return this.#withParsed(source, (result) => this.#inSlices(typeof result === 'string' ? undefined : result.normalForm?.()))
   }
 
-  /** A string says why the schema is invalid. */
-  async #tryParse(source: SchemaSource): Promise<ParsedSchema | string> {
+  /** For work on a parsed schema, whose size is already limited. */
+  async #inSlices<Result>(steps: Compilation<Result> | undefined): Promise<Result | undefined> {
+    if (steps === undefined) return undefined
+    for (;;) {
+      await this.#share.enter()
+      for (let weight = 0; weight < SLICE_WEIGHT; ) {
+        const step = steps.next()
+        if (step.done) return step.value
+        weight += step.value
+      }
+    }
+  }
+
+  /** `use` ends before the next job begins. A string tells it why the schema is invalid. */
+  async #withParsed<Result>(source: SchemaSource, use: (result: ParsedSchema | string) => Promise<Result>): Promise<Result> {
     const parse = await SCHEMA_LANGUAGES[source.type].loadParser().catch(messageOf)
     if (typeof parse === 'string') throw new PlatformError(ERROR_CODES.notReady, parse)
     const job = new CompileJob(stepsOf(source, this.#versions, parse))
@@ -102,7 +117,12 @@ export class ParsedSchemas {
         await this.#share.enter()
         job.advance(SLICE_WEIGHT)
       }
-      return job.result
+      return await use(job.result)
     })
   }
+}
+
+function demandValid(result: ParsedSchema | string): ParsedSchema {
+  if (typeof result === 'string') throw new PlatformError(ERROR_CODES.configInvalid, result)
+  return result
 }

@@ -3,6 +3,7 @@
 
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { LoopShare } from '#base/async/loop-share'
+import { Semaphore } from '#base/async/semaphore'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -44,6 +45,8 @@ export interface AddOptions extends GivenNumbers {
 
 /** A payload without a schema id is tried against this many versions, newest first. */
 export const VERSIONS_CHECKED = 16
+/** A request holds its parsed schema, of up to 32 MiB, while it waits for earlier versions to be parsed. */
+const CONCURRENT_CHECKS = 2
 
 export class SchemaRegistry {
   readonly versions: SchemaVersions
@@ -57,6 +60,7 @@ export class SchemaRegistry {
   readonly #logger: Logger
   readonly #quota: QuotaGuard | undefined
   readonly #subjects = new Map<string, Subject>()
+  readonly #checks = new Semaphore(CONCURRENT_CHECKS)
   #inUse: ReadonlySet<string> = new Set()
   /** Compiles the subjects in use before their payloads arrive. */
   readonly #warmUp = new CoalescedCall(async () => {
@@ -171,9 +175,13 @@ export class SchemaRegistry {
    * mode), tooLarge or quotaExceeded.
    */
   async add(name: string, source: SchemaSource, options: AddOptions = {}): Promise<SchemaVersion> {
-    const { api = 'admin' } = options
     demandReadable(source.schema)
     await this.versions.catchUp()
+    return await this.#checks.run(() => this.#add(name, source, options))
+  }
+
+  async #add(name: string, source: SchemaSource, options: AddOptions): Promise<SchemaVersion> {
+    const { api = 'admin' } = options
     for (;;) {
       const serial = this.versions.nextSerial
       const same = await this.findDuplicate(name, source, options)
@@ -219,8 +227,10 @@ export class SchemaRegistry {
    * selects. Rejects if the schema is invalid.
    */
   async obstacleFor(name: string, source: SchemaSource, before?: SchemaVersion): Promise<string | undefined> {
-    const parsed = await this.#parseNew(name, source, 'registry')
-    return await this.#obstacleAmong(before ? [before] : this.#comparedVersions(name), source, parsed, this.policyOf(name, 'registry'))
+    return await this.#checks.run(async () => {
+      const parsed = await this.#parseNew(name, source, 'registry')
+      return await this.#obstacleAmong(before ? [before] : this.#comparedVersions(name), source, parsed, this.policyOf(name, 'registry'))
+    })
   }
 
   /** Deletes versions of a subject. Those that are not erased can still be found by their ids. Rejects with conflict while another version refers to one, and notPermitted. */

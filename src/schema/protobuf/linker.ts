@@ -50,8 +50,9 @@ export class Linker {
         const kind = message.options?.mapEntry ? 'map' : 'message'
         pending.push({ body: message, scope: this.#declare(scope, message.name, kind, shape), nested: shape.nested })
         if (hasIndex(message, file)) nested.push(shape)
+        yield 4 * WEIGHT.element
       }
-      yield WEIGHT.element * (4 * body.nestedType.length + body.enumType.length)
+      yield WEIGHT.element * body.enumType.length
     }
     return messages
   }

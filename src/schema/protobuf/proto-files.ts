@@ -3,6 +3,7 @@
 import type { Type } from 'protobufjs'
 import { type Compilation, type UsedSchema, WEIGHT } from '../schema-language.ts'
 import type { FileDescriptor } from './descriptor.ts'
+import { encodeDescriptor } from './descriptor-encoder.ts'
 import { parseProto } from './proto-parser.ts'
 
 /** Valid text always has a character that base64 lacks. A descriptor begins with the tag of its name, package, import, message or enum. */
@@ -52,16 +53,14 @@ export class ProtoFiles {
   }
 
   /** The descriptor in base64. `file` was read from `text`, and has been linked. */
-  serialize(text: string, file: FileDescriptor): string {
+  *serialize(text: string, file: FileDescriptor): Compilation<string> {
     if (isDescriptor(text)) return text
-    const named = { ...file, name: FILE_NAME }
-    // Only editions have enum values by name, which need the slow conversion.
-    const message = file.edition === undefined ? named : this.#codec.fromObject(named)
-    return Buffer.from(this.#codec.encode(message).finish()).toString('base64')
+    return Buffer.from(yield* encodeDescriptor(this.#codec, { ...file, name: FILE_NAME })).toString('base64')
   }
 
   *#parse(text: string): Compilation<FileDescriptor> {
-    const file = isDescriptor(text) ? (this.#codec.decode(Buffer.from(text, 'base64')) as unknown as FileDescriptor) : parseProto(text)
+    if (!isDescriptor(text)) return yield* parseProto(text)
+    const file = this.#codec.decode(Buffer.from(text, 'base64')) as unknown as FileDescriptor
     yield WEIGHT.character * text.length
     return file
   }

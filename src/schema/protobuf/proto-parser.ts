@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Parses a .proto file (proto2, proto3, edition 2023) into a file descriptor as protoc would, in one pass. Services, and options that do not affect the encoding, are kept only as annotations.
-import { DEPTH_MAX } from '../schema-language.ts'
+import { type Compilation, compileAtOnce, DEPTH_MAX, WEIGHT } from '../schema-language.ts'
 import {
   type Annotated,
   type EnumDescriptor,
@@ -19,6 +19,9 @@ import { ProtoTokens, unescapeString } from './proto-tokens.ts'
 type Container = Pick<MessageDescriptor, 'nestedType' | 'enumType' | 'extension'>
 type OptionTarget = Pick<FieldDescriptor, 'options' | 'type' | 'jsonName' | 'defaultValue' | 'annotations'>
 
+/** Yields the offset that it has reached in the text. */
+type Parsing<T> = Generator<number, T, void>
+
 interface Reserved {
   readonly names: Set<string>
   readonly ranges: NumberRange[]
@@ -31,7 +34,15 @@ const RANGES_MAX = 1000
 const MAP_KEY = /^(bool|string|([su]?int|s?fixed)(32|64))$/
 
 /** Throws if the text is invalid. Type names are left for the linker to resolve. */
-export const parseProto = (text: string): FileDescriptor => new ProtoParser(text).parse()
+export function* parseProto(text: string): Compilation<FileDescriptor> {
+  const steps = new ProtoParser(text).parse()
+  for (let offset = 0; ; ) {
+    const step = steps.next()
+    yield WEIGHT.character * ((step.done ? text.length : step.value) - offset)
+    if (step.done) return step.value
+    offset = step.value
+  }
+}
 
 class ProtoParser {
   readonly #tokens: ProtoTokens
@@ -42,11 +53,12 @@ class ProtoParser {
     this.#tokens = new ProtoTokens(text)
   }
 
-  parse(): FileDescriptor {
+  *parse(): Parsing<FileDescriptor> {
     const [tokens, file] = [this.#tokens, this.#file]
     const container = { ...file, nestedType: file.messageType }
     while (tokens.current !== '') {
-      if (this.#declaration(container)) continue
+      yield tokens.offset
+      if (yield* this.#declaration(container)) continue
       if (tokens.current === 'syntax' || tokens.current === 'edition') this.#syntax()
       else if (file.package === undefined && tokens.accept('package')) file.package = tokens.typeName()
       else if (tokens.accept('import')) this.#import()
@@ -75,9 +87,9 @@ class ProtoParser {
   }
 
   /** Parses a declaration that files and messages have in common. False if none is next. */
-  #declaration(container: Container): boolean {
+  *#declaration(container: Container): Parsing<boolean> {
     const tokens = this.#tokens
-    if (tokens.accept('message')) container.nestedType.push(this.#message(tokens.name()))
+    if (tokens.accept('message')) container.nestedType.push(yield* this.#message(tokens.name()))
     else if (tokens.accept('enum')) container.enumType.push(this.#enum(tokens.name()))
     else if (tokens.accept('extend')) {
       const extendee = tokens.typeName()
@@ -91,27 +103,41 @@ class ProtoParser {
     return true
   }
 
-  /** `;`, or statements in braces. Handles options and empty statements itself. */
+  /** `;`, or statements in braces. */
   #block(target: OptionTarget, statement = (): unknown => this.#tokens.expect('}')): void {
+    if (this.#openBlock()) while (this.#hasStatement(target)) statement()
+  }
+
+  /** False for `;`. */
+  #openBlock(): boolean {
     const tokens = this.#tokens
-    if (tokens.accept(';')) return
+    if (tokens.accept(';')) return false
     if (!tokens.accept('{')) throw tokens.unexpected("';' or '{'")
     if (++this.#depth > DEPTH_MAX) throw new Error(`it is nested deeper than ${DEPTH_MAX} levels`)
+    return true
+  }
+
+  /** Consumes options and empty statements. False once it has closed the block. */
+  #hasStatement(target: OptionTarget): boolean {
+    const tokens = this.#tokens
     while (!tokens.accept('}')) {
       if (tokens.accept('option')) {
         this.#option(target)
         tokens.expect(';')
-      } else if (!tokens.accept(';')) statement()
+      } else if (!tokens.accept(';')) return true
     }
     this.#depth--
+    return false
   }
 
-  #message(name: string): MessageDescriptor {
+  *#message(name: string): Parsing<MessageDescriptor> {
     const tokens = this.#tokens
     const message = emptyMessage(name)
     const reserved: Reserved = { names: new Set(), ranges: [] }
     const add = (field: FieldDescriptor): number => message.field.push(demandUnreserved(field, reserved))
-    this.#block(message, () => {
+    if (!this.#openBlock()) return message
+    while (this.#hasStatement(message)) {
+      yield tokens.offset
       if (tokens.accept('reserved')) this.#annotate(message, () => this.#ranges(reserved))
       else if (tokens.accept('extensions')) this.#ranges({ names: new Set(), ranges: message.extensionRange })
       else if (tokens.accept('map')) add(this.#mapField(message))
@@ -119,8 +145,8 @@ class ProtoParser {
         const oneof = { name: tokens.name(), annotations: [] }
         const oneofIndex = message.oneofDecl.push(oneof) - 1
         this.#block(oneof, () => add({ ...this.#field(message, LABEL.optional), oneofIndex }))
-      } else if (!this.#declaration(message)) add(this.#labelledField(message))
-    })
+      } else if (!(yield* this.#declaration(message))) add(this.#labelledField(message))
+    }
     // Synthetic oneofs must follow the declared ones.
     for (const field of message.field) if (field.proto3Optional) field.oneofIndex = message.oneofDecl.push({ name: `_${field.name}` }) - 1
     return message
@@ -143,7 +169,7 @@ class ProtoParser {
     this.#inlineOptions(field)
     if (isGroup) {
       field.type = TYPE.group
-      container.nestedType.push(this.#message(capitalized(name)))
+      container.nestedType.push(compileAtOnce(this.#message(capitalized(name))))
     } else this.#block(field)
     return field
   }

@@ -13,7 +13,7 @@ const isComment = (token: string): boolean => token.startsWith('//') || (token.s
 export const plainTokens = (text: string): string =>
   (text.match(TOKEN) ?? [])
     .filter((token) => !isComment(token))
-    .flatMap((token) => (/^["']/.test(token) ? token : (token.match(/\w+|\S/g) ?? [])))
+    .map((token) => (token.length === 1 || /^["']|^\w+$/.test(token) ? token : token.match(/\w+|\S/g)?.join(' ')))
     .join(' ')
 
 /** The methods consume what they name, and throw if something else is next. */
@@ -27,6 +27,11 @@ export class ProtoTokens {
   constructor(text: string) {
     this.#text = text
     this.#advance()
+  }
+
+  /** Where the current token begins. */
+  get offset(): number {
+    return this.#offset
   }
 
   get isString(): boolean {

@@ -94,11 +94,11 @@ class ParsedProtobuf implements ParsedSchema {
     return findIncompatibility(this.#file, (later as ParsedProtobuf).#file, budget, rules)
   }
 
-  serialize(): string {
+  serialize(): Compilation<string> {
     return this.#files.serialize(this.#text, this.#file.descriptor)
   }
 
-  normalForm(): NormalForm {
+  normalForm(): Compilation<NormalForm> {
     return normalFormOf(this.#text, this.#file.descriptor)
   }
 }

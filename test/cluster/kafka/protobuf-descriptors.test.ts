@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import descriptors from 'protobufjs/ext/descriptor/index.js'
 import { PROTOBUF } from '../../../src/schema/protobuf/protobuf-schema.ts'
+import { compileAtOnce } from '../../../src/schema/schema-language.ts'
 import { compilerOf } from '../../unit/schema/languages.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
@@ -45,7 +46,7 @@ for (const [syntax, text] of Object.entries(FILES))
     execFileSync('protoc', ['--descriptor_set_out=set', 'default'], { cwd, stdio: 'pipe' })
     const expected = descriptors.FileDescriptorSet.decode(readFileSync(join(cwd, 'set'))).toJSON()
     const schema = compile(text, [UNITS])
-    const serialized = schema.parsed.serialize?.() ?? ''
+    const serialized = compileAtOnce(schema.parsed.serialize?.() ?? assert.fail())
     assert.deepEqual({ file: [descriptors.FileDescriptorProto.decode(Buffer.from(serialized, 'base64')).toJSON()] }, expected)
     const again = compile(serialized, [UNITS])
     assert.deepEqual([schema.obstacleFor(again), again.obstacleFor(schema)], [undefined, undefined])

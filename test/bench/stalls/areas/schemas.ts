@@ -12,6 +12,7 @@ const textOf = (value: unknown): string => (typeof value === 'string' ? value : 
 const members = (count: number, make: (at: number) => unknown): object => Object.fromEntries(times(count, (at) => [`p${at}`, make(at)]))
 const list = (count: number, item: string): string => `[${times(count, () => item).join()}]`
 const proto = (count: number, make: (at: number) => string): string => `syntax="proto3"; message M{${times(count, make).join('')}}`
+const mapField = (at: number): string => `map<bool,M>f${at}=${at + 1};`
 const subjectOf = (name: string): string => name.replace(/\W+/g, '-')
 
 const post = (node: ProbedNode, path: string, schemaType: Language, schema: unknown, status = 200): Promise<string> =>
@@ -71,11 +72,18 @@ export const SCENARIOS: readonly Scenario[] = [
     'PROTOBUF',
     proto(8000, (at) => `bool f${at}=${at + 1};`),
   ),
-  register(
-    '5400 maps',
-    'PROTOBUF',
-    proto(5400, (at) => `map<bool,M>f${at}=${at + 1};`),
-  ),
+  register('5400 maps', 'PROTOBUF', proto(5400, mapField)),
+  {
+    name: 'normalize 5400 maps',
+    prepare: (node) => post(node, 'subjects/normalized/versions', 'PROTOBUF', proto(5400, mapField)),
+    run: (node) =>
+      post(
+        node,
+        'subjects/normalized?normalize=true',
+        'PROTOBUF',
+        proto(5400, (at) => mapField(5399 - at)),
+      ),
+  },
   register(
     '2800 nested messages',
     'PROTOBUF',

@@ -170,3 +170,29 @@ test('schemas that the previous release cannot compile wait for finalizing', asy
     assert.equal(await register('added', added), 2)
   }
 })
+
+test('a large Protobuf schema is serialized and normalized over many turns', async () => {
+  const schema = `syntax = "proto3"; message M { ${times(1000, (at) => `map<bool, M> f${at} = ${at + 1};`).join('')} }`
+  const source = { type: 'protobuf', schema, references: [] } as const
+  const { registry, loop } = await open([], [])
+  const turnsOf = async (work: () => Promise<unknown>): Promise<number> => {
+    const before = loop.turns
+    await work()
+    return loop.turns - before
+  }
+  const { parsed } = registry
+  const parsing = await turnsOf(() => parsed.parse(source))
+  assert.ok((await turnsOf(() => parsed.serialize(source))) > parsing + 5)
+  assert.ok((await turnsOf(() => parsed.findEquivalent(source, [], { normalizes: true, crossesForms: false }))) > parsing + 5)
+})
+
+test('concurrent requests do not all hold a parsed schema', async (context) => {
+  const { registry, register } = await open(['{}'], [])
+  const { mock } = context.mock.method(registry.parsed, 'parse')
+  const schema = '{"type": "string"}'
+  const requests = times(20, async (at) => {
+    await (at % 2 === 0 ? registry.obstacleFor('s', { type: 'json', schema, references: [] }) : assert.rejects(register('s', schema)))
+    return mock.callCount()
+  })
+  assert.ok(Math.min(...(await Promise.all(requests))) <= 4)
+})
