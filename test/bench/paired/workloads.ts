@@ -22,7 +22,11 @@ const STEP_SECONDS = 0.5
 
 async function owned(scope: TestScope, starting: Promise<Contender | undefined>): Promise<Contender> {
   const contender = must(await starting, 'both builds exist')
-  scope.after(contender.stop)
+  // A graceful stop would first publish the will messages of thousands of devices.
+  scope.after(() => {
+    for (const pid of contender.pids) process.kill(pid, 'SIGKILL')
+    return contender.stop()
+  })
   return contender
 }
 
