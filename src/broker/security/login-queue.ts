@@ -3,7 +3,9 @@
 //
 // Steps that wait for the same dependency share a lane. A lane runs as many of them at once as it finishes promptly, which also bounds
 // what they add to the event loop and the Raft groups. The others wait, and cost nothing if their client leaves meanwhile.
+
 import { LoopShare } from '#base/async/loop-share'
+import { Waves } from '#base/async/waves'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Counter, Metrics } from '#base/port/metrics'
 
@@ -27,6 +29,8 @@ interface Waiter {
   readonly resolve: (turn: Slot | Dropped) => void
 }
 
+/** The sessions of all tenants share the metadata groups. */
+const SESSION_LANE = 'sessions'
 const RUNNING = Object.freeze({ min: 16, initial: 64, max: 512 })
 const WAITING_MAX = 10_000
 /** Below the ten seconds after which many clients give up. */
@@ -40,6 +44,7 @@ const STUCK_FACTOR = 4
 export class LoginQueue {
   readonly #clock: Clock
   readonly #share: LoopShare
+  readonly #waves: Waves
   /** Only lanes with work exist. */
   readonly #lanes = new Map<string, Lane>()
   readonly #dropped: Readonly<Record<Dropped, Counter | undefined>>
@@ -47,6 +52,7 @@ export class LoginQueue {
   constructor(clock: Clock, metrics?: Metrics) {
     this.#clock = clock
     this.#share = new LoopShare(clock)
+    this.#waves = new Waves(clock)
     const dropped = (reason: Dropped): Counter | undefined =>
       metrics?.counter('robustmq_logins_dropped_total', 'Logins that the login queue did not run, by reason.', { reason })
     this.#dropped = { busy: dropped('busy'), left: dropped('left') }
@@ -77,6 +83,11 @@ export class LoginQueue {
       lane.finish(turn, isServed)
       if (lane.isIdle && this.#lanes.get(laneName) === lane) this.#lanes.delete(laneName)
     }
+  }
+
+  /** Like `run`, for the step that commits a client's session. */
+  openSession<T>(client: LoginClient, step: () => Promise<T>): Promise<T | Dropped> {
+    return this.run(SESSION_LANE, client, () => this.#waves.run(step))
   }
 
   #drop(reason: Dropped): Dropped {

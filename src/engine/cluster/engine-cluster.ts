@@ -489,7 +489,7 @@ export class EngineCluster {
 
   /**
    * The subscription barrier: waits until `logs` and the catalogue have caught up and peers know this node's filters. Calls in the
-   * same tick share one barrier, because a session makes one call per filter. Resolves with the silent logs of all those calls.
+   * same event-loop turn share one barrier. Resolves with the silent logs of all those calls.
    */
   subscribed(logs: readonly LogId[]): Promise<readonly LogId[]> {
     if (this.#subscribing === undefined) {
@@ -501,7 +501,7 @@ export class EngineCluster {
   }
 
   async #settleSubscribing(logs: ReadonlySet<LogId>): Promise<readonly LogId[]> {
-    await undefined
+    await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve))
     this.#subscribing = undefined
     const [silent] = await Promise.all([this.findSilent([...logs]), this.forwarding.confirmed(), this.catchUpCatalogue()])
     return silent

@@ -2,6 +2,7 @@
 // A tenant's delayed messages, sharded across the data groups by publisher uid. A message's id identifies its group.
 
 import { must } from '#base/assert'
+import { CoalescedCall } from '#base/async/coalesced-call'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
@@ -14,6 +15,7 @@ import { DELAYED_IDS_SKIPPED } from '../meta-snapshot.ts'
 import { scanRange } from '../scan.ts'
 import type { IndexedGroup } from './duty/indexed-group.ts'
 import type { GroupClient } from './group-client.ts'
+import { perGroup } from './split/group-router.ts'
 
 export class DelayedService implements DelayedClient {
   readonly #tenant: TenantId
@@ -21,6 +23,8 @@ export class DelayedService implements DelayedClient {
   readonly #indexes: readonly IndexedGroup[]
   /** By ordinal: how many messages each group has ever stored, judging by the ids that it returned to this node. */
   readonly #totals: number[] = []
+  /** Every resumed session asks for its receipts, and most groups have none at all. */
+  readonly #hasReceipts = perGroup((group) => new CoalescedCall(() => hasReceipts(group)))
 
   constructor(groups: readonly IndexedGroup[], tenant: TenantId) {
     this.#tenant = tenant
@@ -104,7 +108,7 @@ export class DelayedService implements DelayedClient {
 
   async receiptsOf(publisher: number): Promise<readonly number[]> {
     const group = this.#groupOfPublisher(publisher)
-    await group.barrier()
+    if (!(await this.#hasReceipts(group).join())) return []
     const packetIds: number[] = []
     await scanRange(group.kv, rangeOf(group.keys.delayedReceiptsOf(publisher)), ({ key }) => {
       const { packetId } = receiptOf(key)
@@ -134,6 +138,11 @@ export class DelayedService implements DelayedClient {
       .map((group, at) => [group, keys.filter((key) => ordinal(key) === at)] as const)
       .filter(([, part]) => part.length > 0)
   }
+}
+
+async function hasReceipts(group: GroupClient): Promise<boolean> {
+  await group.barrier()
+  return (await group.kv.scan({ ...group.keys.delayedReceipts(), limit: 1 })).length > 0
 }
 
 async function page(group: GroupClient, tenant: TenantId, after: DelayedKey | undefined, count: number): Promise<readonly KvPair[]> {

@@ -65,8 +65,6 @@ const GRACE_MS = 2_000
 const INBOUND_MAX = 8_192
 /** Bytes buffered while the session is opened: enough for a client that connects, publishes and disconnects without waiting. */
 const AHEAD_BYTES_MAX = 64 * 1024
-/** The lane of the login queue. The sessions of all tenants share the metadata groups. */
-const SESSION_LANE = 'sessions'
 
 /** The state that all connections of one listener share. */
 interface MqttListener {
@@ -587,7 +585,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
         this,
         open,
         (held) => admitsToSession(context, admission.access, held),
-        (step) => context.logins.run(SESSION_LANE, this, step),
+        (step) => context.logins.openSession(this, step),
       )
       if (entered === 'busy') this.#refuseConnect(REASON.serverBusy)
       else if (entered === 'left') this.#endQuietly()
