@@ -209,6 +209,8 @@ export class Scrubber {
   }
 
   async #round(): Promise<void> {
+    // Later records wait for the next round, or a log that grows faster than the rate limit would never let this one end (D-3170).
+    const ends = new Map(this.#machines.map(({ log, tail }) => [log, tail.storedEnd]))
     const { damaged: corrupt, verified } = await this.#targets.files(this.#pace)
     this.#report(
       'log files',
@@ -216,15 +218,15 @@ export class Scrubber {
     )
     const suspects = corrupt.flatMap(({ entries }) => entries)
     for (const machine of this.#fullReplicas) {
-      await this.#walk(machine, verified.get(machine.log) ?? 0, suspects)
+      await this.#walk(machine, ends.get(machine.log) ?? 0, verified.get(machine.log) ?? 0, suspects)
       await this.#verifyIndex(machine)
     }
     for (const { name, range } of this.#targets.ranges) this.#report(name, (await this.#verify(range)).damaged.map(nameOf))
     this.#metrics.rounds.add(1)
   }
 
-  /** Verifies a log's chunks. Skips those whose entries passed the file check: before `verifiedBefore` and not among `suspects`. */
-  async #walk(machine: StripeMachine, verifiedBefore: number, suspects: CorruptFileRegion['entries']): Promise<void> {
+  /** Verifies the chunks before `upTo`. Skips those whose entries passed the file check: before `verifiedBefore` and not among `suspects`. */
+  async #walk(machine: StripeMachine, upTo: Position, verifiedBefore: number, suspects: CorruptFileRegion['entries']): Promise<void> {
     const { log } = machine
     const isVerified = ({ base, end, extent }: Chunk): boolean =>
       extent !== undefined &&
@@ -233,7 +235,7 @@ export class Scrubber {
       !this.corruptRangesOf(log).some(({ from, to }) => from <= end && to >= base)
     this.#positions.set(log, machine.start)
     for (let at = machine.start; this.#machines.includes(machine) && !machine.isPartial; ) {
-      const chunks = await chunksOf(machine, at, Number.MAX_SAFE_INTEGER)
+      const chunks = await chunksOf(machine, at, upTo)
       for (const chunk of chunks) {
         const isIntact = isVerified(chunk)
         if (!isIntact) await this.#verifyChunk(machine, chunk)

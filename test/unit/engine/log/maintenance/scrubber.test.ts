@@ -69,6 +69,17 @@ for (const { storage, log } of STORED_LOGS) {
       assert.equal((await node.readAll(log, ['#'])).length, 2, 'the log is intact once the corrupt topic is removed')
     })
 
+    test('a log that grows faster than the rate limit does not keep a round from ending', async () => {
+      const scrubbed = new FakePlaces()
+      const node = await EngineNode.start({ tailBytes: 0, scrubRate: 1000, scrubbed })
+      for (let step = 0; step < 30; step++) {
+        await node.write(log, [{ topic: 'a', payload: 'x'.repeat(20_000) }])
+        await node.flush()
+        await node.clock.pass(10_000)
+      }
+      assert.ok(scrubbed.scrubs >= 3, `${scrubbed.scrubs} rounds began, the first with an empty log`)
+    })
+
     test('a rate of 0 reads nothing', async () => {
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: 100 * ROUND_MS } })
       await oneRecordEach(node, log, 'a')
