@@ -482,13 +482,13 @@ export class RaftCore {
     if (this.role === 'leader' && entries.length > 0)
       this.#outbox.sendAfterPersist(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0))
     const start = this.#persisted.changedStart(log.start)
-    // Writing just the commit index would delay the sync that these entries wait for, so it goes with a later write.
-    const isAllAhead = !isBehind && entries.length > 0 && lastIndex === this.#aheadIndex
+    // A write of just the commit index would delay the responses, or the sync of entries that were written ahead.
+    const needsWrite = isBehind || (entries.length > 0 && lastIndex !== this.#aheadIndex)
     this.#inFlight = {
       entries,
-      hardState: isAllAhead
-        ? undefined
-        : this.#persisted.changedHardState({ term: this.term, vote: this.#election.vote, commit: log.commit }),
+      hardState: needsWrite
+        ? this.#persisted.changedHardState({ term: this.term, vote: this.#election.vote, commit: log.commit })
+        : undefined,
       start,
       snapshot: start === log.installing ? start : undefined,
       mustSync: isBehind || entries.length > 0,

@@ -104,3 +104,16 @@ test('a reply is sent immediately if all earlier state is durable, and otherwise
   assert.equal(member.sent.length, 1)
   assert.equal(member.up.hasReady(), false)
 })
+
+test('a commit index that arrives during a write gets no write of its own, and is stored with the next entries', () => {
+  const member = follower()
+  member.step(append(2, [entry(3, 2)]))
+  member.write()
+  member.step({ ...append(3, []), previousTerm: 2, commit: 3 })
+  member.written()
+  const ready = member.write()
+  assert.deepEqual([ready?.hardState, ready?.entries, ready?.messagesAfterPersist.length], [undefined, [], 1])
+  member.written()
+  member.step({ ...append(3, [entry(4, 2)]), previousTerm: 2, commit: 3 })
+  assert.equal(member.write()?.hardState?.commit, 3)
+})
