@@ -149,7 +149,9 @@ test('the rules of an earlier import keep working until a new import replaces th
 test('an export has permissions and tags only on request, and never a password', async () => {
   assert.doesNotMatch(await ctl(api.port, 'definitions', 'export'), /"users"|"permissions"/)
   const exported = await ctl(api.port, 'definitions', 'export', '--users')
-  assert.doesNotMatch(exported, /password|scrypt|"ann"/)
+  const { explanation, ...definitions } = JSON.parse(exported)
+  assert.match(explanation, /--password-hashes/)
+  assert.doesNotMatch(JSON.stringify(definitions), /password|scrypt|"ann"/)
   await api.ask('PUT', '/users/meter', { tags: [] })
   await ctl(api.port, 'topic-permissions', 'delete', 'meter', 'amq.topic')
   await api.ask('POST', '/amqp/definitions', JSON.parse(exported))
