@@ -127,6 +127,6 @@ test('the console shows effects before it saves, explains topics, and undoes and
 
   await page.setViewportSize({ width: 380, height: 700 })
   await open('kafka-topics/orders?show=retention')
-  await page.getByRole('row', { name: /^age 1h .*retention\.ms/ }).waitFor()
+  await page.getByRole('row', { name: /^age Value ?1h .*retention\.ms/ }).waitFor()
   await screenshot(page, 'changes-kafka-narrow')
 })
