@@ -69,6 +69,7 @@ export const CORE = [
   'cluster/transform/republish.',
   'cluster/link/site-link.',
   'sim/smoke',
+  'sim/cost/',
   'sim/cluster/cluster-smoke',
   'sim/kafka/kafka-smoke',
   'sim/queue/queue-smoke',

@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+// The counts are taken in a process of their own, because the test runner's hooks allocate memory for every promise.
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { it } from 'node:test'
+import { fileURLToPath } from 'node:url'
+
+it('commits, store calls, socket writes and allocations of the main paths are as recorded', () => {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [fileURLToPath(new URL('main.js', import.meta.url))], { encoding: 'utf8' })
+  assert.equal(status, 0, `${stdout}${stderr}\nRecord a deliberate change with: node dist/test/sim/cost/main.js --update`)
+})
