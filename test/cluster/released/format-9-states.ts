@@ -55,7 +55,9 @@ function auditEntry(): StoredState<ServerProcess> {
   let written: unknown
   const find = async (api: ConnectorApi) => {
     const { data } = (await api.ask('GET', '/audit?limit=300')) as { data: { target?: string; outcome: string }[] }
-    return data.find(({ target, outcome }) => target?.includes('audited') && outcome === 'done')
+    const entry = data.find(({ target, outcome }) => target?.includes('audited') && outcome === 'done')
+    // The summary is not stored. Listings after 0.2.0 derive it from the action.
+    return entry && { ...entry, summary: undefined }
   }
   return {
     what: 'an audit entry',
