@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compares the CPU time of two builds. Both run at the same time on the same core, so a change of the machine's speed affects them
-// alike. What remains is the luck of each process in JIT compilation and heap layout, which rounds with new processes average out.
+// Compares the CPU time of two builds. Both run on the same core and take turns several times a second, so a change of the machine's
+// speed affects them alike. Under simultaneous load they would saturate the core, and the slower one would hide its loss in larger
+// batches. What remains is the luck of each process in JIT compilation and heap layout, which rounds with new processes average out.
 //
 //   npm run bench:paired -- [--beside EXECUTABLE] [--plant PERCENT] [--rounds COUNT] [--warm-up STEPS] [--steps STEPS] [--list]
 // [PART-OF-A-WORKLOAD ...]
@@ -23,9 +24,9 @@ const { values, positionals } = parseArgs({
   options: {
     beside: { type: 'string', default: EXECUTABLE },
     plant: { type: 'string' },
-    rounds: { type: 'string', default: '6' },
-    'warm-up': { type: 'string', default: '16' },
-    steps: { type: 'string', default: '20' },
+    rounds: { type: 'string', default: '12' },
+    'warm-up': { type: 'string', default: '24' },
+    steps: { type: 'string', default: '40' },
     list: { type: 'boolean', default: false },
   },
 })
@@ -51,12 +52,7 @@ async function measureRound(scope: TestScope, contenders: Contenders, workload: 
   const sides = await Promise.all(order.map(async (build) => ({ build, ...(await workload(scope, contenders, build)), count: 0, us: 0 })))
   for (let step = -Number(values['warm-up']); step < Number(values.steps); step++) {
     if (step === 0) for (const side of sides) Object.assign(side, { count: 0, us: spentUs(side) })
-    // The builds take turns to go first, because the second one finds the kernel's caches warm.
-    await Promise.all(
-      sides.reverse().map(async (side) => {
-        side.count += await side.step()
-      }),
-    )
+    for (const side of sides) side.count += await side.step()
   }
   return BUILDS.flatMap((build) => sides.filter((side) => side.build === build).map((side) => (spentUs(side) - side.us) / side.count))
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The workloads of a paired comparison. Each advances in short steps, at a load that lets two nodes share a core.
+// The workloads of a paired comparison. Each advances in short steps.
 import assert from 'node:assert/strict'
 import { must } from '#base/assert'
 import { connectAmqp, endpointAt, openChannel } from '../../cluster/amqp/amqp-nodes.ts'
@@ -18,7 +18,7 @@ export interface Subject {
 
 export type Workload = (scope: TestScope, contenders: Contenders, build: Build) => Promise<Subject>
 
-const STEP_SECONDS = 0.5
+const STEP_SECONDS = 0.2
 
 async function owned(scope: TestScope, starting: Promise<Contender | undefined>): Promise<Contender> {
   const contender = must(await starting, 'both builds exist')
@@ -79,9 +79,9 @@ const pairs = (count: number, qos: Traffic['qos']): Traffic => ({ shape: 'pairs'
 const fleet = (qos: 0 | 1, rate: number): Traffic => ({ ...pairs(1000, qos), rate, isEvenlySpaced: true })
 
 export const WORKLOADS: Readonly<Record<string, Workload>> = {
-  'fleet pairs, QoS 0': messages(fleet(0, 5)),
-  'fleet pairs, QoS 1': messages(fleet(1, 4)),
-  'fleet fan-in, QoS 1': messages({ ...fleet(1, 5), shape: 'fan', subscribers: 1 }),
+  'fleet pairs, QoS 0': messages(fleet(0, 10)),
+  'fleet pairs, QoS 1': messages(fleet(1, 6)),
+  'fleet fan-in, QoS 1': messages({ ...fleet(1, 10), shape: 'fan', subscribers: 1 }),
   'fleet on a cluster, QoS 1': messages({ ...fleet(1, 1), isSpread: true }, 3),
   'lone message, QoS 1': messages({ ...pairs(1, 1), rate: 500 }),
   'batches, QoS 0': messages(pairs(50, 0)),
