@@ -52,7 +52,7 @@ export interface SchemaLanguage {
   /** Imports what the language needs. */
   load(): Promise<SchemaCompiler>
   loadParser(): Promise<SchemaCompiler<ParsedSchema>>
-  /** The same text for equivalent spellings of a schema. Takes invalid schemas too. */
+  /** Returns identical text for equivalent spellings of a schema. Accepts invalid schemas too. */
   canonicalForm(text: string): string
 }
 

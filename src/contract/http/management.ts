@@ -36,7 +36,7 @@ export interface NodeStatus {
   /** Such as 'amqp 127.0.0.1:5672'. */
   addresses(): readonly string[]
   raftGroups(): readonly { readonly id: number; readonly kind: string; readonly voters: readonly number[] }[]
-  /** Of the client and HTTP listeners, with their chains and issuers. Rejects if a file is unreadable. */
+  /** The certificates of the client and HTTP listeners, with their chains and issuers. Rejects if a file is unreadable. */
   certificates(): Promise<readonly { readonly path: string; readonly expiresMs: number }[]>
   members(): Promise<readonly MemberStatus[]>
 }

@@ -17,7 +17,7 @@ export interface Options {
 
 /** Not part of descriptor.proto. */
 export interface Annotated {
-  /** Of a declaration parsed from text: its options, reservations and services, as written. */
+  /** The options, reservations and services of a declaration that was parsed from text, as written. */
   annotations?: string[]
 }
 

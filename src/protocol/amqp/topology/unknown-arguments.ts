@@ -23,7 +23,7 @@ export function unknownArguments(kind: keyof typeof KNOWN, table: FieldTable): r
   })
 }
 
-/** The same for 'x-max-length', 'max_length' and 'maxLength'. */
+/** Normalizes an argument's name, so that 'x-max-length', 'max_length' and 'maxLength' compare equal. */
 const stemOf = (name: string): string => name.toLowerCase().replace(/^x|[-_.\s]/g, '')
 
 const isNear = (a: string, b: string): boolean => Math.abs(a.length - b.length) <= 1 && editDistance(a, b) <= 1

@@ -12,7 +12,7 @@ import { ScanBudget } from '#messaging'
 import { type KafkaRecordCursor, openRecords, type Span } from './kafka-record-cursor.ts'
 
 const READ_BYTES = 32 * 1024
-/** Of a record's key and headers together. */
+/** The size limit for showing a record's key and headers together. */
 const SHOWN_BYTES_MAX = 8 * 1024
 const SHOWN_HEADERS_MAX = 100
 
