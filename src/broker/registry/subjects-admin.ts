@@ -41,6 +41,7 @@ const BODY = z.object({
     .nullish(),
   id: GIVEN,
   version: GIVEN,
+  metadata: z.unknown().optional(),
   // Rules may require field encryption, so they must not be dropped silently.
   ruleSet: z.record(z.string(), z.array(z.never('rules of data contracts are not supported')).nullish()).nullish(),
 })
@@ -57,6 +58,7 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
       if (data === undefined)
         return refusal(CODES.invalidSchema, `Invalid schema: ${error.issues[0]?.path.join('.')}: ${error.issues[0]?.message}`)
       demandReadable(data.schema)
+      if (data.metadata) registry.ignoredMetadata.log({ subject: subjectOf(request) })
       const references = (data.references ?? []).map((to) => ({
         ...to,
         version: to.version === -1 ? (registry.subjects.get(to.subject)?.versions[0]?.version ?? -1) : to.version,

@@ -8,6 +8,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { TenantMeta } from '#contract/client/tenant-meta'
@@ -58,6 +59,7 @@ export class SchemaRegistry {
   readonly compiled: CompiledSchemas
   readonly #meta: Pick<TenantMeta, 'isUpgraded' | 'supportsFormat10'>
   readonly #logger: Logger
+  readonly ignoredMetadata: RateLimitedLog
   readonly #quota: QuotaGuard | undefined
   readonly #subjects = new Map<string, Subject>()
   readonly #checks = new Semaphore(CONCURRENT_CHECKS)
@@ -73,6 +75,7 @@ export class SchemaRegistry {
     const { tables } = meta
     this.#meta = meta
     this.#logger = logger
+    this.ignoredMetadata = new RateLimitedLog({ clock, logger }, 'warn', 'the metadata of a schema is neither stored nor compared', 60_000)
     this.#quota = quota
     quota?.countStored('schemas', () => this.#subjects.size)
     this.versions = new SchemaVersions(tables, clock)
