@@ -12,6 +12,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { answerClientErrors } from './client-errors.ts'
 import { limitConnections } from './connection-limit.ts'
 import { paceRequests } from './request-pacing.ts'
 
@@ -79,6 +80,7 @@ export class HttpServer implements Component {
     server.maxHeadersCount = 0
     paceRequests(server, new LoopShare(clock, TIME_SLICE_MS))
     server.on('request', () => clock.coalescer?.noteInput(this.#cadence))
+    answerClientErrors(server, clock)
     limitConnections(server, options.connectionsMax ?? DEFAULT_CONNECTIONS_MAX)
     this.#endTunnels = options.openTunnel?.(server) ?? (() => undefined)
     this.#server = server

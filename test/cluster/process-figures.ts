@@ -47,7 +47,9 @@ export const fetchText = async ({ httpPort }: ServerProcess, path: string): Prom
 
 /** The values of series, named as /metrics prints them, labels included, at one moment. */
 export async function metrics(server: ServerProcess, ...series: readonly string[]): Promise<readonly number[]> {
-  const lines = (await fetchText(server, '/metrics')).text.split('\n')
+  const { status, text } = await fetchText(server, '/metrics')
+  if (status !== 200) throw new Error(`/metrics returned ${status}: ${text}`)
+  const lines = text.split('\n')
   return series.map((name) => {
     const line = lines.find((candidate) => candidate.startsWith(`${name} `))
     if (line === undefined) throw new Error(`/metrics has no ${name}`)
