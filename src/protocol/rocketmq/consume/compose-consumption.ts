@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the methods of consumers, and answers their settings.
 
+import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import { BoundedMap } from '#base/collection/bounded-map'
 import type { Component } from '#base/component'
@@ -49,6 +50,7 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
     metrics,
     deadLetters: new DeadLetters(context, writer, metrics.deadLetters),
     reads: new Semaphore(CONCURRENT_READS_MAX),
+    largeResponses: new LoopShare(context.ports.clock, 0),
     slowQueues: new BoundedMap(SLOW_QUEUES_MAX),
   }
   const methods = [

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the methods of consumers share.
+import type { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
@@ -11,6 +12,8 @@ export interface ConsumerDeps extends RocketmqContext, Groups {
   readonly deadLetters: DeadLetters
   /** Limits the responses that are being read from logs. Connections account for a response only once it is written. */
   readonly reads: Semaphore
+  /** Admits one large response per event-loop turn. */
+  readonly largeResponses: LoopShare
   /** The batch size of each queue whose messages were last read too late for their response. */
   readonly slowQueues: Map<string, number>
 }

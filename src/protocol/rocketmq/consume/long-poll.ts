@@ -30,6 +30,8 @@ const POLICY: Omit<LeasePolicy, 'leaseMs' | 'attemptsMax'> = {
 }
 
 const RESPONSE_BYTES_MAX = 1024 * 1024
+/** Hashing and encoding this much takes a millisecond or more. */
+const LARGE_RESPONSE_BYTES = 256 * 1024
 const INVISIBLE_MS_MIN = 10
 /** The lease of a push consumer that has no telemetry stream to this node. */
 const DETACHED_PUSH_MS = 60_000
@@ -227,15 +229,24 @@ export class LongPoll {
   /** One message can wake many polls at once, long after their requests were admitted. */
   #read({ log }: RangeQueueId, ranges: readonly LeasedRange[]): ReturnType<typeof fetchRecords> {
     const positions = ranges.map(({ from }) => from)
-    const { reads, ports } = this.#deps
+    const { reads, largeResponses, ports } = this.#deps
     return reads.run(async () => {
       // Lets the preceding responses be written, and thus counted.
       if (reads.waitingCount > 0) await sleep(ports.clock, 0)
-      if (this.#caller.isOverBudget) throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of responses are unread')
+      this.#checkBudget()
       const records = await fetchRecords(this.#deps, log, positions)
+      const bytes = [...records.values()].reduce((sum, { payload }) => sum + payload.length, 0)
+      if (bytes > LARGE_RESPONSE_BYTES) {
+        await largeResponses.enter()
+        this.#checkBudget()
+      }
       const { access } = this.#caller
       return new Map([...records].filter(([, { topic, headers }]) => access.mayReadCopy(topic, headers, IMPLIED_QOS)))
     })
+  }
+
+  #checkBudget(): void {
+    if (this.#caller.isOverBudget) throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of responses are unread')
   }
 
   /** A failure does not concern this consumer, and a later poll repeats the move. */
