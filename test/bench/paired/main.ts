@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compares the CPU time of two builds. Both run on the same core and take turns several times a second, so a change of the machine's
+// Compares the CPU time of two builds. Both run on the same core and take turns many times a second, so a change of the machine's
 // speed affects them alike. Under simultaneous load they would saturate the core, and the slower one would hide its loss in larger
 // batches. What remains is the luck of each process in JIT compilation and heap layout, which rounds with new processes average out.
 //
-//   npm run bench:paired -- [--beside EXECUTABLE] [--plant PERCENT] [--rounds COUNT] [--warm-up STEPS] [--steps STEPS] [--list]
-// [PART-OF-A-WORKLOAD ...]
+//   npm run bench:paired -- [--beside EXECUTABLE] [--plant PERCENT] [--rounds COUNT] [--list] [PART-OF-A-WORKLOAD ...]
 //
 // Without --beside, the build is compared with itself. --plant makes it waste that much CPU time, to check the method.
+
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { EXECUTABLE, type TestScope, temporaryDirectory } from '../../cluster/server-process.ts'
 import { BUILDS, type Build, Contenders } from '../table/contenders.ts'
+import { median } from '../table/row.ts'
 import { inScope } from '../table/scope.ts'
 import { spentUs } from '../table/traffic.ts'
 import { WORKLOADS, type Workload } from './workloads.ts'
@@ -25,36 +26,48 @@ const { values, positionals } = parseArgs({
     beside: { type: 'string', default: EXECUTABLE },
     plant: { type: 'string' },
     rounds: { type: 'string', default: '12' },
-    'warm-up': { type: 'string', default: '24' },
-    steps: { type: 'string', default: '40' },
     list: { type: 'boolean', default: false },
   },
 })
 
-/** Returns an executable that runs this build, and spins for `percent` of the CPU time that the build uses. */
-function withPlantedLoss(scope: TestScope, percent: number): string {
+/** Returns a wrapper of `executable` that spins for `percent` of the CPU time that it uses. */
+function withPlantedLoss(scope: TestScope, executable: string, percent: number): string {
   const path = join(temporaryDirectory(scope), 'slower.cjs')
   const program = `
     const usedUs = () => Object.values(process.cpuUsage()).reduce((user, system) => user + system)
     let sinceUs = 0
     setInterval(() => {
-      const endUs = usedUs() + ((usedUs() - sinceUs) * ${percent}) / 100
+      const nowUs = usedUs()
+      if (nowUs - sinceUs < 2000) return
+      const endUs = nowUs + ((nowUs - sinceUs) * ${percent}) / 100
       do sinceUs = usedUs()
       while (sinceUs < endUs)
-    }, 100).unref()
-    require(${JSON.stringify(EXECUTABLE)})`
+    }, 5).unref()
+    require(${JSON.stringify(executable)})`
   writeFileSync(path, program)
   return path
 }
 
-/** The CPU time per operation of each build, in microseconds. */
-async function measureRound(scope: TestScope, contenders: Contenders, workload: Workload, order: readonly Build[]): Promise<number[]> {
-  const sides = await Promise.all(order.map(async (build) => ({ build, ...(await workload(scope, contenders, build)), count: 0, us: 0 })))
-  for (let step = -Number(values['warm-up']); step < Number(values.steps); step++) {
-    if (step === 0) for (const side of sides) Object.assign(side, { count: 0, us: spentUs(side) })
-    for (const side of sides) side.count += await side.step()
-  }
-  return BUILDS.flatMap((build) => sides.filter((side) => side.build === build).map((side) => (spentUs(side) - side.us) / side.count))
+/** A step's operations, and the CPU time since the build's previous step. */
+interface Step {
+  readonly count: number
+  readonly us: number
+}
+
+type Round = Readonly<Record<Build, Step[]>>
+
+async function measureRound(scope: TestScope, contenders: Contenders, workload: Workload, order: readonly Build[]): Promise<Round> {
+  const sides = await Promise.all(order.map(async (build) => ({ build, ...(await workload(scope, contenders, build)), us: 0 })))
+  const round: Round = { RobustMQ: [], 'other build': [] }
+  const stepCount = sides[0]?.stepCount ?? 0
+  for (let step = -stepCount; step < stepCount; step++)
+    for (const side of sides) {
+      const count = await side.step()
+      const us = spentUs(side)
+      if (step >= 0) round[side.build].push({ count, us: us - side.us })
+      side.us = us
+    }
+  return round
 }
 
 const mean = (samples: readonly number[]): number => samples.reduce((sum, sample) => sum + sample, 0) / samples.length
@@ -68,22 +81,34 @@ function marginOf(samples: readonly number[]): number {
   return (T_95[Math.min(freedom, T_95.length - 1)] as number) * Math.sqrt(variance)
 }
 
+const costOf = (steps: readonly Step[]): number => mean(steps.map(({ us }) => us)) / mean(steps.map(({ count }) => count))
+const logRatioOf = (own: readonly Step[], other: readonly Step[]): number => Math.log(costOf(own) / costOf(other))
+
+/** Leaves out bursts such as JIT compilation, which makes it precise, but also rare real costs such as compaction. */
+const typicalRatio = ({ RobustMQ: own, 'other build': other }: Round): number =>
+  median(own.map((step, at) => logRatioOf([step], other.slice(at, at + 1))))
+const totalRatio = (round: Round): number => logRatioOf(round.RobustMQ, round['other build'])
+const summaryOf = (ratios: readonly number[]): string => `${percent(mean(ratios))} ± ${(100 * marginOf(ratios)).toFixed(1)}`
+
 async function compare(scope: TestScope, workloads: readonly [string, Workload][]): Promise<void> {
-  const ownBuild = values.plant === undefined ? EXECUTABLE : withPlantedLoss(scope, Number(values.plant))
-  const contenders = new Contenders(resolve(values.beside), [], ownBuild)
+  // The wrapper's timer has a cost of its own, so both builds get it.
+  const wrapped = (executable: string, loss: number): string =>
+    values.plant === undefined ? executable : withPlantedLoss(scope, executable, loss)
+  const contenders = new Contenders(wrapped(resolve(values.beside), 0), [], wrapped(EXECUTABLE, Number(values.plant)))
   scope.after(() => contenders.stop())
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void contenders.stop().finally(() => process.exit(1)))
-  console.log('| workload | CPU µs each | other build | difference %, with 95 % interval | rounds |\n|---|---|---|---|---|')
+  console.log('| workload | CPU µs each | other build | total, % | median step, % | by round |\n|---|---|---|---|---|---|')
   for (const [name, workload] of workloads) {
-    const rounds: number[][] = []
+    const rounds: Round[] = []
     while (rounds.length < Number(values.rounds)) {
       const order = rounds.length % 2 === 0 ? BUILDS : BUILDS.toReversed()
       rounds.push(await inScope((round) => measureRound(round, contenders, workload, order)))
     }
-    const costs = BUILDS.map((_, at) => Number(mean(rounds.map((round) => round[at] as number)).toPrecision(3)))
-    const ratios = rounds.map(([own = 0, other = 0]) => Math.log(own / other))
-    const difference = `${percent(mean(ratios))} ± ${(100 * marginOf(ratios)).toFixed(1)}`
-    console.log(`| ${name} | ${costs.join(' | ')} | ${difference} | ${ratios.map(percent).join(' ')} |`)
+    const costs = BUILDS.map((build) => Number(costOf(rounds.flatMap((round) => round[build])).toPrecision(3)))
+    const typical = rounds.map(typicalRatio)
+    console.log(
+      `| ${[name, ...costs, summaryOf(rounds.map(totalRatio)), summaryOf(typical), typical.map(percent).join(' ')].join(' | ')} |`,
+    )
   }
 }
 

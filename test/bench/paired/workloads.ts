@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The workloads of a paired comparison. Each advances in short steps.
+// The workloads of a paired comparison. Each advances in steps of about 20 ms, within which the machine's speed hardly changes.
 import assert from 'node:assert/strict'
 import { must } from '#base/assert'
 import { connectAmqp, endpointAt, openChannel } from '../../cluster/amqp/amqp-nodes.ts'
@@ -12,13 +12,18 @@ import { connectClients, type Traffic } from '../table/traffic.ts'
 
 export interface Subject {
   readonly pids: readonly number[]
+  /** The steps of a round, and of its warm-up. */
+  readonly stepCount: number
   /** Resolves with the number of messages or connections. */
   step(): Promise<number>
 }
 
 export type Workload = (scope: TestScope, contenders: Contenders, build: Build) => Promise<Subject>
 
-const STEP_SECONDS = 0.2
+const SHORT_STEPS = { seconds: 0.02, stepCount: 120 } as const
+/** A node needs 100 ms of fleet traffic before it coalesces turns. */
+const FLEET_STEPS = { seconds: 0.2, stepCount: 20 } as const
+const ARRIVALS_PER_STEP = 40
 
 async function owned(scope: TestScope, starting: Promise<Contender | undefined>): Promise<Contender> {
   const contender = must(await starting, 'both builds exist')
@@ -38,15 +43,16 @@ const messages =
   async (scope, contenders, build) => {
     const contender = await startNodes(scope, contenders, build, nodes)
     const run = await connectClients(scope, contender, traffic)
-    return { pids: contender.pids, step: async () => (await run(STEP_SECONDS)).received }
+    const { seconds, stepCount } = traffic.isEvenlySpaced === true ? FLEET_STEPS : SHORT_STEPS
+    return { pids: contender.pids, stepCount, step: async () => (await run(seconds)).received }
   }
 
 const connections =
-  (arrivals: Arrivals, count: number, nodes: 1 | 3 = 1): Workload =>
+  (arrivals: Arrivals, stepCount: number, nodes: 1 | 3 = 1): Workload =>
   async (scope, contenders, build) => {
     const contender = await startNodes(scope, contenders, build, nodes)
     const arrive = arrivals(scope, contender)
-    return { pids: contender.pids, step: () => arrive(count).then(() => count) }
+    return { pids: contender.pids, stepCount, step: () => arrive(ARRIVALS_PER_STEP).then(() => ARRIVALS_PER_STEP) }
   }
 
 const operations =
@@ -54,7 +60,8 @@ const operations =
   async (scope, contenders, build) => {
     const executable = must(contenders.executableOf(build), 'both builds exist')
     const { node, operation } = await startOperations(scope, source, { executable })
-    return { pids: [node.pid], step: () => repeat(count, 64, async () => assert.ok(await operation())).then(() => count) }
+    const step = (): Promise<number> => repeat(count, 64, async () => assert.ok(await operation())).then(() => count)
+    return { pids: [node.pid], stepCount: SHORT_STEPS.stepCount, step }
   }
 
 const queue =
@@ -72,7 +79,7 @@ const queue =
       await untilConsumed(sent)
       return count
     }
-    return { pids, step }
+    return { pids, stepCount: SHORT_STEPS.stepCount, step }
   }
 
 const pairs = (count: number, qos: Traffic['qos']): Traffic => ({ shape: 'pairs', publishers: count, subscribers: count, qos })
@@ -82,16 +89,16 @@ export const WORKLOADS: Readonly<Record<string, Workload>> = {
   'fleet pairs, QoS 0': messages(fleet(0, 10)),
   'fleet pairs, QoS 1': messages(fleet(1, 6)),
   'fleet fan-in, QoS 1': messages({ ...fleet(1, 10), shape: 'fan', subscribers: 1 }),
-  'fleet on a cluster, QoS 1': messages({ ...fleet(1, 1), isSpread: true }, 3),
+  'fleet on a cluster, QoS 1': messages({ ...pairs(200, 1), rate: 5, isSpread: true }, 3),
   'lone message, QoS 1': messages({ ...pairs(1, 1), rate: 500 }),
   'batches, QoS 0': messages(pairs(50, 0)),
   'batches, QoS 1': messages(pairs(50, 1)),
   'batches of 1 KiB, QoS 1': messages({ ...pairs(50, 1), payloadBytes: 1024, version: 5 }),
-  'short connections': connections(shortConnections, 400),
-  'devices come online, one node': connections(persistentDevices, 200),
-  'devices come online, cluster': connections(persistentDevices, 100, 3),
-  'logins with a will message': operations(logins, 400),
-  'Kafka produce': operations(kafkaPublishes, 1500),
-  'RocketMQ send': operations(rocketmqPublishes, 500),
-  'AMQP, prefetch 100': queue(100, 4000),
+  'short connections': connections(shortConnections, 100),
+  'devices come online, one node': connections(persistentDevices, 60),
+  'devices come online, cluster': connections(persistentDevices, 20, 3),
+  'logins with a will message': operations(logins, 32),
+  'Kafka produce': operations(kafkaPublishes, 64),
+  'RocketMQ send': operations(rocketmqPublishes, 32),
+  'AMQP, prefetch 100': queue(100, 300),
 }

@@ -154,8 +154,8 @@ class Load implements Tally {
     const deadlineMs = performance.now() + DRAIN_MS_MAX
     for (let silentMs = 0; this.owed > 0 && silentMs < SILENCE_MS && performance.now() < deadlineMs; ) {
       const { received } = this
-      await sleep(10)
-      silentMs = this.received === received ? silentMs + 10 : 0
+      await sleep(1)
+      silentMs = this.received === received ? silentMs + 1 : 0
     }
   }
 
