@@ -109,3 +109,13 @@ test('rocketmq.group_start', { skip: withoutClient }, async (context) => {
   })
   await untilDisconnected(process)
 })
+
+test('deleting a group previews a loss only if returning consumers would skip its backlog', async (context) => {
+  const { process } = await startRocketmqNode(context, { settings: [ADMIN], config: '' })
+  const groups = (line: string): Promise<string> => ctl(process.httpPort, 'rocketmq-groups', ...line.split(' '))
+  await (await connectMqtt(context, process)).publishAsync('orders', 'unread', { qos: 1 })
+  await groups('reset billing earliest --topic orders')
+  assert.doesNotMatch(await groups('delete billing --dry-run'), /backlog/)
+  await process.reload('rocketmq.group_start = "latest"')
+  assert.match(await groups('delete billing --dry-run'), /group 'billing' skip its backlog.*1 message/)
+})

@@ -36,7 +36,7 @@ export const ROCKETMQ_COMMANDS: readonly Command[] = [
     options: [option('topic TOPIC', 'body.topic', 'Only in this topic; creates the group if it does not exist')],
     done: 'the group {name} is reset',
   }),
-  command('rocketmq-groups delete', 'DELETE /rocketmq/groups/{name}', 'Delete a group without consumers, and its progress', {
+  riskyCommand('rocketmq-groups delete', 'DELETE /rocketmq/groups/{name}', 'Delete a group without consumers, and its progress', {
     operands: [GROUP],
     done: 'the group {name} is deleted',
   }),

@@ -69,7 +69,7 @@ export function RocketmqGroupPage({ api, role, route, name }: PageProps & { read
             <ConfirmedButton
               text="Delete"
               question={`Delete the group ${name}?`}
-              explanation="Its settings and progress will be deleted. Returning consumers start at the oldest stored message."
+              explanation="Its settings and progress will be deleted. Returning consumers start as a new group does."
               api={api}
               actions={actions}
               change={['DELETE', path]}

@@ -89,7 +89,14 @@ const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERRO
 
 export function rocketmqGroupRoutes(context: RocketmqContext, groups: Groups): readonly RouteSource[] {
   const writer = new TopicWriter(context)
-  return [() => [...groupRoutes(context, groups), resetRoute(context, groups), deleteRoute(groups), redriveRoute(context, groups, writer)]]
+  return [
+    () => [
+      ...groupRoutes(context, groups),
+      resetRoute(context, groups),
+      deleteRoute(context, groups),
+      redriveRoute(context, groups, writer),
+    ],
+  ]
 }
 
 const groupRoutes = ({ ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
@@ -157,10 +164,20 @@ function resetRoute({ shared, ports }: RocketmqContext, groups: Groups): ApiRout
   )
 }
 
-/** Nothing is lost, because consumers that return start at the oldest stored message. */
-const deleteRoute = (groups: Groups): ApiRoute =>
+const deleteRoute = ({ config, ports }: RocketmqContext, groups: Groups): ApiRoute =>
   tenantRoute(
-    { ...CHANGE, method: 'delete', summary: 'Delete a RocketMQ group without consumers', risk: 'none' },
+    {
+      ...CHANGE,
+      method: 'delete',
+      summary: 'Delete a RocketMQ group without consumers',
+      risk: 'data-loss',
+      preview: async ({ params: { name }, estimate }) => {
+        const { topics } = await requireGroup(groups, name)
+        if (config().rocketmq.groupStart === 'earliest') return []
+        const message = `returning consumers of group '${name}' skip its backlog, because rocketmq.group_start is "latest"`
+        return lossOf('backlog-loss', message, await estimate(backlogOf(groups, ports.clock, name, topics)))
+      },
+    },
     async ({ params: { name } }) => {
       await requireGroup(groups, name)
       if ((await groups.members.inCluster([name])).answers.some(({ value }) => value.length > 0))
