@@ -123,7 +123,7 @@ describe('robustmq: reload', () => {
     await once()
     const refused = await finished(words('engine.stripes=8'))
     assert.deepEqual([refused.code, refused.stdout], [2, ''])
-    assert.match(refused.stderr, /engine\.stripes = 8, but the data was created with engine\.stripes = 4: set /)
+    assert.match(refused.stderr, /engine\.stripes = 8, but the data was created with engine\.stripes = 1: set /)
     await once()
     await rm(join(directory, 'fixed', 'identity'))
     const blank = await finished(words())
