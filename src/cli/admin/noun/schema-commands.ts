@@ -3,6 +3,7 @@
 import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the schema: letters, digits, ".", "_" and "-"')
+const KEEP_IDS = option('keep-ids', 'query.keepIds', 'Soft delete: consumers can still fetch the schema by its id')
 
 export const SCHEMA_COMMANDS: readonly Command[] = [
   command('schemas list', 'GET /schemas', 'List payload schemas', {
@@ -56,6 +57,7 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
   }),
   riskyCommand('schemas delete', 'DELETE /schemas/{name}', 'Delete a schema that no topic uses', {
     operands: [NAME],
+    options: [KEEP_IDS],
     done: 'the schema {name} is deleted',
   }),
   riskyCommand(
@@ -64,6 +66,7 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
     'Delete a version: payloads that match only this one are refused',
     {
       operands: [NAME, operand('VERSION', 'path.version', 'Number of the version', 'number')],
+      options: [KEEP_IDS],
       done: 'version {version} of {name} is deleted',
     },
   ),
