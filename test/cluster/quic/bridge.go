@@ -47,6 +47,8 @@ func main() {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	fmt.Println("port", listener.Addr().(*net.TCPAddr).Port)
 
+	// Go 1.19.8 cannot resume a session after a HelloRetryRequest, which the server's OpenSSL configuration may cause.
+	config.SessionTicketsDisabled = *tcp
 	for *tcp {
 		go relay(must(listener.Accept()), must(tls.Dial("tcp", *server, config)))
 	}
