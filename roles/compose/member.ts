@@ -221,6 +221,7 @@ function composeReplicatedEngine(
     client,
     directory: service.logDirectory,
     backfillRate: () => placement().backfillRate(),
+    isMetaOnly: (node: number) => !hasLogs(placement().rolesOf(node)),
     isInZone: config.zone === '' ? undefined : (node: number) => placement().zoneOf(node) === config.zone,
   }
   const options = { ...own, incarnations: incarnationsOf(controller), others, members, placeLog, replicas, ...disks }

@@ -51,6 +51,8 @@ export interface EngineClusterOptions {
   readonly client: RpcClient
   /** The other nodes of the cluster, as of now. */
   readonly others: () => readonly NodeId[]
+  /** A meta-only node refuses every stream and call of the engine. */
+  readonly isMetaOnly?: (node: NodeId) => boolean
   /** Membership of the meta service. */
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
   /** Whether a node has reported a nearly full disk. */
@@ -174,7 +176,7 @@ export class EngineCluster {
       whenForwarded: (topics, done, log) => this.forwarding.whenForwarded(tenantOf(logs.table.describe(log) ?? {}), topics, done),
     })
     this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory)
-    const peers = (): readonly NodeId[] => options.others().filter((peer) => !isBrokerNode(peer))
+    const peers = (): readonly NodeId[] => this.#peers().filter((peer) => !isBrokerNode(peer))
     this.#lag = new ReplicaLag(client, clock, { node, groups: this.#groups, peers, onChange: () => this.feed.reviewSources() })
     const zone = isInZone && { includes: isInZone, laggingOf: this.#lag.of.bind(this.#lag) }
     this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf, zone })
@@ -530,10 +532,14 @@ export class EngineCluster {
     return false
   }
 
+  #peers(): readonly NodeId[] {
+    const { others, isMetaOnly } = this.#options
+    return others().filter((node) => isMetaOnly?.(node) !== true)
+  }
+
   readonly #poll = (): void => {
-    const others = this.#options.others()
-    this.forwarding.setNodes(others)
-    this.feed.setNodes(others)
+    this.forwarding.setNodes(this.#peers())
+    this.feed.setNodes(this.#options.others())
     this.unavailable.poll()
     this.#timer = this.#clock.after(POLL_MS, this.#poll)
   }

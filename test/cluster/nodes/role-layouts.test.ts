@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Clusters whose founders are not all engines store messages, and only engines vote in their logs.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import { eventually } from '../eventually.ts'
 import { MetaCluster, SPLIT_LAYOUT } from '../meta-cluster.ts'
+import { metric } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { SECOND_RELEASE, THIRD_RELEASE } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import type { ServerProcess } from '../server-process.ts'
 
+/** The longest backoff of a refused stream. */
+const REOPEN_MS = 1000
 const OWN_LOG = '[[topic]]\nfilter = "own/#"\nreplicas = 5\n'
 
 test('three meta nodes, three engines and two brokers store messages, also after losing an engine', async (context) => {
@@ -27,6 +32,15 @@ test('two meta nodes and one node with all roles store messages', async (context
   await assertStores(port, port, 'plant/a')
   await assertStores(port, port, 'own/a')
   await untilLogVoters(cluster, [3])
+
+  await context.test('and the node does not keep reconnecting to the meta nodes', async () => {
+    const connections = () => metric(cluster.process(3), 'robustmq_grpc_connections_total{outcome="made"}')
+    await eventually(async () => {
+      const before = await connections()
+      await pause(3 * REOPEN_MS)
+      assert.equal(await connections(), before)
+    })
+  })
 })
 
 test('a meta-only node that was drained during a pause returns to service without a restart', async (context) => {
