@@ -12,6 +12,11 @@ const STATUS_BYTES_MAX = 8192
 const BULK = { bytes: 6 * 1024 * 1024, lastsMs: 5_000 } as const
 /** Growth allowed between full collections in bulk mode, capped by machine size and clamped as a percentage of the heap. */
 const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin: 30, percentMax: 400 } as const
+/**
+ * V8 starts a full collection when buffers have grown by 64 MB. Since Node.js 24, its young generation can hold more than that before a
+ * scavenge is due. A payload is in two to four buffers on its way, so a scavenge after this much traffic often comes first (D-837).
+ */
+const SCAVENGE_BYTES = Number.parseInt(process.versions.node, 10) >= 24 ? 12 * 1024 * 1024 : Number.POSITIVE_INFINITY
 const HOLD_MS = 1_000
 export const IS_TESTED_VERSION = [20, 22, 24, 26].includes(Number.parseInt(process.versions.node, 10))
 
@@ -27,6 +32,7 @@ export class NodeMemory implements Memory {
   readonly #collect = collector()
   #lastResidentBytes = 0
   #bulkBytes = 0
+  #unscavengedBytes = 0
   #bulkEnd: NodeJS.Timeout | undefined
 
   /** The machine's memory is divided evenly among `processes`. */
@@ -62,11 +68,19 @@ export class NodeMemory implements Memory {
   noteBulk(bytes: number): void {
     this.#bulkBytes += bytes
     if (this.#bulkBytes < BULK.bytes) return
+    this.#scavengeIfDue(this.#bulkBytes)
     this.#bulkBytes = 0
     const percent = Math.round((100 * Math.min(BULK_GROWTH.bytes, this.machineBytes * BULK_GROWTH.machineShare)) / this.heapBytes())
     tuneHeap(`--heap-growing-percent=${Math.min(Math.max(percent, BULK_GROWTH.percentMin), BULK_GROWTH.percentMax)}`)
     clearTimeout(this.#bulkEnd)
     this.#bulkEnd = setTimeout(() => tuneHeap('--heap-growing-percent=0'), BULK.lastsMs).unref()
+  }
+
+  #scavengeIfDue(bytes: number): void {
+    this.#unscavengedBytes += bytes
+    if (this.#unscavengedBytes < SCAVENGE_BYTES) return
+    this.#unscavengedBytes = 0
+    this.#collect({ type: 'minor' })
   }
 
   #fallbackResidentBytes(): number {
@@ -111,9 +125,9 @@ export function parseResidentBytes(status: string): number | undefined {
 }
 
 /** `gc` is only available in contexts created while the flag is set. */
-function collector(): () => void {
+function collector(): (...options: [{ readonly type: 'minor' }?]) => void {
   setFlagsFromString('--expose-gc')
   const collect: unknown = runInNewContext('typeof gc === "function" ? gc : undefined')
   setFlagsFromString('--no-expose-gc')
-  return typeof collect === 'function' ? () => void collect() : () => undefined
+  return typeof collect === 'function' ? (...options) => void collect(...options) : () => undefined
 }
