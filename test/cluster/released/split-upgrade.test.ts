@@ -131,7 +131,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
       await Promise.all([traffic, later, features].map((clients) => clients.verify()))
     }
 
-    for (const nodes of WAVES) await restart(nodes, EXECUTABLE)
+    for (const nodes of WAVES) await traffic.during(() => restart(nodes, EXECUTABLE), SEND_INTERVAL_MS)
     await traffic.during(finalize)
     await assertStatus(ORDER.length, PROGRAM_VERSION)
     await features.send()
