@@ -17,11 +17,16 @@ export const LOCAL_TOPICS = [
   { filter: 'one-copy/#', replicas: 1, copies: 1 },
 ]
 
+/** A runtime entry that overrides a much shorter `max_age` in the file. Without it, messages are gone after `expiryMs`. */
+export const KEPT = { name: 'kept', settings: { filter: 'kept/#', max_age: MAX_AGE }, expiryMs: 25_000 }
+
+export const COMPACTED = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '60000' }
+
 /** Kafka and RocketMQ consumers read these MQTT topics under one name. */
 export const VIEW = { name: 'telemetry', filter: '+/1' }
 
 export const RULE = { type: 'republish', filter: ['segment/+', 'external/+'], topic: 'derived/${topic}', start: 'earliest' }
-export const SINK_FILTERS = ['derived/#', 'site/#', 'one-copy/#', 'orders', 'devices', 'payments', 'amqp/#']
+export const SINK_FILTERS = ['derived/#', 'site/#', 'one-copy/#', 'moving/#', 'orders', 'devices', 'payments', 'amqp/#']
 
 const ENGINE = {
   stripes: 1,
@@ -41,6 +46,8 @@ export function clusterConfig(archivePath: string, storeUrl: string) {
   const packs = { pack_age: '30s', delete_after: '1m', snapshot_interval: '3m', max_age: MAX_AGE }
   const views = TENANTS.map((tenant) => ({ ...VIEW, ...(tenant !== 'default' && { tenant }) }))
   return {
+    // A dozen processes share the machine, and would spend much of it on the default heartbeats.
+    meta: { heartbeat_interval: '300ms', election_timeout: '3s' },
     engine: ENGINE,
     security: { users: [userTable(USER), { ...userTable(SITE), link: true }] },
     kafka: { initial_rebalance_delay: '0s', topic: views },
@@ -51,6 +58,7 @@ export function clusterConfig(archivePath: string, storeUrl: string) {
     ],
     topic: [
       ...LOCAL_TOPICS,
+      { filter: KEPT.settings.filter, max_age: '5s' },
       { filter: 'archived/#', archive: 'cold', keep_local: '1m' },
       { filter: 'external/#', storage: 'external', archive: 'lake' },
       { filter: 'logs', storage: 'external', archive: 'lake' },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The system under test: a meta node, an engine and a broker in each of three zones, a linked edge, PostgreSQL and an archive directory.
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
@@ -7,18 +8,20 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { isBrokerNode } from '#base/node-kind'
 import { eventually } from '../cluster/eventually.ts'
+import { FaultProxy } from '../cluster/fault-proxy.ts'
 import { untilLink } from '../cluster/link/link-fixture.ts'
 import { cheapHash } from '../cluster/rules/matrix-node.ts'
 import { freePortsFrom } from '../cluster/server-process.ts'
 import { postgresqlUrl } from '../cluster/sinks/sql-servers.ts'
 import { startPostgresql, type UserServer } from '../cluster/sources/user-servers.ts'
 import { openBalancer } from '../cluster/tcp-balancer.ts'
-import { clusterConfig, edgeConfig, LOCAL_TOPICS, RETENTION_MINUTES, RULE, TENANTS, USER } from './configuration.ts'
-import { type NodeOptions, SoakNode, type SoakScope } from './node.ts'
+import { COMPACTED, clusterConfig, edgeConfig, KEPT, LOCAL_TOPICS, RETENTION_MINUTES, RULE, TENANTS, USER } from './configuration.ts'
+import { type NodeOptions, SoakNode, type SoakScope, WORKERS } from './node.ts'
 
 export const ZONES = ['a', 'b', 'c'] as const
 
-const RECOVERY_MS_MAX = 180_000
+/** How long the cluster may take to recover once nothing is faulty. */
+export const RECOVERY = { timeoutMs: 180_000, intervalMs: 1000 }
 
 type Member = { readonly nodeId: number; readonly answers: boolean; readonly ready?: boolean; readonly drained?: string }
 
@@ -29,6 +32,8 @@ export class Deployment {
   readonly stableZone: string
   readonly archivePath: string
   readonly storeUrl: string
+  /** The nodes reach PostgreSQL through this proxy. */
+  readonly storeProxy: FaultProxy
   edge!: SoakNode
   readonly #scope: SoakScope
   readonly #firstMetaPort: number
@@ -37,13 +42,15 @@ export class Deployment {
 
   static async create(scope: SoakScope, stableZone: string): Promise<Deployment> {
     const store = await startPostgresql({ after: scope.after, skip: assert.fail } as unknown as TestContext, ['-c', 'fsync=on'])
-    return new Deployment(scope, stableZone, store as UserServer, await freePortsFrom(ZONES.length))
+    assert.ok(store)
+    return new Deployment(scope, stableZone, store, await FaultProxy.open(scope, store.port), await freePortsFrom(ZONES.length))
   }
 
-  private constructor(scope: SoakScope, stableZone: string, store: UserServer, firstMetaPort: number) {
+  private constructor(scope: SoakScope, stableZone: string, store: UserServer, storeProxy: FaultProxy, firstMetaPort: number) {
     this.#scope = scope
     this.stableZone = stableZone
     this.#store = store
+    this.storeProxy = storeProxy
     this.#firstMetaPort = firstMetaPort
     this.storeUrl = postgresqlUrl(store.port)
     this.archivePath = join(scope.directory, 'archive')
@@ -75,14 +82,16 @@ export class Deployment {
 
   /** The node becomes one of `nodes` when it is ready. */
   async add(role: NonNullable<NodeOptions['role']>, zone: string, keys: object = {}): Promise<SoakNode> {
+    const storeUrl = postgresqlUrl(this.storeProxy.port)
     const config = {
-      ...clusterConfig(this.archivePath, this.storeUrl),
+      ...clusterConfig(this.archivePath, storeUrl),
       meta_addrs: Object.fromEntries(ZONES.map((_, at) => [at + 1, `127.0.0.1:${this.#firstMetaPort + at}`])),
       cluster: { secret: 'the_secret_of_the_soak' },
       ...keys,
     }
     const name = `${role}-${zone}${++this.#created}`
-    const node = await SoakNode.create(this.#scope, { name, role, zone, config, environment: { CONNECTOR_SINK: this.storeUrl } })
+    const hasWorkers = role === 'broker' && zone === ZONES.find((other) => other !== this.stableZone)
+    const node = await SoakNode.create(this.#scope, { name, role, zone, hasWorkers, config, environment: { CONNECTOR_SINK: storeUrl } })
     await node.start()
     this.nodes.add(node)
     return node
@@ -95,15 +104,21 @@ export class Deployment {
       const { data } = (await api.ask('GET', '/nodes')) as { readonly data: readonly Member[] }
       const members = data.filter(({ nodeId, answers }) => answers || !isBrokerNode(nodeId))
       const unhealthy = members.filter(({ ready, drained }) => ready !== true || drained !== undefined)
-      assert.deepEqual({ unhealthy, count: members.length }, { unhealthy: [], count: this.nodes.size })
+      assert.deepEqual({ unhealthy, count: members.length }, { unhealthy: [], count: this.nodes.size + WORKERS })
     }
-    await eventually(check, { intervalMs: 1000, timeoutMs: RECOVERY_MS_MAX })
+    await eventually(check, RECOVERY)
   }
 
-  /** An empty standalone node with the cluster's tables. */
-  createRestoreTarget(): Promise<SoakNode> {
-    const config = clusterConfig(this.archivePath, this.storeUrl)
-    return SoakNode.create(this.#scope, { name: `restored-${++this.#created}`, config })
+  /** Empty nodes with the cluster's tables. The last one serves clients. */
+  async createRestoreTarget(layout: 'standalone' | 'split'): Promise<readonly SoakNode[]> {
+    const name = `restored-${++this.#created}`
+    const tables = clusterConfig(this.archivePath, this.storeUrl)
+    if (layout === 'standalone') return [await SoakNode.create(this.#scope, { name, config: tables })]
+    const metaPort = await freePortsFrom(1)
+    const config = { ...tables, meta_addrs: { 1: `127.0.0.1:${metaPort}` }, cluster: { secret: 'the_secret_of_the_restore' } }
+    const create = (role: NonNullable<NodeOptions['role']>, keys = {}): Promise<SoakNode> =>
+      SoakNode.create(this.#scope, { name: `${name}-${role}`, role, zone: this.stableZone, config: { ...config, ...keys } })
+    return [await create('meta', { node_id: 1, grpc_port: metaPort }), await create('engine'), await create('broker')]
   }
 
   /** SIGQUIT makes PostgreSQL exit without a checkpoint, as in a crash. */
@@ -123,14 +138,17 @@ export class Deployment {
       const ask = (method: string, path: string, body: object): Promise<unknown> => api.ask(method, `${path}?tenant=${tenant}`, body)
       const createTopic = (name: string, partitions: number, configs = {}): Promise<unknown> =>
         ask('POST', '/kafka/topics', { name, partitions, settings: { 'retention.ms': String(RETENTION_MINUTES * 60_000), ...configs } })
-      if (tenant === 'default') await createTopic('logs', 1)
-      else {
+      if (tenant === 'default') {
+        await createTopic('logs', 1)
+        await ask('PUT', `/topic-settings/${KEPT.name}`, { settings: KEPT.settings })
+      } else {
         await api.ask('PUT', `/tenants/${tenant}`, { settings: { connections: 1000, byte_rate: '10MiB', stored_bytes: '10GiB' } })
         await eventually(() => api.ask('GET', `/users?tenant=${tenant}`), { intervalMs: 1000 })
         await ask('POST', '/users', { username: USER.username, passwordHash: cheapHash(USER.password), allowAnonymous: false })
         for (const settings of LOCAL_TOPICS) await ask('PUT', `/topic-settings/${settings.filter.split('/')[0]}`, { settings })
       }
       await createTopic('orders', 2)
+      await createTopic('states', 1, COMPACTED)
       await createTopic('devices', 4, { 'robustmq.model': 'shared' })
       await ask('PUT', '/connectors/rule', { settings: RULE })
     }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The soak's faults. Each strikes while messages are in flight, and resolves when it is over.
+
 import { setTimeout as pause } from 'node:timers/promises'
+import { childrenOf } from '../cluster/process-figures.ts'
 import type { SimRandom } from '../sim/world/random.ts'
 import { type Deployment, ZONES } from './deployment.ts'
 import type { SoakNode, SoakScope } from './node.ts'
@@ -15,6 +17,7 @@ export interface Soak {
 
 /** From less than an election timeout to more than the time after which nodes are fenced and uploads are given up. */
 const OUTAGE_SECONDS = [1, 3, 8, 14, 25]
+const SLOW_STORE_SECONDS = 40
 
 async function outage({ scope, traffic, random }: Soak, what: string, begin: () => unknown, end: () => unknown): Promise<void> {
   const seconds = random.pick(OUTAGE_SECONDS)
@@ -72,6 +75,25 @@ const stopStore = (soak: Soak): Promise<void> =>
     () => soak.deployment.startStore(),
   )
 
+/** Every statement takes seconds, so uploads overlap and some run into their timeouts. */
+async function slowStore({ scope, deployment: { storeProxy }, random }: Soak): Promise<void> {
+  const ms = random.pick([1000, 2000, 4000])
+  scope.log(`fault: PostgreSQL responds ${ms} ms late for ${SLOW_STORE_SECONDS} s`)
+  storeProxy.inject({ kind: 'delay', ms })
+  await pause(SLOW_STORE_SECONDS * 1000)
+  storeProxy.heal()
+}
+
+/** The worker's node restarts it. */
+async function killWorker({ scope, deployment, traffic, random }: Soak): Promise<void> {
+  const node = deployment.having('broker').find(({ hasWorkers }) => hasWorkers) as SoakNode
+  await traffic.inFlight()
+  scope.log(`fault: kill -9 of a worker of ${node.name}`)
+  process.kill(random.pick(childrenOf(node.process)), 'SIGKILL')
+}
+
+export const reconnectStorm = ({ traffic }: Soak): Promise<void> => traffic.reconnectStorm()
+
 export const FAULTS: readonly ((soak: Soak) => Promise<void>)[] = [
   crashOne('meta'),
   crashOne('engine'),
@@ -82,4 +104,7 @@ export const FAULTS: readonly ((soak: Soak) => Promise<void>)[] = [
   stallDisk('engine'),
   suspend,
   stopStore,
+  slowStore,
+  killWorker,
+  reconnectStorm,
 ]

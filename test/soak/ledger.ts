@@ -12,16 +12,23 @@ const PADDING_BYTES = 600
 /** The consecutive messages that show that a memory topic is being delivered. */
 const VOLATILE_RUN = 10
 
+/** The consecutive messages of a compacted series that have the same key. */
+const MESSAGES_PER_KEY = 25
+
+/** How acknowledged messages may disappear: in a failure, as with `storage = "memory"`, or when a later one has the same key. */
+export type Loss = 'volatile' | 'compacted'
+
 /** The numbered messages of one producer to one topic, partition or queue. */
 export class Series {
   readonly name: string
-  /** Whether a failure may lose acknowledged messages, as with `storage = "memory"`. */
   readonly isVolatile: boolean
+  readonly isCompacted: boolean
   readonly outcomes: Outcome[] = []
 
-  constructor(name: string, isVolatile = false) {
+  constructor(name: string, loss?: Loss) {
     this.name = name
-    this.isVolatile = isVolatile
+    this.isVolatile = loss === 'volatile'
+    this.isCompacted = loss === 'compacted'
   }
 
   next(): Message {
@@ -29,7 +36,11 @@ export class Series {
     const settle = (outcome: Outcome): void => {
       this.outcomes[sequence] = outcome
     }
-    return { payload: this.payloadOf(sequence), settle }
+    return { key: String(this.keyOf(sequence)), payload: this.payloadOf(sequence), settle }
+  }
+
+  keyOf(sequence: number): number {
+    return this.isCompacted ? Math.floor(sequence / MESSAGES_PER_KEY) : sequence
   }
 
   /** JSON that changes if anything rounds its integer or re-encodes its text. */
@@ -40,6 +51,7 @@ export class Series {
 }
 
 export interface Message {
+  readonly key: string
   readonly payload: string
   settle(outcome: Outcome): void
 }
@@ -120,11 +132,20 @@ export class Ledger {
       const end = mark.get(series) ?? 0
       if (series.isVolatile) return !mark.has(series) || hasRunFrom(account, end) ? [] : `${this.name}: ${key} has gaps since ${end}`
       const isOwed = (sequence: number): boolean =>
-        !received.has(sequence) && ['pending', 'acknowledged'].includes(series.outcomes[sequence] as Outcome)
+        !received.has(sequence) &&
+        !isReplaced(account, sequence) &&
+        ['pending', 'acknowledged'].includes(series.outcomes[sequence] as Outcome)
       while (account.owedFrom < end && !isOwed(account.owedFrom)) account.owedFrom++
       const owed = Array.from({ length: end - account.owedFrom }, (_, at) => account.owedFrom + at).filter(isOwed)
       return owed.length === 0 ? [] : `${this.name}: ${key} lacks ${owed.length} of ${end}, from ${owed[0]} to ${owed.at(-1)}`
     })
+  }
+
+  /** Counts the received messages that compaction should have removed, if it has passed `mark`. */
+  replacedBefore(mark: Mark): number {
+    return [...this.#accounts.values()].flatMap((account) =>
+      [...account.received.keys()].filter((sequence) => isReplaced(account, sequence, mark.get(account.series) ?? 0)),
+    ).length
   }
 
   /** Everything that waiting cannot correct. */
@@ -142,6 +163,13 @@ export class Ledger {
     }
     return found.map((violation) => `${this.name}: ${violation}`)
   }
+}
+
+/** Whether a later message with the same key, and before `end`, was received. */
+function isReplaced({ series, received }: Account, sequence: number, end = series.outcomes.length): boolean {
+  for (let later = sequence + 1; later < end && series.keyOf(later) === series.keyOf(sequence); later++)
+    if (received.has(later)) return true
+  return false
 }
 
 function hasRunFrom({ series, received }: Account, start: number): boolean {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The soak of all features together; see README.md.
 //
-//   npm run soak -- [--minutes 40] [--seed N] [--tick 4] [--hold]
+//   npm run soak -- [--minutes 40] [--seed N] [--tick 10] [--hold]
+
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
@@ -11,11 +12,13 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { SPLIT_KINDS } from '#contract/client/cluster/group-split'
 import { SimRandom } from '../sim/world/random.ts'
+import { changeSettings, changeStorage, undoMistake } from './changes.ts'
 import { RETENTION_MINUTES } from './configuration.ts'
 import { Deployment, ZONES } from './deployment.ts'
-import { crash, FAULTS, type Soak } from './faults.ts'
+import { crash, FAULTS, reconnectStorm, type Soak } from './faults.ts'
 import type { SoakScope } from './node.ts'
-import { addEngine, backUpAndRestore, faultOnly, type Operation, removeEngine, split } from './operations.ts'
+import { addEngine, backUpAndRestore, removeEngine, split } from './operations.ts'
+import type { Operation } from './operator.ts'
 import { ResourceUse } from './resources.ts'
 import { Traffic } from './traffic.ts'
 
@@ -31,13 +34,16 @@ const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
 /** Splits come first, because every new group takes more resources. */
 function* operations(random: SimRandom): Generator<Operation, never> {
   for (let cycle = 0; ; cycle++) {
-    const others = SPLIT_KINDS.map((kind) => (cycle < 2 ? split(kind, cycle + 2) : faultOnly))
+    const others = SPLIT_KINDS.map((kind) => (cycle < 2 ? split(kind, cycle + 2) : changeStorage))
+    const restore = backUpAndRestore(cycle % 2 === 0 ? 'split' : 'standalone')
     yield addEngine
-    yield* shuffled(random, [...others, removeEngine, backUpAndRestore])
+    yield* shuffled(random, [...others, removeEngine, restore, changeSettings, changeStorage, undoMistake])
   }
 }
 
+/** A storm comes first, because its sessions stay. */
 function* faults(random: SimRandom): Generator<(typeof FAULTS)[number], never> {
+  yield reconnectStorm
   for (;;) yield* shuffled(random, FAULTS)
 }
 
@@ -45,6 +51,7 @@ async function run(soak: Soak, minutes: number, tickSeconds: number): Promise<vo
   const { scope, deployment, traffic, random } = soak
   await traffic.start(tickSeconds * 1000)
   await traffic.verify()
+  scope.log('all clients are running')
   const resources = new ResourceUse(deployment)
   const [nextOperations, nextFaults] = [operations(random.stream('operations')), faults(random.stream('faults'))]
   for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; ) {
@@ -56,7 +63,7 @@ async function run(soak: Soak, minutes: number, tickSeconds: number): Promise<vo
     for (const node of deployment.nodes) node.saveLog()
   }
   const gauges = resources.summary()
-  for (const { name, medians } of gauges) scope.log(name.padEnd(22) + medians.map((median) => median.toFixed(1).padStart(8)).join(''))
+  for (const { name, medians } of gauges) scope.log(name.padEnd(28) + medians.map((median) => median.toFixed(1).padStart(8)).join(''))
   await crash(soak, [...deployment.nodes, deployment.edge])
   await traffic.verify()
   scope.log(await traffic.finish())
@@ -69,7 +76,7 @@ const { values } = parseArgs({
   options: { minutes: { type: 'string' }, seed: { type: 'string' }, tick: { type: 'string' }, hold: { type: 'boolean' } },
 })
 const [minutes, seed] = [Number(values.minutes ?? LEVEL_MINUTES_MIN), Number(values.seed ?? randomInt(1_000_000_000))]
-const tickSeconds = Number(values.tick ?? 4)
+const tickSeconds = Number(values.tick ?? 10)
 assert.ok(minutes > 0 && tickSeconds > 0 && Number.isSafeInteger(seed), '--minutes and --tick take positive numbers, and --seed an integer')
 
 const cleanups: (() => unknown)[] = []

@@ -22,11 +22,15 @@ export interface NodeOptions {
   /** A standalone node has neither. */
   readonly role?: 'meta' | 'engine' | 'broker'
   readonly zone?: string
+  readonly hasWorkers?: boolean
   /** The tables and keys of the configuration file, without ports and paths. */
   readonly config: Readonly<Record<string, unknown>>
   readonly environment?: Readonly<Record<string, string>>
 }
 
+export const WORKERS = 2
+/** The workers' ports follow those of their node. */
+const PORT_STEP = 1 + WORKERS
 const PORT_NAMES = ['mqtt', 'kafka', 'amqp', 'rocketmq', 'ws', 'http', 'grpc'] as const
 type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>>
 
@@ -34,6 +38,7 @@ export class SoakNode {
   readonly name: string
   readonly role: NodeOptions['role']
   readonly zone: string | undefined
+  readonly hasWorkers: boolean
   readonly ports: Ports
   readonly dataPath: string
   readonly disk: FaultySync
@@ -46,14 +51,15 @@ export class SoakNode {
   #mayExit = false
 
   static async create(scope: SoakScope, options: NodeOptions): Promise<SoakNode> {
-    const first = await freePortsFrom(PORT_NAMES.length)
-    return new SoakNode(scope, options, Object.fromEntries(PORT_NAMES.map((name, at) => [name, first + at])) as Ports)
+    const first = await freePortsFrom(PORT_NAMES.length * PORT_STEP)
+    return new SoakNode(scope, options, Object.fromEntries(PORT_NAMES.map((name, at) => [name, first + at * PORT_STEP])) as Ports)
   }
 
-  private constructor(scope: SoakScope, { name, role, zone, config, environment }: NodeOptions, ports: Ports) {
+  private constructor(scope: SoakScope, { name, role, zone, hasWorkers = false, config, environment }: NodeOptions, ports: Ports) {
     this.name = name
     this.role = role
     this.zone = zone
+    this.hasWorkers = hasWorkers
     this.ports = ports
     this.#scope = scope
     this.#folder = join(scope.directory, name)
@@ -77,6 +83,7 @@ export class SoakNode {
   async start(): Promise<void> {
     const { mqtt, kafka, amqp, rocketmq, ws, http } = this.ports
     const listeners = [`kafka.port=${kafka}`, `amqp.port=${amqp}`, `rocketmq.port=${rocketmq}`, `mqtt.ws_port=${ws}`]
+    if (this.hasWorkers) listeners.push(`broker.workers=${WORKERS}`, 'kafka.worker_port_step=1')
     const started = await ServerProcess.spawn({
       directory: this.dataPath,
       options: this.#arguments,

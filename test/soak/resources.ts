@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Samples the resource use of the nodes that are never restarted, and of the stores, and checks that it levels off.
+
 import { readdirSync } from 'node:fs'
-import pg from 'pg'
+import { join } from 'node:path'
 import { bytesBelow } from '../bench/storage/million-topics.ts'
+import { directoryUse, filesBelow, newestSnapshot, soleOwner, tableUse } from './archive-use.ts'
 import type { Deployment } from './deployment.ts'
 
 const MIB = 1024 * 1024
@@ -13,22 +15,35 @@ const TOLERANCES = {
   'heap, MiB': { ratio: 0.05, absolute: 1 },
   'buffers, MiB': { ratio: 0.1, absolute: 4 },
   descriptors: { ratio: 0.1, absolute: 10 },
-  'disk, MiB': { ratio: 0.15, absolute: 4 },
+  'disk, MiB': { ratio: 0.15, absolute: 1 },
+  'messages, MiB': { ratio: 0.15, absolute: 0.5 },
+  'state, KiB': { ratio: 0.15, absolute: 50 },
+}
+
+/** These grow for longer than a run lasts, or in steps. No sample may exceed the limit that the product sets. */
+const LIMITS = {
+  /** Two memtables. A broker takes hours to fill one. */
+  'RocksDB log, MiB': 2 * 8,
+  /** Three are kept, one is being written, and a fault may have left a part of another. */
+  snapshots: 5,
+  'history, revisions': 64 * 256,
 }
 
 interface Gauge {
-  readonly resource: keyof typeof TOLERANCES
+  readonly resource: keyof typeof TOLERANCES | keyof typeof LIMITS
   readonly samples: { readonly atMs: number; readonly value: number }[]
 }
 
 export class ResourceUse {
   readonly #deployment: Deployment
+  readonly #folder: string
   readonly #gauges = new Map<string, Gauge>()
   readonly #startMs = performance.now()
   #durationMs = 0
 
   constructor(deployment: Deployment) {
     this.#deployment = deployment
+    this.#folder = soleOwner(deployment.archivePath)
   }
 
   /** Call while nothing is faulty. Returns the values as one line. */
@@ -47,15 +62,21 @@ export class ResourceUse {
       const node = this.#deployment.stable(role)
       const { heapUsed, arrayBuffers } = await node.liveMemory()
       const descriptors = readdirSync(`/proc/${node.process.pid}/fd`).length
+      const logBytes = filesBelow(node.dataPath).reduce((sum, { name, bytes }) => sum + (/\/kv\/\d+\.log$/.test(name) ? bytes : 0), 0)
       record(role, {
         'heap, MiB': heapUsed / MIB,
         'buffers, MiB': arrayBuffers / MIB,
         descriptors,
-        'disk, MiB': bytesBelow(node.dataPath) / MIB,
+        'disk, MiB': (bytesBelow(node.dataPath) - logBytes) / MIB,
+        'RocksDB log, MiB': logBytes / MIB,
       })
     }
-    record('archive', { 'disk, MiB': bytesBelow(this.#deployment.archivePath) / MIB })
-    record('store', { 'disk, MiB': (await this.#storedBytes()) / MIB })
+    const archivePath = join(this.#deployment.archivePath, this.#folder)
+    const store = await tableUse(this.#deployment.storeUrl, this.#folder)
+    for (const [owner, use] of Object.entries({ archive: directoryUse(archivePath), store }))
+      record(owner, { 'messages, MiB': use.messageBytes / MIB, snapshots: use.snapshots })
+    const { revisions, stateBytes } = await newestSnapshot(archivePath)
+    record('snapshot', { 'state, KiB': stateBytes / 1024, 'history, revisions': revisions })
     return parts.join(', ')
   }
 
@@ -66,16 +87,11 @@ export class ResourceUse {
         const within = samples.filter(({ atMs }) => Math.ceil((QUARTERS.length * atMs) / this.#durationMs) === quarter + 1)
         return within.map(({ value }) => value).sort((a, b) => a - b)[within.length >> 1] ?? Number.NaN
       })
+      if (resource in LIMITS)
+        return { name, medians, isLevel: samples.every(({ value }) => value <= LIMITS[resource as keyof typeof LIMITS]) }
       const [, second = 0, third = 0, last = 0] = medians
-      const { ratio, absolute } = TOLERANCES[resource]
+      const { ratio, absolute } = TOLERANCES[resource as keyof typeof TOLERANCES]
       return { name, medians, isLevel: last <= Math.max(second, third) * (1 + ratio) + absolute }
     })
-  }
-
-  async #storedBytes(): Promise<number> {
-    const client = new pg.Client({ connectionString: this.#deployment.storeUrl })
-    await client.connect()
-    const { rows } = await client.query('select sum(octet_length(content)) as bytes from robustmq_archive').finally(() => client.end())
-    return Number(rows[0].bytes)
   }
 }

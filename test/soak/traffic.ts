@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the workload's clients, and compares their ledgers with what was acknowledged.
+
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { qualifiedName } from '#base/tenant-name'
 import type { SimRandom } from '../sim/world/random.ts'
 import { Client, type ConsumerState, type Endpoint, type NextBatch, newConsumerState, type Target } from './client/client.ts'
-import { RETENTION_MINUTES, USER } from './configuration.ts'
-import type { Deployment } from './deployment.ts'
+import { Device } from './client/device.ts'
+import { RETENTION_MINUTES, TENANTS, USER } from './configuration.ts'
+import { type Deployment, RECOVERY } from './deployment.ts'
 import { Ledger, type Mark, type Outcome, type Series } from './ledger.ts'
 import type { SoakScope } from './node.ts'
 import { type ConsumerPlan, type Namespace, planWorkload } from './workload.ts'
 
 /** Each series gets this many at each tick, unless its last batch is unanswered. */
 const MESSAGES_PER_TICK = 10
-/** How long clients may take to catch up once nothing is faulty. */
-const RECOVERY_MS = 180_000
+const DEVICES_PER_TENANT = 300
 /** The age up to which a replay must be complete. Older messages could expire before it has read them. */
-const HISTORY_MS = RETENTION_MINUTES * 60_000 - RECOVERY_MS
+const HISTORY_MS = RETENTION_MINUTES * 60_000 - RECOVERY.timeoutMs
 
 interface Consumer {
   readonly plan: ConsumerPlan
@@ -85,10 +86,29 @@ export class Traffic {
     await Promise.all(chosen.map(({ client }) => client.stop()))
   }
 
+  /** Resolves with the end of each series' acknowledged messages, once each has a new one. */
+  async progress(): Promise<Mark> {
+    const before = this.#mark()
+    await this.#until([], undefined, (series) => series.outcomes.includes('acknowledged', before.get(series)))
+    return new Map(this.#series.map((series) => [series, series.outcomes.lastIndexOf('acknowledged') + 1]))
+  }
+
+  /** Connects a fleet. Then its devices and all other clients lose their connections at once, and reconnect. */
+  async reconnectStorm(): Promise<void> {
+    const devices = TENANTS.flatMap((tenant) =>
+      Array.from({ length: DEVICES_PER_TENANT }, (_, at) => new Device(`fleet/device/${at}`, this.#targetOf(tenant), this.#random)),
+    )
+    this.#scope.log(`fault: reconnect storm of all clients and ${devices.length} devices`)
+    await Promise.all(devices.map((device) => device.comeOnline()))
+    await this.inFlight()
+    for (const client of [...this.#producers, ...this.#consumers.map((consumer) => consumer.client)]) client.interrupt()
+    await Promise.all(devices.map((device) => device.reconnect()))
+  }
+
   /** Requires that every producer gets a new message acknowledged, and that every consumer catches up with it. */
   async verify(): Promise<void> {
     for (const { client } of this.#consumers) client.start()
-    await this.#catchUp(this.#consumers, await this.#progress())
+    await this.#catchUp(this.#consumers, await this.progress())
   }
 
   /**
@@ -97,7 +117,7 @@ export class Traffic {
    */
   async verifyBackup(backUp: () => Promise<void>, restore: () => Promise<Endpoint>): Promise<number> {
     await this.disconnect(1)
-    const mark = await this.#progress()
+    const mark = await this.progress()
     // The edge has acknowledged some messages, which the backup has only once they have crossed the link.
     await this.#catchUp(this.#ofKind('live'), mark)
     await backUp()
@@ -131,11 +151,15 @@ export class Traffic {
     return `${count('acknowledged')}, ${count('aborted')}, ${count('unknown')}; ${sum('deliveries')}, ${sum('redeliveries')}, ${replayed} replayed`
   }
 
-  /** Replays the recent history and reads the retained messages, on the cluster or on `restored`. Returns the number of messages. */
+  /** Replays the recent history and reads the compacted and retained messages, on the cluster or on `restored`. Returns their number. */
   async #verifyStored(mark: Mark, restored?: Endpoint): Promise<number> {
     const recent = this.#history.find(({ atMs }) => atMs > performance.now() - HISTORY_MS)?.mark ?? mark
     const newest = new Map(this.#series.map((series) => [series, series.outcomes.length - 1]))
-    const starts: Partial<Record<ConsumerPlan['kind'], Mark>> = { history: recent, ...(restored === undefined && { retained: newest }) }
+    const starts: Partial<Record<ConsumerPlan['kind'], Mark>> = {
+      history: recent,
+      compacted: new Map(),
+      ...(restored === undefined && { retained: newest }),
+    }
     const consumers = this.#plans.flatMap((plan) => {
       const from = starts[plan.kind]
       if (from === undefined || (restored !== undefined && plan.namespace === 'edge')) return []
@@ -143,14 +167,8 @@ export class Traffic {
     })
     await this.#catchUp(consumers, mark)
     await Promise.all(consumers.map(({ client }) => client.stop()))
+    for (const { ledger } of consumers) assert.equal(ledger.replacedBefore(recent), 0, `${ledger.name} was not compacted`)
     return consumers.reduce((sum, { ledger }) => sum + ledger.deliveries, 0)
-  }
-
-  /** Resolves with the end of each series' acknowledged messages, once each has a new one. */
-  async #progress(): Promise<Mark> {
-    const before = this.#mark()
-    await this.#until([], undefined, (series) => series.outcomes.includes('acknowledged', before.get(series)))
-    return new Map(this.#series.map((series) => [series, series.outcomes.lastIndexOf('acknowledged') + 1]))
   }
 
   #catchUp(consumers: readonly Consumer[], mark: Mark): Promise<void> {
@@ -166,7 +184,7 @@ export class Traffic {
       ...this.#series.filter((series) => !isAnswered(series)).map(({ name }) => `${name} gets no acknowledgement`),
       ...consumers.flatMap(lacks),
     ]
-    for (const endMs = performance.now() + RECOVERY_MS; outstanding().length > 0 && performance.now() < endMs; ) await pause(500)
+    for (const endMs = performance.now() + RECOVERY.timeoutMs; outstanding().length > 0 && performance.now() < endMs; ) await pause(500)
     const problems = [...outstanding(), ...consumers.flatMap(({ ledger }) => ledger.violations().slice(0, 10))]
     const errors = [...this.#producers, ...consumers.map(({ client }) => client)]
       .filter(({ name }) => problems.some((problem) => problem.startsWith(name)))

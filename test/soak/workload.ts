@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Who writes and reads what. Both tenants use the same names, so a message that crosses between them is a foreign one in some ledger.
+
 import { matches } from '#base/topic-filter'
 import type { SimRandom } from '../sim/world/random.ts'
 import { amqpConsumer, amqpPublisher } from './client/amqp.ts'
@@ -7,9 +8,10 @@ import type { Consume, Produce } from './client/client.ts'
 import { kafkaConsumer, kafkaProducer } from './client/kafka.ts'
 import { mqttCleanPublisher, mqttPublisher, mqttSubscriber } from './client/mqtt.ts'
 import { rocketmqConsumer, rocketmqProducer } from './client/rocketmq.ts'
+import { shareConsumer } from './client/share-group.ts'
 import { sinkTableReader } from './client/sink-table.ts'
 import { RETENTION_MINUTES, RULE, SINK_FILTERS, TENANTS, type Tenant, VIEW } from './configuration.ts'
-import { type Route, Series } from './ledger.ts'
+import { type Loss, type Route, Series } from './ledger.ts'
 
 export type Namespace = Tenant | 'edge'
 
@@ -29,9 +31,9 @@ export interface ConsumerPlan {
   /**
    * - `live`: always connected.
    * - `resumable`: sometimes offline. The cluster keeps its position, so it can also continue on a restored backup.
-   * - `history`, `retained`: started for one check, and reads what is stored.
+   * - `history`, `compacted`, `retained`: started for one check, and reads what is stored.
    */
-  readonly kind: 'live' | 'resumable' | 'history' | 'retained'
+  readonly kind: 'live' | 'resumable' | 'history' | 'compacted' | 'retained'
 }
 
 export interface Workload {
@@ -64,7 +66,8 @@ export function planWorkload(random: SimRandom, storeUrl: string): Workload {
       ...retained,
       ...mqtt('independent', 1),
       ...mqtt('one-copy', 2),
-      ...(isDefault ? [...mqtt('archived', 2), ...mqtt('external', 3), ...fromEdge] : []),
+      ...mqtt('moving', 2),
+      ...(isDefault ? [...mqtt('kept', 1), ...mqtt('archived', 2), ...mqtt('external', 3), ...fromEdge] : []),
       ...kafka,
       ...producer('amqp/+', 1, amqpPublisher('amq.topic')),
       ...producer('payments', 1, rocketmqProducer),
@@ -77,7 +80,7 @@ export function planWorkload(random: SimRandom, storeUrl: string): Workload {
     consumer('resumable', 'MQTT session', stored, true, mqttSubscriber({ clientId: 'session', filters, qos: 2 }))
     consumer('history', 'MQTT replay', stored, true, mqttSubscriber({ filters, qos: 1, start: 'earliest' }))
     consumer('retained', 'retained messages', retained, false, mqttSubscriber({ filters: ['rocksdb/#'], qos: 1, start: 'retained' }))
-    const volatile = producer('memory/+', 1, mqttCleanPublisher)
+    const volatile = producer('memory/+', 1, mqttCleanPublisher, 'volatile')
     consumer('live', 'memory subscriber', volatile, false, mqttSubscriber({ filters: ['memory/#'], qos: 0 }))
 
     // Readers that do not keep the order across a redelivery or a forced split.
@@ -85,9 +88,7 @@ export function planWorkload(random: SimRandom, storeUrl: string): Workload {
     const view = renamed(sample, () => VIEW.name)
     const member = mqttSubscriber({ clientId: 'member', filters: [`$share/group/${VIEW.filter}`], qos: 1 })
     consumer('resumable', 'shared subscription', sample, false, member)
-    // A Kafka view shows only the topics in the default logs.
-    const inDefaultLogs = renamed(matching(sample, ['segment/+', 'archived/+']), () => VIEW.name)
-    consumer('resumable', 'Kafka view', inDefaultLogs, false, kafkaConsumer('view', [VIEW.name]))
+    consumer('resumable', 'Kafka view', view, false, kafkaConsumer('view', [VIEW.name]))
     consumer('resumable', 'RocketMQ view', view, false, rocketmqConsumer(VIEW.name))
     consumer('resumable', 'RocketMQ group', matching(stored, ['payments']), false, rocketmqConsumer('payments'))
     const queue = { name: 'jobs', arguments: { 'x-queue-type': 'quorum' }, filters: [VIEW.filter, 'orders', 'amqp/+'] }
@@ -97,6 +98,8 @@ export function planWorkload(random: SimRandom, storeUrl: string): Workload {
     const stream = { name: 'events', arguments: { 'x-queue-type': 'stream', 'x-max-age': `${RETENTION_MINUTES}m` } }
     consumer('resumable', 'AMQP stream', producer(stream.name, 1, amqpPublisher('')), true, amqpConsumer(stream))
     consumer('resumable', 'Kafka group', kafka, true, kafkaConsumer('group', [...new Set(kafka.map(({ topic }) => topic))]))
+    consumer('resumable', 'share group', matching(kafka, ['orders']), false, shareConsumer('orders'))
+    consumer('compacted', 'compacted topic', producer('states', 1, kafkaProducer(), 'compacted'), true, kafkaConsumer('table', ['states']))
     if (!isDefault) continue
     consumer('live', 'PostgreSQL sink', matching(stored, SINK_FILTERS), false, sinkTableReader(storeUrl))
     edge.consumer('history', 'MQTT replay', derived, true, mqttSubscriber({ filters: ['derived/#'], qos: 1, start: 'earliest' }))
@@ -107,11 +110,11 @@ export function planWorkload(random: SimRandom, storeUrl: string): Workload {
 
 function planner({ producers, consumers }: Workload, namespace: Namespace, random: SimRandom) {
   /** Plans `count` series: one per topic if `pattern` has a wildcard, and otherwise one per partition. */
-  const producer = (pattern: string, count: number, produce: Produce): readonly Route[] => {
+  const producer = (pattern: string, count: number, produce: Produce, loss?: Loss): readonly Route[] => {
     const name = `${namespace}/${pattern.replace('/+', '')}`
     const routes = Array.from({ length: count }, (_, at) => ({
       topic: pattern.replace('+', String(at)),
-      series: new Series(`${name}/${at}`, pattern.startsWith('memory')),
+      series: new Series(`${name}/${at}`, loss),
     }))
     producers.push({ name, namespace, routes, produce })
     return routes

@@ -47,3 +47,15 @@ test('lost, duplicated, reordered, aborted, altered and foreign messages are rep
     /foreign/,
   )
 })
+
+test('a compacted series owes the last message of each key, and replaced ones are counted', () => {
+  const series = new Series('acme/states/0', 'compacted')
+  for (let count = 0; count < 50; count++) series.next().settle('acknowledged')
+  const ledger = new Ledger('reader', [{ topic: 'states', series }], { isOrdered: true })
+  for (const sequence of [3, 24, 48]) ledger.receive({ topic: 'states', payload: series.payloadOf(sequence) })
+  assert.match(ledger.missing(new Map([[series, 50]])).join(), /lacks 1 of 50, from 49 to 49/)
+  assert.deepEqual(
+    [24, 25].map((end) => ledger.replacedBefore(new Map([[series, end]]))),
+    [0, 1],
+  )
+})

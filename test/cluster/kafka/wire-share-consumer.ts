@@ -79,8 +79,8 @@ export class WireShareConsumer {
       .join(' ')
   }
 
-  /** Accepts the records of the previous poll, like a consumer in implicit mode, and returns the values of the next. */
-  async poll(options: FetchOptions = {}): Promise<string[]> {
+  /** Accepts the records of the previous poll, like a consumer in implicit mode, and returns the next ones. */
+  async pollRecords(options: FetchOptions = {}): Promise<{ readonly value: string; readonly deliveryCount: number }[]> {
     const { error, topics } = await this.request({ ...(this.#polled && { topics: this.#polled }), ...options })
     assert.equal(error, 0)
     this.#polled = topics.map(({ id, partitions }) => ({
@@ -93,9 +93,16 @@ export class WireShareConsumer {
     return topics
       .flatMap(({ partitions }) => partitions)
       .flatMap(({ records, acquired }) =>
-        messagesIn(records).filter(({ offset }) => acquired.some(({ first, last }) => first <= offset && offset <= last)),
+        messagesIn(records).flatMap(({ offset, value }) =>
+          acquired
+            .filter(({ first, last }) => first <= offset && offset <= last)
+            .map(({ deliveryCount }) => ({ value: value ?? '', deliveryCount })),
+        ),
       )
-      .map(({ value }) => value ?? '')
+  }
+
+  async poll(options: FetchOptions = {}): Promise<string[]> {
+    return (await this.pollRecords(options)).map(({ value }) => value)
   }
 
   /** The `topics` of a request that acknowledges the offsets from `first` on. */

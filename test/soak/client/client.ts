@@ -82,6 +82,11 @@ export class Client {
     this.#stopped = this.#keepConnected()
   }
 
+  /** Drops the connection. A running client opens another. */
+  interrupt(): void {
+    this.#connection.abort()
+  }
+
   stop(): Promise<void> {
     this.#isRunning = false
     this.#connection.abort()

@@ -44,8 +44,8 @@ def produce():
         errors = []
         if name:
             producer.begin_transaction()
-        for topic, partition, value in batch["records"]:
-            producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error))
+        for topic, partition, key, value in batch["records"]:
+            producer.produce(topic, value, key, partition=partition, on_delivery=lambda error, _: errors.append(error))
         producer.flush()
         if errors != [None] * len(batch["records"]):
             raise KafkaException(errors)

@@ -40,7 +40,10 @@ export function kafkaProducer(transactionalId?: string): Produce {
       const aborts = transactionalId !== undefined && ++batches % 5 === 0
       let outcome: Outcome = aborts ? 'aborted' : 'unknown'
       try {
-        write({ aborts, records: batch.map(({ topic, series, payload }) => [topic, Number(series.name.split('/').at(-1)), payload]) })
+        write({
+          aborts,
+          records: batch.map(({ topic, series, key, payload }) => [topic, Number(series.name.split('/').at(-1)), key, payload]),
+        })
         outcome = await read()
       } finally {
         for (const { settle } of batch) settle(outcome)
