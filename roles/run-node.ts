@@ -120,7 +120,8 @@ export async function runNode(
   const node = new Node(early.clock, early.logger)
   const marker = new LoginMarker()
   const reread = marker.wrap((...now) => readAgain(early.clock, ...now))
-  const reloader = new Reloader(early.logger, reread, node, given)
+  let asStarted = (next: Config): Config => next
+  const reloader = new Reloader(early.logger, reread, { reload: (next) => node.reload(asStarted(next)) }, given)
   process.on('SIGHUP', () => reloader.request())
   const stop = stopOnSignals(node, early, say)
   worker?.attach({ stop, reload: () => reloader.request() })
@@ -129,10 +130,7 @@ export async function runNode(
   try {
     await yieldToRecovery({ ...early, crash }, given)
     const files = new NodeFileReader()
-    const found = await withAssignedId(files, given, { mayListen: true })
-    await redeemJoinToken({ ...early, files }, found.config)
-    const isEmptied = await offerRestoredLogs({ ...early, files }, found.config)
-    const identified = isEmptied ? await withAssignedId(files, given) : found
+    const identified = await identify({ ...early, files }, given)
     await marker.load(files, dataPath)
     const runtime = worker?.runtime ?? (await readRuntimeValues(files, dataPath))
     const read = (values: RuntimeValues): Promise<ConfigResult> => reread(reloader.running, values)
@@ -164,7 +162,8 @@ export async function runNode(
     const cluster = link && { ...link, ...(workers && { workers }), ...(worker && { worker }) }
     const { sizeBytes } = await ports.disk.space()
     const dataDirectory = { disk: worker ? await NodeDisk.open(nodeDataPathOf(dataPath)) : historyDisk, isWorker: worker !== undefined }
-    const parts = composeNode({ ...ports, dataDirectory }, fitToDisk(config, sizeBytes), view, cluster)
+    asStarted = (next) => fitToDisk(withIdentity(next, config), sizeBytes)
+    const parts = composeNode({ ...ports, dataDirectory }, asStarted(config), view, cluster)
     const guarded = worker ? parts : [marker.component(historyDisk, early.logger, config), ...withExposureCheck(parts, loaded)]
     const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...guarded])
     if (outcome === 'stopped') return
@@ -178,6 +177,17 @@ export async function runNode(
     crashPath.end(`cannot start: ${formatFatal(error)}`, isPlatformError(error, ERROR_CODES.configInvalid) ? EXIT.usage : EXIT.failure)
   }
 }
+
+/** Adds the id that an engine was assigned earlier, unless it has just given up its restored data. */
+async function identify(ports: EarlyPorts & { readonly files: NodeFileReader }, given: LoadedConfig): Promise<LoadedConfig> {
+  const found = await withAssignedId(ports.files, given, { mayListen: true })
+  await redeemJoinToken(ports, found.config)
+  const isEmptied = await offerRestoredLogs(ports, found.config)
+  return isEmptied ? await withAssignedId(ports.files, given) : found
+}
+
+/** What a node has settled while joining is in no file, and must survive a reload: a broker would otherwise act as node 1. */
+const withIdentity = (config: Config, { nodeId, nodeIp, dataPath, join }: Config): Config => ({ ...config, nodeId, nodeIp, dataPath, join })
 
 function logStart({ logger }: EarlyPorts, { config, settings }: LoadedConfig, warnings: readonly string[] = []): void {
   const { nodeId, roles, dataPath } = config

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// One node of a cluster is configured with a shorter retention than the others.
+// One node of a cluster is configured with a shorter retention than the others, and nodes with assigned ids reload theirs.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { freePortsFrom, ServerProcess } from '../server-process.ts'
+import { fetchText } from '../process-figures.ts'
+import { freePortsFrom, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const PARTITIONS = 6
 const fileOf = (maxAge: string): string => `admin.password = "${PASSWORD}"
@@ -53,4 +56,23 @@ test('a short retention on one node raises an alarm and deletes nothing, and act
   for (const node of [1, 3]) await cluster.process(node).reload(fileOf('1s'))
   await untilEmpty('orders')
   assert.deepEqual(await api.ask('GET', '/config/differences'), { data: [], meta: {} })
+})
+
+test("after a reload, workers do not keep overwriting their node's votes", async (context) => {
+  const settings = ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`]
+  const node = await ServerProcess.start({ directory: temporaryDirectory(context), context, settings, config: fileOf('90d') })
+  const commands = async (): Promise<number> =>
+    [...(await fetchText(node, '/metrics')).text.matchAll(/^robustmq_meta_commands_total.* (\d+)$/gm)].reduce(
+      (sum, [, count]) => sum + Number(count),
+      0,
+    )
+  await node.reload(fileOf('60d'))
+  await Promise.all([1, 2].map((worker) => node.untilWritten(`worker${worker}.configuration: reloaded`)))
+  await eventually(async () => {
+    const before = await commands()
+    // Votes are checked once a second.
+    await pause(2000)
+    assert.ok(before > 0)
+    assert.equal((await commands()) - before, 0)
+  })
 })
