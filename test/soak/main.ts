@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The soak of all features together; see README.md.
 //
-//   npm run soak -- [--minutes 40] [--seed N] [--tick 10] [--hold]
+//   npm run soak -- [--minutes 40] [--seed N] [--tick 5] [--hold]
 
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
@@ -76,7 +76,7 @@ const { values } = parseArgs({
   options: { minutes: { type: 'string' }, seed: { type: 'string' }, tick: { type: 'string' }, hold: { type: 'boolean' } },
 })
 const [minutes, seed] = [Number(values.minutes ?? LEVEL_MINUTES_MIN), Number(values.seed ?? randomInt(1_000_000_000))]
-const tickSeconds = Number(values.tick ?? 10)
+const tickSeconds = Number(values.tick ?? 5)
 assert.ok(minutes > 0 && tickSeconds > 0 && Number.isSafeInteger(seed), '--minutes and --tick take positive numbers, and --seed an integer')
 
 const cleanups: (() => unknown)[] = []
