@@ -20,6 +20,8 @@ export interface ReleasedCommit {
   readonly hasRocketmq?: boolean
   /** Whether the release stores tenants, and the other state that completes format 9. */
   readonly hasTenants?: boolean
+  /** The version of a cluster that the release creates. Needed only if it is above the version floor. */
+  readonly clusterVersion?: number
 }
 
 export const SECOND_RELEASE = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
@@ -160,5 +162,16 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasTransactions: true,
     hasRocketmq: true,
     hasTenants: true,
+  },
+  {
+    commit: 'bf331cb0524819b297e8e575246eeff9864f796a',
+    reason: 'Format 10, which 0.3.0 writes.',
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+    hasTenants: true,
+    clusterVersion: 11,
   },
 ]

@@ -10,12 +10,12 @@ import { buildReleased } from './program.ts'
 import { SETTINGS, statesOf } from './release-states.ts'
 import { topicTables } from './stored-states.ts'
 
-async function upgradeAllAtOnce(cluster: MetaCluster): Promise<void> {
+async function upgradeAllAtOnce(cluster: MetaCluster, version = VERSION_FLOOR): Promise<void> {
   // Node 1 has the clients. Without a quorum it could not close their sessions, and would exit without saving its chart history.
   assert.equal(await cluster.process(1).stop(), 0)
   await Promise.all(cluster.nodes.slice(1).map((node) => cluster.process(node).stop()))
   await Promise.all(cluster.nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
-  await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, VERSION_FLOOR))
+  await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, version))
 }
 
 for (const release of RELEASED_COMMITS) {
@@ -28,7 +28,7 @@ for (const release of RELEASED_COMMITS) {
     const cluster = await MetaCluster.start(context, { executable, settingsOf, config: topicTables() })
     for (const state of states) await state.write(cluster.process(1))
 
-    await upgradeAllAtOnce(cluster)
+    await upgradeAllAtOnce(cluster, release.clusterVersion)
 
     for (const state of states) await context.test(state.what, () => state.read(cluster.process(1)))
   })
