@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { until } from './eventually.ts'
+import { until, type WaitOptions } from './eventually.ts'
 import { freePort } from './free-ports.ts'
 import { rememberLog } from './node-logs.ts'
 
@@ -130,13 +130,13 @@ export class ServerProcess {
   }
 
   /** Resolves when the node is ready, and rejects if it exits first. */
-  untilReady(): Promise<void> {
+  untilReady(wait?: WaitOptions): Promise<void> {
     // A log line with "already" must not be mistaken for the ready line.
-    return this.untilWritten(' ready: ')
+    return this.untilWritten(' ready: ', wait)
   }
 
   /** Resolves when the text appears in the node's output, and rejects if the node exits first. */
-  async untilWritten(words: string): Promise<void> {
+  async untilWritten(words: string, wait?: WaitOptions): Promise<void> {
     const ended = this.#exit.then((code) => {
       throw new Error(`the node ended with ${code} before it wrote '${words}':\n${this.#stderr}`)
     })
@@ -148,7 +148,7 @@ export class ServerProcess {
       this.#child.stderr?.on('data', check)
       check()
     })
-    await until(() => Promise.race([written, ended]), { what: `pid ${this.pid} has not written '${words}'` })
+    await until(() => Promise.race([written, ended]), { ...wait, what: `pid ${this.pid} has not written '${words}'` })
   }
 
   /** Rewrites the configuration file and triggers a reload. Resolves when the node has applied or refused it. */

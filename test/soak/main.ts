@@ -33,17 +33,18 @@ const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
 
 /** Splits come first, because every new group takes more resources. */
 function* operations(random: SimRandom): Generator<Operation, never> {
+  for (const kind of shuffled(random, SPLIT_KINDS)) yield split(kind, 2)
   for (let cycle = 0; ; cycle++) {
-    const others = SPLIT_KINDS.map((kind) => (cycle < 2 ? split(kind, cycle + 2) : changeStorage))
     const restore = backUpAndRestore(cycle % 2 === 0 ? 'split' : 'standalone')
     yield addEngine
-    yield* shuffled(random, [...others, removeEngine, restore, changeSettings, changeStorage, undoMistake])
+    yield* shuffled(random, [removeEngine, restore, changeSettings, changeStorage, undoMistake])
   }
 }
 
-/** A storm comes first, because its sessions stay. */
+/** A storm follows the splits, because its sessions stay, with a cursor in every stripe. */
 function* faults(random: SimRandom): Generator<(typeof FAULTS)[number], never> {
-  yield reconnectStorm
+  const others = shuffled(random, FAULTS).filter((fault) => fault !== reconnectStorm)
+  yield* others.toSpliced(SPLIT_KINDS.length, 0, reconnectStorm)
   for (;;) yield* shuffled(random, FAULTS)
 }
 

@@ -29,6 +29,7 @@ export interface NodeOptions {
 }
 
 export const WORKERS = 2
+const START_MS = 120_000
 /** The workers' ports follow those of their node. */
 const PORT_STEP = 1 + WORKERS
 const PORT_NAMES = ['mqtt', 'kafka', 'amqp', 'rocketmq', 'ws', 'http', 'grpc'] as const
@@ -96,7 +97,8 @@ export class SoakNode {
     void started.exited.then((code) => {
       if (!this.#mayExit) this.#scope.fail(new Error(`${this.name} exited with ${code}:\n${started.stderr.slice(-4000)}`))
     })
-    await started.untilReady()
+    // Workers start once their node has, and repeat its steps.
+    await started.untilReady({ timeoutMs: (this.hasWorkers ? 2 : 1) * START_MS })
   }
 
   expectExit(): void {
