@@ -23,6 +23,8 @@ export class PlacementChecker {
   readonly #latest = new Map<number, GroupStatus>()
   /** The last observed state, by node and group. */
   readonly #seen = new Map<number, Map<number, SeenReplica>>()
+  /** The groups of independent logs, which end with their topics. */
+  readonly #independent = new Set<number>()
 
   constructor(world: World, nodes: () => readonly ClusterNode<BrokerProgram>[]) {
     this.#world = world
@@ -51,9 +53,16 @@ export class PlacementChecker {
       for (const { program } of this.#nodes())
         for (const group of program?.host.replicas.values() ?? [])
           if (group.applied > (this.#latest.get(group.id)?.applied ?? 0)) this.#latest.set(group.id, group.status())
+      for (const { id, serving, program } of this.#nodes()) if (serving && program?.hasLogs) this.#forgetRemovedTopics(id, program)
       for (const { node, groups } of this.#replicas()) this.#check(node, groups)
       this.#pollLater()
     })
+  }
+
+  #forgetRemovedTopics(node: number, { engine }: BrokerProgram): void {
+    for (const { id, topic } of engine.defaultTenant.logs()) if (topic !== undefined) this.#independent.add(GROUP.log + id)
+    for (const group of this.#independent)
+      if (engine.defaultTenant.describe(group - GROUP.log) === undefined) this.#seen.get(node)?.delete(group)
   }
 
   #check(node: number, groups: readonly GroupStatus[]): void {
