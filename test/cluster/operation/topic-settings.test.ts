@@ -9,8 +9,12 @@ import { MetaService } from '#meta'
 import { composeNode } from '../../../roles/compose/node.ts'
 import { Node } from '../../../roles/node.ts'
 import { openEarlyPorts, openPorts, storeComponent } from '../../../roles/ports.ts'
+import { eventually } from '../eventually.ts'
 import { RawClient } from '../raw-client.ts'
 import { freePort, type TestScope, temporaryDirectory } from '../server-process.ts'
+
+/** Few enough attempts that `engine.independent_logs_max` cannot be why a new topic gets no log. */
+const HANDOVER = { timeoutMs: 20_000, intervalMs: 1000 }
 
 interface RunningNode {
   readonly settings: TopicSettingsClient
@@ -56,7 +60,7 @@ async function publish(port: number, topic: string): Promise<void> {
   await client.disconnect()
 }
 
-test('topic settings apply immediately, take precedence by their order, and are loaded before a restarted node serves', async (context) => {
+test('topic settings apply after a handover, take precedence by their order, and are loaded before a restarted node serves', async (context) => {
   const directory = temporaryDirectory(context)
   const first = await startNode(context, directory)
   await publish(first.port, 'own/a')
@@ -67,15 +71,20 @@ test('topic settings apply immediately, take precedence by their order, and are 
     order: 1,
     table: { filter: 'own/+', storage: 'segment', model: 'independent', max_bytes: '16KiB' },
   })
-  await publish(first.port, 'own/a')
-  assert.equal(await first.independentLogs('segment'), 1)
+  await eventually(async () => {
+    await publish(first.port, 'own/a')
+    assert.equal(await first.independentLogs('segment'), 1)
+  }, HANDOVER)
   await first.stop()
 
   const second = await startNode(context, directory)
   await publish(second.port, 'own/b')
   assert.equal(await second.independentLogs('segment'), 2)
   assert.equal(await second.settings.replace('own', (await second.settings.list())[0], undefined), true)
-  await publish(second.port, 'own/c')
-  assert.equal(await second.independentLogs('segment'), 2)
+  await eventually(async () => {
+    const logs = await second.independentLogs('segment')
+    await publish(second.port, `own/new-${logs}`)
+    assert.equal(await second.independentLogs('segment'), logs)
+  }, HANDOVER)
   await second.stop()
 })
