@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Scripted scenarios in which a node returns under its old identity with a stale or empty disk (R25, R35, R46). Detection depends on the
+// Scripted scenarios. In most, a node returns under its old identity with a stale or empty disk (R25, R35, R46). Detection depends on the
 // order of events. Of three voters, A leads, B is isolated and lagging, and X has acknowledged entries that B lacks. X then loses them and
 // A is isolated. B and X form a quorum, so a vote from X for B would lose acknowledged writes.
 import { must } from '#base/assert'
@@ -134,6 +134,33 @@ export const SCENARIOS: readonly Scenario[] = [
       restartTorn(cluster, cluster.running())
       await stage.served()
       cluster.thaw()
+    },
+  },
+  {
+    // The vote then changes the hard state without the term, and must still be written (R12). With one node down, every vote counts.
+    name: "a voter learns a term from a refused pre-vote, before the candidate's request arrives",
+    voters: 4,
+    identified: false,
+    play: async (stage) => {
+      const { cluster } = stage
+      const [down, a, b, x] = cluster.nodes() as [RegisterNode, RegisterNode, RegisterNode, RegisterNode]
+      cluster.freeze([down.id])
+      down.kill()
+      for (const [from, to] of [
+        [a, b],
+        [b, x],
+        [x, a],
+      ] as const)
+        cluster.peers.slow(from.id, to.id, stage.electionMs / 3)
+      for (let round = 0; round < 20; round++) {
+        const leader = cluster.leader()
+        leader?.kill()
+        leader?.start()
+        await stage.until('a leader is elected', () => cluster.leader() !== undefined)
+      }
+      cluster.heal()
+      cluster.thaw()
+      await stage.served()
     },
   },
 ]

@@ -127,6 +127,19 @@ export const TOPOLOGIES: readonly Topology[] = [
     },
     electionsMax: 4,
   },
+  {
+    // Snapshots arrive while the receiver still applies entries or installs an earlier one (R41).
+    name: 'a flapping follower with a slow store',
+    voters: 3,
+    settings: SMALL_LOG,
+    apply: (cluster, leader) => {
+      const [other, third] = othersThan(cluster, leader)
+      cluster.node(other as NodeId)?.slowStore((2 * FLAP_MS) / cluster.configuration.machine.kv.delayMs)
+      flap(cluster, other as NodeId, false)
+      return [leader, third as NodeId]
+    },
+    electionsMax: 4,
+  },
 ]
 
 const electionMs = ({ configuration: { host } }: Cluster): number => host.tickMs * host.timing.electionTicks

@@ -2,7 +2,7 @@
 // Checks the invariants of one Raft group across all replicas and restarts, from durable writes, applied entries and each replica's status
 // after every event. The checks are incremental.
 //
-//   election safety        each term has at most one leader
+//   election safety        each term has at most one leader, elected by durable votes (R12)
 //   monotonic              term, vote and commit never regress, even across restarts
 //   log matching           index and term determine an entry and its prefix
 //   leader completeness    a new leader has every committed entry
@@ -183,7 +183,7 @@ export class RaftChecker {
     if (sameIncarnation && commit < before.commit)
       this.#broken('monotonic', `the commit index of node ${node} went from ${before.commit} to ${commit}`)
     this.#seen.set(node, { incarnation, term, commit, leads })
-    if (leads && !(sameIncarnation && before.leads && before.term === term)) this.#checkLeader(node, term)
+    if (leads && !(sameIncarnation && before.leads && before.term === term)) this.#checkLeader(node, status)
     if (commit > this.#commit) this.#checkCommit(node, status)
     if (leads) this.#checkMembership(node, status)
   }
@@ -233,10 +233,16 @@ export class RaftChecker {
     this.#previousTerms.set(at, previous)
   }
 
-  #checkLeader(node: NodeId, term: Term): void {
+  #checkLeader(node: NodeId, { term, conf }: GroupStatus): void {
     const other = this.#leaders.get(term)
     if (other !== undefined && other !== node) this.#broken('election safety', `nodes ${other} and ${node} both led in term ${term}`)
     this.#leaders.set(term, node)
+    // A durable later term also rules out a second vote.
+    const voters = [...this.#logs, ...this.#lostLogs]
+      .filter(([, { hardState }]) => hardState.term > term || (hardState.term === term && hardState.vote === node))
+      .map(([voter]) => voter)
+    if (!isQuorum(conf, new Set(voters)))
+      this.#broken('election safety', `node ${node} leads in term ${term} with durable votes of only ${voters.join(', ') || 'none'}`)
   }
 
   /**

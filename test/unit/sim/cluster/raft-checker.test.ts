@@ -34,17 +34,29 @@ describe('the invariants of a group', () => {
   let checker: RaftChecker
   const write = (node: NodeId, entries: readonly Entry[], hardState?: HardState): void =>
     checker.written(node, hardState === undefined ? { group: 1, entries } : { group: 1, entries, hardState })
+  const elect = (leader: NodeId, term: Term, voters = [1, 3]): void => {
+    for (const node of voters) write(node, [], { term, vote: leader, commit: 0 })
+  }
 
   beforeEach(() => {
     checker = new RaftChecker(1)
-    for (const node of CONF.voters) {
+    for (const node of [...CONF.voters, 4]) {
       checker.written(node, { group: 1, entries: [], hardState: { term: 1, vote: 0, commit: 0 }, start: START })
     }
   })
 
   it('a term has one leader', () => {
+    elect(1, 2)
     checker.status(1, 1, status('leader', 2, 0))
-    breaks('election safety', () => checker.status(2, 1, status('leader', 2, 0)))
+    assert.throws(() => checker.status(2, 1, status('leader', 2, 0)), /election safety: .* both led/)
+  })
+
+  it('a leader needs durable votes of a quorum, or later terms in their place (R12)', () => {
+    elect(1, 2, [1])
+    write(2, [], { term: 2, vote: 0, commit: 0 })
+    breaks('election safety', () => checker.status(1, 1, status('leader', 2, 0)))
+    write(2, [], { term: 3, vote: 0, commit: 0 })
+    checker.status(1, 2, status('leader', 2, 0))
   })
 
   it('a replica votes once in a term', () => {
@@ -59,6 +71,7 @@ describe('the invariants of a group', () => {
 
   it('the commit index does not go back in a process, and may after a restart', () => {
     for (const node of [1, 2]) write(node, [entry(1, 1), entry(2, 1)])
+    elect(1, 1)
     checker.status(1, 1, status('leader', 1, 2))
     checker.status(1, 2, status('follower', 1, 1))
     breaks('monotonic', () => checker.status(1, 2, status('follower', 1, 0)))
@@ -105,6 +118,7 @@ describe('the invariants of a group', () => {
 
   it('committed entries are durable on a quorum', () => {
     write(1, [entry(1, 2)])
+    elect(1, 2)
     breaks('commit', () => checker.status(1, 1, status('leader', 2, 1)))
     write(3, [entry(1, 2)])
     checker.status(1, 2, status('leader', 2, 1))
@@ -113,24 +127,29 @@ describe('the invariants of a group', () => {
 
   it('an entry of an older term is not committed by counting (R20, figure 8)', () => {
     for (const node of [1, 2, 3]) write(node, [entry(1, 2)])
+    elect(1, 4)
     breaks('commit', () => checker.status(1, 1, status('leader', 4, 1)))
   })
 
   it('both halves of a joint configuration must agree', () => {
     const joint = { ...CONF, voters: [1, 2, 3], outgoing: [1, 4, 5] }
     for (const node of [1, 2, 3]) write(node, [entry(1, 2)])
+    elect(1, 2, [1, 2, 4])
     breaks('commit', () => checker.status(1, 1, { ...status('leader', 2, 1), conf: joint }))
   })
 
   it('a new leader has what was committed before', () => {
     for (const node of [1, 2]) write(node, [entry(1, 2)])
+    elect(1, 2)
     checker.status(1, 1, status('leader', 2, 1))
+    elect(3, 3)
     checker.status(3, 1, status('leader', 3, 0))
     breaks('leader completeness', () => write(3, [entry(1, 3, '', 'empty')]))
   })
 
   it('a leader has at most one uncommitted membership change', () => {
     for (const node of [1, 2]) write(node, [entry(1, 2, '', 'empty')])
+    elect(1, 2)
     checker.status(1, 1, status('leader', 2, 1))
     write(1, [entry(2, 2, 'a', 'conf')])
     checker.status(1, 1, status('leader', 2, 1, 2))
@@ -140,11 +159,13 @@ describe('the invariants of a group', () => {
 
   it('a leader changes the membership only after it has committed an entry of its term (R33)', () => {
     for (const node of [1, 2]) write(node, [entry(1, 1)])
+    elect(1, 2)
     checker.status(1, 1, status('leader', 2, 0))
     write(1, [entry(2, 2)])
     write(2, [entry(2, 2)])
     checker.status(1, 1, status('leader', 2, 2))
     write(1, [entry(3, 2, 'change', 'conf')])
+    elect(2, 3)
     checker.status(2, 1, status('leader', 3, 2))
     breaks('membership', () => write(2, [entry(3, 3), entry(4, 3, 'change', 'conf')]))
   })
@@ -152,6 +173,7 @@ describe('the invariants of a group', () => {
   it('acknowledgements from before a disk loss still count for the entries that they committed', () => {
     for (const node of [1, 2]) write(node, [entry(1, 2)])
     checker.lost(2)
+    elect(1, 2)
     checker.status(1, 1, status('leader', 2, 1))
     assert.equal(checker.commit, 1)
   })
