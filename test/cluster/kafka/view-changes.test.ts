@@ -97,6 +97,32 @@ test('a new view shows the messages of earlier settings, and all brokers number 
   })
 })
 
+test('running consumers follow a change of storage without waiting for their periodic metadata refresh', async (context) => {
+  const { cluster, bootstrap } = await startKafkaCluster(context, { settings: ONE_STRIPE })
+  const api = await ConnectorApi.login(cluster.process(1).httpPort)
+  await api.ask('POST', '/kafka/views', { name: 'plant', filter: 'plant/#' })
+  const before = await publish(api, 'before')
+
+  const byKcat = runKcat(bootstrap, `-G kcat -q -c ${2 * TOPICS.length} -X auto.offset.reset=earliest plant`)
+  const byKafkajs: string[] = []
+  const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING })
+  const [consumer, admin] = [kafka.consumer({ groupId: 'kafkajs' }), kafka.admin()]
+  try {
+    await consumer.subscribe({ topic: 'plant', fromBeginning: true })
+    await consumer.run({ eachMessage: async ({ message }) => void byKafkajs.push(String(message.value)) })
+    await admin.connect()
+    for (const groupId of ['kcat', 'kafkajs'])
+      await until(async () => (await admin.fetchOffsets({ groupId }))[0]?.partitions[0]?.offset === String(before.length))
+
+    await place(api, { storage: 'rocksdb' })
+    const all = [...before, ...(await publish(api, 'after'))].sort()
+    await eventually(async () => assert.deepEqual(byKafkajs.toSorted(), all))
+    assert.deepEqual((await byKcat).sort(), all)
+  } finally {
+    await Promise.all([consumer.disconnect(), admin.disconnect()])
+  }
+})
+
 test('on one node', async (context) => {
   const { process, bootstrap } = await startKafkaNode(context, { settings: ONE_STRIPE, config: '# No views.' })
   const api = await ConnectorApi.login(process.httpPort)

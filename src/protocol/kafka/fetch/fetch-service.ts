@@ -13,6 +13,7 @@ import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Call, Caller } from '../service.ts'
 import type { LeaderEpochs } from '../topic/leader-epochs.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
+import { ViewGrowthNotifier } from '../topic/view/view-growth-notifier.ts'
 import { type BrokerLossNotifier, KAFKAJS_VERSION } from './broker-loss-notifier.ts'
 import type { DelayedFetches } from './delayed-fetches.ts'
 import { awaitDeliveries, mustAwaitDeliveries } from './delivery-wait.ts'
@@ -58,6 +59,7 @@ export class FetchService {
   readonly #deps: FetchDeps
   /** Per connection, the partition that did not fit in the last response and is read first next time. */
   readonly #starved = new WeakMap<Caller, { readonly topicId: string; readonly index: number }>()
+  readonly #growth: ViewGrowthNotifier<Caller>
   readonly #messages: Counter
   readonly #bytes: Counter
   /** Bytes used or reserved by responses being assembled. */
@@ -67,6 +69,7 @@ export class FetchService {
   constructor(deps: FetchDeps) {
     const { metrics } = deps
     this.#deps = deps
+    this.#growth = new ViewGrowthNotifier(deps.clock)
     this.#messages = metrics.counter('robustmq_kafka_messages_sent_total', 'Messages in the batches that were sent to Kafka consumers.')
     this.#bytes = metrics.counter('robustmq_kafka_record_bytes_sent_total', 'Bytes of the batches that were sent to Kafka consumers.')
     metrics.gauge('robustmq_kafka_fetches_waiting', 'Fetches of Kafka consumers that wait for messages.', () => this.#waiting)
@@ -81,6 +84,8 @@ export class FetchService {
       request.topics,
       call.caller,
       (topic, wanted) => {
+        // The error makes the client refresh its metadata.
+        if (this.#growth.shouldNotify(call.caller, topic)) return failed(KAFKA_ERROR.notLeaderOrFollower, wanted)
         const error = epochs.check(wanted.leaderEpoch, call.caller)
         return error === undefined ? new PartitionFetch(this.#deps, topic, wanted, options) : failed(error, wanted)
       },

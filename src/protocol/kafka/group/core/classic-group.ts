@@ -164,6 +164,15 @@ export class ClassicGroup implements Membership {
     return error === KAFKA_ERROR.none && this.state === 'PreparingRebalance' ? KAFKA_ERROR.rebalanceInProgress : error
   }
 
+  isLeader(memberId: string): boolean {
+    return memberId === this.#leader
+  }
+
+  /** Makes the members rejoin, so that the leader assigns the partitions again. */
+  rebalance(nowMs: number): void {
+    if (this.size > 0) this.#prepareRebalance(nowMs)
+  }
+
   /** Tools remove a static member by its instance id alone. */
   leave({ memberId, instanceId }: Omit<Sender, 'generation'>, nowMs: number): KafkaError {
     if (this.#pendingIds.delete(memberId)) return KAFKA_ERROR.none

@@ -3,6 +3,8 @@
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, type Caller, type Service, serve } from '../../service.ts'
+import { ViewGrowthNotifier } from '../../topic/view/view-growth-notifier.ts'
+import { hasGrownView } from '../added-partitions.ts'
 import type { ClassicGroup } from '../core/classic-group.ts'
 import { type Join, type JoinResult, joinError, type SyncResult, syncError } from '../core/classic-member.ts'
 import type { ConsumerGroup } from '../core/consumer-group.ts'
@@ -24,21 +26,22 @@ export const classicServices = (deps: GroupDeps): readonly Service[] => [
     return { ...answer, protocolName: answer.protocolName ?? (call.version < 7 ? '' : null) }
   }),
   serve(SYNC_GROUP, (request, call) => sync(deps, request, call)),
-  serve(HEARTBEAT, (request, call) =>
-    inClassic(
-      deps,
-      request.groupId,
-      call,
-      (group, members) => ({
-        error: group.step((nowMs) =>
-          members.type === 'classic' ? members.heartbeat(request, nowMs) : members.classicHeartbeat(request, nowMs),
-        ),
-      }),
-      (error) => ({ error }),
-    ),
-  ),
+  heartbeatService(deps),
   serve(LEAVE_GROUP, (request, call) => leave(deps, request, call)),
 ]
+
+function heartbeatService(deps: GroupDeps): Service {
+  const growth = new ViewGrowthNotifier<LoadedGroup>(deps.ports.clock)
+  return serve(HEARTBEAT, (request, call) => {
+    const found = (group: LoadedGroup, members: ClassicGroup | ConsumerGroup): ResponseOf<typeof HEARTBEAT> =>
+      group.step((nowMs) => {
+        if (members.type === 'consumer') return { error: members.classicHeartbeat(request, nowMs) }
+        if (members.isLeader(request.memberId) && hasGrownView(group, deps.topics, growth)) members.rebalance(nowMs)
+        return { error: members.heartbeat(request, nowMs) }
+      })
+    return inClassic(deps, request.groupId, call, found, (error) => ({ error }))
+  })
+}
 
 function inClassic<T>(
   deps: GroupDeps,

@@ -167,7 +167,7 @@ export class KafkaViews {
   noticesOf(view: View): readonly string[] {
     const placements = [...this.#placementsUnder(view.filter).values()]
     if (placements.some(({ model }) => model === 'independent'))
-      return [`${describeView(view)} gets a partition for each independent topic, which consumers see at their next metadata refresh`]
+      return [`${describeView(view)} gets a partition for each independent topic, and new partitions rebalance its groups`]
     const sets = new Set(placements.map((placement) => setNameOf(stripesOf(placement))))
     if (sets.size > 1 || this.#messaging.store.lineage.count > 1) return []
     return [
