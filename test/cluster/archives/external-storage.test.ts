@@ -116,10 +116,12 @@ async function exercise(context: TestContext, deploy: typeof standalone): Promis
     const acknowledged = (): readonly number[] => external.map((traffic) => traffic.acknowledged.length)
     const before = acknowledged()
     await untilMetric(deployment.broker(), ALARM, (value) => value === 1)
-    assert.match(
-      (await fetchText(deployment.broker(), '/health/ready')).text,
-      /external topics of archive 'redis' accept no messages: no answer/,
-    )
+    // The first store raises the alarm, and later checks add the others.
+    await eventually(async () => {
+      const { text } = await fetchText(deployment.broker(), '/health/ready')
+      for (const name of names) assert.ok(text.includes(`external topics of archive '${name}' accept no messages`), text)
+      assert.match(text, /archive 'redis' accept no messages: no answer/)
+    })
     await outage
     await progress(local)
     assert.deepEqual(acknowledged(), before)
