@@ -110,7 +110,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'timeMs - CHUNK_SPAN_MS_MAX',
     to: 'timeMs',
     expected: ['time'],
-    seedFirst: 23,
+    seedFirst: 24,
   },
   {
     name: 'archive-shows-removed-topics',

@@ -49,7 +49,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'numbers-of-stored-batches-are-not-known-again',
-    seedFirst: 6,
+    seedFirst: 7,
     rule: 'Q3',
     file: 'src/engine/log/append/numbered-appends.js',
     from: "if (place !== undefined)\n                return { kind: 'stored', place };",
@@ -158,7 +158,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/engine-cluster.js',
     from: 'this.#lanes.fenced()',
     to: 'undefined',
-    seedFirst: 4,
+    seedFirst: 5,
   },
   {
     ...told,
@@ -357,5 +357,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/protocol/mqtt/session/shared-subscriptions.js',
     from: 'if (positions.size > 0)',
     to: 'if (false)',
+    seedFirst: 14,
   },
 ]

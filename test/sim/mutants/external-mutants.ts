@@ -27,7 +27,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'epoch < sealedBefore &&',
     to: 'epoch <= sealedBefore &&',
     expected: ['pointer', 'deletion'],
-    seedFirst: 146,
+    seedFirst: 159,
   },
   {
     name: 'external-epoch-is-unpinned-before-its-packs',
@@ -35,7 +35,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'needs(owner, epoch) {',
     to: 'needs(owner, epoch) { return false;',
     expected: ['deletion'],
-    seedFirst: 1,
+    seedFirst: 2,
   },
   {
     name: 'external-epoch-is-unpinned-before-packs-are-confirmed',
@@ -43,7 +43,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'const to = releasableTo(stripe.machine);',
     to: 'const to = Math.max(0, ...stripe.machine.archive.series.map(({ progress }) => progress.end));',
     expected: ['deletion'],
-    seedFirst: 1,
+    seedFirst: 10,
   },
   {
     name: 'external-epoch-is-unpinned-without-closing',
@@ -124,7 +124,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'const writer = this.#writerOf(description);',
     to: 'const writer = this.#writerOf(description); if (this.failures().length > 0) return deferCallback(done, BUSY);',
     expected: ['isolation'],
-    seedFirst: 27,
+    seedFirst: 38,
   },
 ]
 

@@ -15,6 +15,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/feed/feed-server.js',
     from: 'this.#interest.of(log.tenant) === undefined ?',
     to: 'true ?',
+    seedFirst: 2,
   },
   {
     ...common,
@@ -49,6 +50,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/engine-cluster.js',
     from: 'this.feed.catchUp(remote)',
     to: '[]',
+    seedFirst: 2,
   },
   {
     ...common,

@@ -19,7 +19,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'round.partitionCount > 1',
     to: 'false',
     expected: ['poison'],
-    seedFirst: 3,
+    seedFirst: 5,
   },
   {
     name: 'groups-last-attempts-come-from-two-brokers',

@@ -22,7 +22,7 @@ const INJECTED: readonly Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'seedFir
     file: 'src/connector/link/link-connection.js',
     from: 'settle(undefined);',
     to: 'settle({});',
-    seedFirst: 2,
+    seedFirst: 4,
   },
 ]
 

@@ -39,7 +39,7 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/routed-group.js',
     from: 'if (route.catchUp !== undefined)',
     to: 'if (false)',
-    seedFirst: 1,
+    seedFirst: 6,
   },
   {
     ...COMMON,
@@ -57,6 +57,6 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/group-slot.js',
     from: 'if (isStale || ',
     to: 'if (isStale || false && ',
-    seedFirst: 4,
+    seedFirst: 6,
   },
 ]

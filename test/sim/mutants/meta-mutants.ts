@@ -71,7 +71,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'storeOrDelete(stored, recordKey, view);',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
+    seedFirst: 2,
     seedsMax: 40,
   },
   {

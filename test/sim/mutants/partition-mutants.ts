@@ -17,7 +17,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/dynamic-groups.js',
     from: 'if (given.unclaimed.has(group.id))',
     to: 'if (false)',
-    seedFirst: 4,
+    seedFirst: 5,
   },
   {
     name: 'wal-partition-stays-in-the-wal-after-its-move',
@@ -57,7 +57,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/core/leader/replication.js',
     from: "(state !== 'replicate' || quorumMatch < log.lastIndex)",
     to: 'false',
-    seedFirst: 3,
+    seedFirst: 4,
   },
 ]
 

@@ -82,7 +82,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'byPlace(a, b)) < 0',
     to: 'byPlace(a, b)) > 0',
     expected: ['order'],
-    seedFirst: 5,
+    seedFirst: 6,
   },
   {
     name: 'queue-miscounts-requeued-bytes',
@@ -91,7 +91,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#requeuedBytes -= message.size;',
     to: '',
     expected: ['count'],
-    seedFirst: 4,
+    seedFirst: 5,
   },
   {
     name: 'queue-stores-repeated-dead-letters',
@@ -100,7 +100,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'origin.sequence <= last',
     to: 'origin.id >= 2 ** 52 && origin.sequence <= last',
     expected: ['duplicate'],
-    seedFirst: 7,
+    seedFirst: 11,
   },
   {
     name: 'queue-stores-repeated-topic-messages',

@@ -27,7 +27,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 1,
+    seedFirst: 11,
     seedsMax: 400,
   },
   {
@@ -163,7 +163,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'log.commitTo(Math.min(commit, log.lastIndex));',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 1,
+    seedFirst: 11,
     seedsMax: 1500,
   },
   {
@@ -185,7 +185,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (log.term(previousIndex) === undefined) {',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 28,
+    seedFirst: 40,
     seedsMax: 800,
   },
   {
@@ -209,7 +209,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 86,
+    seedFirst: 87,
     seedsMax: 400,
   },
   {
@@ -243,7 +243,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'applies late',
     expected: SAFETY,
-    seedFirst: 4,
+    seedFirst: 11,
     seedsMax: 20,
   },
   {
@@ -287,7 +287,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'committedBy(sets.incoming, matched)',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 16,
+    seedFirst: 26,
     seedsMax: 1500,
   },
   {
@@ -460,7 +460,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 7,
+    seedFirst: 15,
     seedsMax: 800,
   },
   {

@@ -27,7 +27,7 @@ const STALLS: readonly Injected[] = [
     file: 'src/raft/peer/peer-disks.js',
     from: "isSlow: kind === 'slowDisk'",
     to: 'isSlow: false',
-    seedFirst: 15,
+    seedFirst: 21,
   },
   {
     name: 'stalled-disk-yields-to-equally-slow-ones',

@@ -9,7 +9,7 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: '!isRequested(before, previous, after, current)',
     to: 'false',
     expected: ['lost'],
-    seedFirst: 1,
+    seedFirst: 4,
   },
   {
     name: 'topic-rules-default-beats-max-age-of-kafka-topic',

@@ -8,7 +8,7 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'expected' | 'seedsMax'>
     file: 'src/server/config/effective-settings.js',
     from: 'if (!hasLogs(own.roles))',
     to: 'if (true)',
-    seedFirst: 1,
+    seedFirst: 3,
   },
   {
     name: 'settings-differing-tables-keep-their-limits',

@@ -32,7 +32,7 @@ const INJECTED: readonly SplitMutant[] = [
     from: ' || routes.hasChildren(description.id)',
     to: '',
     scenario: ONE_NODE,
-    seedFirst: 2,
+    seedFirst: 3,
   },
   {
     name: 'stripe-split-parent-stores-moved-topics',
@@ -41,7 +41,7 @@ const INJECTED: readonly SplitMutant[] = [
     from: 'if (routes.length === 0)',
     to: 'if (true)',
     scenario: ONE_NODE,
-    seedFirst: 2,
+    seedFirst: 8,
   },
   {
     name: 'stripe-split-exact-filter-misses-the-parent',
