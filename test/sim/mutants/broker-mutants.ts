@@ -350,13 +350,12 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...told,
     scenario: 'answers the next one',
-    seedFirst: 11,
+    seedFirst: 14,
     seedsMax: 40,
     name: 'a-shared-message-is-withdrawn-that-its-session-has-saved',
     rule: 'Q17',
     file: 'src/protocol/mqtt/session/shared-subscriptions.js',
     from: 'if (positions.size > 0)',
     to: 'if (false)',
-    seedFirst: 14,
   },
 ]
