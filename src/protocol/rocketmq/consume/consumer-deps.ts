@@ -14,6 +14,6 @@ export interface ConsumerDeps extends RocketmqContext, Groups {
   readonly reads: Semaphore
   /** Admits one large response per event-loop turn. */
   readonly largeResponses: LoopShare
-  /** The batch size of each queue whose messages were last read too late for their response. */
+  /** The batch size of each queue that has missed a response, until a pull from it is quick or fails. */
   readonly slowQueues: Map<string, number>
 }

@@ -2,8 +2,8 @@
 // One ReceiveMessage call. It pulls from the topic's logs in turn until one yields messages, and sleeps while all are drained.
 //
 // A call to a log without a leader takes seconds to fail. The poll leaves such a pull running and tries the other logs. Leases that
-// arrive too late for the response are revoked, which does not count as an attempt. The next pull from that log takes half as many
-// messages, and its poll waits for it until the call's deadline, so that a slow log is not starved.
+// arrive too late for the response are revoked, which does not count as an attempt. For as long as a log is known to be slow, polls
+// wait for it until the call's deadline. Otherwise it would starve, and under overload most leases would be taken only to be revoked.
 import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
@@ -179,10 +179,10 @@ export class LongPoll {
   }
 
   async #pullFrom(queue: Source): Promise<void> {
-    const { engine, store, slowQueues } = this.#deps
+    const { engine, store, slowQueues, ports } = this.#deps
     const { key, subscription, log } = queue
     const count = Math.min(this.#pull.count, slowQueues.get(key) ?? BATCH_SIZE_MAX)
-    slowQueues.delete(key)
+    const startMs = ports.clock.monotonic()
     this.#pulling.add(key)
     this.#member?.queues.set(key, queue)
     try {
@@ -193,6 +193,7 @@ export class LongPoll {
       if (!(isPlatformError(error) || error instanceof StatusError)) throw error
       this.#failures.set(key, error)
     }
+    if (this.#failures.has(key) || ports.clock.monotonic() - startMs < STRAGGLER_MS) slowQueues.delete(key)
     this.#pulling.delete(key)
     this.#sleeper.wake()
   }
@@ -213,7 +214,7 @@ export class LongPoll {
       await this.#revoke(queue, ranges)
       throw error
     })
-    if (!this.#isOpen) this.#deps.slowQueues.set(queue.key, Math.ceil(ranges.length / 2))
+    this.#adaptBatchSize(queue, ranges.length)
     if (!this.#isOpen || this.#isPaused) return await this.#revoke(queue, ranges)
     const found = ranges.filter(({ from }) => records.has(from))
     const missing = ranges.filter(({ from }) => !records.has(from))
@@ -224,6 +225,14 @@ export class LongPoll {
       if (last !== undefined) this.#member?.lastAttempt.hold(queue.log, last.from, this.#leaseMs)
     }
     if (missing.length > 0) await this.#settle(queue, missing, 'skip')
+  }
+
+  /** Halves the batch after a pull that missed its response, and doubles it again after each that did not. */
+  #adaptBatchSize({ key }: Source, pulled: number): void {
+    const { slowQueues } = this.#deps
+    const size = slowQueues.get(key)
+    if (!this.#isOpen) slowQueues.set(key, Math.ceil(pulled / 2))
+    else if (size !== undefined) slowQueues.set(key, Math.min(2 * size, BATCH_SIZE_MAX))
   }
 
   /** One message can wake many polls at once, long after their requests were admitted. */

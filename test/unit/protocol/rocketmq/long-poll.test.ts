@@ -4,6 +4,8 @@ import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Semaphore } from '#base/async/semaphore'
 import { sleep } from '#base/async/sleep'
+import { ignoreFailure, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Pull } from '#contract/client/range-queue-client'
 import { ReceiveMessageRequest } from '#contract/proto/generated/rocketmq'
 import { LongPoll } from '../../../../src/protocol/rocketmq/consume/long-poll.ts'
@@ -22,8 +24,11 @@ const REQUEST = ReceiveMessageRequest.decode(
   }),
 )
 
-/** Polls logs that have endless backlogs for two virtual minutes, and returns the logs whose messages arrived. */
-async function logsServed(readMsPerMessage: readonly number[]): Promise<readonly string[]> {
+type ReadTime = (count: number, nowMs: number) => number | 'timeout'
+
+/** Polls logs that have endless backlogs for two virtual minutes. Returns how many messages each has delivered, and the revoked leases. */
+async function consume(readTimes: readonly ReadTime[]) {
+  const result = { delivered: readTimes.map(() => 0), revoked: 0 }
   const clock = new HandClock()
   const ignore = () => () => {}
   const deps = {
@@ -34,40 +39,61 @@ async function logsServed(readMsPerMessage: readonly number[]): Promise<readonly
     slowQueues: new Map(),
     engine: {
       rangeQueues: {
-        logsOf: () => [...readMsPerMessage.keys()],
+        logsOf: () => [...readTimes.keys()],
         mayBeReady: () => true,
         watch: ignore,
-        revoke: async () => {},
+        revoke: async (_queue: unknown, _owner: string, ranges: readonly unknown[]) => {
+          result.revoked += ranges.length
+        },
         acquire: async (_queue: unknown, _policy: unknown, { count }: Pull) =>
           Array.from({ length: count }, (_, from) => ({ from, to: from + 1, attempt: 1 })),
       },
       async fetch(log: number, positions: readonly number[]) {
-        await sleep(clock, positions.length * (readMsPerMessage[log] as number))
-        return [batchOf(positions.map(() => ({ topic: 'orders', payload: `log ${log}` })))]
+        const readMs = (readTimes[log] as ReadTime)(positions.length, clock.monotonic())
+        await sleep(clock, readMs === 'timeout' ? 3000 : readMs)
+        if (readMs === 'timeout') throw new PlatformError(ERROR_CODES.notReady, 'the log has no leader')
+        return [batchOf(positions.map(() => ({ topic: 'orders', payload: String(log) })))]
       },
     },
   }
   const scope = { may: () => true, deliveryBytesMax: 1 << 20, deliveryWaitMs: 0 }
-  const served = new Set<string>()
   let isPolling = false
   for (; clock.monotonic() < 120_000; clock.pass(100)) {
     if (!isPolling) {
       isPolling = true
       const caller = { scope, access: { mayReadCopy: () => true }, whenClosed: ignore, deadlineMs: clock.realtime() + 4000 }
-      void new LongPoll(deps as never, REQUEST, caller as never).run().then((messages) => {
-        for (const { body } of messages) served.add(String(body))
+      const poll = new LongPoll(deps as never, REQUEST, caller as never).run()
+      void poll.catch(ignoreFailure).then((messages = []) => {
+        result.delivered = result.delivered.map((count, log) => count + messages.filter(({ body }) => String(body) === String(log)).length)
         isPolling = false
       })
     }
     await nextTurn()
   }
-  return [...served].sort()
+  return result
 }
 
 test('a log that cannot read a whole batch within the deadline delivers smaller ones', async () => {
-  assert.deepEqual(await logsServed([500]), ['log 0'])
+  const { delivered } = await consume([(count) => 500 * count])
+  assert.ok(Math.min(...delivered) > 0)
 })
 
 test('a slow log is served while a fast one always has messages', async () => {
-  assert.deepEqual(await logsServed([1, 50]), ['log 0', 'log 1'])
+  const { delivered } = await consume([(count) => count, (count) => 50 * count])
+  assert.ok(Math.min(...delivered) > 0)
+})
+
+test('three slow logs deliver nearly as much as one, and few leases are revoked', async () => {
+  for (const latencyMs of [600, 1500, 3000]) {
+    const { delivered, revoked } = await consume(Array(3).fill(() => latencyMs))
+    const total = delivered.reduce((sum, count) => sum + count)
+    const possible = (120_000 / (latencyMs + 100)) * REQUEST.batchSize
+    assert.ok(total > 0.75 * possible && revoked < total / 4, `at ${latencyMs} ms: ${total} of ${possible} delivered, ${revoked} revoked`)
+  }
+})
+
+test('polls stop waiting for a slow log once it fails', async () => {
+  const [besideFailed = 0] = (await consume([() => 1, () => 'timeout'])).delivered
+  const [besideSlow = 0] = (await consume([() => 1, (_count, nowMs) => (nowMs < 10_000 ? 1000 : 'timeout')])).delivered
+  assert.ok(besideSlow > 0.75 * besideFailed, `${besideSlow} instead of ${besideFailed}`)
 })
