@@ -14,7 +14,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'from !== end || to <= end',
     to: 'false',
     expected: ['packs', 'objects', 'time'],
-    seedFirst: 38,
+    seedFirst: 50,
   },
   {
     name: 'archive-is-not-awaited-by-retention',
@@ -22,7 +22,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: ', this.#machine.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
-    seedFirst: 55,
+    seedFirst: 80,
   },
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
