@@ -18,6 +18,7 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'delayed',
   'diagnosis',
   'events',
+  'handovers',
   'kafka',
   'links',
   'locations',

@@ -227,11 +227,13 @@ test('every resource of the API answers alike on every role', async () => {
   const { paths } = (await (await request(meta, '/api/openapi.json')).json()) as { paths: Record<string, { get?: unknown }> }
   const readable = Object.keys(paths).filter((path) => paths[path]?.get !== undefined && !/\{|backup|events|trace/.test(path))
   assert.ok(readable.some((path) => path.endsWith('/clients')))
+  const differing: string[] = []
   for (const path of readable) {
     const url = path.startsWith('/api/') ? path : `/api/v1${path}`
-    const [expected, ...others] = await Promise.all([second.process, meta, engine].map(async (node) => (await request(node, url)).status))
-    assert.deepEqual(others, [expected, expected], path)
+    const statuses = await Promise.all([second.process, meta, engine].map(async (node) => (await request(node, url)).status))
+    if (new Set(statuses).size > 1) differing.push(`${path}: ${statuses.join(', ')} on a broker, a meta node and an engine`)
   }
+  assert.deepEqual(differing, [])
   assert.deepEqual(await column(meta, '/nodes', 'nodeId'), [1, 2, 3, ...ENGINES, first.id, second.id])
 })
 
