@@ -70,7 +70,7 @@ export const FULL_AREAS = {
   },
   disk: { debian: [...CLIENTS, 'gcc', 'libc6-dev', 'e2fsprogs'], steps: [files('disk')] },
   upgrade: { debian: CLIENTS, steps: [files('upgrade')] },
-  nodes: { debian: CLIENTS, steps: [files('nodes')] },
+  nodes: { debian: CLIENTS, npm: ROCKETMQ_CLIENT, steps: [files('nodes')] },
   kafka: {
     debian: [...CLIENTS, 'chromium', 'protobuf-compiler', 'libprotobuf-dev'],
     conda: { python3: `python-confluent-kafka=2.14 ${PYTHON_SERIALIZERS}` },
