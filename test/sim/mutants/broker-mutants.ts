@@ -27,9 +27,9 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     to: 'group.follows(node, index)',
   },
   {
-    ...common,
+    ...told,
+    scenario: 'all disks hang',
     name: 'a-leader-gives-up-its-own-appends',
-    seedFirst: 9,
     rule: 'L11',
     file: 'src/raft/pending-proposals.js',
     from: '(proposal.tick < tick && proposal.waiter.term === undefined)',

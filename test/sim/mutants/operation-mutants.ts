@@ -19,7 +19,7 @@ const REPAIRS: readonly (readonly [repair: string, expected: readonly string[], 
   ['CLAMP_CURSORS', ['cursor'], 6],
   ['DISTRUST_LINK_CHECKPOINTS', ['exact', 'complete'], 17],
   ['REPLAY_RETAINED_MESSAGES', ['retained value'], 48],
-  ['COUNT_REBUILD', ['lost'], 97],
+  ['COUNT_REBUILD', ['lost'], 124],
   ['KEEP_RECORD_IDS', ['exact', 'duplicate'], 2],
   ['BEGIN_LEADER_EPOCH', ['leader epoch'], 2],
 ]

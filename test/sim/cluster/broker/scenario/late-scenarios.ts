@@ -21,6 +21,9 @@ const oneLog = (storage: StorageType): readonly string[] => [
 
 const PASSES_QOS_0 = [...oneLog('segment'), 'mqtt_offline_message.store_qos0=false']
 
+/** Requests time out after 12 s while the disks are slow. */
+const HANG_MS = 20_000
+
 export const LATE_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'the release of a packet id is late, and the client has used the id again at another node',
@@ -186,6 +189,21 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
       stage.cluster.peers.heal()
       await stage.runFor(1_000)
       for (const source of sources) source.silence()
+    },
+  },
+  {
+    name: 'all disks hang for longer than the request timeout, and then commit the waiting batches',
+    settings: oneLog('segment'),
+    play: async (stage) => {
+      const nodes = stage.cluster.nodes()
+      stage.client('listener', { subscriptions: [{ filter: 't', qos: 2 }] })
+      for (const { id } of nodes) stage.client(`source-${id}`, { topics: ['t'], everyMs: 500 }, { at: () => id, window: 20 })
+      await stage.ready()
+      // No node is faster than the leader, so it keeps its term.
+      await stage.act(() => {
+        for (const node of nodes) node.stallDisk({ scope: 'files', syncMs: undefined }, HANG_MS)
+      })
+      await stage.runFor(HANG_MS + 1_000)
     },
   },
 ]
