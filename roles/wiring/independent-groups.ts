@@ -151,6 +151,10 @@ export class IndependentGroups implements LogGroups {
     }
   }
 
+  mute(log: number): void {
+    this.#host.muteGroup(this.#options.firstGroup + log)
+  }
+
   async remove(log: number): Promise<void> {
     await this.#host.removeGroup(this.#options.firstGroup + log)
     const directory = directoryOf(log)

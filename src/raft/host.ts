@@ -187,6 +187,14 @@ export class RaftHost implements Component {
   }
 
   /**
+   * Makes a replica ignore Raft messages and snapshots until it is removed. Call it in the same step as the decision to delete the
+   * replica: if the group takes this node back meanwhile, the replica must acknowledge nothing that is then deleted.
+   */
+  muteGroup(id: GroupId): void {
+    this.#hub?.mute(id)
+  }
+
+  /**
    * Stops a group and durably drops its log. A dedicated store is closed, and the caller removes its files. Call it only while the
    * host runs, and only once the group is deleted or no longer counts on this replica.
    */

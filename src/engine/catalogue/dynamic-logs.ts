@@ -53,6 +53,8 @@ export interface DynamicLogs {
 export interface LogGroups {
   /** Opens or creates a log's group. May be retried after a failure. Pass `shared` for a replicated log. */
   open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, layout?: LogLayout): OpenedGroup
+  /** See `RaftHost.muteGroup`. */
+  mute(log: LogId): void
   /** Stops a log's group and durably deletes its Raft log. Idempotent. */
   remove(log: LogId): Promise<void>
   /** Logs that have files on disk but no running group. */

@@ -171,6 +171,7 @@ export class LogHosting {
 
   async #drop(stripe: Stripe): Promise<void> {
     const { log } = stripe.machine
+    this.#groups.mute(log)
     if (this.#table.remote(log) === undefined) this.#table.setRemote(log, this.#cluster.follow(log, stripe.machine))
     this.#table.setReplica(log, undefined)
     await this.#close(stripe)

@@ -64,6 +64,7 @@ export class PeerHub implements TransportHandler {
   readonly #snapshots: SnapshotExchange
   readonly #admission: DiskAdmission | undefined
   readonly #groups = new Map<GroupId, PeerGroup>()
+  readonly #muted = new Set<GroupId>()
   /** Dynamic groups whose snapshot installation was interrupted by a crash. */
   readonly #unfinished = new Set<GroupId>()
   /** Each node's last vote request for groups that do not exist here yet, because a peer created them slightly earlier. */
@@ -95,7 +96,8 @@ export class PeerHub implements TransportHandler {
       onFasterPeer: () => this.#groups.forEach(({ id }) => void this.ticker.wake(id)),
     })
     this.#admission = ports.diskQuota && new DiskAdmission(ports.clock, ports.logger, ports.diskQuota)
-    this.#snapshots = new SnapshotExchange({ ...ports, throttle: this.throttle }, (id) => this.#groups.get(id), this.#admission)
+    const unlessMuted = (id: GroupId): PeerGroup | undefined => (this.#muted.has(id) ? undefined : this.#groups.get(id))
+    this.#snapshots = new SnapshotExchange({ ...ports, throttle: this.throttle }, unlessMuted, this.#admission)
   }
 
   /** The groups in which this node is far behind. A slow or full disk has its own rules, which keep a node in service if it is needed. */
@@ -121,10 +123,18 @@ export class PeerHub implements TransportHandler {
     if (early !== undefined) for (const [from, message] of early) group.onMessage(from, message)
   }
 
+  /** See `RaftHost.muteGroup`. */
+  mute(id: GroupId): void {
+    if (!this.#groups.has(id)) return
+    this.#muted.add(id)
+    this.#ports.probe.reached('raft.replica.muted')
+  }
+
   remove(id: GroupId): void {
     const group = this.#groups.get(id)
     if (group !== undefined) this.ticker.remove(group)
     this.#groups.delete(id)
+    this.#muted.delete(id)
     this.#admission?.forget(id)
   }
 
@@ -222,6 +232,7 @@ export class PeerHub implements TransportHandler {
       }
       const group = this.#groups.get(message.group)
       const request = message.kind === 'consensus' ? message.message : undefined
+      if (request !== undefined && this.#muted.has(message.group)) continue
       if (group === undefined) {
         if (request?.kind === 'voteRequest') this.#keep(from, message)
       } else if (request?.kind !== 'appendRequest' || this.#admission?.admits(group, request) !== false) group.onMessage(from, message)

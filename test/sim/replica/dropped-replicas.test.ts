@@ -20,7 +20,8 @@ function watchReplicas({ program }: BrokerNode): ReadonlyMap<string, WeakRef<obj
   ])
 }
 
-it('the replicas that a node has dropped are garbage-collected', async () => {
+/** Four nodes, of which `node` has all replicas and `other` is drained. */
+async function startCluster() {
   const world = new World({ seed: 1 })
   const { layout: _, ...drawn } = drawReplicaCluster(world.random, 4)
   const cluster = new ReplicaCluster(world, { ...drawn, voters: 4, brokers: 0, faults: {} })
@@ -30,6 +31,12 @@ it('the replicas that a node has dropped are garbage-collected', async () => {
   await run.finish('the node gets all replicas', nodes.order({ action: 'drain', node: other.id }))
   await cluster.produceToAll([node])
   await cluster.verify()
+  return { world, cluster, node, other }
+}
+
+it('the replicas that a node has dropped are garbage-collected', async () => {
+  const { world, cluster, node, other } = await startCluster()
+  const { nodes, run } = cluster
   const replicas = watchReplicas(node)
   assert.equal(replicas.size, 16)
 
@@ -38,4 +45,26 @@ it('the replicas that a node has dropped are garbage-collected', async () => {
   await world.runFor(SETTLE_MS)
 
   assert.deepEqual(await survivorsOf(replicas), [])
+})
+
+it('a replica whose deletion waits for the disk acknowledges nothing when its log takes the node back', async () => {
+  const { world, cluster, node, other } = await startCluster()
+  const { nodes, run, probe } = cluster
+  let isDeleting = false
+  await run.finish('the other node returns', nodes.order({ action: 'drain', node: other.id, isUndone: true }))
+  probe.watch((name) => {
+    if (name !== 'raft.replica.muted' || world.eventIncarnation !== node.incarnation || isDeleting) return
+    isDeleting = true
+    node.stallDisk({ scope: 'store', syncMs: undefined }, SETTLE_MS)
+  })
+  void nodes.order({ action: 'drain', node: node.id })
+  await run.until('the node begins to delete a replica', () => isDeleting)
+
+  await run.finish('the node returns', nodes.order({ action: 'drain', node: node.id, isUndone: true }))
+  await run.finish('it gets all replicas back', nodes.order({ action: 'drain', node: other.id }))
+  await world.runFor(2 * SETTLE_MS)
+
+  assert.equal(watchReplicas(node).size, 16)
+  await cluster.produceToAll([node])
+  await cluster.verify()
 })

@@ -28,6 +28,9 @@ it('replicas of every kind leave and return while nodes die, and no state outliv
 it('a node deletes a replica that moved away while it was down', () =>
   assert.doesNotReject(new ReturnSimulation({ seed: 607974071 }).run()))
 
+it('a meta group takes a node back while its hung disk delays the deletion of the earlier replica', () =>
+  assert.doesNotReject(new ReturnSimulation({ seed: 244823267 }).run()))
+
 it('a node behind a slow line catches up under load while unready, and all backlogs drain after an overload', async () => {
   assert.ok((await new BandwidthSimulation({ seed: 1 }).run()).has('bandwidth.far-behind'))
 })

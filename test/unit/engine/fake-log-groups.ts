@@ -39,6 +39,8 @@ export class FakeLogGroups implements LogGroups {
     return { ...opened, entries: group, segments }
   }
 
+  mute(): void {}
+
   async remove(log: LogId): Promise<void> {
     await this.gate
     if (this.failure !== undefined) throw this.failure

@@ -26,7 +26,7 @@ export type SlotPorts = Pick<Ports, 'kv' | 'disk' | 'clock' | 'logger' | 'probe'
 
 export interface SlotOptions {
   readonly self: NodeId
-  readonly host: Pick<RaftHost, 'addGroup' | 'removeGroup' | 'unclaimedGroups' | 'timeoutFactor'>
+  readonly host: Pick<RaftHost, 'addGroup' | 'muteGroup' | 'removeGroup' | 'unclaimedGroups' | 'timeoutFactor'>
   readonly routes: GroupRoutes
   readonly store: 'durable' | 'ephemeral'
 }
@@ -162,6 +162,7 @@ export class GroupSlot {
   async #delete(): Promise<void> {
     const { disk, kv, logger, probe } = this.#ports
     const keys = new GroupKeys(this.id)
+    this.#options.host.muteGroup(this.id)
     this.access.switchTo(this.remote)
     this.#server.remove(this.id)
     this.#local?.close()
