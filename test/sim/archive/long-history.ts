@@ -2,7 +2,9 @@
 // A long history behind a small disk, at a thousandth of the real sizes: 50 MB go through one node with 2 MB. Midway, the backend is down
 // for an hour while publishers continue.
 import { must } from '#base/assert'
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { ArchiveKeys } from '../../../src/engine/log/archived/archive-keys.ts'
+import { GroupKeys } from '../../../src/meta/codec/key.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { withSettings } from '../cluster/broker/broker-configuration.ts'
 import { LivenessBroken } from '../cluster/liveness.ts'
@@ -27,6 +29,7 @@ const RECORD_BYTES = 1_000
 const POLL_MS = 1_000
 /** Beside the lists of packs, the key-value store of a node without local records has tables that do not grow with history. */
 const TABLES_BYTES_MAX = 16_384
+const PERIODIC_KEYS = ['archive-writer/', 'table/clock-checkpoint/']
 
 export interface HistoryOptions {
   readonly seed: number
@@ -44,7 +47,7 @@ export interface HistoryResult {
   readonly outageBytes: number
   readonly waitedMs: number
   readonly packs: number
-  /** The final size of the key-value store: the pack lists, and everything else. */
+  /** The final size of the key-value store: the pack lists, and everything else but the history of periodic writes. */
   readonly listBytes: number
   readonly tablesBytes: number
 }
@@ -96,7 +99,7 @@ export class LongHistory {
     const { usedBytesMax } = cluster
     if (usedBytesMax >= DISK_BYTES) throw new ArchiveViolation('disk', `the node has had ${usedBytesMax} bytes on a disk of ${DISK_BYTES}`)
     const listBytes = listBytesOf(node)
-    const tablesBytes = storeBytesOf(node) - listBytes
+    const tablesBytes = storeBytesOf(node) - listBytes - periodicBytesOf(node)
     const hasCopies = this.configuration.tables.some((table) => table['keep_local'] === undefined)
     if (!hasCopies && tablesBytes > TABLES_BYTES_MAX)
       throw new ArchiveViolation('disk', `with all records in the archive, the store has ${tablesBytes} bytes beside the lists of packs`)
@@ -129,7 +132,7 @@ export class LongHistory {
 
 /**
  * Files, log and cache get the same share of the disk as in production. Packs are larger in proportion, since an entry of their list does
- * not shrink.
+ * not shrink. Neither do heartbeats, which would fill the disk with a shorter `delete_after`.
  */
 function configurationOf(random: SimRandom, storage: 'segment' | 'rocksdb'): ArchiveConfiguration {
   const drawn = drawArchiveConfiguration(random)
@@ -139,7 +142,7 @@ function configurationOf(random: SimRandom, storage: 'segment' | 'rocksdb'): Arc
   return {
     ...drawn,
     cluster: { ...drawn.cluster, voters: 1, brokers: 0, moves: false, faults: {}, host, settings },
-    sizes: { ...files, diskBytes: DISK_BYTES, retentionMs: 0, packBytes: 128_000, packAgeMs: 60_000, deleteAfterMs: 500 },
+    sizes: { ...files, diskBytes: DISK_BYTES, retentionMs: 0, packBytes: 128_000, packAgeMs: 60_000, deleteAfterMs: 30_000 },
     tables: [{ filter: 'kept/#', archive: 'first', ...(random.chance(0.5) && { keep_local: '10s' }) }],
     topics: Array.from({ length: TOPICS }, (_, at) => ({ name: `kept/${at}`, storage, model: 'shared' })),
   }
@@ -154,5 +157,16 @@ function listBytesOf({ stored, program }: BrokerNode): number {
       return true
     })
   }
+  return bytes
+}
+
+/** Periodic writes in the metadata's change history. They grow with time, not with records, up to that history's own limit. */
+function periodicBytesOf({ stored }: BrokerNode): number {
+  const keyOf = (revision: number): string => new GroupKeys(GROUP.metadata).kvEvents(revision).toString('latin1')
+  let bytes = 0
+  stored.walk(keyOf(0), keyOf(Number.MAX_SAFE_INTEGER), false, (key, value) => {
+    if (PERIODIC_KEYS.some((prefix) => value.includes(prefix))) bytes += key.length + value.length
+    return true
+  })
   return bytes
 }
