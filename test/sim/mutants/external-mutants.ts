@@ -51,7 +51,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'intake.closedBefore(owner) <= pin.epoch',
     to: 'false',
     expected: ['pointer', 'deletion'],
-    seedFirst: 91,
+    seedFirst: 164,
   },
   {
     name: 'external-pointer-of-an-unpinned-epoch-is-accepted',

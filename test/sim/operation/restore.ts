@@ -38,7 +38,10 @@ export const restore: Operation = {
     const kafka = new KafkaWitness(cluster)
     void kafka.createTopic()
     await admin.sleep(SPREAD_MS * (0.3 + random.fraction()))
+    // A delayed message is otherwise in both the metadata and its log for only a few milliseconds.
+    const endFault = random.stream('delayed').chance(0.5) ? cluster.probe.force('broker.delayed.removal') : undefined
     const backup = await takeBackup(context)
+    endFault?.()
     void kafka.observe()
     await admin.sleep(random.pick([0, 0, 300, 3_000]))
     const node = cluster.restoreTo(await restoredData(context, backup))

@@ -40,9 +40,10 @@ export class SimProbe implements Probe {
     this.#watchers.push(watcher)
   }
 
-  /** Makes a point fire whenever it is passed. */
-  force(name: string): void {
+  /** Makes a point fire whenever it is passed, until the returned function is called. */
+  force(name: string): () => void {
     this.#forced.add(name)
+    return () => void this.#forced.delete(name)
   }
 
   /** Every point draws from a stream of its own, so that a new one leaves the others as they were. */
