@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
 const DEPLOY = fileURLToPath(new URL('../../deploy/', import.meta.url))
+const BIOME = fileURLToPath(import.meta.resolve('@biomejs/biome/bin/biome'))
 const HEADER = '# Generated from deploy/helm/robustmq by "npm run kubernetes".\n'
 
 /** The file, its template, and the values that differ from the defaults. */
@@ -38,8 +39,13 @@ function render(template: string, values: string): string {
   return `${HEADER}${lines.slice(1).join('\n')}\n`
 }
 
+/** Helm's `toYaml` indents lists differently from what the lint requires. */
+const format = (path: string, input: string): string =>
+  execFileSync(process.execPath, [BIOME, 'format', `--stdin-file-path=${path}`], { input, cwd: DEPLOY, encoding: 'utf8' })
+
 for (const [file, template, values] of MANIFESTS) {
-  const [path, text] = [`${DEPLOY}kubernetes/${file}`, render(template, values)]
+  const path = `${DEPLOY}kubernetes/${file}`
+  const text = format(path, render(template, values))
   if (!process.argv.includes('--check')) writeFileSync(path, text)
   else if (readFileSync(path, 'utf8') !== text) {
     console.error(`deploy/kubernetes/${file} differs from the chart: run npm run kubernetes`)
