@@ -143,6 +143,13 @@ test('the plain manifests are applied over those of 0.2.0, and do not undo a sca
   if (release === undefined) return context.skip(NO_HOSTS)
   await release.change(`kubectl apply -k ${await release.released('deploy/kubernetes/split')}`)
   await release.change('kubectl apply -f deploy/kubernetes/policy; kubectl apply -k deploy/kubernetes/split')
+  // Meta nodes and engines vote in separate groups, so one of each may be down.
+  const stops = release.kubelet.stops.splice(0)
+  assert.equal(stops.length, 6)
+  for (const set of ['robustmq-meta', 'robustmq-engine']) {
+    const downTogether = stops.map((down) => down.filter((pod) => pod.startsWith(set)).join())
+    assert.deepEqual(new Set(downTogether.filter(Boolean)), new Set(podNames(set, 3)))
+  }
   await release.change('kubectl scale statefulset/robustmq-engine --replicas=5')
 
   await untilRefused(release, 'kubectl apply -k deploy/kubernetes/split', /have not been drained/)
