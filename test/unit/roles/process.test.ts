@@ -125,12 +125,13 @@ describe('robustmq', () => {
     const port = await freePort()
     const run = launch(options('impatient', port))
     await ready(run)
-    // An idle connection delays the HTTP server's shutdown by a second.
-    const silent = connect(port, '127.0.0.1').on('error', () => undefined)
-    await once(silent, 'connect')
+    // An unfinished request delays the HTTP server's shutdown by a second.
+    const client = connect(port, '127.0.0.1').on('error', () => undefined)
+    // The response to the first request shows that the server has read the start of the second.
+    client.write('GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\nGET /health/live HTTP/1.1\r\n')
+    await once(client, 'data')
     const repeatedSignal = setInterval(() => run.child.kill('SIGTERM'), 50)
-    assert.equal(await run.exited, 1)
-    clearInterval(repeatedSignal)
+    assert.equal(await run.exited.finally(() => clearInterval(repeatedSignal)), 1)
     assert.match(run.stderr, /SIGTERM while stopping: exiting immediately/)
   })
 
