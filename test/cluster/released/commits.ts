@@ -27,11 +27,12 @@ export interface ReleasedCommit {
 export const SECOND_RELEASE = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
 export const THIRD_RELEASE = 'ccdd0363c38abe6368208a442bbb30f29331fc2f'
 export const RELEASE_0_2_0 = '58700186ec9d88dc9186ed8c69bf9bca1a063378'
+const RELEASE_0_3_0 = '276ccf0290266f54822e8126a1957992086f06e3'
 
 /** The newest release that can no longer share a cluster with today's program. */
 export const BELOW_FLOOR = THIRD_RELEASE
 
-/** A cluster on each of these commits is upgraded to today's program node by node. The first is the latest release. */
+/** A cluster on each of these commits is upgraded to today's program node by node. The first is the newest of them. */
 export const ROLLING_UPGRADE_FROM: readonly string[] = [RELEASE_0_2_0]
 
 /** Add a row for each release and each new format, and remove none: a user may skip any number of versions. */
@@ -165,7 +166,19 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   },
   {
     commit: 'bf331cb0524819b297e8e575246eeff9864f796a',
-    reason: 'Format 10, which 0.3.0 writes.',
+    reason: 'Format 10, shortly before 0.3.0.',
+    isIntermediate: true,
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+    hasTenants: true,
+    clusterVersion: 11,
+  },
+  {
+    commit: RELEASE_0_3_0,
+    reason: 'Format 10: release 0.3.0.',
     hasKafka: true,
     hasArchives: true,
     hasAmqp: true,
