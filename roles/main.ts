@@ -14,7 +14,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { BUILD, VERSION } from '#base/version'
 import { type CtlCommand, helpText, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
-import { createSecretFile, NodeFileReader, readProgramCommit, runQuic } from '#runtime'
+import { applyMemoryVariables, createSecretFile, NodeFileReader, readProgramCommit, runQuic, saveCodeCache } from '#runtime'
 import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments, type StartOptions } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
 import { promptForPassword } from './command/password-prompt.ts'
@@ -36,6 +36,8 @@ const crashPath = new CrashPath({
 
 process.on('uncaughtException', crash)
 process.on('unhandledRejection', crash)
+// A node saves the cache when it is ready.
+if (!['run', 'embedded', 'worker', 'quic'].includes(invocation.kind)) process.on('exit', () => saveCodeCache('command'))
 void main(invocation)
 
 async function main(command: Command): Promise<void> {
@@ -100,6 +102,7 @@ async function main(command: Command): Promise<void> {
 }
 
 async function run(command: ConfigOptions & StartOptions): Promise<void> {
+  applyMemoryVariables()
   const loaded = await nodeConfigOrExit(read(command))
   if (command.createSecret) await createSecret(loaded.config.cluster)
   const { runNode } = await import('./run-node.ts')

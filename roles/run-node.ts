@@ -18,13 +18,14 @@ import { Broker } from '#broker'
 import { DefinitionsLoader } from '#protocol'
 import { RetryingDisk } from '#raft'
 import {
-  applyMemoryVariables,
   descriptorLimit,
   NodeDisk,
   NodeFileReader,
   openDescriptors,
   programFiles,
   readProgramCommit,
+  saveCodeCache,
+  setPretenuring,
   tuneCompiler,
 } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
@@ -109,7 +110,6 @@ export async function runNode(
   given: LoadedConfig,
   { crashPath, crash, readAgain, say, warnings, onReady, worker }: RunPorts,
 ): Promise<void> {
-  applyMemoryVariables()
   // A closed log pipe must not crash the node.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
   const early = openEarlyPorts(
@@ -165,9 +165,11 @@ export async function runNode(
     asStarted = (next) => fitToDisk(withIdentity(next, config), sizeBytes)
     const parts = composeNode({ ...ports, dataDirectory }, asStarted(config), view, cluster)
     const guarded = worker ? parts : [marker.component(historyDisk, early.logger, config), ...withExposureCheck(parts, loaded)]
+    setPretenuring(false)
     const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...guarded])
     if (outcome === 'stopped') return
     reloader.open()
+    saveStartupCode(config)
     // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.
     if (worker !== undefined || isStandalone) tuneCompiler()
     if (worker === undefined) process.stdout.write(`robustmq ${VERSION} ready: ${node.addresses().join(', ')}\n`)
@@ -176,6 +178,13 @@ export async function runNode(
   } catch (error) {
     crashPath.end(`cannot start: ${formatFatal(error)}`, isPlatformError(error, ERROR_CODES.configInvalid) ? EXIT.usage : EXIT.failure)
   }
+}
+
+/** The cache is saved under the V8 flags with which the next process will read it. */
+function saveStartupCode({ metaAddrs, roles }: Config): void {
+  setPretenuring(true)
+  saveCodeCache(metaAddrs.length === 0 ? 'standalone' : isBrokerOnly(roles) ? 'broker' : 'member')
+  setPretenuring(false)
 }
 
 /** Adds the id that an engine was assigned earlier, unless it has just given up its restored data. */

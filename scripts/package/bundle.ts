@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bundles the compiled program and all packages that it may load into one script, and lists its assets.
+// Bundles the compiled program and all packages that it may load for the single binary: a start script, and its assets.
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
-import { build, type Metafile, type Plugin } from 'esbuild'
+import { build, type Plugin } from 'esbuild'
+import { bundleChunks, lazyProtobuf } from './chunks.ts'
 import type { Target } from './target.ts'
 
 export interface Bundle {
@@ -31,13 +32,18 @@ const NO_DEPRECATION = 'process.noDeprecation = true;'
 export async function bundleProgram(root: string, target: Target): Promise<Bundle> {
   const assets = new Map([[COMMIT, readFileSync(path.join(root, COMMIT))]])
   for (const page of readdirSync(path.join(root, PAGES))) assets.set(`${PAGES}/${page}`, readFileSync(path.join(root, PAGES, page)))
-  const program = await bundle(root, target, PROGRAM, assets)
-  for (const thread of THREADS) assets.set(thread, Buffer.from((await bundle(root, target, thread, assets)).script))
-  return { ...program, assets }
+  const { scripts, packages } = await bundleChunks(root, {
+    nodePaths: [target.modules],
+    plugins: [nativeLibraries(root, target, assets)],
+    define: { __filename: 'process.execPath' },
+  })
+  for (const [name, script] of scripts) assets.set(name, Buffer.from(script))
+  for (const thread of THREADS) assets.set(thread, Buffer.from(await bundle(root, target, thread, assets)))
+  return { script: await bundle(root, target, PROGRAM, assets), assets, packages }
 }
 
-async function bundle(root: string, target: Target, entry: string, assets: Map<string, Buffer>): Promise<Omit<Bundle, 'assets'>> {
-  const { outputFiles, metafile } = await build({
+async function bundle(root: string, target: Target, entry: string, assets: Map<string, Buffer>): Promise<string> {
+  const { outputFiles } = await build({
     absWorkingDir: root,
     entryPoints: [entry],
     nodePaths: [target.modules],
@@ -49,29 +55,22 @@ async function bundle(root: string, target: Target, entry: string, assets: Map<s
     minifySyntax: true,
     legalComments: 'none',
     banner: { js: `${NO_DEPRECATION}\n${REQUIRE}` },
-    plugins: [lazyProtobuf(), singleModules(root), nativeLibraries(root, target, assets)],
+    plugins: [lazyProtobuf(), unbundledLoader(root), nativeLibraries(root, target, assets)],
     // Only code paths of an npm installation use a module's URL.
     logOverride: { 'empty-import-meta': 'silent' },
     logLevel: 'warning',
-    metafile: true,
     write: false,
   })
   // A shebang line is a syntax error in a script embedded in the executable.
-  return { script: outputFiles[0]?.text.replace(/^#!.*\n/, '') ?? '', packages: packagesIn(metafile) }
+  return outputFiles[0]?.text.replace(/^#!.*\n/, '') ?? ''
 }
 
-/** Directories of the packages in a bundle. */
-export function packagesIn({ inputs }: Metafile): readonly string[] {
-  const inside = Object.keys(inputs).flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? [])
-  return [...new Set(inside)].sort()
-}
-
-/** Redirects the import of set-up's bundle to the individual modules, so that everything goes into one file. */
-function singleModules(root: string): Plugin {
+/** Set-up's bundle of the loader locates an installation, so the single binary takes the loader's own module. */
+function unbundledLoader(root: string): Plugin {
   return {
-    name: 'single modules',
+    name: 'unbundled loader',
     setup({ onResolve }) {
-      onResolve({ filter: /\/program\/main\.js$/ }, () => ({ path: path.join(root, 'dist/roles/main.js') }))
+      onResolve({ filter: /\/program\/loader\.cjs$/ }, () => ({ path: path.join(root, 'dist/src/runtime/program/chunk-loader.js') }))
     },
   }
 }
@@ -94,18 +93,6 @@ function nativeLibraries(root: string, target: Target, assets: Map<string, Buffe
         assets.set(name, readFileSync(file))
         return { contents: `module.exports = require(${loader}).loadPackedLibrary(${JSON.stringify(name)})`, resolveDir: root }
       })
-    },
-  }
-}
-
-/** Defers loading protobufjs until a codec first uses it: a standalone node never does, and the codecs cannot await an import. */
-export function lazyProtobuf(): Plugin {
-  return {
-    name: 'lazy protobufjs',
-    setup({ onLoad }) {
-      onLoad({ filter: /[\\/]protobufjs[\\/]light\.js$/ }, () => ({
-        contents: "export default new Proxy({}, { get: (_, name) => require('./src/index-light.js')[name] })",
-      }))
     },
   }
 }

@@ -70,12 +70,8 @@ function importedName(node: ts.Node): ts.Node | undefined {
   return undefined
 }
 
-/** The built bundle's path, and the source file that it corresponds to. */
-const BUNDLE = { specifier: '../program/main.js', source: 'roles/main.ts' }
-
 /** The file an import reaches, by name only: it may not exist. Undefined for packages, Node's own modules and unknown aliases. */
 export function resolveImport(from: string, specifier: string): string | undefined {
-  if (specifier === BUNDLE.specifier) return BUNDLE.source
   const source = specifier.replace(/js$/, 'ts')
   if (specifier.startsWith('.')) return path.posix.join(path.posix.dirname(from), source)
   const [, layer, rest] = /^#([a-z]+)(?:\/(.+))?$/.exec(specifier) ?? []

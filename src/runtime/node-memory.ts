@@ -25,6 +25,14 @@ function tuneHeap(flag: string): void {
   if (IS_TESTED_VERSION) setFlagsFromString(flag)
 }
 
+/**
+ * Pretenuring would allocate the holders of batches in the old generation, keeping batches alive until a full collection (D-156). Turn it
+ * off before the first batch, but after loading the program: V8 rejects cached code while a flag differs from its initial value.
+ */
+export function setPretenuring(isEnabled: boolean): void {
+  setFlagsFromString(isEnabled ? '--allocation-site-pretenuring' : '--no-allocation-site-pretenuring')
+}
+
 export class NodeMemory implements Memory {
   readonly machineBytes: number
   readonly heapBytesMax = getHeapStatistics().heap_size_limit
@@ -38,8 +46,6 @@ export class NodeMemory implements Memory {
   /** The machine's memory is divided evenly among `processes`. */
   constructor(processes = 1) {
     this.machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes
-    // Pretenuring would allocate the holders of batches in the old generation, keeping batches alive until a full collection (D-156).
-    setFlagsFromString('--no-allocation-site-pretenuring')
   }
 
   /** Reads from a descriptor that stays open. Node's own function opens a file and throws when descriptors run out. */

@@ -18,7 +18,7 @@ export const emulationEnvironment = (release: Release): Readonly<Record<string, 
 })
 
 /** The unbundled program, whose modules can be replaced individually. */
-const SINGLE_MODULES = { '/dist/program/main.js': "import '../roles/main.js'" }
+const SINGLE_MODULES = { '/dist/roles/robustmq.cjs': "import './main.js'" }
 
 /** Re-exports everything else from the real module. The query string exempts that import from replacement. */
 const programVersion = (version: number): string => `

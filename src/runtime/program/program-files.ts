@@ -20,9 +20,11 @@ export function readProgramFile(name: string): Buffer {
 }
 
 /** The git commit that the program was built from (scripts/set-up/commit.mjs). Undefined if it is unknown. */
-export function readProgramCommit(): string | undefined {
+export const readProgramCommit = (): string | undefined => readOptionalProgramFile('dist/program/COMMIT')?.toString() || undefined
+
+export function readOptionalProgramFile(name: string): Buffer | undefined {
   try {
-    return readProgramFile('dist/program/COMMIT').toString() || undefined
+    return readProgramFile(name)
   } catch (error) {
     if (isPlatformError(error)) return undefined
     throw error

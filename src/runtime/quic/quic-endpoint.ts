@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { joinAddress } from '#base/address'
 import type { TlsMaterial } from '#base/port/network'
 import type { Endpoint } from '#base/proxy/proxy-header'
-import { NodeMemory, YoungGeneration } from '../node-memory.ts'
+import { NodeMemory, setPretenuring, YoungGeneration } from '../node-memory.ts'
 import type { FromQuic, QuicSetup } from './messages.ts'
 import { type ConnectionOwner, PATHS_MAX, QuicConnection } from './quic-connection.ts'
 import { QuicTokens } from './quic-tokens.ts'
@@ -60,6 +60,7 @@ export class QuicEndpoint implements ConnectionOwner {
   }
 
   static async open(setup: QuicSetup, report: (message: FromQuic) => void): Promise<QuicEndpoint> {
+    setPretenuring(false)
     const { address, family } = await lookup(setup.host)
     const socket = createSocket({
       type: family === 6 ? 'udp6' : 'udp4',

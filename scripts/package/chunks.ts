@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+// Bundles the compiled program into chunks, for an installation or the single binary.
+import path from 'node:path'
+import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
+import { CHUNK_DIRECTORY } from '../../src/runtime/program/chunk-loader.ts'
+import { chunkScript, META } from './chunk-script.ts'
+
+export interface Chunks {
+  /** By path from the package root. */
+  readonly scripts: ReadonlyMap<string, string>
+  /** The directories of the bundled packages. */
+  readonly packages: readonly string[]
+}
+
+export async function bundleChunks(
+  root: string,
+  options: Pick<BuildOptions, 'external' | 'nodePaths' | 'plugins' | 'define'>,
+): Promise<Chunks> {
+  const { outputFiles, metafile } = await build({
+    ...options,
+    absWorkingDir: root,
+    entryPoints: ['dist/roles/main.js'],
+    outdir: CHUNK_DIRECTORY,
+    bundle: true,
+    // Code that only some commands need goes into separate chunks.
+    splitting: true,
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+    plugins: [lazyProtobuf(), ...(options.plugins ?? [])],
+    define: { ...options.define, 'import.meta': META },
+    legalComments: 'none',
+    logLevel: 'warning',
+    metafile: true,
+    write: false,
+  })
+  const scripts = outputFiles.map(async (file) => {
+    const name = `${CHUNK_DIRECTORY}/${path.basename(file.path)}`
+    return [name, await chunkScript(file.text, metafile.outputs[name]?.imports ?? [])] as const
+  })
+  return { scripts: new Map(await Promise.all(scripts)), packages: packagesIn(metafile) }
+}
+
+/** Directories of the packages in a bundle. */
+function packagesIn({ inputs }: Metafile): readonly string[] {
+  const inside = Object.keys(inputs).flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? [])
+  return [...new Set(inside)].sort()
+}
+
+/** Defers loading protobufjs until a codec first uses it: a standalone node never does, and the codecs cannot await an import. */
+export function lazyProtobuf(): Plugin {
+  return {
+    name: 'lazy protobufjs',
+    setup({ onLoad }) {
+      onLoad({ filter: /[\\/]protobufjs[\\/]light\.js$/ }, () => ({
+        contents: "export default new Proxy({}, { get: (_, name) => require('./src/index-light.js')[name] })",
+      }))
+    },
+  }
+}

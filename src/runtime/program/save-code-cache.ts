@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: Apache-2.0
+// The program's access to the code cache of its loader.
+import type { ChunkMeta } from './chunk-loader.ts'
+import type { Workload } from './code-cache.ts'
+
+/** Keeps the functions compiled so far for later processes. Does nothing in a program that is not bundled. */
+export function saveCodeCache(workload: Workload): void {
+  const { codeCache }: ChunkMeta = import.meta
+  codeCache?.save(workload)
+}
