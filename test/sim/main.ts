@@ -1,71 +1,42 @@
 // SPDX-License-Identifier: Apache-2.0
-// The simulator's command line. A failing seed is run again with its trace.
-import { huntMutants, selectMutants } from './mutants/mutant-hunt.ts'
-import { type Arguments, SIMULATIONS } from './simulations.ts'
+// The simulator's entry point. `command.ts` describes the arguments.
+import type * as Command from './command.ts'
+import { type Files, link } from './linker.ts'
+import { baselinesOf, MUTANTS, selectMutants } from './mutants/catalog.ts'
+import type { PinnedMutant } from './mutants/mutant.ts'
+import { huntMutants } from './mutants/mutant-hunt.ts'
+import { mutate } from './mutants/mutated-program.ts'
 
-const TAIL_LINES_DEFAULT = 60
-/** `--brief` prints only a failure's seed and checker, for the mutation runner. */
-const SWITCHES = ['--hash', '--minimize', '--reference', '--fixed-roles', '--brief']
-const NUMBERS = ['--seed', '--seeds', '--from', '--tail']
-const SIMULATION_FLAGS = Object.keys(SIMULATIONS).map((name) => `--${name}`)
-const USAGE = `usage: main.js (--seeds COUNT [--from SEED] | --seed SEED) [SIMULATION ... | [--topologies] --story PART-OF-A-NAME] [OPTION ...]
-       main.js --mutants [PART-OF-A-NAME ...]
-simulations: ${SIMULATION_FLAGS.join(' ')}
-options: ${SWITCHES.join(' ')} --tail LINES
-`
+const MUTANT_MODES = ['--update', '--baselines', '--no-baselines'] as const
 
-interface Command extends Arguments {
-  /** The flags of the chosen simulations. If there are none, each simulation runs its share of the seeds. */
-  readonly chosen: readonly string[]
-}
+const loadSimulator = (replaced?: Files) => link<typeof Command>('test/sim/command.js', replaced)
 
 async function main(words: readonly string[]): Promise<number> {
-  if (words[0] === '--mutants') return huntMutants(selectMutants(words.slice(1)))
-  const given = readCommand(words)
-  if (given === undefined) {
-    process.stderr.write(USAGE)
-    return 2
-  }
-  // Nodes create and handle many errors whose stack traces are never shown.
-  if (given.brief) Error.stackTraceLimit = 0
-  for (const [name, simulation] of Object.entries(SIMULATIONS)) {
-    if (given.chosen.length > 0 && !given.chosen.includes(`--${name}`)) continue
-    const share = given.chosen.length > 0 ? 1 : simulation.share
-    const exitCode = share === undefined ? 0 : await simulation.run({ ...given, count: Math.ceil(given.count / share) }, name)
-    if (exitCode !== 0) return exitCode
-  }
+  if (words[0] === '--mutants') return runMutants(words.slice(1))
+  if (words[0] !== '--inject') return loadSimulator().runCommand(words)
+  const mutant = MUTANTS.find(({ name }) => name === words[1])
+  return mutant === undefined ? reportNoMatch() : loadSimulator(mutate(mutant)).runCommand(words.slice(2))
+}
+
+async function runMutants(words: readonly string[]): Promise<number> {
+  const mode = MUTANT_MODES.find((flag) => words.includes(flag))
+  const mutants = selectMutants(words.filter((word) => word !== mode))
+  if (mutants.length === 0) return reportNoMatch()
+  if (mode === '--baselines') return runBaselines(mutants)
+  return huntMutants(mutants, { updates: mode === '--update', trustsPinnedSeed: mode === '--no-baselines' })
+}
+
+async function runBaselines(mutants: readonly PinnedMutant[]): Promise<number> {
+  const { runCommand } = loadSimulator()
+  const baselines = baselinesOf(mutants)
+  for (const words of baselines) if ((await runCommand(words)) !== 0) return 1
+  process.stdout.write(`${baselines.length} pinned seeds pass unmutated\n`)
   return 0
 }
 
-function readCommand(words: readonly string[]): Command | undefined {
-  const numbers = new Map<string, number>()
-  const chosen: string[] = []
-  let scenario: string | undefined
-  for (let at = 0; at < words.length; at++) {
-    const word = words[at] as string
-    if (SIMULATION_FLAGS.includes(word)) chosen.push(word)
-    else if (word === '--story') scenario = words[++at]
-    else if (NUMBERS.includes(word)) numbers.set(word, Number(words[++at]))
-    else if (!SWITCHES.includes(word)) return undefined
-  }
-  const seed = numbers.get('--seed')
-  const count = seed === undefined ? numbers.get('--seeds') : 1
-  if (count === undefined || ![...numbers.values()].every(Number.isSafeInteger)) return undefined
-  const reference = words.includes('--reference')
-  if (scenario !== undefined && !chosen.includes('--topologies')) chosen.push('--brokers')
-  if (chosen.length === 0 && (reference || seed !== undefined)) chosen.push('--single')
-  return {
-    chosen,
-    from: seed ?? numbers.get('--from') ?? 1,
-    count,
-    scenario,
-    reference,
-    hash: words.includes('--hash'),
-    minimize: words.includes('--minimize'),
-    drawsRoles: !words.includes('--fixed-roles'),
-    brief: words.includes('--brief'),
-    tailLines: numbers.get('--tail') ?? TAIL_LINES_DEFAULT,
-  }
+function reportNoMatch(): number {
+  process.stderr.write('no mutant matches\n')
+  return 2
 }
 
 process.exitCode = await main(process.argv.slice(2))

@@ -11,11 +11,13 @@ interface ProbedRun extends InspectableRun {
 
 /** The runner takes the name of its command-line flag, and resolves with the exit code. */
 export function seedRunner(Simulation: new (options: { seed: number; recording?: boolean }) => ProbedRun) {
-  return async ({ from, count, brief, tailLines }: ClusterArguments, name: string): Promise<number> => {
+  return async ({ from, count, hash, brief, tailLines }: ClusterArguments, name: string): Promise<number> => {
     const reached: Reached = new Map()
     for (let seed = from; seed < from + count; seed++) {
       try {
-        addReached(reached, await new Simulation({ seed }).run())
+        const simulation = new Simulation({ seed })
+        addReached(reached, await simulation.run())
+        if (hash) process.stdout.write(`${name} ${seed} hash ${simulation.world.trace.hash()}\n`)
       } catch (error) {
         const again = new Simulation({ seed, recording: true })
         if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)

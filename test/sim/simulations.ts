@@ -1,64 +1,56 @@
 // SPDX-License-Identifier: Apache-2.0
-// Every simulation, under the name of its command-line flag.
-import { runArchives, runLongHistory } from './archive/archive-main.ts'
-import { type BrokerArguments, runBrokerClusters } from './cluster/broker/broker-main.ts'
-import { runClusters, runTopologies } from './cluster/cluster-main.ts'
-import { runMetaClients } from './cluster/meta/client/client-simulation.ts'
-import { runMetaClusters } from './cluster/meta/meta-main.ts'
-import { runEngines } from './engine/engine-main.ts'
-import { ExternalSimulation } from './external/external-simulation.ts'
-import { GroupSimulation } from './group/group-simulation.ts'
-import { KafkaSimulation, SharedKafkaSimulation } from './kafka/kafka-simulation.ts'
-import { LinkSimulation } from './link/link-simulation.ts'
-import { HandoverSimulation, OperationSimulation, RestoreSimulation } from './operation/operation-simulation.ts'
-import { PartitionSimulation } from './partition/partition-simulation.ts'
-import { QueueSimulation } from './queue/queue-simulation.ts'
-import { BandwidthSimulation } from './replica/bandwidth-simulation.ts'
-import { ReturnSimulation } from './replica/return-simulation.ts'
-import { StallSimulation } from './replica/stall-simulation.ts'
-import { RetentionSimulation } from './retention/retention-simulation.ts'
+// Every simulation, under the name of its command-line flag. A process loads only the simulations that it runs.
+import type { BrokerArguments } from './cluster/broker/broker-main.ts'
 import { seedRunner } from './seed-runner.ts'
-import { SettingsSimulation } from './settings/settings-simulation.ts'
-import { runSingle, type SingleArguments } from './single-main.ts'
-import { StripeSplitSimulation } from './stripe-split/stripe-split-simulation.ts'
+import type { SingleArguments } from './single-main.ts'
 
 export type Arguments = SingleArguments & BrokerArguments
+
+/** Resolves with the exit code. */
+type Runner = (given: Arguments, name: string) => Promise<number>
 
 interface Entry {
   /** Without a flag, the simulation gets one in this many seeds, and at least one. Undefined if it runs only when named. */
   readonly share: number | undefined
-  /** Resolves with the exit code. */
-  run(given: Arguments, name: string): Promise<number>
+  load(): Promise<Runner>
+}
+
+async function brokerRunner(variant?: { splits?: boolean; scales?: boolean }): Promise<Runner> {
+  const { runBrokerClusters } = await import('./cluster/broker/broker-main.ts')
+  return (given) => runBrokerClusters(given, variant)
 }
 
 export const SIMULATIONS = {
-  single: { share: 1, run: runSingle },
-  engine: { share: 3, run: runEngines },
-  topologies: { share: Number.MAX_SAFE_INTEGER, run: runTopologies },
-  cluster: { share: 1, run: runClusters },
-  meta: { share: 3, run: runMetaClusters },
-  'meta-clients': { share: 3, run: runMetaClients },
-  brokers: { share: 5, run: (given) => runBrokerClusters(given) },
-  splits: { share: 12, run: (given) => runBrokerClusters(given, { splits: true }) },
-  scaling: { share: 12, run: (given) => runBrokerClusters(given, { scales: true }) },
-  archive: { share: 12, run: runArchives },
-  history: { share: undefined, run: runLongHistory },
-  partitions: { share: 12, run: seedRunner(PartitionSimulation) },
-  settings: { share: 12, run: seedRunner(SettingsSimulation) },
-  retention: { share: 12, run: seedRunner(RetentionSimulation) },
-  stalls: { share: 12, run: seedRunner(StallSimulation) },
-  returns: { share: 12, run: seedRunner(ReturnSimulation) },
-  bandwidth: { share: 12, run: seedRunner(BandwidthSimulation) },
-  queues: { share: 12, run: seedRunner(QueueSimulation) },
-  kafka: { share: 12, run: seedRunner(KafkaSimulation) },
-  shared: { share: 12, run: seedRunner(SharedKafkaSimulation) },
-  groups: { share: 12, run: seedRunner(GroupSimulation) },
-  external: { share: 12, run: seedRunner(ExternalSimulation) },
-  links: { share: 12, run: seedRunner(LinkSimulation) },
-  'stripe-splits': { share: 12, run: seedRunner(StripeSplitSimulation) },
-  restores: { share: 5, run: seedRunner(RestoreSimulation) },
-  handovers: { share: 12, run: seedRunner(HandoverSimulation) },
-  operations: { share: 3, run: seedRunner(OperationSimulation) },
+  single: { share: 1, load: async () => (await import('./single-main.ts')).runSingle },
+  engine: { share: 3, load: async () => (await import('./engine/engine-main.ts')).runEngines },
+  topologies: { share: Number.MAX_SAFE_INTEGER, load: async () => (await import('./cluster/cluster-main.ts')).runTopologies },
+  cluster: { share: 1, load: async () => (await import('./cluster/cluster-main.ts')).runClusters },
+  meta: { share: 3, load: async () => (await import('./cluster/meta/meta-main.ts')).runMetaClusters },
+  'meta-clients': { share: 3, load: async () => (await import('./cluster/meta/client/client-simulation.ts')).runMetaClients },
+  brokers: { share: 5, load: () => brokerRunner() },
+  splits: { share: 12, load: () => brokerRunner({ splits: true }) },
+  scaling: { share: 12, load: () => brokerRunner({ scales: true }) },
+  archive: { share: 12, load: async () => (await import('./archive/archive-main.ts')).runArchives },
+  history: { share: undefined, load: async () => (await import('./archive/archive-main.ts')).runLongHistory },
+  partitions: { share: 12, load: async () => seedRunner((await import('./partition/partition-simulation.ts')).PartitionSimulation) },
+  settings: { share: 12, load: async () => seedRunner((await import('./settings/settings-simulation.ts')).SettingsSimulation) },
+  retention: { share: 12, load: async () => seedRunner((await import('./retention/retention-simulation.ts')).RetentionSimulation) },
+  stalls: { share: 12, load: async () => seedRunner((await import('./replica/stall-simulation.ts')).StallSimulation) },
+  returns: { share: 12, load: async () => seedRunner((await import('./replica/return-simulation.ts')).ReturnSimulation) },
+  bandwidth: { share: 12, load: async () => seedRunner((await import('./replica/bandwidth-simulation.ts')).BandwidthSimulation) },
+  queues: { share: 12, load: async () => seedRunner((await import('./queue/queue-simulation.ts')).QueueSimulation) },
+  kafka: { share: 12, load: async () => seedRunner((await import('./kafka/kafka-simulation.ts')).KafkaSimulation) },
+  shared: { share: 12, load: async () => seedRunner((await import('./kafka/kafka-simulation.ts')).SharedKafkaSimulation) },
+  groups: { share: 12, load: async () => seedRunner((await import('./group/group-simulation.ts')).GroupSimulation) },
+  external: { share: 12, load: async () => seedRunner((await import('./external/external-simulation.ts')).ExternalSimulation) },
+  links: { share: 12, load: async () => seedRunner((await import('./link/link-simulation.ts')).LinkSimulation) },
+  'stripe-splits': {
+    share: 12,
+    load: async () => seedRunner((await import('./stripe-split/stripe-split-simulation.ts')).StripeSplitSimulation),
+  },
+  restores: { share: 5, load: async () => seedRunner((await import('./operation/operation-simulation.ts')).RestoreSimulation) },
+  handovers: { share: 12, load: async () => seedRunner((await import('./operation/operation-simulation.ts')).HandoverSimulation) },
+  operations: { share: 3, load: async () => seedRunner((await import('./operation/operation-simulation.ts')).OperationSimulation) },
 } satisfies Record<string, Entry>
 
 export type SimulationName = keyof typeof SIMULATIONS

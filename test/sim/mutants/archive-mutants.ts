@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 /** The number of seeds within which each mutant must be detected. */
 const SEEDS_MAX = 200
 
-type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'expected' | 'seedFirst'>
+type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'expected'>
 
 const INJECTED: readonly ArchiveMutant[] = [
   {
@@ -14,7 +14,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'from !== end || to <= end',
     to: 'false',
     expected: ['packs', 'objects', 'time'],
-    seedFirst: 50,
   },
   {
     name: 'archive-is-not-awaited-by-retention',
@@ -22,7 +21,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: ', this.#machine.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
-    seedFirst: 80,
   },
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
@@ -30,7 +28,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: ', this.#machine.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
-    seedFirst: 20,
   },
   {
     name: 'archive-copies-go-without-a-mark',
@@ -38,7 +35,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'operations.unshift(this.#machine.archive.markEvicted(end))',
     to: 'void 0',
     expected: ['lost'],
-    seedFirst: 6,
   },
   {
     name: 'archive-mark-of-thinning-is-not-stored',
@@ -46,7 +42,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'this.#thinnedTo = thinnedTo;',
     to: '',
     expected: ['lost'],
-    seedFirst: 16,
   },
   {
     name: 'archive-mark-is-not-set-by-filling',
@@ -54,7 +49,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'this.#store.writer.add([this.#machine.archive.markEvicted(own.from)], 0);',
     to: '',
     expected: ['lost'],
-    seedFirst: 52,
   },
   {
     name: 'archive-table-is-left-out-of-snapshots',
@@ -62,7 +56,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: "content === 'tables' ? this.range : this.keys.all",
     to: 'undefined',
     expected: ['lost', 'liveness', 'objects', 'time'],
-    seedFirst: 33,
   },
   {
     name: 'archive-is-swept-before-the-series-has-passed',
@@ -70,7 +63,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'if (!isPassed)',
     to: 'if (false)',
     expected: ['objects', 'report'],
-    seedFirst: 34,
   },
   {
     name: 'archive-of-a-log-on-other-nodes-is-swept',
@@ -78,7 +70,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'if (isGone(log))',
     to: 'if (isGone(log) || this.#context.logs.get(log) === undefined)',
     expected: ['objects', 'report'],
-    seedFirst: 33,
   },
   {
     name: 'archive-is-never-listed',
@@ -86,7 +77,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'await this.#list(archive);',
     to: '',
     expected: ['liveness'],
-    seedFirst: 30,
   },
   {
     name: 'archive-pack-is-proposed-although-its-put-has-failed',
@@ -94,7 +84,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'store.put(name, parts, options)',
     to: 'store.put(name, parts, options).catch(() => {})',
     expected: ['objects', 'report'],
-    seedFirst: 30,
   },
   {
     name: 'archive-and-disk-both-give-a-record',
@@ -102,7 +91,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'done = Math.max(done, position);',
     to: '',
     expected: ['order', 'assertion'],
-    seedFirst: 8,
   },
   {
     name: 'archive-time-forgets-the-span-of-chunks',
@@ -110,7 +98,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'timeMs - CHUNK_SPAN_MS_MAX',
     to: 'timeMs',
     expected: ['time'],
-    seedFirst: 24,
   },
   {
     name: 'archive-shows-removed-topics',
@@ -118,7 +105,6 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: 'this.#hidden.set(topic, before);',
     to: '',
     expected: ['removal'],
-    seedFirst: 4,
   },
 ]
 

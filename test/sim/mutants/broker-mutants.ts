@@ -11,7 +11,6 @@ const common = {
 /** A mutant that a dedicated scenario detects. */
 const told = {
   hunt: 'brokers',
-  seedFirst: 1,
   seedsMax: 10,
   expected: ['got', 'deliver', 'story', 'owners', 'session', 'server to'],
 } as const
@@ -20,7 +19,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'a-replica-votes-that-lacks-old-records',
-    seedFirst: 13,
     rule: 'L12',
     file: 'src/raft/member/membership-reconciler.js',
     from: "(group.follows(node, index) && modeOf(node) === 'full')",
@@ -40,7 +38,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'only-the-last-batch-goes-to-the-next-leader',
-    seedFirst: 6,
     rule: 'Q1',
     file: 'src/engine/cluster/append-lane.js',
     from: 'this.#attempt++;\n        this.#sentCount = 0;',
@@ -49,7 +46,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'numbers-of-stored-batches-are-not-known-again',
-    seedFirst: 7,
     rule: 'Q3',
     file: 'src/engine/log/append/numbered-appends.js',
     from: "if (place !== undefined)\n                return { kind: 'stored', place };",
@@ -63,7 +59,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/protocol/mqtt/session/session-cursors.js',
     from: 'next !== end || liveEnd',
     to: 'next < end || liveEnd',
-    seedFirst: 3,
   },
   {
     ...told,
@@ -91,7 +86,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/messaging/consumer/consumer.js',
     from: 'if (!progress.live || cursor.position < progress.next || this.#closed)',
     to: 'if (!progress.live || this.#closed)',
-    seedFirst: 3,
   },
   {
     ...told,
@@ -103,7 +97,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     to: '{}',
     // A node also learns from the metadata that a session of its own has a later epoch.
     also: { file: 'src/protocol/mqtt/presence/missed-takeovers.js', from: '!sessions.isEmpty', to: 'false' },
-    seedFirst: 4,
   },
   {
     ...told,
@@ -158,7 +151,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/engine-cluster.js',
     from: 'this.#lanes.fenced()',
     to: 'undefined',
-    seedFirst: 5,
   },
   {
     ...told,
@@ -173,7 +165,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     ...told,
     scenario: 'three workers are a month ahead',
     name: 'a-wrong-clock-counts',
-    seedFirst: 3,
     rule: 'Q19',
     file: 'src/meta/controller/clock/cluster-clock.js',
     from: 'Math.floor(agreedMs) : machineMs',
@@ -236,7 +227,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...told,
     scenario: 'moves from node to node',
-    seedFirst: 4,
     name: 'a-session-is-yielded-before-it-is-saved',
     rule: 'Q9',
     file: 'src/protocol/mqtt/presence/session-registry.js',
@@ -246,7 +236,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'a-replica-lets-go-before-its-vote-is-taken',
-    seedFirst: 9,
     rule: 'L12',
     file: 'src/meta/controller/placement/assigned-membership.js',
     from: '!membersOf(group.status().conf).includes(node)',
@@ -255,7 +244,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'a-move-unlists-the-old-host-at-once',
-    seedFirst: 9,
     rule: 'L28',
     file: 'src/meta/controller/placement/assignment.js',
     from: 'listed.filter((node) => !wanted.includes(node))',
@@ -264,7 +252,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...common,
     name: 'a-returning-host-founds-its-group-again',
-    seedFirst: 9,
     rule: 'R35',
     file: 'src/meta/controller/placement/placed-routes.js',
     from: 'joined === undefined ? founders',
@@ -350,7 +337,6 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...told,
     scenario: 'answers the next one',
-    seedFirst: 14,
     seedsMax: 40,
     name: 'a-shared-message-is-withdrawn-that-its-session-has-saved',
     rule: 'Q17',

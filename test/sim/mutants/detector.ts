@@ -2,7 +2,7 @@
 // Decides whether the simulation detects a mutant: an expected checker must fail a seed that passes without the mutant. Any other failure
 // would also happen if the checkers were blind.
 import { CRASH } from '../failure.ts'
-import type { Mutant } from './mutant.ts'
+import type { PinnedMutant } from './mutant.ts'
 
 /** Seeds that one process runs. */
 const SEEDS_TOGETHER = 20
@@ -25,44 +25,61 @@ export type RunResult =
 export type Simulate = (seeds: Seeds) => Promise<RunResult>
 
 export interface Verdict {
-  readonly isDetected: boolean
+  /** The detecting seed, if there is one. */
+  readonly seed?: number
   readonly detail: string
 }
 
+export interface SearchOptions {
+  /** The search is for a new seed to pin, and goes on past any number of unexpected failures. */
+  readonly updates?: boolean
+  /** Another process checks that the pinned seed passes unmutated. Any other detecting seed is still checked here. */
+  readonly trustsPinnedSeed?: boolean
+}
+
+const detected = (seed: number, reason: string): Verdict => ({ seed, detail: `seed ${seed}: ${reason}` })
+
 export class Detector {
+  readonly #options: SearchOptions
   readonly #unmutated: Simulate
   /** Results of the unmutated program. Many mutants are detected by the same seed. */
   readonly #baselines = new Map<string, RunResult>()
 
-  constructor(unmutated: Simulate) {
+  constructor(unmutated: Simulate, options: SearchOptions = {}) {
+    this.#options = options
     this.#unmutated = unmutated
   }
 
-  async search(mutant: Pick<Mutant, 'expected' | 'seedFirst' | 'seedsMax'>, flags: readonly string[], mutated: Simulate): Promise<Verdict> {
+  async search(
+    mutant: Pick<PinnedMutant, 'expected' | 'seedFirst' | 'seedsMax'>,
+    flags: readonly string[],
+    mutated: Simulate,
+  ): Promise<Verdict> {
+    const { updates, trustsPinnedSeed } = this.#options
     const end = mutant.seedFirst + mutant.seedsMax
     const rejected: string[] = []
-    for (let from = mutant.seedFirst; from < end && rejected.length < REJECTED_MAX; ) {
+    for (let from = mutant.seedFirst; from < end && (updates || rejected.length < REJECTED_MAX); ) {
       const result = await mutated({ flags, from, count: Math.min(SEEDS_TOGETHER, end - from) })
-      if (result.kind === 'aborted') return { isDetected: false, detail: `seed ${from} or later: ${result.reason}` }
+      if (result.kind === 'aborted') return { detail: `seed ${from} or later: ${result.reason}` }
       if (result.kind === 'passed') {
         from += SEEDS_TOGETHER
         continue
       }
       const { seed, reason } = result
       if (!reason.startsWith(CRASH) && mutant.expected.some((checker) => reason.includes(checker)))
-        return this.#confirm(flags, seed, reason)
+        return trustsPinnedSeed && seed === mutant.seedFirst ? detected(seed, reason) : this.#confirm(flags, seed, reason)
       rejected.push(`seed ${seed}: ${reason}`)
       from = seed + 1
     }
     const detail = rejected.length === 0 ? `survived ${mutant.seedsMax} seeds` : `no expected checker: ${rejected.join('; ')}`
-    return { isDetected: false, detail }
+    return { detail }
   }
 
   async #confirm(flags: readonly string[], seed: number, reason: string): Promise<Verdict> {
     const key = JSON.stringify([flags, seed])
     const baseline = this.#baselines.get(key) ?? (await this.#unmutated({ flags, from: seed, count: 1 }))
     this.#baselines.set(key, baseline)
-    if (baseline.kind === 'passed') return { isDetected: true, detail: `seed ${seed}: ${reason}` }
-    return { isDetected: false, detail: `${flags.join(' ')} --seed ${seed} fails without the mutant: ${baseline.reason}` }
+    if (baseline.kind === 'passed') return detected(seed, reason)
+    return { detail: `${flags.join(' ')} --seed ${seed} fails without the mutant: ${baseline.reason}` }
   }
 }

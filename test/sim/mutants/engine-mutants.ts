@@ -24,7 +24,7 @@ const CHECKERS = [
 /** The number of seeds within which each mutant must be detected. */
 const SEEDS_MAX = 200
 
-type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to' | 'seedFirst'>
+type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to'>
 
 const INJECTED: readonly EngineMutant[] = [
   {
@@ -33,7 +33,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/maintenance/retention.js',
     from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom);',
     to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.unarchivedFrom);',
-    seedFirst: 80,
   },
   {
     name: 'entries-go-before-the-state-is-durable',
@@ -41,7 +40,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/raft/group/driver.js',
     from: 'const covered = await this.#machine.persist();',
     to: 'const covered = core.applied;',
-    seedFirst: 5,
   },
   {
     name: 'applied-index-is-stored-ahead-of-records',
@@ -49,7 +47,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) });',
     to: 'await this.#kv.write(operations.splice(-1), { sync: true });\n        await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) });',
-    seedFirst: 2,
   },
   {
     name: 'records-are-stored-without-an-applied-index',
@@ -57,7 +54,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
     to: 'if (this.#waiters.length > 0)\n            operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
-    seedFirst: 2,
   },
   {
     name: 'catch-up-begins-one-record-late',
@@ -65,7 +61,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/read/catch-up-reader.js',
     from: 'return Math.min(Math.max(from, kept), tail.end);',
     to: 'return Math.min(Math.max(from, kept) + 1, tail.end);',
-    seedFirst: 2,
   },
   {
     name: 'catch-up-leaves-out-the-last-record-of-a-chunk',
@@ -73,7 +68,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/stored-log.js',
     from: 'return chunk !== undefined && chunk.end > position ? chunk : undefined;',
     to: 'return chunk !== undefined && chunk.end > position + 1 ? chunk : undefined;',
-    seedFirst: 2,
   },
   {
     name: 'engine-forgets-sequences-with-a-restart',
@@ -81,7 +75,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/state/sequence-table.js',
     from: 'this.set(row.publisher, row.sequence, row.position);',
     to: ';',
-    seedFirst: 5,
   },
   {
     name: 'engine-forgets-producers-with-a-restart',
@@ -89,7 +82,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/state/producer-table.js',
     from: 'of producers.toSorted(',
     to: 'of [].toSorted(',
-    seedFirst: 42,
   },
   {
     name: 'duplicate-of-a-record-in-flight-is-appended',
@@ -97,7 +89,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/append/duplicates.js',
     from: 'if (known !== undefined) {',
     to: 'if (known !== undefined && known < state.committedEnd) {',
-    seedFirst: 3,
   },
   {
     name: 'release-is-answered-before-it-is-committed',
@@ -105,7 +96,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/append/control-proposals.js',
     from: 'const releases = this.#releases;',
     to: 'const releases = this.#releases;\n        for (const release of releases)\n            release.resolve(true);',
-    seedFirst: 3,
   },
   {
     name: 'segments-are-acknowledged-before-their-fsync',
@@ -113,7 +103,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/raft/log/file/file-log-store.js',
     from: 'if (sync) {',
     to: "if (sync && this.#directory === 'wal') {",
-    seedFirst: 9,
   },
   {
     name: 'index-of-a-segment-is-trusted-unread',
@@ -121,7 +110,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/raft/log/file/index/segment-index.js',
     from: 'if (!isPageValid(bytes.subarray(offset, offset + length), base, offset))\n            return false;',
     to: '',
-    seedFirst: 18,
   },
   {
     name: 'chunk-index-is-dropped-and-its-records-are-kept',
@@ -129,7 +117,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/chunk-builder.js',
     from: 'operations.push({ key: keys.chunk(base), ',
     to: 'if (topicIds.length < 3)\n            operations.push({ key: keys.chunk(base), ',
-    seedFirst: 5,
   },
   {
     name: 'stop-gives-up-retained-values-that-meta-lacks',
@@ -137,7 +124,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/retained-view.js',
     from: "const outcome = await this.#retain(writes);\n        if (outcome === 'abandoned')\n            return;",
     to: 'const outcome = await this.#retain(writes);',
-    seedFirst: 139,
   },
   {
     name: 'removed-topic-leaves-chunks-behind',
@@ -145,7 +131,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/maintenance/topic-retention.js',
     from: 'removeTopics([name], cleared)',
     to: 'removeTopics([name], this.#removal.bound)',
-    seedFirst: 29,
   },
   {
     name: 'topic-is-evicted-with-a-stale-row',
@@ -153,7 +138,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-cache.js',
     from: 'topic.last >= this.pinnedFrom',
     to: 'false',
-    seedFirst: 1,
   },
   {
     name: 'evicted-topic-gets-a-new-id',
@@ -161,7 +145,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'if (this.#needsLookup(entries))',
     to: 'if (false)',
-    seedFirst: 2,
   },
   {
     name: 'search-ignores-evicted-topics',
@@ -169,7 +152,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-search.js',
     from: 'const isCached = from >= completeFrom;',
     to: 'const isCached = true;',
-    seedFirst: 2,
   },
   {
     name: 'wildcard-search-trusts-stale-rows',
@@ -177,7 +159,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-search.js',
     from: 'Math.max(found.from, this.#cache.pinnedFrom)',
     to: 'Infinity',
-    seedFirst: 48,
   },
   {
     name: 'restart-trusts-stale-topic-rows',
@@ -185,7 +166,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-loader.js',
     from: 'Math.max(topic.last, end - 1)',
     to: 'topic.last',
-    seedFirst: 2,
   },
   {
     name: 'place-of-a-time-is-after-the-chunk-that-has-it',
@@ -193,7 +173,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/read/time-index.js',
     from: 'chunk.appendTimeMs + CHUNK_SPAN_MS_MAX < timeMs ? chunk.end : chunk.base',
     to: 'chunk.end',
-    seedFirst: 3,
   },
   {
     name: 'new-wildcard-interest-does-not-reach-known-topics',
@@ -201,7 +180,6 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/interest/interest-table.js',
     from: 'this.#wildcardCount++;\n        this.#cache.clear();',
     to: 'this.#wildcardCount++;',
-    seedFirst: 2,
   },
 ]
 

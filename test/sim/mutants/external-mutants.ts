@@ -19,7 +19,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: ' && !pinned.has(epoch)',
     to: '',
     expected: ['deletion'],
-    seedFirst: 1,
   },
   {
     name: 'external-epoch-is-retired-before-it-is-sealed',
@@ -27,7 +26,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'epoch < sealedBefore &&',
     to: 'epoch <= sealedBefore &&',
     expected: ['pointer', 'deletion'],
-    seedFirst: 159,
   },
   {
     name: 'external-epoch-is-unpinned-before-its-packs',
@@ -35,7 +33,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'needs(owner, epoch) {',
     to: 'needs(owner, epoch) { return false;',
     expected: ['deletion'],
-    seedFirst: 2,
   },
   {
     name: 'external-epoch-is-unpinned-before-packs-are-confirmed',
@@ -43,7 +40,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'const to = releasableTo(stripe.machine);',
     to: 'const to = Math.max(0, ...stripe.machine.archive.series.map(({ progress }) => progress.end));',
     expected: ['deletion'],
-    seedFirst: 10,
   },
   {
     name: 'external-epoch-is-unpinned-without-closing',
@@ -51,7 +47,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'intake.closedBefore(owner) <= pin.epoch',
     to: 'false',
     expected: ['pointer', 'deletion'],
-    seedFirst: 164,
   },
   {
     name: 'external-pointer-of-an-unpinned-epoch-is-accepted',
@@ -59,7 +54,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: "this.#pinned.includes(epoch) ? 'admitted' : 'unpinned'",
     to: "'admitted'",
     expected: ['pointer', 'deletion'],
-    seedFirst: 2,
   },
   {
     name: 'external-pointer-of-a-closed-epoch-is-accepted',
@@ -67,7 +61,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: "return 'late';",
     to: "return 'admitted';",
     expected: ['pointer', 'deletion'],
-    seedFirst: 91,
   },
   {
     name: 'external-sealed-epoch-is-pinned',
@@ -75,7 +68,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: ' || pin.epoch < sealedBefore(counter)',
     to: '',
     expected: ['pointer', 'deletion'],
-    seedFirst: 22,
   },
   {
     name: 'external-late-put-is-never-swept',
@@ -84,7 +76,6 @@ const INJECTED: readonly ExternalMutant[] = [
     to: 'await this.#sweep(archive.name, pending); for (let epoch = 0; epoch < pending.sealedBefore; epoch++) if (!pending.pinned.has(epoch)) (this[archive.name] ??= new Set()).add(epoch);',
     also: { file: SWEEPER, from: '!pinned.has(epoch)', to: '!pinned.has(epoch) && !this[archive]?.has(epoch)' },
     expected: ['liveness'],
-    seedFirst: 7,
   },
   {
     name: 'external-pointer-is-appended-although-its-put-has-failed',
@@ -92,7 +83,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: '[bytes], options);',
     to: '[bytes], options).catch(() => {});',
     expected: ['pointer'],
-    seedFirst: 9,
   },
   {
     name: 'external-batches-are-appended-in-the-order-of-uploads',
@@ -100,7 +90,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'entry.ready = withPointers;',
     to: 'entry.ready = withPointers; const own = this.#queues.get(key); if (own?.includes(entry)) own.unshift(...own.splice(own.indexOf(entry), 1));',
     expected: ['got', 'is stored after', 'order', 'protocol'],
-    seedFirst: 7,
   },
   {
     name: 'external-extent-is-not-held',
@@ -108,7 +97,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'return liveEnd;',
     to: 'return end;',
     expected: ['without progress', 'liveness', 'got'],
-    seedFirst: 32,
   },
   {
     name: 'external-small-payload-stays-in-the-log',
@@ -116,7 +104,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'record.end > record.payloadStart &&',
     to: 'record.end > record.payloadStart + POINTER_BYTES &&',
     expected: ['disk'],
-    seedFirst: 1,
   },
   {
     name: 'external-outage-refuses-local-topics',
@@ -124,7 +111,6 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'const writer = this.#writerOf(description);',
     to: 'const writer = this.#writerOf(description); if (this.failures().length > 0) return deferCallback(done, BUSY);',
     expected: ['isolation'],
-    seedFirst: 38,
   },
 ]
 

@@ -2,7 +2,7 @@
 // Injected bugs in the feed, by which a node follows the logs that it does not host.
 import type { Mutant } from './mutant.ts'
 
-const common = { hunt: 'brokers', rule: 'Q16', seedFirst: 1, seedsMax: 12, expected: ['deliver', 'got', 'story'] } as const
+const common = { hunt: 'brokers', rule: 'Q16', seedsMax: 12, expected: ['deliver', 'got', 'story'] } as const
 
 const SOURCE_FAILS = 'the source of a feed fails'
 const SUBSCRIBE_DURING_FAILOVER = 'while a feed fails over'
@@ -15,7 +15,6 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/feed/feed-server.js',
     from: 'this.#interest.of(log.tenant) === undefined ?',
     to: 'true ?',
-    seedFirst: 2,
   },
   {
     ...common,
@@ -50,7 +49,6 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/engine-cluster.js',
     from: 'this.feed.catchUp(remote)',
     to: '[]',
-    seedFirst: 2,
   },
   {
     ...common,

@@ -10,7 +10,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'const attemptsLeft =',
     to: 'return Infinity; const attemptsLeft =',
     expected: ['poison'],
-    seedFirst: 1,
   },
   {
     name: 'groups-last-attempts-share-a-response',
@@ -19,7 +18,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'round.partitionCount > 1',
     to: 'false',
     expected: ['poison'],
-    seedFirst: 5,
   },
   {
     name: 'groups-last-attempts-come-from-two-brokers',
@@ -28,7 +26,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'node === nodes.self || !value',
     to: 'true',
     expected: ['poison'],
-    seedFirst: 6,
   },
   {
     name: 'groups-skips-an-added-partition',
@@ -37,7 +34,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'index >= initial.count',
     to: 'false',
     expected: ['lost'],
-    seedFirst: 1,
   },
   {
     name: 'groups-redelivers-aborted-records',
@@ -46,7 +42,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'if (aborted.length === 0)',
     to: 'if (true)',
     expected: ['aborted'],
-    seedFirst: 1,
   },
   {
     name: 'groups-parked-messages-are-overtaken',
@@ -55,7 +50,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'keys.parked.has(key)',
     to: 'false',
     expected: ['order'],
-    seedFirst: 4,
   },
   {
     name: 'groups-push-consumer-prefetches-last-attempts',
@@ -64,7 +58,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'return this.#held !== undefined &&',
     to: 'return false &&',
     expected: ['poison', 'lost'],
-    seedFirst: 12,
   },
   {
     name: 'groups-forgets-parked-messages',
@@ -73,7 +66,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.keys.restore(parking)',
     to: 'void 0',
     expected: ['lost', 'order'],
-    seedFirst: 9,
   },
 ]
 

@@ -11,7 +11,6 @@ export const HANDOVER_MUTANTS: readonly Mutant[] = [
     file: 'src/messaging/producer/publisher.js',
     from: 'const successor = shard.retained;',
     to: 'const successor = log;',
-    seedFirst: 30,
   },
   {
     ...COMMON,
@@ -19,7 +18,6 @@ export const HANDOVER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/handover/boundaries.js',
     from: 'if (boundary.isForced || !isRead(move))',
     to: 'if (true)',
-    seedFirst: 12,
   },
   {
     ...COMMON,
@@ -27,6 +25,5 @@ export const HANDOVER_MUTANTS: readonly Mutant[] = [
     file: 'src/messaging/handover/local-routes.js',
     from: 'setPlacements(this.#placements, this.#paused);',
     to: 'setPlacements(this.#placements);',
-    seedFirst: 12,
   },
 ]

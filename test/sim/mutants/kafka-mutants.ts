@@ -10,7 +10,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'return original ?? (',
     to: "return (original && 'next') ?? (",
     expected: ['duplicate', 'protocol'],
-    seedFirst: 1,
   },
   {
     name: 'kafka-log-accepts-a-batch-after-its-marker',
@@ -19,7 +18,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'check({ producer, producerEpoch, transaction }) {',
     to: 'check({ producer, producerEpoch, transaction }) { return undefined;',
     expected: ['aborted', 'liveness'],
-    seedFirst: 1,
   },
   {
     name: 'kafka-stable-offset-ignores-open-transactions',
@@ -28,7 +26,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'Math.min(end, this.#firstUnstable)',
     to: 'end',
     expected: ['aborted'],
-    seedFirst: 1,
   },
   {
     name: 'kafka-aborted-records-reach-mqtt',
@@ -37,7 +34,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: '&& isAborted(record)',
     to: '&& false',
     expected: ['aborted'],
-    seedFirst: 1,
   },
   {
     name: 'kafka-abort-commits-staged-offsets',
@@ -46,7 +42,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'isCommit ? group.offsets : undefined',
     to: 'group.offsets',
     expected: ['lost'],
-    seedFirst: 1,
   },
   {
     name: 'kafka-offset-fetch-ignores-staged-offsets',
@@ -55,7 +50,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'requested.requiresStable ?',
     to: 'false ?',
     expected: ['duplicate'],
-    seedFirst: 58,
   },
   {
     name: 'kafka-zombie-stages-offsets-in-an-old-generation',
@@ -64,7 +58,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'members.checkCommit(request, nowMs)',
     to: 'KAFKA_ERROR.none',
     expected: ['duplicate'],
-    seedFirst: 10,
   },
   {
     name: 'kafka-transactions-never-time-out',
@@ -73,7 +66,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'state.startedAtMs + state.timeoutMs',
     to: 'Infinity',
     expected: ['liveness'],
-    seedFirst: 5,
   },
 ]
 

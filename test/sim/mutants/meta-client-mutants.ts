@@ -12,7 +12,6 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/host-connection.js',
     from: 'call.fail(isProposal ?',
     to: 'call.fail(false ?',
-    seedFirst: 1,
   },
   {
     ...COMMON,
@@ -21,7 +20,6 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/routed-group.js',
     from: 'if (this.#inFlight > 0)',
     to: 'if (false)',
-    seedFirst: 38,
   },
   {
     ...COMMON,
@@ -30,7 +28,6 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/remote-group.js',
     from: 'if (term < this.#term)',
     to: 'if (false)',
-    seedFirst: 3,
   },
   {
     ...COMMON,
@@ -39,7 +36,6 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/routed-group.js',
     from: 'if (route.catchUp !== undefined)',
     to: 'if (false)',
-    seedFirst: 6,
   },
   {
     ...COMMON,
@@ -48,7 +44,6 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/group-server.js',
     from: 'await local.readIndex()',
     to: 'undefined',
-    seedFirst: 23,
   },
   {
     ...COMMON,
@@ -57,6 +52,5 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/group-slot.js',
     from: 'if (isStale || ',
     to: 'if (isStale || false && ',
-    seedFirst: 6,
   },
 ]

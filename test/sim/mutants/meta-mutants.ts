@@ -7,7 +7,6 @@ const EXPECTED = ['sessions', 'state', 'liveness', 'assertion']
 export const META_MUTANTS: readonly Mutant[] = [
   {
     hunt: 'meta',
-    seedFirst: 1,
     seedsMax: 30,
     name: 'session-index-is-rebuilt-without-sessions',
     rule: 'R41',
@@ -25,7 +24,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'hasEnded(session)',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -38,7 +36,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     also: { file: 'src/meta/machine/apply/data-index.js', from: ' && hasSameRows(before, after)', to: ' && false' },
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -49,7 +46,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 40,
   },
   {
@@ -60,7 +56,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'if (holder === undefined)\n            this.#hold(',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 60,
   },
   {
@@ -71,7 +66,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'storeOrDelete(stored, recordKey, view);',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 2,
     seedsMax: 40,
   },
   {
@@ -82,7 +76,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'const pending = [];',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 60,
   },
   {
@@ -93,7 +86,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: '        const resumed',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 60,
   },
   {
@@ -104,7 +96,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'if (session.expirySeconds > 0)',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 60,
   },
   {
@@ -115,7 +106,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'if (previous !== undefined)',
     hunt: 'meta',
     expected: EXPECTED,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -126,7 +116,6 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'await this.#kv.write([{ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) }], { sync: false });',
     hunt: 'meta',
     expected: [...EXPECTED, 'exactly once', 'watch'],
-    seedFirst: 1,
     seedsMax: 60,
   },
 ]

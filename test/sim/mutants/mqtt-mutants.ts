@@ -13,7 +13,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: 'await this.#kv.write([{ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) }], { sync: true });',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 48,
     seedsMax: 300,
   },
   {
@@ -24,7 +23,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: 'return undefined;',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 1,
     seedsMax: 300,
   },
   {
@@ -35,7 +33,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: '        return true;',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 1,
     seedsMax: 300,
   },
   {
@@ -46,7 +43,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: '        progress.next = next + 1;',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 1,
     seedsMax: 300,
   },
   {
@@ -57,7 +53,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: 'if (group === undefined)\n                continue;\n            const stored = shared.stored(entry, group);',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 1,
     seedsMax: 300,
   },
   {
@@ -68,7 +63,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: 'if (!since.some((known) => known.log === log))\n                continue;\n            const begin = startPositionIn(since, log);',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 6,
     seedsMax: 300,
   },
   {
@@ -79,7 +73,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: 'while ((packetId = this.#size + 1) === 0);',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 1,
     seedsMax: 300,
   },
   {
@@ -90,7 +83,6 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     to: 'this.#put(nextPacketId(this.#lastPacketId), state |',
     hunt: 'single',
     expected: ORACLE,
-    seedFirst: 1,
     seedsMax: 300,
   },
 ]

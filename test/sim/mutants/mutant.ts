@@ -19,10 +19,13 @@ export interface Mutant extends Replacement {
   readonly hunt: SimulationName
   /** Runs only the scenarios whose names contain this string. */
   readonly scenario?: string
-  /** The failures that count as a detection: parts of what `kindOf` returns. 'assertion' means an assertion in the product. */
+  /** The failures that count as a detection: parts of what `kindOf` returns, or all of it for an assertion. */
   readonly expected: readonly string[]
-  /** A seed known to detect the mutant. The search starts there, and continues if the simulation has changed. */
-  readonly seedFirst: number
   /** The number of runs within which the mutant must be detected. */
   readonly seedsMax: number
+}
+
+export interface PinnedMutant extends Mutant {
+  /** A seed known to detect the mutant. The search starts there, and continues if the simulation has changed. */
+  readonly seedFirst: number
 }

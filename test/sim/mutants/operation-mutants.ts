@@ -11,26 +11,25 @@ const withoutRepair = (repair: string): Replacement => ({
   to: `const ${repair} = { isNeeded: () => false }, removed = {`,
 })
 
-const REPAIRS: readonly (readonly [repair: string, expected: readonly string[], seedFirst: number])[] = [
-  ['SKIP_PRODUCER_IDS', ['producer id'], 10],
-  ['SKIP_SESSION_EPOCHS', [' got client-n', 'copy n of'], 45],
-  ['SKIP_DELAYED_IDS', LOST_MESSAGE, 12],
-  ['RETIRE_PACKET_IDS', LOST_MESSAGE, 576],
-  ['CLAMP_CURSORS', ['cursor'], 6],
-  ['DISTRUST_LINK_CHECKPOINTS', ['exact', 'complete'], 17],
-  ['REPLAY_RETAINED_MESSAGES', ['retained value'], 48],
-  ['COUNT_REBUILD', ['lost'], 124],
-  ['KEEP_RECORD_IDS', ['exact', 'duplicate'], 2],
-  ['BEGIN_LEADER_EPOCH', ['leader epoch'], 2],
+const REPAIRS: readonly (readonly [repair: string, expected: readonly string[]])[] = [
+  ['SKIP_PRODUCER_IDS', ['producer id']],
+  ['SKIP_SESSION_EPOCHS', [' got client-n', 'copy n of']],
+  ['SKIP_DELAYED_IDS', LOST_MESSAGE],
+  ['RETIRE_PACKET_IDS', LOST_MESSAGE],
+  ['CLAMP_CURSORS', ['cursor']],
+  ['DISTRUST_LINK_CHECKPOINTS', ['exact', 'complete']],
+  ['REPLAY_RETAINED_MESSAGES', ['retained value']],
+  ['COUNT_REBUILD', ['lost']],
+  ['KEEP_RECORD_IDS', ['exact', 'duplicate']],
+  ['BEGIN_LEADER_EPOCH', ['leader epoch']],
 ]
 
 export const OPERATION_MUTANTS: readonly Mutant[] = [
-  ...REPAIRS.map(([repair, expected, seedFirst]) => ({
+  ...REPAIRS.map(([repair, expected]) => ({
     ...COMMON,
     ...withoutRepair(repair),
     name: `restore-does-not-${repair.toLowerCase().replaceAll('_', '-')}`,
     expected,
-    seedFirst,
   })),
   {
     ...COMMON,
@@ -47,7 +46,6 @@ export const OPERATION_MUTANTS: readonly Mutant[] = [
       } else if (sequence <= PACKET_ID_MAX)`,
     },
     expected: LOST_MESSAGE,
-    seedFirst: 576,
   },
   {
     ...COMMON,
@@ -58,7 +56,6 @@ export const OPERATION_MUTANTS: readonly Mutant[] = [
     from: 'withNewLogs(deps.store, before.filters, before.places)',
     to: 'before.places',
     expected: ['exact', 'complete'],
-    seedFirst: 143,
   },
   {
     name: 'failover-keeps-the-appends-of-tenants',
@@ -69,7 +66,6 @@ export const OPERATION_MUTANTS: readonly Mutant[] = [
     hunt: 'brokers',
     scenario: "a tenant's client fails over",
     expected: ['story'],
-    seedFirst: 1,
     seedsMax: 20,
   },
 ]

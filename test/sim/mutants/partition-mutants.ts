@@ -9,7 +9,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'this.#source.storesInline ? this.#builders.inlineChunkBuilder',
     to: 'false ? this.#builders.inlineChunkBuilder',
-    seedFirst: 6,
   },
   {
     name: 'wal-partition-trusts-an-unfinished-move',
@@ -17,7 +16,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/dynamic-groups.js',
     from: 'if (given.unclaimed.has(group.id))',
     to: 'if (false)',
-    seedFirst: 5,
   },
   {
     name: 'wal-partition-stays-in-the-wal-after-its-move',
@@ -25,7 +23,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/location/log-move.js',
     from: 'await from.pipeline.writeOnce({ group: group.id, entries: [], dropped: true });',
     to: '',
-    seedFirst: 6,
   },
   {
     name: 'quiescent-follower-ignores-a-silent-node',
@@ -33,7 +30,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/peer/quiescence/group-ticker.js',
     from: '++receiver.silentTicks >= this.#options.electionTicks',
     to: 'false',
-    seedFirst: 3,
   },
   {
     name: 'quiescent-leader-needs-no-quorum',
@@ -41,7 +37,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/core/leader/replication.js',
     from: '(voter) => !down.includes(voter)',
     to: '() => true',
-    seedFirst: 3,
   },
   {
     name: 'quiescent-leader-ignores-a-silent-node',
@@ -49,7 +44,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/peer/quiescence/group-ticker.js',
     from: 'sender.isUp !== wasUp',
     to: '!wasUp && sender.isUp',
-    seedFirst: 3,
   },
   {
     name: 'quiescent-leader-leaves-a-follower-behind',
@@ -57,7 +51,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/core/leader/replication.js',
     from: "(state !== 'replicate' || quorumMatch < log.lastIndex)",
     to: 'false',
-    seedFirst: 4,
   },
 ]
 

@@ -10,7 +10,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#log.propose(entry, (isCommitted) => {',
     to: '(output.responses.splice(0).forEach(({ client, events }) => this.#send(client, events)), this.#log).propose(entry, (isCommitted) => {',
     expected: ['lost', 'duplicate', 'settled', 'liveness'],
-    seedFirst: 11,
   },
   {
     name: 'queue-cleaner-drops-leased-messages',
@@ -19,7 +18,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'row.priority === priority && row.position >= from',
     to: "row.status !== 'leased' && row.priority === priority && row.position >= from",
     expected: ['lost', 'replicas', 'liveness'],
-    seedFirst: 5,
   },
   {
     name: 'queue-cleaner-releases-files-with-messages',
@@ -28,7 +26,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'Math.min(needed, through + 1,',
     to: 'Math.min(written + 1, through + 1,',
     expected: ['assertion', 'lost', 'replicas', 'liveness'],
-    seedFirst: 4,
   },
   {
     name: 'queue-cleaner-keeps-relocated-messages',
@@ -37,7 +34,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'live.length < chunk.topicIds.length',
     to: 'false',
     expected: ['space'],
-    seedFirst: 4,
   },
   {
     name: 'queue-snapshot-omits-relocated-messages',
@@ -46,7 +42,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: '!isTablesOnly && base?.movedBytes !== 0',
     to: '!isTablesOnly && base === undefined',
     expected: ['lost', 'replicas', 'liveness'],
-    seedFirst: 11,
   },
   {
     name: 'queue-table-forgets-settlements',
@@ -55,7 +50,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#changePage(queue, position).delete(position);',
     to: ';',
     expected: ['settled', 'dead letter', 'space'],
-    seedFirst: 4,
   },
   {
     name: 'queue-resends-applied-operations',
@@ -64,7 +58,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#outbox.onApplied(event.applied, event.results);',
     to: 'if (connection.isAttached) this.#outbox.onApplied(event.applied, event.results); else this.#outbox.answered = event.applied;',
     expected: ['duplicate', 'order'],
-    seedFirst: 11,
   },
   {
     name: 'queue-election-revokes-delivered-leases',
@@ -73,7 +66,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'message.serial > request.receivedVersion',
     to: 'true',
     expected: ['lease', 'duplicate'],
-    seedFirst: 7,
   },
   {
     name: 'queue-requeues-in-reverse',
@@ -82,7 +74,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'byPlace(a, b)) < 0',
     to: 'byPlace(a, b)) > 0',
     expected: ['order'],
-    seedFirst: 6,
   },
   {
     name: 'queue-miscounts-requeued-bytes',
@@ -91,7 +82,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#requeuedBytes -= message.size;',
     to: '',
     expected: ['count'],
-    seedFirst: 5,
   },
   {
     name: 'queue-stores-repeated-dead-letters',
@@ -100,7 +90,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'origin.sequence <= last',
     to: 'origin.id >= 2 ** 52 && origin.sequence <= last',
     expected: ['duplicate'],
-    seedFirst: 11,
   },
   {
     name: 'queue-stores-repeated-topic-messages',
@@ -109,7 +98,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'origin.sequence <= last',
     to: 'origin.id < 2 ** 52 && origin.sequence <= last',
     expected: ['duplicate'],
-    seedFirst: 4,
   },
   {
     name: 'queue-full-disk-blocks-consumers',
@@ -118,7 +106,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'this.#dispatcher.receive(client, request);',
     to: 'if (this.#deps.tryReserve(this.#log.id, 0)) this.#dispatcher.receive(client, request);',
     expected: ['liveness'],
-    seedFirst: 1,
   },
   {
     name: 'queue-drops-unroutable-dead-letters',
@@ -127,7 +114,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'lanes: route.isKept ? [UNROUTABLE] : []',
     to: 'lanes: []',
     expected: ['lost'],
-    seedFirst: 4,
   },
   {
     name: 'queue-expires-messages-of-reattaching-consumers',
@@ -136,7 +122,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'return nowMs < this.untilMs && attempt === 0',
     to: 'return false && attempt === 0',
     expected: ['expired'],
-    seedFirst: 17,
   },
 ]
 

@@ -27,7 +27,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 11,
     seedsMax: 400,
   },
   {
@@ -38,7 +37,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'this.step(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0));',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 400,
   },
   {
@@ -49,7 +47,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '        if (isDurable || message.to !== this.#node)\n            this.#outbox.send(message);',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 400,
   },
   {
@@ -61,7 +58,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     also: { file: 'src/raft/core/raft-core.js', from: 'if (ready.term === this.term)', to: '' },
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 16,
     seedsMax: 1500,
   },
   {
@@ -72,7 +68,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'return this.#vote === candidate || this.#leader === NODE_NONE;',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 5,
     seedsMax: 400,
   },
   {
@@ -83,7 +78,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'return lastTerm >= own;',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 8,
     seedsMax: 600,
   },
   {
@@ -95,7 +89,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'a refused pre-vote',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -106,7 +99,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: "if (election.role !== 'preCandidate' && election.role !== 'candidate')",
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 5,
     seedsMax: 800,
   },
   {
@@ -118,7 +110,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'a flapping follower',
     expected: LIVENESS,
-    seedFirst: 2,
     seedsMax: 20,
   },
   {
@@ -130,7 +121,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'can send but not receive',
     expected: LIVENESS,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -141,7 +131,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (!log.commitTo(committed))',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 8,
     seedsMax: 800,
   },
   {
@@ -152,7 +141,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'const commit = log.commit;',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 200,
   },
   {
@@ -163,7 +151,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'log.commitTo(Math.min(commit, log.lastIndex));',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 11,
     seedsMax: 1500,
   },
   {
@@ -174,7 +161,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '            if (entry.index <= this.#lastIndex) {\n                if (this.term(entry.index) === entry.term && entry.index <= this.#commit)\n                    continue;\n',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 3,
     seedsMax: 800,
   },
   {
@@ -185,7 +171,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (log.term(previousIndex) === undefined) {',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 40,
     seedsMax: 800,
   },
   {
@@ -198,7 +183,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'detected from the heartbeat',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -209,7 +193,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 87,
     seedsMax: 400,
   },
   {
@@ -220,7 +203,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 8,
     seedsMax: 3000,
   },
   {
@@ -231,7 +213,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'this.#unconfirmed.push({ read: ++this.#lastRead, index: commit, round: this.#round });',
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 16,
     seedsMax: 1500,
   },
   {
@@ -243,7 +224,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'applies late',
     expected: SAFETY,
-    seedFirst: 11,
     seedsMax: 20,
   },
   {
@@ -254,7 +234,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'return this.reads.confirm(log.commit);',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 321,
     seedsMax: 400,
   },
   {
@@ -265,7 +244,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 8,
     seedsMax: 800,
   },
   {
@@ -276,7 +254,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (membership.isJoint)',
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 9,
     seedsMax: 1500,
   },
   {
@@ -287,7 +264,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'committedBy(sets.incoming, matched)',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 26,
     seedsMax: 1500,
   },
   {
@@ -298,7 +274,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 54,
     seedsMax: 1500,
   },
   {
@@ -310,7 +285,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'an empty disk',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -321,7 +295,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: "if (progress?.state === 'snapshot' && index !== undefined)\n            progress.snapshotDone(index);",
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 384,
     seedsMax: 800,
   },
   {
@@ -333,7 +306,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'with a slow store',
     expected: LIVENESS,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -345,7 +317,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'late duplicate',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -356,7 +327,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (flaw.torn || !flaw.torn)',
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 4,
     seedsMax: 400,
   },
   {
@@ -367,7 +337,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'const corruption = undefined;',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 10,
     seedsMax: 800,
   },
   {
@@ -379,7 +348,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'an earlier term',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -391,7 +359,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'an earlier term',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -403,7 +370,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'the node has recorded',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 20,
   },
   {
@@ -415,7 +381,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'a truncated log',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 5,
   },
   {
@@ -427,7 +392,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'brokers',
     scenario: 'form a second history',
     expected: [...SAFETY, 'story'],
-    seedFirst: 2,
     seedsMax: 10,
   },
   {
@@ -438,7 +402,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '() => this.#completed(groups)',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 15,
     seedsMax: 800,
   },
   {
@@ -449,7 +412,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '.write(batch, { sync: false })',
     hunt: 'cluster',
     expected: [...SAFETY, 'commit'],
-    seedFirst: 1,
     seedsMax: 200,
   },
   {
@@ -460,7 +422,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 15,
     seedsMax: 800,
   },
   {
@@ -471,7 +432,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'const replies = entries.map((entry) => this.#applyEntry(entry, changed));\n        if (entries.length > 1)\n            this.#hash++;',
     hunt: 'cluster',
     expected: SAFETY,
-    seedFirst: 1,
     seedsMax: 100,
   },
 ]

@@ -11,7 +11,6 @@ const STALLS: readonly Injected[] = [
     file: 'src/raft/core/raft-core.js',
     from: 'this.#successors = options.successors;',
     to: '',
-    seedFirst: 6,
   },
   {
     name: 'stalled-disk-keeps-its-quiescent-groups',
@@ -19,7 +18,6 @@ const STALLS: readonly Injected[] = [
     file: 'src/raft/peer/peer-disks.js',
     from: 'onFasterPeer();',
     to: ';',
-    seedFirst: 6,
   },
   {
     name: 'stalled-disk-gets-leadership-back',
@@ -27,7 +25,6 @@ const STALLS: readonly Injected[] = [
     file: 'src/raft/peer/peer-disks.js',
     from: "isSlow: kind === 'slowDisk'",
     to: 'isSlow: false',
-    seedFirst: 21,
   },
   {
     name: 'stalled-disk-yields-to-equally-slow-ones',
@@ -35,7 +32,6 @@ const STALLS: readonly Injected[] = [
     file: 'src/raft/peer/peer-disks.js',
     from: 'report.latencyMs * FASTER_FACTOR <= local.latencyMs',
     to: 'true',
-    seedFirst: 2,
   },
   {
     name: 'stalled-disks-never-finish-an-election',
@@ -43,7 +39,6 @@ const STALLS: readonly Injected[] = [
     file: 'src/raft/host.js',
     from: '? BACKOFF_MAX : 1',
     to: '? 1 : 1',
-    seedFirst: 3,
   },
   {
     name: 'full-disk-keeps-leading',
@@ -51,7 +46,6 @@ const STALLS: readonly Injected[] = [
     file: 'src/raft/disk/disk-monitor.js',
     from: 'return this.#isFull();',
     to: 'return false;',
-    seedFirst: 2,
   },
 ]
 
@@ -66,7 +60,6 @@ const RETURNS: readonly Injected[] = [
       { file: 'src/raft/peer/snapshot-exchange.js', from: 'this.#group(group.id) === group', to: 'true' },
       { file: 'src/raft/location/log-location.js', from: 'this.#isClosed = true;', to: '' },
     ],
-    seedFirst: 2,
   },
   {
     name: 'dropped-replica-is-not-marked',
@@ -74,7 +67,6 @@ const RETURNS: readonly Injected[] = [
     file: 'src/engine/hosting/logs-on-disk.js',
     from: 'await setDropMarker(this.#kv, log, true);',
     to: '',
-    seedFirst: 2,
   },
 ]
 
@@ -89,7 +81,6 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'bandwidth',
     expected: ['liveness'],
-    seedFirst: 1,
     seedsMax: 10,
   },
 ]

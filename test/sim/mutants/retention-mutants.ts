@@ -9,7 +9,6 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: '!isRequested(before, previous, after, current)',
     to: 'false',
     expected: ['lost'],
-    seedFirst: 4,
   },
   {
     name: 'topic-rules-default-beats-max-age-of-kafka-topic',
@@ -17,7 +16,6 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: 'resolver.localAge(topic.name, partitions).value',
     to: 'Math.min(resolver.localAge(topic.name, partitions).value, partitions.held ? Infinity : (partitions.retentionMs ?? resolver.sharedLimit("maxAge").value))',
     expected: ['lost'],
-    seedFirst: 13,
   },
   {
     name: 'topic-rules-default-beats-max-age-in-shared-logs',
@@ -25,7 +23,6 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: 'ages.ageMs(topic) <= ageMs',
     to: 'Math.min(ages.ageMs(topic), ages.defaultMs) <= ageMs',
     expected: ['lost'],
-    seedFirst: 5,
   },
   {
     name: 'topic-rules-one-key-drops-the-others',
@@ -33,7 +30,6 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: 'merged(base, settings)',
     to: 'merged({}, settings)',
     expected: ['lost'],
-    seedFirst: 7,
   },
   {
     name: 'topic-rules-shared-packs-keep-expired-payloads',
@@ -41,7 +37,6 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
     from: 'await this.#eraseExpired(pass, ageBasis)',
     to: 'void 0',
     expected: ['removal'],
-    seedFirst: 1,
   },
 ]
 

@@ -8,14 +8,12 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'expected' | 'seedsMax'>
     file: 'src/server/config/effective-settings.js',
     from: 'if (!hasLogs(own.roles))',
     to: 'if (true)',
-    seedFirst: 3,
   },
   {
     name: 'settings-differing-tables-keep-their-limits',
     file: 'src/server/config/effective-settings.js',
     from: 'lists.some(isListDisputed)',
     to: 'false',
-    seedFirst: 6,
   },
   {
     name: 'settings-one-edit-decides',
@@ -23,7 +21,6 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'expected' | 'seedsMax'>
     from: '(isIntended ? unanimous : undefined)',
     to: 'votes.find(({ replaces }) => replaces === agreed)?.value',
     also: { file: 'src/server/config/agreement.js', from: 'isEndorsed(poll) ? others', to: 'true ? others' },
-    seedFirst: 5,
   },
 ]
 

@@ -14,7 +14,6 @@ const INJECTED: readonly SplitMutant[] = [
     from: 'const barrier = unreadAncestor(lineage,',
     to: 'const barrier = unreadAncestor(undefined,',
     scenario: ONE_NODE,
-    seedFirst: 1,
   },
   {
     name: 'stripe-split-sequence-stays-in-the-child',
@@ -23,7 +22,6 @@ const INJECTED: readonly SplitMutant[] = [
     from: 'if (position < seal.position',
     to: 'if (false && position < seal.position',
     scenario: ONE_NODE,
-    seedFirst: 7,
   },
   {
     name: 'stripe-split-rerouted-message-is-released-in-the-parent',
@@ -32,7 +30,6 @@ const INJECTED: readonly SplitMutant[] = [
     from: ' || routes.hasChildren(description.id)',
     to: '',
     scenario: ONE_NODE,
-    seedFirst: 3,
   },
   {
     name: 'stripe-split-parent-stores-moved-topics',
@@ -41,7 +38,6 @@ const INJECTED: readonly SplitMutant[] = [
     from: 'if (routes.length === 0)',
     to: 'if (true)',
     scenario: ONE_NODE,
-    seedFirst: 8,
   },
   {
     name: 'stripe-split-exact-filter-misses-the-parent',
@@ -50,7 +46,6 @@ const INJECTED: readonly SplitMutant[] = [
     from: 'indexes.push(hash % modulus);',
     to: 'indexes[0] = hash % modulus;',
     scenario: ONE_NODE,
-    seedFirst: 1,
   },
 ]
 

@@ -5,8 +5,8 @@ import { it } from 'node:test'
 import { Script } from 'node:vm'
 import { transform } from 'esbuild'
 import { kindOf, messageOf } from '../../sim/failure.ts'
+import { MUTANTS } from '../../sim/mutants/catalog.ts'
 import { Detector, type Simulate } from '../../sim/mutants/detector.ts'
-import { MUTANTS } from '../../sim/mutants/mutant-hunt.ts'
 import { mutate, replacementsOf } from '../../sim/mutants/mutated-program.ts'
 
 function isKeyword(word: string): boolean {
@@ -74,8 +74,8 @@ it('an unexpected checker, a JavaScript error and a dead process are no detectio
     async () => ({ kind: 'aborted', reason: 'node died' }),
   ]
   for (const run of runs) {
-    const { isDetected, detail } = await new Detector(failing({})).search(MUTANT, [], run)
-    assert.equal(isDetected, false, detail)
+    const { seed, detail } = await new Detector(failing({})).search(MUTANT, [], run)
+    assert.equal(seed, undefined, detail)
   }
 })
 
@@ -84,12 +84,24 @@ it('the search continues past an unexpected failure, and runs each seed unmutate
   const detector = new Detector(unmutated)
   const mutated = failing({ 2: violation('order'), 30: violation('lost') })
   for (const flag of ['--a', '--a', '--b'])
-    assert.deepEqual(await detector.search(MUTANT, [flag], mutated), { isDetected: true, detail: 'seed 30: lost' })
+    assert.deepEqual(await detector.search(MUTANT, [flag], mutated), { seed: 30, detail: 'seed 30: lost' })
   assert.equal(unmutated.mock.callCount(), 2)
 })
 
 it('a seed that also fails without the mutant is no detection', async () => {
   const run = failing({ 3: violation('lost') })
   const verdict = await new Detector(run).search(MUTANT, ['--a'], run)
-  assert.deepEqual(verdict, { isDetected: false, detail: '--a --seed 3 fails without the mutant: lost' })
+  assert.deepEqual(verdict, { detail: '--a --seed 3 fails without the mutant: lost' })
+})
+
+it('only the pinned seed is trusted to pass without the mutant', async () => {
+  const search = (run: Simulate) => new Detector(run, { trustsPinnedSeed: true }).search(MUTANT, [], run)
+  assert.equal((await search(failing({ 1: violation('lost') }))).seed, 1)
+  assert.equal((await search(failing({ 2: violation('lost') }))).seed, undefined)
+})
+
+it('only an update searches past many failures of other checkers', async () => {
+  const run: Simulate = async ({ from }) => ({ kind: 'failed', seed: from, reason: from < 20 ? 'order' : 'lost' })
+  assert.equal((await new Detector(failing({})).search(MUTANT, [], run)).seed, undefined)
+  assert.equal((await new Detector(failing({}), { updates: true }).search(MUTANT, [], run)).seed, 20)
 })

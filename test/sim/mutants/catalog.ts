@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Every mutant, with the seed that `seeds.json` pins for it.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
+import { BROKER_MUTANTS } from './broker-mutants.ts'
+import { ENGINE_MUTANTS } from './engine-mutants.ts'
+import { EXTERNAL_MUTANTS } from './external-mutants.ts'
+import { FEED_MUTANTS } from './feed-mutants.ts'
+import { GROUP_MUTANTS } from './group-mutants.ts'
+import { HANDOVER_MUTANTS } from './handover-mutants.ts'
+import { KAFKA_MUTANTS } from './kafka-mutants.ts'
+import { LINK_MUTANTS } from './link-mutants.ts'
+import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
+import { META_MUTANTS } from './meta-mutants.ts'
+import { META_SPLIT_MUTANTS } from './meta-split-mutants.ts'
+import { MQTT_MUTANTS } from './mqtt-mutants.ts'
+import type { Mutant, PinnedMutant } from './mutant.ts'
+import { OPERATION_MUTANTS } from './operation-mutants.ts'
+import { PARTITION_MUTANTS } from './partition-mutants.ts'
+import { QUEUE_MUTANTS } from './queue-mutants.ts'
+import { RAFT_MUTANTS } from './raft-mutants.ts'
+import { REPLICA_MUTANTS } from './replica-mutants.ts'
+import { RETENTION_MUTANTS } from './retention-mutants.ts'
+import { SETTINGS_MUTANTS } from './settings-mutants.ts'
+import { STRIPE_SPLIT_MUTANTS } from './stripe-split-mutants.ts'
+
+const SEEDS_FILE = new URL('../../../../test/sim/mutants/seeds.json', import.meta.url)
+const readSeeds = (): Record<string, number> => JSON.parse(readFileSync(SEEDS_FILE, 'utf8'))
+const SEEDS = readSeeds()
+
+export const MUTANTS: readonly PinnedMutant[] = [
+  ...RAFT_MUTANTS,
+  ...MQTT_MUTANTS,
+  ...META_MUTANTS,
+  ...META_CLIENT_MUTANTS,
+  ...META_SPLIT_MUTANTS,
+  ...ENGINE_MUTANTS,
+  ...BROKER_MUTANTS,
+  ...ARCHIVE_MUTANTS,
+  ...PARTITION_MUTANTS,
+  ...RETENTION_MUTANTS,
+  ...SETTINGS_MUTANTS,
+  ...STRIPE_SPLIT_MUTANTS,
+  ...REPLICA_MUTANTS,
+  ...FEED_MUTANTS,
+  ...QUEUE_MUTANTS,
+  ...KAFKA_MUTANTS,
+  ...GROUP_MUTANTS,
+  ...EXTERNAL_MUTANTS,
+  ...LINK_MUTANTS,
+  ...OPERATION_MUTANTS,
+  ...HANDOVER_MUTANTS,
+].map((mutant) => ({ ...mutant, seedFirst: SEEDS[mutant.name] ?? 1 }))
+
+/** Also drops the seeds of removed mutants. */
+export function pinSeed(mutant: Mutant, seed: number): void {
+  const seeds = { ...readSeeds(), [mutant.name]: seed }
+  const names = MUTANTS.map(({ name }) => name).sort()
+  writeFileSync(SEEDS_FILE, `${JSON.stringify(seeds, names, 2)}\n`)
+}
+
+export function flagsOf({ hunt, scenario }: Mutant): readonly string[] {
+  if (scenario !== undefined) return [`--${hunt}`, '--story', scenario]
+  return hunt === 'brokers' ? ['--brokers', '--fixed-roles'] : [`--${hunt}`]
+}
+
+/** Each part selects the mutant of that name, or else all whose names contain it. No parts select every mutant. */
+export function selectMutants(parts: readonly string[]): readonly PinnedMutant[] {
+  if (parts.length === 0) return MUTANTS
+  return parts.flatMap((part) => MUTANTS.find(({ name }) => name === part) ?? MUTANTS.filter(({ name }) => name.includes(part)))
+}
+
+/** The distinct command lines that run the mutants' pinned seeds. */
+export function baselinesOf(mutants: readonly PinnedMutant[]): readonly (readonly string[])[] {
+  const commands = mutants.map((mutant) => [...flagsOf(mutant), '--seed', String(mutant.seedFirst)])
+  return [...new Map(commands.map((words) => [words.join(' '), words])).values()]
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// Linked modules behave like imported ones, or fail to load.
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { link } from '../../sim/linker.ts'
+import { NondeterminismError, Poison } from '../../sim/world/poison.ts'
+
+function linkLines(files: Readonly<Record<string, readonly string[]>>): { run(): unknown } {
+  return link('main.js', new Map(Object.entries(files).map(([file, lines]) => [file, lines.join('\n')])))
+}
+
+it('renamed, re-exported, namespace and dynamic imports share one instance of a module', async () => {
+  const { run } = linkLines({
+    'src/base/list.js': ['export const list = [];'],
+    'src/raft/index.js': ["export { list as entries, } from '../base/list.js';"],
+    'main.js': [
+      "import { entries as renamed } from '#raft';",
+      "import * as all from '#base/list';",
+      "export async function run() { renamed.push(1); all.list.push(2); return (await import('#base/list')).list; }",
+    ],
+  })
+  assert.deepEqual(await run(), [1, 2])
+})
+
+it('a stack trace has the file and line of the module', () => {
+  const { run } = linkLines({ 'main.js': ["import { assert } from '#base/assert';", "export const run = () => assert(false, 'a');"] })
+  assert.throws(run, { stack: /dist.src.base.assert\.js:.*\n.*dist.main\.js:2:/ })
+})
+
+it('a function imported from a built-in module is poisoned too', () => {
+  const { run } = linkLines({ 'main.js': ["import { randomInt } from 'node:crypto';", 'export const run = () => randomInt(1);'] })
+  const poison = new Poison()
+  poison.install()
+  try {
+    assert.throws(run, NondeterminismError)
+  } finally {
+    poison.remove()
+  }
+  assert.equal(run(), 0)
+})
+
+it('unsupported syntax is rejected', () => {
+  for (const line of ['export let a = 1;', 'export default 1;', "export * from './a.js';", 'await 1;'])
+    assert.throws(() => linkLines({ 'main.js': [line] }), SyntaxError, line)
+})
