@@ -29,7 +29,7 @@ export function link<Exports>(entry: string, replaced: Files = new Map()): Expor
       import: (specifier: string): unknown => (OWN_MODULE.test(specifier) ? load(resolve(specifier, file)) : require(specifier)),
       importAsync: async (specifier: string) => (OWN_MODULE.test(specifier) ? context.import(specifier) : import(specifier)),
       importLive,
-      url: () => pathToFileURL(filename).href,
+      meta: () => ({ url: pathToFileURL(filename).href }),
     }
     const exports: unknown = compileFunction(body, ['$linker'], { filename })(context)
     modules.set(file, exports)
@@ -72,6 +72,6 @@ function toFunctionBody(code: string): string {
       return ''
     })
     .replace(/(?<![\w#.$])import\(/g, '$linker.importAsync(')
-    .replaceAll('import.meta.url', '$linker.url()')
+    .replaceAll('import.meta', '$linker.meta()')
   return `'use strict'; ${body}\nreturn { ${exported.join(', ')} }`
 }
