@@ -16,7 +16,7 @@ import { buildReleased } from './program.ts'
 
 type Names = readonly string[]
 
-const RELEASED = buildReleased(ROLLING_UPGRADE_FROM[0] ?? '').executable
+const RELEASED = buildReleased(ROLLING_UPGRADE_FROM[0] ?? '', { withModules: true }).executable
 const HELP_PAGES = ['', 'pub', 'sub', 'bench', 'ctl cluster', 'import mosquitto', 'import emqx', 'import retained']
 
 /** `name` is relative to the root of the executable's package. */

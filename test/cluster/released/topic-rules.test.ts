@@ -22,7 +22,7 @@ import { RELEASE_0_2_0 } from './commits.ts'
 import { buildReleased } from './program.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-const MAIN = pathToFileURL(buildReleased(RELEASE_0_2_0).executable)
+const MAIN = pathToFileURL(buildReleased(RELEASE_0_2_0, { withModules: true }).executable)
 const released = (path: string) => import(new URL(`../src/${path}.js`, MAIN).href)
 
 const CASES = Array.from({ length: 100 }, (_, seed) => {
