@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -8,6 +8,8 @@ import { temporaryDirectory } from '../../cluster/server-process.ts'
 
 const ROOT = new URL('../../../../', import.meta.url)
 const { recordCommit } = (await import(new URL('scripts/set-up/commit.mjs', ROOT).href)) as { recordCommit(root: string): void }
+
+const NEEDS_GIT = { skip: spawnSync('git', ['--version']).status !== 0 && 'git is not installed' }
 
 /** Excludes the user's git configuration. */
 const git = (cwd: string, ...words: readonly string[]): string =>
@@ -35,7 +37,7 @@ function recordedIn(root: string): string {
   return readFileSync(join(root, 'dist/program/COMMIT'), 'utf8')
 }
 
-test('a clone records its current commit, and marks uncommitted changes', (context) => {
+test('a clone records its current commit, and marks uncommitted changes', NEEDS_GIT, (context) => {
   const { clone, commit } = createClone(context)
   assert.equal(recordedIn(clone), commit)
   writeFileSync(join(clone, 'src/a.ts'), 'second\n')
@@ -44,7 +46,7 @@ test('a clone records its current commit, and marks uncommitted changes', (conte
   assert.equal(recordedIn(clone), next)
 })
 
-test('a worktree and an archive record their own commit inside another repository', (context) => {
+test('a worktree and an archive record their own commit inside another repository', NEEDS_GIT, (context) => {
   const { clone, commit } = createClone(context)
   git(clone, 'worktree', 'add', '--detach', 'worktree')
   git(clone, 'archive', '--prefix=archive/', '-o', 'archive.tar', 'HEAD')
@@ -53,14 +55,14 @@ test('a worktree and an archive record their own commit inside another repositor
   for (const name of ['worktree', 'archive']) assert.equal(recordedIn(join(clone, name)), commit, name)
 })
 
-test('a copy without history records no commit, even inside another repository', (context) => {
+test('a copy without history records no commit, even inside another repository', NEEDS_GIT, (context) => {
   const { clone } = createClone(context)
   recordedIn(clone)
   for (const name of ['scripts', 'dist']) cpSync(join(clone, name), join(clone, 'copy', name), { recursive: true })
   assert.equal(recordedIn(join(clone, 'copy')), '')
 })
 
-test("an image's build context has the commit", (context) => {
+test("an image's build context has the commit", NEEDS_GIT, (context) => {
   const { clone, commit } = createClone(context)
   const ignored = readFileSync(new URL('.dockerignore', ROOT), 'utf8').match(/^\.git.*/gm) ?? []
   for (const name of ignored) rmSync(join(clone, name), { recursive: true, force: true })
