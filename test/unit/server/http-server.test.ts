@@ -2,13 +2,15 @@
 // The admin HTTP server: health, metrics, errors, and lifecycle.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { describe, it, type TestContext } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { NodeClock, refusesConnections } from '#runtime'
 import { createAdminApp, HttpServer, type MetricsSource } from '#server'
+import { HandClock } from '../hand-clock.ts'
 
 const METRICS: MetricsSource = { contentType: 'text/plain; version=0.0.4; charset=utf-8', exposition: async () => 'up 1\n' }
 
@@ -110,6 +112,15 @@ class AdvancingClock extends NodeClock {
   }
 }
 
+/** A clock whose timers fire only when the test advances them. */
+class ManualTimerClock extends NodeClock {
+  readonly timers = new HandClock()
+
+  override after(delayMs: number, fire: () => void): Timer {
+    return this.timers.after(delayMs, fire)
+  }
+}
+
 async function started(
   context: TestContext,
   fetch: (request: Request) => Response | Promise<Response>,
@@ -119,6 +130,20 @@ async function started(
   await server.start()
   context.after(() => server.stop())
   return { server, port: Number(server.addresses()[0]?.split(':').pop()) }
+}
+
+const REQUEST = 'GET / HTTP/1.1\r\nHost: a\r\n\r\n'
+
+/** Sends a request, and returns all that arrives until the connection closes. */
+async function responseUntilClosed(peer: Socket): Promise<string> {
+  let text = ''
+  peer.on('error', () => undefined)
+  peer.on('data', (chunk) => {
+    text += chunk
+  })
+  peer.write(REQUEST)
+  await new Promise((resolve) => peer.once('close', resolve))
+  return text
 }
 
 describe('HttpServer', () => {
@@ -165,14 +190,27 @@ describe('HttpServer', () => {
     assert.equal(await (await fetch(`http://127.0.0.1:${server.addresses()[0]?.split(':').pop()}/`)).text(), 'here')
   })
 
-  it('stop does not wait for idle connections', async (context) => {
-    const { server, port } = await started(context, () => new Response())
+  it('stop does not wait for idle connections', { timeout: 30_000 }, async (context) => {
+    const { server, port } = await started(context, () => new Response(null, { status: 204 }), new ManualTimerClock())
+    const idle = connect(port, '127.0.0.1')
+    idle.write(REQUEST)
+    await once(idle, 'data')
+    const stopped = server.stop()
+    assert.equal(await responseUntilClosed(idle), '')
+    await stopped
+  })
+
+  it('stop closes a connection that has sent nothing within the grace period', { timeout: 30_000 }, async (context) => {
+    const clock = new ManualTimerClock()
+    const { server, port } = await started(context, () => new Response(null, { status: 204 }), clock)
     const silent = connect(port, '127.0.0.1')
-    silent.on('error', () => undefined)
     await once(silent, 'connect')
-    const closed = once(silent, 'close')
-    await server.stop()
-    await closed
+    // Connections are accepted in order, so this response proves that the server has the silent one.
+    await fetch(`http://127.0.0.1:${port}`)
+    const stopped = server.stop()
+    clock.timers.pass(1000)
+    assert.equal(await responseUntilClosed(silent), '')
+    await stopped
   })
 
   it('answers pipelined requests sequentially, and closes a flooding connection', async (context) => {
