@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // A cluster of real processes that share metadata, a client of its key-value store, and histories of what several clients saw.
+// Most process tests load this file, so it imports single modules: a layer's index would load hundreds.
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync } from 'node:fs'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
-import { ClusterKvClient, RpcAdminClient, RpcKvClient } from '#meta'
-import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import type { OperatorClient } from '#server'
-import { createOperatorClient } from '../../src/server/grpc/index.ts'
+import { ClusterKvClient } from '../../src/meta/remote/cluster-kv-client.ts'
+import { RpcAdminClient } from '../../src/meta/remote/rpc-admin-client.ts'
+import { RpcKvClient } from '../../src/meta/remote/rpc-kv-client.ts'
+import { CryptoRandom } from '../../src/runtime/crypto-random.ts'
+import { NodeClock } from '../../src/runtime/node-clock.ts'
+import { directSocket } from '../../src/runtime/socket/direct-socket.ts'
+import { createOperatorClient } from '../../src/server/grpc/operator-client.ts'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
 import { eventually, until } from './eventually.ts'
 import { emulationEnvironment, type Release } from './release.ts'
@@ -143,7 +148,7 @@ export class MetaCluster {
       { protection: { secret: SECRET, tls: undefined }, messageBytesMax: 1 << 24, directSocket },
     )
     this.#updateOperatorPeers()
-    context.after(() => this.#operator.close())
+    context.after(() => this.disconnect())
   }
 
   get nodes(): readonly number[] {
@@ -267,6 +272,11 @@ export class MetaCluster {
   client(first = 1): KvClient {
     const order = [first, ...this.nodes.filter((node) => node !== first)]
     return new ClusterKvClient(new Map(order.map((node) => [node, new RpcKvClient(this.#operator.client, node)])), new NodeClock())
+  }
+
+  /** Closes the connections of `client`, `admin` and `status` for good. The nodes keep running. */
+  disconnect(): void {
+    this.#operator.close()
   }
 
   /** Gives the test's admin client the direct address of every node, bypassing any gates. */

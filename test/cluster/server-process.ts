@@ -3,6 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -129,6 +130,18 @@ export class ServerProcess {
     return this.#exit
   }
 
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  /** Sets whether the node keeps the test process from exiting, as it does at first. */
+  setReferenced(isReferenced: boolean): void {
+    for (const handle of [this.#child, this.#child.stdout as Socket, this.#child.stderr as Socket]) {
+      if (isReferenced) handle.ref()
+      else handle.unref()
+    }
+  }
+
   /** Resolves when the node is ready, and rejects if it exits first. */
   untilReady(wait?: WaitOptions): Promise<void> {
     // A log line with "already" must not be mistaken for the ready line.
@@ -142,7 +155,10 @@ export class ServerProcess {
     })
     const written = new Promise<true>((resolve) => {
       const check = (): void => {
-        if (this.#stdout.includes(words) || this.#stderr.includes(words)) resolve(true)
+        if (!this.#stdout.includes(words) && !this.#stderr.includes(words)) return
+        this.#child.stdout?.off('data', check)
+        this.#child.stderr?.off('data', check)
+        resolve(true)
       }
       this.#child.stdout?.on('data', check)
       this.#child.stderr?.on('data', check)

@@ -2,12 +2,12 @@
 // A real sink behind the real Delivery, without a node. Backoff runs on an accelerated clock.
 import type { TestContext } from 'node:test'
 import type { Logger } from '#base/port/logger'
-import { NodeClock } from '#runtime'
 import { ConnectorStatus } from '../../../../src/connector/run/connector-status.ts'
 import { Delivery } from '../../../../src/connector/run/delivery.ts'
 import { LogProgress } from '../../../../src/connector/run/log-progress.ts'
 import { StoredRecord } from '../../../../src/connector/run/stored-record.ts'
 import type { Sink, SinkType } from '../../../../src/connector/sink/sink.ts'
+import { NodeClock } from '../../../../src/runtime/node-clock.ts'
 import { until } from '../../eventually.ts'
 import { openSink } from '../open-sink.ts'
 
