@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The server under test: one process for each test file, with names that no two tests share.
+// The server under test and its clients, with names that no two tests share.
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
 import { must } from '#base/assert'
-import type { ServerProcess, TestScope } from '../../cluster/server-process.ts'
+import type { ServerProcess } from '../../cluster/server-process.ts'
 import { Client } from './client.ts'
 import type { Connack } from './decode.ts'
-import { startNodes } from './nodes.ts'
+import { DedicatedFixture, type Fixture, SharedFixture } from './fixture.ts'
 import { type ConnectFields, encodeConnect, type Properties, type Version } from './wire.ts'
 
 /** `connect` generates a client id by default. */
@@ -16,27 +16,37 @@ export interface Connected {
   readonly clientId: string
 }
 
+/** Only one configuration is shared: a second cluster would idle beside the first, and take CPU time from it. */
+const SHARED = new SharedFixture({ settings: [] })
+/** Counts across files, which keeps their names apart on the shared server. */
+let nameCount = 0
+
 export class Broker {
   readonly #version: Version
   readonly #clients: Client[] = []
   #nodes: readonly ServerProcess[] = []
-  #names = 0
 
   /**
-   * Registers hooks that start and stop the server. `version` is the clients' default, `settings` are overrides such as 'mqtt.max_qos=1',
-   * and `config` is the text of the configuration file.
+   * A server with the default configuration, shared by all files in this process. `version` is the clients' default. Tests must use
+   * `name` for whatever they leave behind, and must not stop nodes, reload, subscribe to `#` or count globally.
    */
-  constructor(version: Version, settings: readonly string[] = [], config?: string) {
+  static shared(version: Version): Broker {
+    return new Broker(version, SHARED)
+  }
+
+  /** A server for the calling file or suite. `settings` are overrides such as 'mqtt.max_qos=1', and `config` is the configuration file. */
+  static dedicated(version: Version, settings: readonly string[] = [], config?: string): Broker {
+    return new Broker(version, new DedicatedFixture({ settings, ...(config !== undefined && { config }) }))
+  }
+
+  private constructor(version: Version, fixture: Fixture) {
     this.#version = version
-    const cleanups: (() => Promise<void> | void)[] = []
-    const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
     before(async () => {
-      this.#nodes = await startNodes(scope, { settings, ...(config === undefined ? {} : { config }) })
+      this.#nodes = await fixture.acquire()
     })
     after(async () => {
       for (const client of this.#clients) client.destroy()
-      await Promise.all(this.#nodes.map((node) => node.stop()))
-      for (const cleanup of cleanups) await cleanup()
+      await fixture.release()
     })
   }
 
@@ -51,8 +61,8 @@ export class Broker {
 
   /** Returns a unique topic name or client id. */
   name(kind = 't'): string {
-    this.#names++
-    return `${kind}${this.#names}`
+    nameCount++
+    return `${kind}${nameCount}`
   }
 
   /** A connection on which nothing has been sent. */

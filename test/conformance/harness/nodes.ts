@@ -18,13 +18,14 @@ export interface NodesOptions {
 /** All nodes, the one that the tests talk to first. Resolves when all are ready. */
 export async function startNodes(context: TestScope, { settings, ...rest }: NodesOptions): Promise<readonly ServerProcess[]> {
   if (NODES === 'split') {
-    // Loaded on demand: it imports most of the server.
+    // Loaded on demand: it imports the gRPC client.
     const { MetaCluster, SPLIT_LAYOUT } = await import('../../cluster/meta-cluster.ts')
     const cluster = await MetaCluster.startLayout(context, SPLIT_LAYOUT, { settings, ...rest })
+    cluster.disconnect()
     return [...cluster.brokers, ...cluster.nodes.map((node) => cluster.process(node))]
   }
   const directory = temporaryDirectory(context)
-  if (NODES === '1') return [await ServerProcess.start({ directory, settings, ...rest })]
+  if (NODES === '1') return [await ServerProcess.start({ context, directory, settings, ...rest })]
   const ports: number[] = []
   while (ports.length < Number(NODES)) ports.push(await freePort())
   const addresses = ports.map((port, at) => `${at + 1}=127.0.0.1:${port}`).join(',')
@@ -33,7 +34,7 @@ export async function startNodes(context: TestScope, { settings, ...rest }: Node
       const own = join(directory, String(at + 1))
       mkdirSync(own)
       const place = [`node_id=${at + 1}`, `grpc_port=${port}`, `meta_addrs=${addresses}`]
-      return ServerProcess.spawn({ directory: own, settings: [...place, ...settings], ...rest })
+      return ServerProcess.spawn({ context, directory: own, settings: [...place, ...settings], ...rest })
     }),
   )
   await Promise.all(nodes.map((node) => node.untilReady()))

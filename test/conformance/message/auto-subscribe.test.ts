@@ -17,7 +17,7 @@ no_local = true
 retain_handling = 2
 `
 
-const broker = new Broker(5, [], RULES)
+const broker = Broker.dedicated(5, [], RULES)
 
 test('Q16 an automatic subscription is in effect when CONNACK arrives', async () => {
   const { client, clientId } = await broker.connect()

@@ -10,7 +10,7 @@ const tables = STORAGE_VARIANTS.map(
   ({ storage, model }) => `[[topic]]\nfilter = "${storage}/${model}/#"\nstorage = "${storage}"\nmodel = "${model}"\n`,
 )
 const SIZES = '[mqtt]\nmax_packet_size = "64MiB"\nretained_max_payload = "64MiB"\n\n[engine]\nmemory_bytes = "128MiB"\n\n'
-const broker = new Broker(5, [], SIZES + tables.join('\n'))
+const broker = Broker.dedicated(5, [], SIZES + tables.join('\n'))
 
 const CLIENTS = 12
 const MESSAGES = 5

@@ -6,7 +6,7 @@ import { Broker } from '../harness/broker.ts'
 import { propertyOf } from '../harness/decode.ts'
 import { encodePublish, type Properties } from '../harness/wire.ts'
 
-const broker = new Broker(5, ['mqtt.delayed_max=1h', 'mqtt.delayed_messages_max=20'])
+const broker = Broker.dedicated(5, ['mqtt.delayed_max=1h', 'mqtt.delayed_messages_max=20'])
 
 const PROPERTIES: Properties = [
   ['contentType', 'text/plain'],

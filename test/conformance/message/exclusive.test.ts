@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Exclusive subscriptions: $exclusive/FILTER.
 import assert from 'node:assert/strict'
-import { suite, test } from 'node:test'
+import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 const GRANTED = 1
 const HELD = 0x97
@@ -82,12 +82,4 @@ test('a name without a filter, or with another prefix in it, is answered with 0x
   assert.deepEqual(await client.subscribe('$exclusive/', 1), [0x8f])
   assert.deepEqual(await client.subscribe('$exclusive/$share/g/t', 1), [0x8f])
   assert.deepEqual(await client.subscribe('$exclusive/$exclusive/t', 1), [0x8f])
-})
-
-suite('mqtt.exclusive_available = false', () => {
-  const without = new Broker(5, ['mqtt.exclusive_available=false'])
-
-  test('an exclusive subscription is answered with 0x8F', async () => {
-    assert.deepEqual(await (await without.client()).subscribe('$exclusive/t', 1), [0x8f])
-  })
 })

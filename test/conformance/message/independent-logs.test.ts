@@ -15,7 +15,7 @@ const DURABLE = ['rocksdb', 'segment'] as const
 const tableOf = (storage: string): string =>
   `[[topic]]\nfilter = "${storage}/#"\nstorage = "${storage}"\nmodel = "independent"\nstore_qos0 = ${storage !== 'memory'}\n`
 
-const broker = new Broker(5, [], `[mqtt_offline_message]\nstore_qos0 = true\n\n${ALL.map(tableOf).join('\n')}`)
+const broker = Broker.dedicated(5, [], `[mqtt_offline_message]\nstore_qos0 = true\n\n${ALL.map(tableOf).join('\n')}`)
 
 const EARLIEST: Properties = [['userProperty', ['replay-from', 'earliest']]]
 

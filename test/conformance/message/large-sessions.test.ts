@@ -7,9 +7,7 @@ import type { Client } from '../harness/client.ts'
 import { encodePublish, encodeSubscribe, type FilterFields } from '../harness/wire.ts'
 
 const SUBSCRIPTIONS_MAX = 20_000
-const broker = new Broker(5, [`mqtt.subscriptions_max=${SUBSCRIPTIONS_MAX}`])
-/** With an automatic subscription, each CONNECT of a persistent session waits for an extra commit. */
-const subscribing = new Broker(5, [], '[[mqtt.auto_subscribe]]\nfilter = "own/%c"\nqos = 1\n')
+const broker = Broker.dedicated(5, [`mqtt.subscriptions_max=${SUBSCRIPTIONS_MAX}`], '')
 
 const filtersOf = (root: string, count: number, options: (at: number) => number = () => 1): readonly FilterFields[] =>
   Array.from({ length: count }, (_, at) => ({ filter: at % 2 === 0 ? `${root}/${at}` : `${root}/${at}/#`, options: options(at) }))
@@ -86,14 +84,18 @@ test('messages published while a large session disconnects and resumes arrive on
 })
 
 test('[MQTT-3.2.0-1] CONNACK comes first when a session resumes on busy topics with a replay and an automatic subscription', async () => {
-  const root = subscribing.name()
-  const publisher = await subscribing.client()
-  let { client, clientId } = await subscribing.persistent()
+  // With an automatic subscription, each CONNECT of a persistent session waits for an extra commit.
+  await broker.reload('[[mqtt.auto_subscribe]]\nfilter = "own/%c"\nqos = 1\n')
+  const root = broker.name()
+  const publisher = await broker.client()
+  let { client, clientId } = await broker.persistent()
+  await publisher.publish(`own/${clientId}`, 'subscribed', { qos: 1 })
+  assert.equal((await client.receive()).payload, 'subscribed')
   await client.subscribe(`${root}/replayed`, 1, [['userProperty', ['replay-from', 'latest']]])
   await client.subscribe(filtersOf(root, 2_000))
   for (let round = 0; round < 10; round++) {
     client.destroy()
-    const [, back] = await publishingDuring(subscribing.persistent({ clientId }), () => {
+    const [, back] = await publishingDuring(broker.persistent({ clientId }), () => {
       publisher.send(encodePublish(5, { topic: `${root}/0`, payload: 'busy', packetId: 0 }))
       return publisher.publish(`${root}/replayed`, 'busy')
     })

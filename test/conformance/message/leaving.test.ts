@@ -6,7 +6,7 @@ import { Broker } from '../harness/broker.ts'
 import type { Packet, Publish } from '../harness/decode.ts'
 import { encodeDisconnect, encodeSubscribe } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 const COUNT = 60
 const ROUNDS = 10
 

@@ -28,7 +28,7 @@ client_ids = ["mem-*"]
 listeners = ["tcp"]
 storage = "memory"
 `
-const broker = new Broker(5, [ADMIN_PASSWORD_SETTING], RULES + TOPICS)
+const broker = Broker.dedicated(5, [ADMIN_PASSWORD_SETTING], RULES + TOPICS)
 
 interface Shown {
   readonly holder?: number

@@ -24,7 +24,7 @@ const configOf = (place: number): string => {
   return `[[topic]]\nfilter = "moving/#"\nstorage = "${storage}"\nmodel = "${model}"\n`
 }
 
-const broker = new Broker(5, [], configOf(0))
+const broker = Broker.dedicated(5, [], configOf(0))
 
 const EARLIEST: Properties = [['userProperty', ['replay-from', 'earliest']]]
 const textOf = (place: number, at: number): string => `${place}:${at}`

@@ -13,7 +13,7 @@ const STORAGE_VARIANTS = ['rocksdb', 'segment', 'memory'].flatMap((storage) =>
 const tables = STORAGE_VARIANTS.map(
   ({ storage, model }) => `[[topic]]\nfilter = "${storage}/${model}/#"\nstorage = "${storage}"\nmodel = "${model}"\n`,
 )
-const broker = new Broker(5, [], tables.join('\n'))
+const broker = Broker.dedicated(5, [], tables.join('\n'))
 
 /** Covers every pair of consecutive QoS levels, with some retained messages. */
 const LEVELS: readonly (readonly [qos: 0 | 1 | 2, retain: boolean])[] = [

@@ -25,7 +25,7 @@ regex = '^bad/(.*)$'
 to = "$1"
 `
 
-const broker = new Broker(5, [], RULES)
+const broker = Broker.dedicated(5, [], RULES)
 
 test('messages go to the rewritten topic, whether published by name or by alias', async () => {
   const { client, clientId } = await broker.connect()

@@ -15,7 +15,7 @@ const MISFIT = '{"temp":"warm"}'
 const PROBLEM = "the payload does not fit the schema 'reading': temp: must be number"
 const INVALID = 0x99
 
-const broker = new Broker(5, [`admin.password=${PASSWORD}`], TABLES.join('\n'))
+const broker = Broker.dedicated(5, [`admin.password=${PASSWORD}`], TABLES.join('\n'))
 let token = ''
 
 async function ask(method: string, path: string, body?: unknown): Promise<{ readonly status: number; readonly text: string }> {

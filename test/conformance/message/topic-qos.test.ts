@@ -7,7 +7,7 @@ import { Broker } from '../harness/broker.ts'
 import type { Publish } from '../harness/decode.ts'
 import { encodePublish } from '../harness/wire.ts'
 
-const broker = new Broker(
+const broker = Broker.dedicated(
   5,
   [ADMIN_PASSWORD_SETTING],
   `[[topic]]

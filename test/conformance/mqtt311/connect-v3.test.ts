@@ -17,7 +17,7 @@ import {
   uint16,
 } from '../harness/wire.ts'
 
-const broker = new Broker(4)
+const broker = Broker.shared(4)
 
 const FIRST_PACKETS: readonly (readonly [name: string, bytes: Buffer])[] = [
   ['PUBLISH', encodePublish(4, { topic: 'too/early' })],

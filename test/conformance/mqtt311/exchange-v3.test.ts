@@ -16,7 +16,7 @@ permission = "allow"
 action = "all"
 topics = ["#"]
 `
-const broker = new Broker(4, ['mqtt.client_id_bytes_max=40'], ACL)
+const broker = Broker.dedicated(4, ['mqtt.client_id_bytes_max=40'], ACL)
 
 const connectOf = (flags: number, ...payload: readonly Buffer[]): Buffer =>
   frame(0x10, text('MQTT'), Buffer.of(4, flags), uint16(0), ...payload)

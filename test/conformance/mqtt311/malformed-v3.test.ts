@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 import { encodeAck, encodePublish, encodeSubscribe, encodeUnsubscribe, frame, text, uint16 } from '../harness/wire.ts'
 
-const broker = new Broker(4)
+const broker = Broker.shared(4)
 
 const subscribeOf = (options: number, filter: string | Buffer = 'a'): Buffer => encodeSubscribe(4, 1, [{ filter, options }])
 

@@ -5,7 +5,7 @@ import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 import { encodeAck, encodePublish, encodeSubscribe, encodeUnsubscribe, type Qos } from '../harness/wire.ts'
 
-const broker = new Broker(4)
+const broker = Broker.shared(4)
 const QOS: readonly Qos[] = [0, 1, 2]
 
 for (const published of QOS) {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 
-const broker = new Broker(4)
+const broker = Broker.shared(4)
 
 test('4.8.2 each message goes to one member, whichever version it speaks', async () => {
   const topic = broker.name()

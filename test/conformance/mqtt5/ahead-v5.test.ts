@@ -7,7 +7,7 @@ import { Broker } from '../harness/broker.ts'
 import type { Client } from '../harness/client.ts'
 import { encodeAck, encodeConnect, encodeDisconnect, encodePublish, encodeSubscribe, type Version } from '../harness/wire.ts'
 
-const broker = new Broker(5, [], '[[security.users]]\nuser_name = "ann"\npassword = "wonderland"\n')
+const broker = Broker.dedicated(5, [], '[[security.users]]\nuser_name = "ann"\npassword = "wonderland"\n')
 const LOGIN = { userName: 'ann', password: 'wonderland' } as const
 
 /** Receives the expected number of messages on a topic, plus any others that the departed client produced. */

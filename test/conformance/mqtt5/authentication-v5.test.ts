@@ -11,7 +11,7 @@ import { encodeAuth, encodeConnect, encodeDisconnect, encodePublish, encodeSubsc
 const METHOD = 'SCRAM-SHA-256'
 const [CONTINUE, REAUTHENTICATE] = [0x18, 0x19]
 
-const broker = new Broker(
+const broker = Broker.dedicated(
   5,
   [],
   `

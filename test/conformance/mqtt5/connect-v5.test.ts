@@ -18,7 +18,7 @@ import {
   text,
 } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 const FIRST_PACKETS: readonly (readonly [name: string, bytes: Buffer])[] = [
   ['PUBLISH', encodePublish(5, { topic: 'too/early' })],

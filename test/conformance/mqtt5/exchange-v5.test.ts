@@ -6,7 +6,7 @@ import { Broker } from '../harness/broker.ts'
 import { propertyOf } from '../harness/decode.ts'
 import { encodeAck, encodeConnect, encodePublish, encodeSubscribe, frame, PINGREQ, section, text, uint16 } from '../harness/wire.ts'
 
-const broker = new Broker(
+const broker = Broker.dedicated(
   5,
   [],
   `

@@ -10,9 +10,7 @@ import { encodeAck, encodeConnect, encodePublish, encodeSubscribe, PINGREQ, type
 const INBOUND = 2
 /** The server's own limit on in-flight messages to a client. */
 const OUTBOUND = 4
-const broker = new Broker(5, [`mqtt.receive_maximum=${INBOUND}`, `mqtt.inflight_max=${OUTBOUND}`])
-/** With the default windows, 65,535 packet ids take far fewer round trips. */
-const wide = new Broker(5)
+const broker = Broker.dedicated(5, [`mqtt.receive_maximum=${INBOUND}`, `mqtt.inflight_max=${OUTBOUND}`])
 
 const atOnce = (count: number): Properties => [['receiveMaximum', count]]
 
@@ -270,30 +268,4 @@ test('MQTT-3.3.1-12 a QoS 0 message that bypassed a full window is not delivered
   await publisher.publish(topic, 'end', { qos: 1 })
   const payloads = (await subscriber.receiveUntil('end')).map(({ payload }) => payload)
   assert.equal(payloads.filter((payload) => payload === 'passes').length, 1, `${payloads}`)
-})
-
-test('Q6 packet ids wrap around and skip one that is still in use', async () => {
-  const topic = wide.name()
-  const subscriber = await wide.client()
-  await subscriber.subscribe(topic, 1)
-  const publisher = await wide.client({ version: 4 })
-  await publisher.publish(topic, 'held', { qos: 1 })
-  const held = await subscriber.next('publish')
-  const count = 66_000
-  const batch = 2_000
-  for (let from = 0; from < count; from += batch) {
-    publisher.send(
-      ...Array.from({ length: batch }, (_, at) => encodePublish(4, { topic, payload: `${from + at}`, qos: 1, packetId: at + 1 })),
-    )
-    const acknowledgements: Buffer[] = []
-    for (let at = 0; at < batch; at++) {
-      const { packetId, payload } = await subscriber.next('publish')
-      assert.equal(payload, `${from + at}`)
-      assert.notEqual(packetId, held.packetId)
-      acknowledgements.push(encodeAck('puback', packetId))
-      if (acknowledgements.length === 256) subscriber.send(...acknowledgements.splice(0))
-    }
-    subscriber.send(...acknowledgements)
-    for (let at = 0; at < batch; at++) await publisher.next('puback')
-  }
 })

@@ -6,7 +6,7 @@ import { Broker } from '../harness/broker.ts'
 import { propertyOf } from '../harness/decode.ts'
 import { encodeConnect, encodePublish, frame, PINGREQ, type PropertyName } from '../harness/wire.ts'
 
-const broker = new Broker(5, [
+const broker = Broker.dedicated(5, [
   'mqtt.max_packet_size=1KiB',
   'mqtt.max_qos=1',
   'mqtt.keep_alive_max=3s',
@@ -37,6 +37,12 @@ for (const [clause, name, value] of ADVERTISED) {
     assert.equal(propertyOf(connack, name), value)
   })
 }
+
+test('3.2.2.3.13 if shared subscriptions are disabled, CONNACK says so and a subscription is refused', async () => {
+  const { client, connack } = await broker.connect()
+  assert.equal(propertyOf(connack, 'sharedAvailable'), 0)
+  assert.deepEqual(await client.subscribe('$share/g/t', 1), [0x9e])
+})
 
 test('3.2.2.3 CONNACK does not override values that are within the limits', async () => {
   const { connack } = await broker.connect({ keepAliveSeconds: 2, properties: [['sessionExpiry', 59]] })

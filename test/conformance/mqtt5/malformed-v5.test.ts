@@ -15,7 +15,7 @@ import {
   uint16,
 } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 const MALFORMED = 0x81
 const PROTOCOL_ERROR = 0x82

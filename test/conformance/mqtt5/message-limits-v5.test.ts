@@ -24,7 +24,7 @@ message_expiry = "100s"
 filter = "few/+"
 max_messages = 2
 `
-const broker = new Broker(5, [], CONFIG)
+const broker = Broker.dedicated(5, [], CONFIG)
 
 const payloadsOf = (messages: readonly Publish[]): readonly string[] => messages.map(({ payload }) => payload)
 const dropped = (reason: string): Promise<number> => metric(broker.server, `robustmq_messages_dropped_total{reason="${reason}"}`)

@@ -6,7 +6,7 @@ import { Broker } from '../harness/broker.ts'
 import { type Publish, propertyOf } from '../harness/decode.ts'
 import { encodePublish, type Properties, type Qos } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 const QOS: readonly Qos[] = [0, 1, 2]
 
 /** Publishes a QoS 1 message and returns it as the subscriber received it. */

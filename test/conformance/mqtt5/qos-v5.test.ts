@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 import { encodeAck, encodePublish } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 /** A QoS 2 subscriber, a publisher and their topic. */
 async function pair() {
@@ -249,4 +249,30 @@ test('4.3.2 out-of-order acknowledgements complete the right messages', async ()
     ],
   )
   assert.deepEqual(await again.client.drain(), [])
+})
+
+test('Q6 packet ids wrap around and skip one that is still in use', async () => {
+  const topic = broker.name()
+  const subscriber = await broker.client()
+  await subscriber.subscribe(topic, 1)
+  const publisher = await broker.client({ version: 4 })
+  await publisher.publish(topic, 'held', { qos: 1 })
+  const held = await subscriber.next('publish')
+  const count = 66_000
+  const batch = 2_000
+  for (let from = 0; from < count; from += batch) {
+    publisher.send(
+      ...Array.from({ length: batch }, (_, at) => encodePublish(4, { topic, payload: `${from + at}`, qos: 1, packetId: at + 1 })),
+    )
+    const acknowledgements: Buffer[] = []
+    for (let at = 0; at < batch; at++) {
+      const { packetId, payload } = await subscriber.next('publish')
+      assert.equal(payload, `${from + at}`)
+      assert.notEqual(packetId, held.packetId)
+      acknowledgements.push(encodeAck('puback', packetId))
+      if (acknowledgements.length === 256) subscriber.send(...acknowledgements.splice(0))
+    }
+    subscriber.send(...acknowledgements)
+    for (let at = 0; at < batch; at++) await publisher.next('puback')
+  }
 })

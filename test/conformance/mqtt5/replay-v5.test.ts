@@ -7,7 +7,7 @@ import type { Client } from '../harness/client.ts'
 import type { Publish } from '../harness/decode.ts'
 import { encodeSubscribe, type Properties } from '../harness/wire.ts'
 
-const broker = new Broker(5, [], "[[topic]]\nfilter = 'passing/#'\nstorage = 'memory'\n")
+const broker = Broker.dedicated(5, [], "[[topic]]\nfilter = 'passing/#'\nstorage = 'memory'\n")
 
 const from = (value: string): Properties => [['userProperty', ['replay-from', value]]]
 

@@ -7,7 +7,7 @@ import type { Client } from '../harness/client.ts'
 import { type Publish, propertyOf } from '../harness/decode.ts'
 import { encodePublish, encodeSubscribe, OPTION, type Properties } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 const retained = { retain: true, qos: 1 } as const
 const payloadsOf = (messages: readonly Publish[]): readonly string[] => messages.map(({ payload }) => payload)
@@ -119,14 +119,15 @@ test('MQTT-3.3.1-8 a message without RETAIN neither replaces nor removes what is
 })
 
 test('3.3.1.3 a wildcard subscription gets the retained messages of all topics it matches, and of no others', async () => {
-  const root = broker.name()
+  const name = broker.name()
+  const root = `site/${name}`
   const publisher = await broker.client()
   for (const topic of ['', '/a', '/a/b', '/b', 'x/a']) await publisher.publish(`${root}${topic}`, `kept${topic}`, retained)
   const levels: readonly (readonly [filter: string, topics: readonly string[]])[] = [
     [`${root}/#`, ['', '/a', '/a/b', '/b']],
     [`${root}/+`, ['/a', '/b']],
     [`${root}/+/b`, ['/a/b']],
-    [`+/a/b`, ['/a/b']],
+    [`+/${name}/a/b`, ['/a/b']],
     [`${root}`, ['']],
   ]
   for (const [filter, topics] of levels) {

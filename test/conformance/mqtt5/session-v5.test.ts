@@ -7,7 +7,7 @@ import type { Client } from '../harness/client.ts'
 import type { Publish } from '../harness/decode.ts'
 import { encodeAck, encodePublish, PINGREQ, type Properties } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 const persistent = (seconds: number): Properties => [['sessionExpiry', seconds]]
 const isPresent = async (clientId: string): Promise<boolean> =>

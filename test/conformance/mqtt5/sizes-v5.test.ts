@@ -7,7 +7,7 @@ import { propertyOf } from '../harness/decode.ts'
 import { encodePublish, type Properties } from '../harness/wire.ts'
 
 const MIB = 1024 * 1024
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 for (const qos of [0, 1, 2] as const) {
   test(`3.3.3 a payload of 1 MiB at QoS ${qos} arrives whole, live and retained`, async () => {

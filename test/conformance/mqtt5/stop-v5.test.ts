@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 import { HAS_OTHERS } from '../harness/nodes.ts'
 
-const broker = new Broker(5)
+const broker = Broker.dedicated(5)
 
 test('MQTT-3.14.4-2 a stopping server sends DISCONNECT to its v5 clients, closes all connections, and exits with 0', async () => {
   const [newer, older] = [await broker.client(), await broker.client({ version: 4 })]

@@ -7,7 +7,7 @@ import type { Client } from '../harness/client.ts'
 import { type Publish, propertyOf } from '../harness/decode.ts'
 import { encodeAck, encodePublish, encodeSubscribe, encodeUnsubscribe, OPTION } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.dedicated(5)
 
 const identifiersOf = (message: Publish): readonly unknown[] =>
   message.properties

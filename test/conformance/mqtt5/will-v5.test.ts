@@ -7,7 +7,7 @@ import type { Client } from '../harness/client.ts'
 import { propertyOf } from '../harness/decode.ts'
 import { type ConnectFields, frame, type Properties, type WillFields } from '../harness/wire.ts'
 
-const broker = new Broker(5)
+const broker = Broker.shared(5)
 
 const LONG_SESSION: Properties = [['sessionExpiry', 600]]
 const delayed = (seconds: number): Properties => [['willDelay', seconds]]
