@@ -17,6 +17,7 @@ export type Files = ReadonlyMap<string, string>
 
 const OWN_MODULE = /^[.#]/
 const require = createRequire(import.meta.url)
+const SUBPATH_IMPORTS: Readonly<Record<string, string>> = require('../../../package.json').imports
 
 /** Evaluates `entry` and its imports afresh, and returns its exports. `replaced` takes precedence over the files in dist. */
 export function link<Exports>(entry: string, replaced: Files = new Map()): Exports {
@@ -48,10 +49,12 @@ function importLive(specifier: string): unknown {
   })
 }
 
-/** Mirrors `imports` in package.json. */
 function resolve(specifier: string, importer: string): string {
   if (specifier.startsWith('.')) return posix.join(importer, '..', specifier)
-  return `src/${specifier.slice(1)}${specifier.includes('/') ? '' : '/index'}.js`
+  const [name, ...rest] = specifier.split('/')
+  const target = SUBPATH_IMPORTS[specifier] ?? SUBPATH_IMPORTS[`${name}/*`]?.replace('*', rest.join('/'))
+  if (target === undefined) throw new Error(`${importer} imports ${specifier}, which package.json does not map`)
+  return target.replace('./dist/', '')
 }
 
 /** Relies on the compiler's formatting: each import or export starts a line, and its list of names stays on that line. */
@@ -66,6 +69,10 @@ function toFunctionBody(code: string): string {
       const owner = from === undefined ? '' : `$module${at}.`
       for (const [, local, name = local] of names.matchAll(/([\w$]+)(?: as ([\w$]+))?/g)) exported.push(`${name}: ${owner}${local}`)
       return from === undefined ? '' : `const $module${at} = $linker.import(${from});`
+    })
+    .replace(/^export \* from ('.+');/gm, (_, from: string, at: number) => {
+      exported.unshift(`...$module${at}`)
+      return `const $module${at} = $linker.import(${from});`
     })
     .replace(/^export (?=(?:const|class|(?:async )?function\*?) ([\w$]+))/gm, (_, name: string) => {
       exported.push(name)

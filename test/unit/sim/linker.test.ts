@@ -3,16 +3,23 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { link } from '../../sim/linker.ts'
+import type * as Simulations from '../../sim/simulations.ts'
 import { NondeterminismError, Poison } from '../../sim/world/poison.ts'
 
 function linkLines(files: Readonly<Record<string, readonly string[]>>): { run(): unknown } {
   return link('main.js', new Map(Object.entries(files).map(([file, lines]) => [file, lines.join('\n')])))
 }
 
+it('every simulation links', async () => {
+  const { SIMULATIONS } = link<typeof Simulations>('test/sim/simulations.js')
+  for (const { load } of Object.values(SIMULATIONS)) assert.equal(typeof (await load()), 'function')
+})
+
 it('renamed, re-exported, namespace and dynamic imports share one instance of a module', async () => {
   const { run } = linkLines({
     'src/base/list.js': ['export const list = [];'],
-    'src/raft/index.js': ["export { list as entries, } from '../base/list.js';"],
+    'src/raft/index.js': ["export * from './core.js';"],
+    'src/raft/core.js': ["export { list as entries, } from '../base/list.js';"],
     'main.js': [
       "import { entries as renamed } from '#raft';",
       "import * as all from '#base/list';",
@@ -40,6 +47,6 @@ it('a function imported from a built-in module is poisoned too', () => {
 })
 
 it('unsupported syntax is rejected', () => {
-  for (const line of ['export let a = 1;', 'export default 1;', "export * from './a.js';", 'await 1;'])
+  for (const line of ['export let a = 1;', 'export default 1;', 'await 1;'])
     assert.throws(() => linkLines({ 'main.js': [line] }), SyntaxError, line)
 })
