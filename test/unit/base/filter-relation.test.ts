@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import { isValidFilter, matches } from '#base/topic-filter'
+import { depth } from '../../depth.ts'
 
 const isCovered = (outer: string, inner: string): boolean => covers(filterLevels(outer), filterLevels(inner))
 const meet = (a: string, b: string): boolean => overlaps(filterLevels(a), filterLevels(b))
@@ -42,7 +43,7 @@ test('covers and overlaps agree with an exhaustive enumeration of topics', () =>
       )
       assert.equal(meet(b, a), meet(a, b))
     }),
-    { numRuns: 3000 },
+    { numRuns: depth(500, 3000) },
   )
 })
 

@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import { Access } from '../../../src/broker/security/access.ts'
 import { AccessList } from '../../../src/broker/security/access-list.ts'
 import type { Principal } from '../../../src/broker/security/access-rule.ts'
+import { depth } from '../../depth.ts'
 import { run } from './run-import.ts'
 
 async function imported(content: string | Buffer, ...options: readonly string[]) {
@@ -173,5 +174,5 @@ for (const version of ['4', '5'] as const)
             assert.ok(ours || !original || isWarned, `narrower: ${what}`)
           }
     })
-    await fc.assert(property, { seed: 1, numRuns: 100, includeErrorInReport: true })
+    await fc.assert(property, { seed: 1, numRuns: depth(20, 100), includeErrorInReport: true })
   })

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { Ajv2019 } from 'ajv/dist/2019.js'
 import fc from 'fast-check'
 import { JSON_SCHEMA } from '../../../src/schema/json/json-schema.ts'
+import { depth } from '../../depth.ts'
 import { compilerOf } from './languages.ts'
 
 const compile = await compilerOf(JSON_SCHEMA)
@@ -36,7 +37,7 @@ function schemaOf(inner: fc.Arbitrary<unknown>): fc.Arbitrary<object> {
 test('verdicts agree with ajv', () => {
   const ajv = new Ajv2019({ strict: false, meta: false, validateSchema: false, allErrors: true })
   const values = fc.sample(nested(nested(scalar)), { seed: 1, numRuns: 60 })
-  for (const schema of fc.sample(schemaOf(schemaOf(fc.boolean())), { seed: 1, numRuns: 150 })) {
+  for (const schema of fc.sample(schemaOf(schemaOf(fc.boolean())), { seed: 1, numRuns: depth(40, 150) })) {
     const text = JSON.stringify(schema)
     const [ours, theirs] = [compile(text), ajv.compile(schema)]
     for (const value of values)
@@ -47,7 +48,7 @@ test('verdicts agree with ajv', () => {
 test('a schema is compatible with itself, and a compatible reader accepts the values of the writer', () => {
   const values = fc.sample(nested(nested(scalar)), { seed: 2, numRuns: 100 }).map((value) => JSON.stringify(value))
   const texts = fc
-    .sample(schemaOf(fc.oneof(fc.boolean(), schemaOf(fc.boolean()))), { seed: 2, numRuns: 120 })
+    .sample(schemaOf(fc.oneof(fc.boolean(), schemaOf(fc.boolean()))), { seed: 2, numRuns: depth(30, 120) })
     .map((one) => JSON.stringify(one))
   for (const text of texts) assert.equal(compile(text).obstacleFor(compile(text)), undefined, text)
   // As in Confluent's registry, the branches of a oneOf are assumed not to overlap.

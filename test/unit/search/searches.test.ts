@@ -13,6 +13,7 @@ import { PAYLOAD_BYTES_MAX } from '../../../src/search/search-evaluator.ts'
 import { IDLE_MS, JOB_MS_MAX } from '../../../src/search/search-worker.ts'
 import { REQUESTS_MAX } from '../../../src/search/searches.ts'
 import { TOPICS_MAX } from '../../../src/search/series.ts'
+import { depth } from '../../depth.ts'
 import { Seeded } from '../../fuzz/seeded.ts'
 import { HandClock } from '../hand-clock.ts'
 import { LocalThreads, MemoryLogs } from './search-fixture.ts'
@@ -76,7 +77,7 @@ const numberIn = (payload: string): number | undefined => (payload === 'text' ? 
 const placeOf = ({ log, offset }: { readonly log: number; readonly offset: number }): string => `${log}-${offset}`
 
 describe('a search for messages', () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= depth(4, 12); seed++) {
     const [isNewestFirst, isCut] = [seed % 2 === 0, seed % 4 >= 2]
     it(`finds and counts each message once over all its pages (seed ${seed})`, async () => {
       const random = new Seeded(seed)

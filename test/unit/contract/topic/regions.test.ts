@@ -10,11 +10,12 @@ import { sideEffects } from '#contract/topic/topic-effects'
 import { TopicPolicy } from '#contract/topic/topic-policy'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { ArchivePlan } from '../../../../src/engine/archive/archive-plan.ts'
+import { depth } from '../../../depth.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { drawConfig, drawFilter, policyOf, ROOTS, TOPICS } from './generated-settings.ts'
 
 /** A policy, and its predecessor: an unrelated one, or the same with one more row. */
-const CASES = Array.from({ length: 300 }, (_, seed) => {
+const CASES = Array.from({ length: depth(60, 300) }, (_, seed) => {
   const random = new SimRandom(seed)
   const hold = { id: 'held', policy: policyOf(drawConfig(random, true)) }
   const { inputs } = hold.policy

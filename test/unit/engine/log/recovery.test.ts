@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
+import { depth } from '../../../depth.ts'
 import { batchOf, EngineNode, type SampleRecord, STORED_LOGS, settled } from '../engine-node.ts'
 import type { ModelKv } from '../model-kv.ts'
 
@@ -67,7 +68,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
           await next.flush()
           assert.deepEqual(await stateOf(await next.restart()), before)
         }),
-        { numRuns: 80, seed: 20_260_102 },
+        { numRuns: depth(20, 80), seed: 20_260_102 },
       )
     })
 

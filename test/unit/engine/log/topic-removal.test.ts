@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import { matches } from '#base/topic-filter'
+import { depth } from '../../../depth.ts'
 import { EngineNode, recordsOf, type SeenRecord, STORED_LOGS } from '../engine-node.ts'
 import { ModelKv } from '../model-kv.ts'
 
@@ -83,7 +84,7 @@ for (const { storage, log } of STORED_LOGS) {
             await check(await node.restart(), log, model, end)
           },
         ),
-        { numRuns: 40, seed: 20_260_305 },
+        { numRuns: depth(10, 40), seed: 20_260_305 },
       )
     })
 

@@ -21,6 +21,7 @@ import { removeMember, setMember } from '../../../../src/meta/command/member-com
 import { raiseClusterVersion, registerNode } from '../../../../src/meta/command/node-command.ts'
 import { collectRetained, retain } from '../../../../src/meta/command/retained-command.ts'
 import * as session from '../../../../src/meta/command/session-command.ts'
+import { depth } from '../../../depth.ts'
 import { normalEntry } from '../fake-group.ts'
 import { MemoryKv } from '../memory-kv.ts'
 import { client, cursor, NOW_MS, opening, retainedWrite, subscription, will } from '../meta-node.ts'
@@ -282,7 +283,7 @@ describe('R52: determinism', () => {
           assert.deepEqual(apart.dump(), together.dump())
           assert.deepEqual(repliesApart, replies)
         }),
-        { numRuns: 200 },
+        { numRuns: depth(40, 200) },
       )
     })
 
@@ -301,7 +302,7 @@ describe('R52: determinism', () => {
           await restarted.apply(list.slice(applied))
           assert.deepEqual(kept.dump(), whole.dump())
         }),
-        { numRuns: 200 },
+        { numRuns: depth(40, 200) },
       )
     })
   }

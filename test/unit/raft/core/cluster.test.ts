@@ -2,9 +2,10 @@
 // Random runs of five replicas: every promise of Raft is checked after every step, and at the end that the cluster can still make progress.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { depth } from '../../../depth.ts'
 import { ClusterRun } from './cluster-run.ts'
 
-const RUNS = Number(process.env['RUNS'] ?? 1000)
+const RUNS = Number(process.env['RUNS'] ?? depth(200, 1000))
 const FIRST_SEED = Number(process.env['SEED'] ?? 1)
 const STEPS = 1000
 

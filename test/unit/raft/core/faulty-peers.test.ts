@@ -7,11 +7,12 @@ import { LogLost } from '../../../../src/raft/core/log-lost.ts'
 import { type Entry, HARD_STATE_NONE, type Message, type NodeId } from '../../../../src/raft/core/message.ts'
 import type { Rejection } from '../../../../src/raft/core/validation.ts'
 import { encodeFrame } from '../../../../src/raft/wire/message-codec.ts'
+import { depth } from '../../../depth.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { confOf, type Disk, Member } from './member.ts'
 import { WIDE_LIMITS } from './replica.ts'
 
-const RUNS = Number(process.env['RUNS'] ?? 100)
+const RUNS = Number(process.env['RUNS'] ?? depth(20, 100))
 const ROUNDS = 300
 const NODES = [1, 2, 3]
 /** The node whose disk is never tampered with. */

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
+import { depth } from '../../../depth.ts'
 import { HEALTHY_LINKS, type Links } from '../../../sim/cluster/duplex/duplex-network.ts'
 import { RpcNetwork } from '../../../sim/cluster/meta/rpc/rpc-network.ts'
 import { Incarnation } from '../../../sim/world/incarnation.ts'
@@ -52,7 +53,7 @@ const isCut = (side: Side): boolean => side.hasEndedWith(ERROR_CODES.unreachable
 
 it('a process that ends is noticed by the other side, at once or when it answers no ping', async () => {
   const outcomes = new Set<string>()
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= depth(10, 40); seed++) {
     const { world, caller, service, incarnations } = await talk(seed)
     const dead = seed % 2
     incarnations[dead]?.end()
@@ -108,7 +109,7 @@ it('a stream survives a one-second stall but not ten seconds, which the stalled 
 
 it('both sides detect a broken connection, and the received data is a prefix of the written data', async () => {
   const arrived = new Set<number>()
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= depth(10, 40); seed++) {
     const { world, caller, service, stream } = await talk(seed, { ...CONDITIONS, breakRatio: 0.1 })
     for (let count = 0; count < 100; count++) {
       stream.write(Buffer.from([count]))

@@ -6,6 +6,7 @@ import type { Compaction } from '#contract/client/partition-client'
 import type { NumberedOutcome } from '../../../../../src/engine/log/append/append-number.ts'
 import { KEYS_MAX } from '../../../../../src/engine/log/compaction/latest-positions.ts'
 import { LogCompaction, type Step } from '../../../../../src/engine/log/compaction/log-compaction.ts'
+import { depth } from '../../../../depth.ts'
 import { recordsOf } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
 import { fill, order, runUntilDone } from '../replica-moves.ts'
@@ -13,7 +14,7 @@ import { type Replica, StripeCluster } from '../stripe-cluster.ts'
 
 const HOUR_MS = 3_600_000
 const EAGER: Compaction = { segmentMs: 0, segmentBytes: 0, lagMinMs: 0, tombstoneMs: HOUR_MS, dirtyRatioMin: 0 }
-const SEEDS = Number(process.env['SEEDS'] ?? 2)
+const SEEDS = Number(process.env['SEEDS'] ?? depth(1, 2))
 
 class Partition {
   readonly cluster: StripeCluster

@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import { matches } from '#base/topic-filter'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
+import { depth } from '../../../../depth.ts'
 import { batchOf, EngineNode, recordsOf, type SeenRecord, STORED_LOGS, settled } from '../../engine-node.ts'
 
 for (const { storage, log: LOG } of STORED_LOGS) {
@@ -96,7 +97,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
             await restarted(node, plans)
           },
         ),
-        { numRuns: 60, seed: 20_260_101 },
+        { numRuns: depth(15, 60), seed: 20_260_101 },
       )
       for (const plan of ['nothing', 'topics', 'chunks', 'tail']) assert.ok((plans.get(plan) ?? 0) > 0, `plan ${plan} was not used`)
     })

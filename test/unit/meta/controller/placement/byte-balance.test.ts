@@ -12,9 +12,10 @@ import {
   planPool,
 } from '../../../../../src/meta/controller/placement/balancer.ts'
 import type { DiskUsage } from '../../../../../src/meta/controller/placement/disk-budget.ts'
+import { depth } from '../../../../depth.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 
-const SEEDS = 60
+const SEEDS = depth(10, 60)
 const GIB = 1024 ** 3
 const HEALTHY = { mayVote: true, isDrained: false, isDown: false, isFull: false, keepsAll: false }
 
@@ -152,7 +153,7 @@ test('a drain fills no disk, and leaves behind only the logs that fit nowhere', 
   }))
 
 test('on equal disks, no engine keeps much more than the mean if its logs are small', () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= depth(3, 10); seed++) {
     const random = new SimRandom(seed)
     const engines = Array.from({ length: 6 }, (_, at) => engine(at + 1, 2000))
     // The counts are even, and the first three engines have the large logs.

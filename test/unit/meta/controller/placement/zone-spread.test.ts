@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Host, Load, type PlacedGroup, planPool, repair } from '../../../../../src/meta/controller/placement/balancer.ts'
+import { depth } from '../../../../depth.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 
-const SEEDS = 80
+const SEEDS = depth(10, 80)
 
 const HEALTHY = { mayVote: true, isDrained: false, isDown: false, isFull: false, keepsAll: false }
 

@@ -9,6 +9,7 @@ import type { RetainedValue } from '#contract/client/meta-client'
 import type { MetaService } from '#meta'
 import { encodeCount } from '../../../../../src/meta/codec/count-codec.ts'
 import { GroupKeys } from '../../../../../src/meta/codec/key.ts'
+import { depth } from '../../../../depth.ts'
 import { createMetaNode, type MetaNode, NOW_MS, retainedWrite } from '../../meta-node.ts'
 
 const MINUTE_MS = 60_000
@@ -193,7 +194,7 @@ describe('retained messages by filter', () => {
           }
         },
       ),
-      { numRuns: 100 },
+      { numRuns: depth(25, 100) },
     )
   })
 
@@ -238,26 +239,29 @@ describe('retained messages by filter', () => {
     assert.ok(kv.iterations <= 4 * 4, `${kv.iterations} reads for three pages, or four`)
   })
 
-  it('at 10^5 topics: each page costs what its prefix holds, and all pages together give each topic once', async () => {
-    const { service, kv } = await createMetaNode({ dataGroups: 2 })
-    const topics = Array.from({ length: 100_000 }, (_, at) => `site/${at % 100}/device/${at}`)
-    for (let from = 0; from < topics.length; from += 10_000) {
-      await service.retain(topics.slice(from, from + 10_000).map((name, at) => retainedWrite(name, from + at, 'x')))
-    }
-    assert.equal(service.defaultTenant.retainedCount(), 100_000)
+  for (const count of depth([], [100_000]))
+    it('at 10^5 topics: each page costs what its prefix holds, and all pages together give each topic once', async () => {
+      const { service, kv } = await createMetaNode({ dataGroups: 2 })
+      const topics = Array.from({ length: count }, (_, at) => `site/${at % 100}/device/${at}`)
+      for (let from = 0; from < topics.length; from += 10_000) {
+        await service.retain(topics.slice(from, from + 10_000).map((name, at) => retainedWrite(name, from + at, 'x')))
+      }
+      assert.equal(service.defaultTenant.retainedCount(), count)
 
-    kv.scans = kv.iterations = 0
-    assert.equal((await readPages(service, 'site/42/#', 100)).length, 1000)
-    assert.ok(kv.scans + kv.iterations < 50, `${kv.scans + kv.iterations} reads for a prefix of 1000 topics`)
+      kv.scans = kv.iterations = 0
+      assert.equal((await readPages(service, 'site/42/#', 100)).length, 1000)
+      assert.ok(kv.scans + kv.iterations < 50, `${kv.scans + kv.iterations} reads for a prefix of 1000 topics`)
 
-    kv.scans = 0
-    assert.deepEqual(texts(await service.defaultTenant.retained('site/+/device/77777', undefined, 100, NOW_MS)), ['site/77/device/77777=x'])
-    assert.ok(kv.scans <= 2 * 2 * 101, `${kv.scans} scans for a single match among all: two for each second level in each of two groups`)
+      kv.scans = 0
+      assert.deepEqual(texts(await service.defaultTenant.retained('site/+/device/77777', undefined, 100, NOW_MS)), [
+        'site/77/device/77777=x',
+      ])
+      assert.ok(kv.scans <= 2 * 2 * 101, `${kv.scans} scans for a single match among all: two for each second level in each of two groups`)
 
-    const all = (await readPages(service, '#', 5000)).map(({ topic }) => topic)
-    assert.equal(all.length, 100_000)
-    assert.equal(new Set(all).size, 100_000)
-  })
+      const all = (await readPages(service, '#', 5000)).map(({ topic }) => topic)
+      assert.equal(all.length, count)
+      assert.equal(new Set(all).size, count)
+    })
 })
 
 describe('collection of retained messages', () => {

@@ -6,6 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Session } from '#contract/record/session'
 import { completeSplits, groupsImpliedBy, keysOfMetaGroup, type MetaService, storedGroupCount } from '#meta'
 import { GroupTree } from '../../../../../src/meta/group-tree.ts'
+import { depth } from '../../../../depth.ts'
 import { MemoryKv } from '../../memory-kv.ts'
 import { A, B, client, cursor, NOW_MS, opening, retainedWrite, subscription, will } from '../../meta-node.ts'
 import { FIRST_GROUP, type Kind, SplittingCluster, turn } from './splitting-cluster.ts'
@@ -110,7 +111,7 @@ describe('the tree of groups', () => {
 })
 
 describe('splits of data and offset groups', () => {
-  for (const [seed, initial] of [1, 2, 3].map((count) => [count, { data: count, offset: count }] as const))
+  for (const [seed, initial] of depth([2], [1, 2, 3]).map((count) => [count, { data: count, offset: count }] as const))
     it(`every read gives the same answer during and after splits of ${seed} groups, with two drivers`, async (t) => {
       const cluster = clusterOf(t, seed, initial)
       const [driver, rival] = [await cluster.start(), await cluster.start()]
@@ -132,7 +133,7 @@ describe('splits of data and offset groups', () => {
       assert.deepEqual(await driver.shards.splitters.data.progress(), { groups: seed + 3 })
     })
 
-  for (const seed of [1, 2])
+  for (const seed of depth([1], [1, 2]))
     it(`seed ${seed}: writes during splits are kept, epochs only grow, and uids stay unique`, async (t) => {
       const cluster = clusterOf(t, seed)
       const [driver, rival, broker] = [await cluster.start(), await cluster.start(), await cluster.start()]

@@ -15,6 +15,7 @@ import { GroupKeys } from '../../../../../src/meta/codec/key.ts'
 import { NOTICES_MAX } from '../../../../../src/meta/machine/apply/data-index.ts'
 import type { MuxStateMachine } from '../../../../../src/meta/machine/apply/mux.ts'
 import { takeSnapshot } from '../../../../../src/meta/machine/apply/snapshot.ts'
+import { depth } from '../../../../depth.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
 import type { MemoryKv } from '../../memory-kv.ts'
 import { A, B, client, createMetaNode, type MetaNode, NOW_MS, opening, retainedWrite, subscription, will } from '../../meta-node.ts'
@@ -334,7 +335,7 @@ test('a polling node sees the counts of an erased tenant fall to zero after the 
   )
 })
 
-for (const seed of [1, 2])
+for (const seed of depth([1], [1, 2]))
   test(`splits keep the tenants apart, also while one is erased (seed ${seed})`, async (t) => {
     const cluster = new SplittingCluster(seed)
     t.after(() => cluster.stop())

@@ -7,6 +7,7 @@ import { isPlatformError } from '#base/error'
 import { readRequest, writeResponse, writeResponseSliced } from '../../../../../src/protocol/kafka/codec/api.ts'
 import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
 import { damaged, describedApis, RandomRequests } from '../../../../cluster/kafka/random-requests.ts'
+import { depth } from '../../../../depth.ts'
 import { Seeded } from '../../../../fuzz/seeded.ts'
 
 /** Size, key, version and correlation id. */
@@ -42,7 +43,7 @@ test('a corrupt request of any API and version is parsed or refused, with work a
   const requests = new RandomRequests(random)
   const outcomes = { parsed: 0, refused: 0 }
   for (const api of (await describedApis()).values()) {
-    for (let round = 0; round < 150; round++) {
+    for (let round = 0; round < depth(40, 150); round++) {
       const [lowest, highest] = api.versions
       const version = lowest + (round % (highest - lowest + 1))
       const frame = damaged(requests.frameOf(api, version), random)

@@ -4,10 +4,11 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { must } from '#base/assert'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
+import { depth } from '../../../../depth.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 import { ClassicConsumer, type ModelConsumer, ModelCoordinator, NewConsumer, SESSION_MS } from './migration-model.ts'
 
-const SEEDS = Number(process.env['MODEL_SEEDS'] ?? 15)
+const SEEDS = Number(process.env['MODEL_SEEDS'] ?? depth(3, 15))
 const TOPICS = ['a', 'b', 'c']
 const CONSUMERS_MAX = 6
 

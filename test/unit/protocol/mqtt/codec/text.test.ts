@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { hasWildcardByte, isText, levelCount } from '../../../../../src/protocol/mqtt/codec/text.ts'
 import { readVariableInteger, variableIntegerSize, writeVariableInteger } from '../../../../../src/protocol/mqtt/codec/variable-integer.ts'
+import { depth } from '../../../../depth.ts'
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -19,13 +20,15 @@ const EDGES = [
   0x00, 0x01, 0x2b, 0x41, 0x7f, 0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf, 0xc0, 0xc1, 0xc2, 0xdf, 0xe0, 0xe1, 0xec, 0xed, 0xee, 0xef, 0xf0, 0xf1,
   0xf3, 0xf4, 0xf5, 0xff,
 ]
+/** The third and fourth byte only have to be continuation bytes. */
+const LATER_EDGES = depth([0x00, 0x7f, 0x80, 0xbf, 0xc0], EDGES)
 
 test("[MQTT-1.5.4-1] validation agrees with the platform's decoder on every sequence of boundary bytes", () => {
   const compare = (sequence: readonly number[]) => {
     const bytes = Buffer.from(sequence)
     if (isText(bytes, 0, bytes.length) !== isTextByPlatform(bytes)) assert.fail(`platform and reader differ on ${bytes.toString('hex')}`)
     if (sequence.length === 4 || (sequence.length === 3 && (sequence[0] as number) < 0xe0)) return
-    for (const next of EDGES) compare([...sequence, next])
+    for (const next of sequence.length < 2 ? EDGES : LATER_EDGES) compare([...sequence, next])
   }
   for (const first of EDGES) compare([first])
 })

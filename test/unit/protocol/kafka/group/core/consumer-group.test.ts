@@ -8,6 +8,7 @@ import { ConsumerGroup } from '../../../../../../src/protocol/kafka/group/core/c
 import { type ConsumerHeartbeat, EPOCH, type HeartbeatResult } from '../../../../../../src/protocol/kafka/group/core/consumer-member.ts'
 import { NO_PARTITIONS, type PartitionSet, partitionKey, without } from '../../../../../../src/protocol/kafka/group/core/partition-set.ts'
 import { decodeMembers, encodeMembers } from '../../../../../../src/protocol/kafka/group/store/group-codec.ts'
+import { depth } from '../../../../../depth.ts'
 import { SimRandom } from '../../../../../sim/world/random.ts'
 
 const RULES = { membersMax: 100, bytesMax: 1 << 20, sessionTimeoutMs: 45_000 }
@@ -132,7 +133,7 @@ describe('a group of the consumer protocol', () => {
   })
 
   it('never has a partition read by two members, and always converges', () => {
-    for (let seed = 1; seed <= 60; seed++) {
+    for (let seed = 1; seed <= depth(15, 60); seed++) {
       try {
         new Run(seed).play()
       } catch (cause) {
