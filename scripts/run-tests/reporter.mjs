@@ -1,32 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// A reporter of node:test for scripts/run-tests.mjs: a line of JSON for each test that ended, for each warning, and for the end.
+// A reporter of node:test that sends its results to the runner over IPC, so that nothing a test prints can be taken for one.
 //
-//   line := {outcome: passed | failed | skipped, name, endedMs, reason?, error?} | {outcome: warning, error} | {outcome: end}
+//   message := {test: {outcome: passed | failed | skipped, name, reason?, error?}} | {warning} | {ended: file | process, cpuSeconds}
+import { readdirSync, readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 
-// Bound at load: the next test may already run a simulation, which forbids the real clock.
-const now = performance.now.bind(performance)
+/** A shared process wraps each file in a suite, and follows it with a test. */
+export const FILE_SUITE = '(file)'
+export const END_OF_FILE = '(end of file)'
+const TICKS_PER_SECOND = 100
 
-// The reporter interface of node:test asks for a default export.
-// biome-ignore lint/style/noDefaultExport: see above
+// biome-ignore lint/style/noDefaultExport: the reporter interface of node:test asks for it
 export default async function* report(events) {
   const names = []
   for await (const { type, data } of events) {
-    if (type === 'test:start') {
-      names.length = data.nesting
-      names.push(data.name)
-    }
+    if (type === 'test:start') names.splice(data.nesting, names.length, data.name)
     // This is how Node reports work that fails after its test has ended.
-    if (type === 'test:diagnostic' && /^(Warning|Error)/.test(data.message)) yield line({ outcome: 'warning', error: data.message })
+    if (type === 'test:diagnostic' && /^(Warning|Error)/.test(data.message)) process.send({ warning: data.message })
     if (type !== 'test:pass' && type !== 'test:fail') continue
-    const ended = describe(type, data, [...names.slice(0, data.nesting), data.name])
-    if (ended !== undefined) yield line(ended)
+    if (data.name === END_OF_FILE) process.send({ ended: 'file', cpuSeconds: cpuSeconds() })
+    else process.send({ test: describe(type, data, [...names.slice(0, data.nesting).filter((name) => name !== FILE_SUITE), data.name]) })
   }
-  // A missing end line means that the process exited before its tests finished.
-  yield line({ outcome: 'end' })
+  process.send({ ended: 'process', cpuSeconds: cpuSeconds() })
 }
-
-const line = (value) => `${JSON.stringify(value)}\n`
 
 /** Omits suites, and parents that failed only because a subtest did. */
 function describe(type, data, names) {
@@ -40,8 +36,22 @@ function describe(type, data, names) {
   return {
     outcome: isSkipped ? 'skipped' : type === 'test:pass' ? 'passed' : 'failed',
     name: names.join(' > '),
-    endedMs: now(),
     reason: skip === true ? 'no reason was given' : skip,
     error: error === undefined ? undefined : inspect(error.cause ?? error, { colors: false, depth: 8 }),
   }
+}
+
+/** The CPU time of this process. On Linux it includes the rest of its session, and the children that have ended (proc_pid_stat(5)). */
+function cpuSeconds() {
+  if (process.platform !== 'linux') return (process.cpuUsage().user + process.cpuUsage().system) / 1e6
+  let ticks = 0
+  for (const pid of readdirSync('/proc').filter(Number)) {
+    try {
+      const fields = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1).split(' ').map(Number)
+      if (fields[3] === process.pid) ticks += fields[11] + fields[12] + fields[13] + fields[14]
+    } catch {
+      // The process has ended meanwhile.
+    }
+  }
+  return ticks / TICKS_PER_SECOND
 }

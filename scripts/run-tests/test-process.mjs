@@ -1,110 +1,104 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs test files in a process group: what they reported, what they printed, and whether the process ended as it should.
+// Runs units in process groups. Whatever goes wrong with a process is a failed test.
+//
+//   result := {unit, tests, output, seconds, cpuSeconds, suspects?}
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { timeoutOf } from './costs.mjs'
+import { ROOT } from './tiers.mjs'
 
-const REPORTER = new URL('./reporter.mjs', import.meta.url).href
+const OPTIONS = ['--enable-source-maps', `--test-reporter=${new URL('./reporter.mjs', import.meta.url)}`]
 const SHARED_PROCESS = fileURLToPath(new URL('./shared-process.mjs', import.meta.url))
-/** The name of the test that a shared process reports after each file. */
-export const END_OF_FILE = '(end of file)'
+const COMMAND_PROCESS = fileURLToPath(new URL('./command-process.mjs', import.meta.url))
 /** The end of what a file prints is kept, so that a chatty one cannot fill the memory. */
 const OUTPUT_CHARACTERS = 64 * 1024
-/** How long the pipes of a file that has ended may stay open. */
+/** How long the pipes of a process that has ended may stay open. */
 const FLUSH_MS = 2_000
 
 const running = new Set()
+process.on('exit', () => running.forEach(killGroup))
+for (const [signal, code] of Object.entries({ SIGINT: 130, SIGTERM: 143 })) process.on(signal, () => process.exit(code))
 
-const compiledOf = (source) => path.join('dist', source.replace(/\.ts$/, '.js'))
+const compiledOf = ({ source }) => `dist/${source.replace(/\.ts$/, '.js')}`
+const failureOfFile = (error) => ({ outcome: 'failed', name: 'the file as a whole', error })
+export const failuresOf = ({ tests }) => tests.filter(({ outcome }) => outcome === 'failed')
 
-/** Runs the compiled form of `source` (test/….test.ts). Never rejects: whatever goes wrong with the process is a failed test. */
-export async function runTestFile(root, source, timeoutMs) {
-  const { tests, failure, output, durationMs } = await runAndRead(root, [compiledOf(source)], timeoutMs)
-  if (failure !== undefined) tests.push({ outcome: 'failed', name: 'the file as a whole', error: failure })
-  return { source, tests, output, durationMs }
-}
+export const runAlone = (unit) => runProcess(unit.argv === undefined ? [compiledOf(unit)] : [COMMAND_PROCESS, ...unit.argv], unit)
 
 /**
- * Runs several files in one process, and resolves with the results of those that passed there. The others may have disturbed each
- * other, so the caller runs them alone. A problem that cannot be attributed to one file leaves no result.
+ * Takes units from `waiting` until none is left. A failure ends the process, and its file runs again alone. If the file then passes, it
+ * has still failed, and the files that preceded it in the process are its `suspects`.
  */
-export async function runTestFiles(root, sources, timeoutMs) {
-  const { tests, failure, hasWarnings } = await runAndRead(root, [SHARED_PROCESS, ...sources.map(compiledOf)], timeoutMs)
-  const byFile = [[]]
-  for (const test of tests) {
-    if (test.name === END_OF_FILE) byFile.push([])
-    else byFile.at(-1).push(test)
-  }
-  if (failure !== undefined || hasWarnings || byFile.pop().length > 0 || byFile.length !== sources.length) return []
-  const endsMs = [0, ...tests.filter(({ name }) => name === END_OF_FILE).map(({ endedMs }) => endedMs)]
-  return sources
-    .map((source, at) => ({ source, tests: byFile[at], output: '', durationMs: endsMs[at + 1] - endsMs[at] }))
-    .filter((result) => result.tests.length > 0 && result.tests.every(({ outcome }) => outcome !== 'failed'))
-}
-
-/** The process reports to a file, so that nothing it prints can be taken for a result. */
-async function runAndRead(root, argv, timeoutMs) {
-  const directory = mkdtempSync(path.join(tmpdir(), 'robustmq-test-'))
-  const report = path.join(directory, 'report.jsonl')
-  const startMs = performance.now()
-  try {
-    const options = ['--enable-source-maps', `--test-reporter=${REPORTER}`, `--test-reporter-destination=${report}`]
-    const ended = await run([...options, ...argv], root, timeoutMs)
-    const lines = readReport(report)
-    return {
-      tests: lines.filter(({ outcome }) => outcome !== 'warning' && outcome !== 'end'),
-      failure: failureOf(ended, lines, timeoutMs),
-      hasWarnings: lines.some(({ outcome }) => outcome === 'warning'),
-      output: ended.output,
-      durationMs: performance.now() - startMs,
-    }
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
+export async function runShared(waiting, onResult) {
+  while (waiting.length > 0) {
+    const suspects = []
+    const last = await runProcess([SHARED_PROCESS, compiledOf(waiting[0])], waiting.shift(), (result) => {
+      if (waiting.length === 0 || result.tests.length === 0 || failuresOf(result).length > 0) return undefined
+      onResult(result)
+      suspects.push(result.unit)
+      return waiting.shift()
+    })
+    const alone = failuresOf(last).length === 0 ? undefined : await runAlone(last.unit)
+    if (alone === undefined || failuresOf(alone).length > 0) onResult(alone ?? last)
+    else onResult({ ...last, suspects })
   }
 }
 
-/** Kills all test processes and their children. */
-export function stopAll() {
-  for (const child of running) killGroup(child)
-}
-
-function run(argv, cwd, timeoutMs) {
-  return new Promise((resolve) => {
-    // An outer `node --test` sets this variable, which would disable the reporter.
-    const { NODE_TEST_CONTEXT, ...env } = process.env
-    const child = spawn(process.execPath, argv, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'], detached: true })
-    running.add(child)
-    let output = ''
-    let isTimedOut = false
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (text) => {
-        output = (output + text).slice(-OUTPUT_CHARACTERS)
-      })
-    }
-    const deadline = setTimeout(() => {
-      isTimedOut = true
-      // A file that has started nodes prints their logs on SIGTERM.
-      child.kill('SIGTERM')
-      setTimeout(killGroup, FLUSH_MS, child).unref()
-    }, timeoutMs)
-    const settle = (code, signal) => {
-      clearTimeout(deadline)
-      running.delete(child)
-      resolve({ code, signal, isTimedOut, output })
-    }
-    child.on('error', (error) => {
-      output += error.message
-      settle(-1, null)
-    })
-    // Kills leftover children so that they release the pipes, unless they have left the process group.
-    child.on('exit', (code, signal) => {
-      killGroup(child)
-      setTimeout(settle, FLUSH_MS, code, signal).unref()
-    })
-    child.on('close', settle)
+/** Resolves with the result of the last unit. After each file of a shared process, `next` may take its result and return another unit. */
+async function runProcess(argv, first, next) {
+  // An outer `node --test` sets this variable, which would disable the reporter.
+  const { NODE_TEST_CONTEXT, ...env } = { ...process.env, ...first.env }
+  const stdio = ['ignore', 'pipe', 'pipe', 'ipc']
+  const child = spawn(first.node ?? process.execPath, [...OPTIONS, ...argv], { cwd: ROOT, env, stdio, detached: true })
+  let current = begin(child, first, 0)
+  const onOutput = (text) => {
+    current.output = (current.output + text).slice(-OUTPUT_CHARACTERS)
+  }
+  for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', onOutput)
+  child.on('error', onOutput).on('message', ({ test, warning, ended, cpuSeconds }) => {
+    const isRefused = test?.outcome === 'skipped' && !first.allowsSkips
+    if (test !== undefined) current.tests.push(isRefused ? { ...test, outcome: 'failed', error: `unexpected skip: ${test.reason}` } : test)
+    if (warning !== undefined) current.warnings.push(warning)
+    if (ended !== undefined) Object.assign(current, { ended, cpuEnd: cpuSeconds })
+    if (ended !== 'file') return
+    const unit = next(resultOf(current))
+    child.send(unit === undefined ? null : compiledOf(unit))
+    if (unit === undefined) return
+    clearTimeout(current.deadline)
+    current = begin(child, unit, cpuSeconds)
   })
+  await untilClosed(child)
+  clearTimeout(current.deadline)
+  const problem = problemOf(child, current)
+  if (problem !== undefined) current.tests.push(failureOfFile(problem))
+  return resultOf(current)
+}
+
+function begin(child, unit, cpuStart) {
+  const state = { unit, tests: [], warnings: [], output: '', startMs: performance.now(), cpuStart, cpuEnd: cpuStart }
+  state.deadline = setTimeout(() => {
+    state.isTimedOut = true
+    // A file that has started nodes prints their logs on SIGTERM.
+    child.kill('SIGTERM')
+    setTimeout(killGroup, FLUSH_MS, child).unref()
+  }, timeoutOf(unit.id) * 1000)
+  return state
+}
+
+function resultOf({ unit, tests, output, startMs, cpuStart, cpuEnd }) {
+  return { unit, tests, output, seconds: (performance.now() - startMs) / 1000, cpuSeconds: Math.max(0, cpuEnd - cpuStart) }
+}
+
+async function untilClosed(child) {
+  running.add(child)
+  await new Promise((resolve) => {
+    // Kills leftover children so that they release the pipes, unless they have left the process group.
+    child.on('close', resolve).on('exit', () => {
+      killGroup(child)
+      setTimeout(resolve, FLUSH_MS).unref()
+    })
+  })
+  running.delete(child)
 }
 
 function killGroup(child) {
@@ -116,26 +110,10 @@ function killGroup(child) {
   }
 }
 
-function readReport(file) {
-  try {
-    // The last line is cut when the process was killed while it wrote.
-    const lines = readFileSync(file, 'utf8').split('\n').slice(0, -1)
-    return lines.map((line) => JSON.parse(line))
-  } catch (error) {
-    if (error.code === 'ENOENT') return []
-    throw error
-  }
-}
-
-function failureOf({ code, signal, isTimedOut }, lines, timeoutMs) {
-  const has = (outcome) => lines.some((line) => line.outcome === outcome)
-  if (isTimedOut) return `did not end within ${timeoutMs / 1000} s, and was killed`
-  if (signal !== null) return `died of ${signal}`
-  if (code !== 0 && !has('failed')) {
-    const warnings = lines.filter(({ outcome }) => outcome === 'warning').map(({ error }) => error)
-    return [`left with exit code ${code}`, ...warnings].join('\n')
-  }
-  if (!has('end')) return 'left before its tests had ended, or has none'
-  if (lines.length === 1) return 'ran no test'
-  return undefined
+function problemOf({ exitCode, signalCode }, state) {
+  if (state.isTimedOut) return `did not end within ${timeoutOf(state.unit.id)} s, and was killed`
+  if (signalCode !== null) return `died of ${signalCode}`
+  if (exitCode !== 0 && failuresOf(state).length === 0) return [`left with exit code ${exitCode}`, ...state.warnings].join('\n')
+  if (state.ended !== 'process') return 'left before its tests had ended, or has none'
+  return state.tests.length === 0 ? 'ran no test' : undefined
 }

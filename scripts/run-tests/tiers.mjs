@@ -1,33 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which test files run in which tier. Every list holds path prefixes below test/.
+// Which test files run in which tier, and in which process. Every list holds path prefixes below test/.
+import { readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 
-/** Exhaustive tests without processes. They take too much CPU time for the quick tier. */
-const SWEEPS = [
-  'unit/engine/log/engine-crash-sweep',
-  'unit/raft/log/file/crash-sweep',
-  'unit/raft/log/file/corruption-sweep',
-  'unit/sim/reference-broker',
-]
+export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Tests that need no installed program, but take too much CPU time for what they add to the quick tier. */
-const EXTENDED = [
-  'conformance/message/bursts',
-  'conformance/message/large-sessions',
-  'conformance/message/moving-topics',
-  'fuzz/two-party',
-  'unit/deploy/kubernetes',
-  'unit/engine/archive/pack/pack-cost',
-  'unit/engine/archive/pack/pack-model',
-  'unit/engine/log/replicas-random',
-  'unit/raft/log/file/random-history',
-  'unit/roles/operator-day',
-  'unit/roles/reload-process',
-]
+export const SOURCES = readdirSync(`${ROOT}test`, { recursive: true })
+  .filter((file) => file.endsWith('.test.ts'))
+  .map((file) => `test/${file.replaceAll('\\', '/')}`)
+  .sort()
 
-/** The areas of the full tier. A file belongs to the first area that matches, so every file belongs to exactly one. */
+/** The areas of the full tier. A file belongs to the first area that matches, or else to `quick` or `extended`. */
 export const AREAS = {
-  simulator: ['sim/', ...SWEEPS],
-  extended: EXTENDED,
+  simulator: ['sim/'],
   clients: ['cluster/clients/', 'cluster/bridging/'],
   disk: ['cluster/disk/'],
   upgrade: ['cluster/released/', 'cluster/nodes/rolling-upgrade', 'cluster/nodes/meta-cluster-upgrade'],
@@ -44,7 +29,6 @@ export const AREAS = {
   arm64: ['cluster/install/arm64'],
   packaging: ['cluster/install/'],
   operation: ['cluster/', 'soak/'],
-  quick: [''],
 }
 
 /** What CI runs after the quick tier. */
@@ -80,35 +64,6 @@ export const CORE = [
   'sim/retention/',
 ]
 
-/** The order in which files start, so that no long one is left to run alone at the end. Files that match nothing follow. */
-export const LONGEST_FIRST = [
-  'cluster/released/',
-  'cluster/nodes/',
-  'cluster/amqp/queue-failover',
-  'sim/',
-  'cluster/',
-  'smoke/',
-  'unit/roles/process',
-  'unit/scripts/run-tests',
-  'conformance/',
-  'fuzz/',
-]
-
-/** Unit tests on simulated ports. Loading their modules costs more than running them, so they share processes. */
-export const DETERMINISTIC = [
-  'backup',
-  'base',
-  'broker',
-  'cli',
-  'connector',
-  'contract',
-  'engine',
-  'messaging',
-  'meta',
-  'protocol',
-  'raft',
-].map((layer) => `unit/${layer}/`)
-
 /** Files that run alone: they measure memory, or keep eight nodes busy. */
 export const EXCLUSIVE = [
   'cluster/amqp/client-kills',
@@ -123,4 +78,25 @@ export const EXCLUSIVE = [
 
 export const isIn = (prefixes, source) => prefixes.some((prefix) => source.startsWith(`test/${prefix}`))
 
-export const areaOf = (source) => Object.keys(AREAS).find((area) => isIn(AREAS[area], source))
+const TEXTS = new Map(SOURCES.map((source) => [source, readFileSync(ROOT + source, 'utf8')]))
+
+export const areaOf = (source) =>
+  Object.keys(AREAS).find((area) => isIn(AREAS[area], source)) ?? (/^\/\/ Full tier only: /m.test(TEXTS.get(source)) ? 'extended' : 'quick')
+
+/** Signs that a file changes or measures its process. */
+const NEEDS_PROCESS = /\bglobalThis\.|\bprocess\.(env\S* = |memoryUsage)|'node:v8'|\/garbage\.ts'/
+/** Signs of real time and I/O, whose late callbacks would disturb a simulation. Hashing and compression leave nothing running. */
+const IS_REAL =
+  /\b(Node(?!Hashing|Compression)|Prometheus|Rocks).*'#runtime'|^\} from '#runtime'|'node:(child_process|net|worker_threads)'|-process\.ts'|\/admin-node/m
+
+function poolOf(source, text) {
+  if (text.includes('Broker.shared(')) return 'nodes'
+  if (!isIn(['unit/', 'sim/', 'script/'], source) || NEEDS_PROCESS.test(text)) return undefined
+  return IS_REAL.test(text) || isIn(['unit/runtime/', 'unit/roles/', 'unit/server/grpc/'], source) ? 'real' : 'deterministic'
+}
+
+/** A `variant` names another layout or version of Node.js. */
+export function fileUnit(source, variant) {
+  const [suffix, pool] = [variant === undefined ? '' : `@${variant}`, poolOf(source, TEXTS.get(source))]
+  return { id: source + suffix, source, pool: pool && pool + suffix, sharesNodes: pool === 'nodes', isExclusive: isIn(EXCLUSIVE, source) }
+}

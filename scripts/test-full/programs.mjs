@@ -27,6 +27,21 @@ const SERVICES = {
 
 const asRoot = (...command) => (IS_ROOT ? ['env', command] : ['sudo', ['env', ...command]])
 
+/** Installs the programs of an area, and returns the environment variables that find them. */
+export function install({ debian = [], conda = {}, npm = {}, arm64Node }) {
+  installDebian(debian)
+  const PATH = [process.env['PATH'], ...installConda(conda)].join(path.delimiter)
+  const NODE_PATH = installNpm(npm).join(path.delimiter)
+  const ARM64_NODE = arm64Node && path.join(installNode(arm64Node, 'arm64'), 'node')
+  return { PATH, ...(NODE_PATH && { NODE_PATH }), ...(ARM64_NODE && { ARM64_NODE }) }
+}
+
+/** Returns the executable of a version of Node.js, by default this one, and an environment in which children find it too. */
+export function onNode(version, env) {
+  const node = version === undefined ? process.execPath : path.join(installNode(version), 'node')
+  return { node, env: { ...env, PATH: [path.dirname(node), env.PATH].join(path.delimiter) } }
+}
+
 export function installDebian(packages) {
   const status = (name) => spawnSync('dpkg-query', ['-W', '-f=${db:Status-Status}', name], { encoding: 'utf8' }).stdout
   const missing = packages.filter((name) => status(name) !== 'installed')
@@ -43,7 +58,7 @@ export function installDebian(packages) {
  * `programs` maps a command to its conda-forge packages, separated by spaces. Returns the directories to append to PATH.
  * A package with a version (`name=4.2`) is installed even if PATH has the command, which may be another version.
  */
-export function installConda(programs) {
+function installConda(programs) {
   return Object.entries(programs).flatMap(([command, name]) => {
     if (!name.includes('=') && findProgram(command) !== undefined) return []
     const prefix = path.join(CACHE, name.replace(/[= ]/g, '-'))
@@ -57,7 +72,7 @@ export function installConda(programs) {
 }
 
 /** `packages` maps an npm package that is not a dependency to its version. Returns the directories for NODE_PATH. */
-export function installNpm(packages) {
+function installNpm(packages) {
   return Object.entries(packages).map(([name, version]) => {
     const prefix = path.join(CACHE, `${name}-${version}`)
     const directory = path.join(prefix, 'node_modules')
@@ -68,7 +83,7 @@ export function installNpm(packages) {
 }
 
 /** Installs another version of Node.js from its npm package, and returns the directory of the executable. */
-export function installNode(version, architecture = process.arch) {
+function installNode(version, architecture = process.arch) {
   const name = `node-${process.platform}-${architecture}`
   const prefix = path.join(CACHE, `${name}-${version}`)
   const directory = path.join(prefix, 'node_modules', name, 'bin')

@@ -3,6 +3,7 @@
 //
 //   FUZZ_SECONDS=3600 FUZZ_SEED=7 node dist/test/fuzz/two-party.test.js    longer, with a seed of your own
 //   FUZZ_SEED=7 FUZZ_FIRST=1234 FUZZ_COUNT=8 node dist/test/...            those attacks again that a failure named
+// Full tier only: it fuzzes for a fixed time.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Bystander } from '../cluster/bystander.ts'

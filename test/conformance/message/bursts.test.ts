@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Bursts from many publishers cause backpressure rather than refusals, and every kind of log stores the largest packet.
+// Full tier only: its size is the point.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sessions with so many subscriptions that they take many event-loop turns to start, end and resume, while others publish (D-577).
+// Full tier only: its size is the point.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'

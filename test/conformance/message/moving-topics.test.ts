@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Topics whose storage or model is changed while the node runs (SIGHUP): new messages go to another log, old ones stay for subscribers that
 // have not read them. Against a real node.
+// Full tier only: its size is the point.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'

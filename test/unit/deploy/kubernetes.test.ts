@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // deploy/kubernetes: the objects are valid and consistent, and their environment configures a three-node cluster.
+// Full tier only: it runs the program and the type checker on every manifest.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1.js'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Everyday operations through the CLI on a real node, and a command for every API route.
 
+// Full tier only: it starts many processes.
 import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // SIGHUP and the identity of the data, as a user meets them. Runs real processes.
+// Full tier only: it starts many processes.
 import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

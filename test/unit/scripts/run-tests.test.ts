@@ -1,40 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The test runner on fixture trees: its counts, and that no failure is counted as a pass.
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
+import { setImmediate as turn } from 'node:timers/promises'
+import { RunnerTree, SCRIPTS } from './runner-tree.ts'
 
-const SCRIPTS = fileURLToPath(new URL('../../../../scripts', import.meta.url))
-
-interface Outcome {
-  readonly code: number | null
-  readonly lines: readonly string[]
-  readonly lastLine: string | undefined
-}
-
-/** Runs the runner on compiled tests given as path to text; each gets a source, but for those named in `withoutSource`. */
-function runOn(files: Readonly<Record<string, string>>, argv: readonly string[] = [], withoutSource: readonly string[] = []): Outcome {
-  const root = mkdtempSync(path.join(tmpdir(), 'robustmq-runner-'))
-  const put = (file: string, text: string) => {
-    mkdirSync(path.join(root, path.dirname(file)), { recursive: true })
-    writeFileSync(path.join(root, file), text)
-  }
+function runOn(tests: Readonly<Record<string, string>>, argv: readonly string[] = [], withoutSource: readonly string[] = []) {
+  const tree = new RunnerTree(tests)
   try {
-    for (const name of ['run-tests.mjs', 'run-tests'])
-      cpSync(path.join(SCRIPTS, name), path.join(root, 'scripts', name), { recursive: true })
-    for (const [name, text] of Object.entries(files)) {
-      put(`dist/test/${name}.test.js`, `const { test, describe, it } = require('node:test')\n${text}`)
-      if (!withoutSource.includes(name)) put(`test/${name}.test.ts`, '')
-    }
-    const result = spawnSync(process.execPath, ['scripts/run-tests.mjs', ...argv], { cwd: root, encoding: 'utf8' })
-    const lines = result.stdout.trimEnd().split('\n')
-    return { code: result.status, lines, lastLine: lines.at(-1) }
+    for (const name of withoutSource) rmSync(path.join(tree.root, `test/${name}.test.ts`))
+    return tree.run('run-tests', argv)
   } finally {
-    rmSync(root, { recursive: true, force: true })
+    tree.remove()
   }
 }
 
@@ -79,6 +58,12 @@ test('a file that crashes, leaves early, fails to load, holds nothing or fails a
     assert.match(outcome.lastLine ?? '', /^[01] passed, 1 failed$/, name)
     assert.equal(outcome.code, 1, name)
   }
+  const between = Object.entries(broken).flatMap(([name, text]) => [
+    [`unit/${name}`, text],
+    [`unit/${name}2`, PASSING],
+  ])
+  const shared = runOn(Object.fromEntries(between))
+  assert.deepEqual([shared.ran.length, shared.failed.sort()], [between.length, Object.keys(broken).sort()])
 })
 
 test('output of a test cannot be taken for a result', () => {
@@ -102,7 +87,7 @@ test('slow groups run on request, and a part of a path chooses files', () => {
 })
 
 test('a selection that matches no file fails', () => {
-  for (const argv of [['gamma'], ['--only', 'nothing'], ['--unknown'], ['--concurrency', 'many']]) {
+  for (const argv of [['gamma'], ['--only', 'nothing'], ['--unknown'], ['--cores', 'many']]) {
     const outcome = runOn({ 'unit/alpha': PASSING }, argv)
     assert.equal(outcome.lastLine, '0 passed, 1 failed', argv.join(' '))
     assert.equal(outcome.code, 2, argv.join(' '))
@@ -118,40 +103,67 @@ test('with --no-skips, a skipped test and a skipped suite fail with their reason
 
 test('deterministic files share a process, and one that fails there has failed even if it passes alone', () => {
   const files = {
-    'unit/base/a': "test('pollutes', () => { globalThis.polluted = true })",
-    'unit/base/b': "test('needs a fresh process', () => { if (globalThis.polluted) throw new Error('polluted') })",
+    'unit/base/a': "test('pollutes', () => { Math.polluted = true })",
+    'unit/base/b': "test('needs a fresh process', () => { if (Math.polluted) throw new Error('polluted') })",
     'unit/base/c': "describe('group', () => { it('fails', () => { throw new Error('the reason') }); it('holds', () => {}) })",
     'unit/base/d': '',
   }
   const shared = runOn(files)
-  assert.equal(shared.lastLine, '3 passed, 3 failed')
-  assert.deepEqual(
-    shared.lines.filter((line) => /^FAIL/.test(line)).map((line) => line.replace(/ \(.*/, '')),
-    ['FAIL test/unit/base/b.test.ts', 'FAIL test/unit/base/c.test.ts', 'FAIL test/unit/base/d.test.ts'],
-  )
+  assert.equal(shared.lastLine, '2 passed, 3 failed')
+  assert.deepEqual(shared.failed, ['b', 'c', 'd'])
+  assert.ok(shared.lines.includes('  passed alone, but not after: test/unit/base/a.test.ts'))
   const late = runOn({
     'unit/base/a': "test('forgets', () => { setImmediate(() => { throw new Error('late') }) })",
     'unit/base/b': PASSING,
   })
-  assert.ok(late.lines.some((line) => line.startsWith('FAIL test/unit/base/a')))
+  assert.deepEqual(late.failed, ['a'])
+})
+
+test("in a shared process, a file's hooks run before the next file, and fail their own", () => {
+  const outcome = runOn({
+    'unit/a': `after(() => { Math.isCleaned = true })\n${PASSING}`,
+    'unit/b': "test('follows', () => { if (!Math.isCleaned) throw new Error() })",
+    'unit/c': `after(() => { throw new Error() })\n${PASSING}`,
+    'unit/d': PASSING,
+  })
+  assert.deepEqual([outcome.ran, outcome.failed], [['a', 'b', 'c', 'd'], ['c']])
+})
+
+test('the queue starts the longest job that fits, and runs an oversized one alone', async () => {
+  const { runJobs } = await import(path.join(SCRIPTS, 'run-tests/queue.mjs'))
+  const running = new Set<string>()
+  const starts: string[] = []
+  const job = (name: string, seconds: number, share: number) => ({
+    seconds,
+    share,
+    async run() {
+      starts.push([...running.add(name)].join(' '))
+      for (let left = seconds; left > 0; left--) await turn()
+      running.delete(name)
+    },
+  })
+  await runJobs([job('short', 1, 0.5), job('wide', 5, 1), job('long', 9, 1.5), job('oversized', 7, 3), job('idle', 3, 0.5)], 2)
+  assert.deepEqual(starts, ['long', 'long idle', 'long short', 'oversized', 'wide'])
 })
 
 test('the quick tier names what it left out, and a new folder of process tests belongs to an area', () => {
   const files = { 'unit/a': PASSING, 'smoke/b': PASSING, 'cluster/disk/c': PASSING, 'cluster/new/d': PASSING }
-  const quick = runOn(files)
+  const quick = runOn({ ...files, 'unit/e': `// Full tier only: it is large.\n${PASSING}` })
   assert.equal(quick.lastLine, '2 passed, 0 failed')
-  assert.ok(quick.lines.includes('Left out: 2 files (disk 1, operation 1),'))
+  assert.ok(quick.lines.includes('Left out: 3 files (disk 1, operation 1, extended 1),'))
   assert.equal(runOn(files, ['--area', 'operation']).lastLine, '1 passed, 0 failed')
 })
 
-test('the tiers name only files that exist, and the full tier runs every area', async () => {
-  const { AREAS, CORE, EXCLUSIVE, LONGEST_FIRST } = await import(path.join(SCRIPTS, 'run-tests/tiers.mjs'))
+test('the tiers name only files that exist, and the full tier runs every file', async () => {
+  const { CORE, EXCLUSIVE, SOURCES, isIn } = await import(path.join(SCRIPTS, 'run-tests/tiers.mjs'))
   const { FULL_AREAS } = await import(path.join(SCRIPTS, 'test-full/areas.mjs'))
-  const files = readdirSync(path.join(SCRIPTS, '../test'), { recursive: true, encoding: 'utf8' })
-  for (const prefix of [...CORE, ...EXCLUSIVE, ...LONGEST_FIRST, ...AREAS.extended])
+  for (const prefix of [...CORE, ...EXCLUSIVE])
     assert.ok(
-      files.some((file) => file.startsWith(prefix)),
+      SOURCES.some((source: string) => isIn([prefix], source)),
       prefix,
     )
-  for (const area of Object.keys(AREAS)) assert.deepEqual(FULL_AREAS[area].steps[0].command.slice(-2), ['--area', area])
+  const units = await Promise.all(Object.keys(FULL_AREAS).map((area) => FULL_AREAS[area].units(1)))
+  const ids = units.flat().map(({ id }) => id)
+  assert.equal(new Set(ids).size, ids.length)
+  assert.deepEqual(ids.filter((id) => id.endsWith('.test.ts')).sort(), SOURCES)
 })

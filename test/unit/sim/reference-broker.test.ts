@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Self-test of the simulator: it accepts a correct broker, and detects every injected bug.
+// Full tier only: it runs many simulations.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { composeReference, type PlantedBug } from '../../sim/reference/reference-broker.ts'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Power loss at every disk and store operation (T19), while a segment log and a rocksdb log append, roll, index, delete topics, apply
 // retention and restart. The Raft host, file logs and engine are real; the disk is simulated.
+// Full tier only: it is an exhaustive sweep.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Random histories of a replicated log: retries, partitions, kills, power losses, truncation and a joining node. In the end all replicas
 // must agree, and hold every acknowledged record once and in order.
+// Full tier only: it runs long random histories.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { settled } from '../engine-node.ts'

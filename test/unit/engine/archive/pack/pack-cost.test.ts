@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// Full tier only: its size is the point.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// Full tier only: it runs long random histories.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readPackHead } from '../../../../../src/engine/archive/pack/pack-head.ts'

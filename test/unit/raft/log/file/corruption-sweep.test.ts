@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Corrupts every byte of a small log, and truncates every file at every length (T20). The log must refuse to open or drop only a torn tail.
 // It never returns wrong data, and never loses a write that later data on the disk proves was synced.
+// Full tier only: it is an exhaustive sweep.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'

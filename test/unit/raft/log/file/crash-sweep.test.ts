@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Power is lost at every operation of a history of the log, and again at every operation of the recovery (T19).
+// Full tier only: it is an exhaustive sweep.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { FileLogStore, type GroupWrite } from '#raft'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Long random histories on tiny files, so that entries are overwritten, compacted and read across closed files and their indexes. Restarts
 // find all, some or none of the indexes, and each is followed by a comparison with the model.
+// Full tier only: it runs long random histories.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { BoundedDisk, type Entry, FileLogStore, type GroupWrite } from '#raft'
