@@ -20,8 +20,8 @@ const RELEASE_NODE = '24.21.0'
 const SIMULATOR = { directory: 'test/sim', unread: /\.test\.ts$|\.md$|\/mutants\/.*(-mutants\.ts|\.json)$/, version: RELEASE_NODE }
 const SOAK = { id: 'soak', directory: 'test/soak', isExclusive: true }
 
-const simulations = (kind, list) => async (seed) =>
-  (await import('../../dist/test/sim/units.js'))[list](seed).map(({ name, ...unit }) => ({ id: `${kind} ${name}`, ...unit, ...SIMULATOR }))
+const simulations = (list) => async (seed) =>
+  (await import('../../dist/test/sim/units.js'))[list](seed).map(({ name, ...unit }) => ({ id: name, ...unit, ...SIMULATOR }))
 
 const files = (area, settings) => () =>
   SOURCES.filter((source) => areaOf(source) === area).map((source) => ({ ...fileUnit(source), ...settings }))
@@ -39,12 +39,12 @@ export const FULL_AREAS = {
   quick: { debian: ['openssl'], units: files('quick') },
   extended: { debian: ['openssl'], units: files('extended', { env: { FUZZ_SECONDS: '30' } }) },
   simulator: { units: files('simulator') },
-  seeds: { units: simulations('seeds', 'seedUnits') },
+  seeds: { units: simulations('seedUnits') },
   soak: {
     debian: ['gcc', 'libc6-dev', 'postgresql', 'python3-confluent-kafka'],
     units: (seed) => [{ ...SOAK, argv: ['dist/test/soak/main.js', '--seed', String(seed)] }],
   },
-  mutants: { units: simulations('mutant', 'mutantUnits') },
+  mutants: { units: simulations('mutantUnits') },
   conformance: { units: conformance('3') },
   'split-conformance': { units: conformance('split') },
   clients: { debian: [...CLIENTS, 'haproxy'], npm: { 'sparkplug-client': '3.2.4' }, units: files('clients') },

@@ -71,21 +71,21 @@ export class Inputs {
   #namedBy(file) {
     const directory = path.dirname(file)
     // A program in another language may load its neighbours.
-    if (!CODE.test(file)) return file.endsWith('.md') ? [] : (this.#below.get(directory) ?? []).filter((other) => !/\.(ts|md)$/.test(other))
+    if (!CODE.test(file)) return file.endsWith('.md') ? [] : this.#at(directory)
     if (!this.#named.has(file)) {
       const code = readFileSync(ROOT + file, 'utf8').replace(/^\s*(\/\/|\/?\*).*/gm, '')
       const words = [...new Set(code.match(/[\w./-]+/g))].filter((word) => /\w\.\w|[\w.]\//.test(word))
       // A path starts at the root, at the source, or at the compiled file.
-      const places = words.flatMap((word) => [word, `${directory}/${word}`, `dist/${directory}/${word}`])
-      const sources = places.map((place) =>
-        path
-          .normalize(place)
-          .replace(/^dist\/|\/$/g, '')
-          .replace(/\.js$/, '.ts'),
-      )
-      const named = sources.flatMap((place) => (place === '.' && READS_NAMED_FILES.test(file) ? [] : (this.#below.get(place) ?? [])))
+      const places = words.flatMap((word) => [word, `${directory}/${word}`, `dist/${directory}/${word}`]).map(path.normalize)
+      const sources = places.map((place) => place.replace(/^dist\/|\/$/g, '').replace(/\.js$/, '.ts'))
+      const named = sources.flatMap((place) => (place === '.' && READS_NAMED_FILES.test(file) ? [] : this.#at(place)))
       this.#named.set(file, [...new Set(named)])
     }
     return this.#named.get(file)
+  }
+
+  /** A directory of test/ stands for its fixtures. Test code counts only where it is named. */
+  #at(place) {
+    return (this.#below.get(place) ?? []).filter((file) => file === place || !/^test\/.*\.ts$/.test(file))
   }
 }

@@ -21,9 +21,10 @@ import {
 } from '../unit/protocol/mqtt/codec/client-packets.ts'
 import { comparable, comparableOracle, forwardedByOracle, oracleReads } from '../unit/protocol/mqtt/codec/oracle.ts'
 import { connected, type Recorded, type RecordedPublish, Recorder } from '../unit/protocol/mqtt/codec/recorder.ts'
+import { depth } from '../depth.ts'
 
 const seed = Number(process.env['FUZZ_SEED'] ?? 20261120)
-const numRuns = Number(process.env['FUZZ_RUNS'] ?? 1500)
+const numRuns = Number(process.env['FUZZ_RUNS'] ?? depth(400, 1500))
 
 function check<Values extends [unknown, ...unknown[]]>(context: TestContext, property: fc.IProperty<Values>): void {
   context.diagnostic(`FUZZ_SEED=${seed} FUZZ_RUNS=${numRuns}`)

@@ -5,11 +5,12 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { Tally } from './rocketmq-requests.ts'
 import { runInSmallHeap } from './small-heap.ts'
+import { depth } from '../depth.ts'
 
 const FUZZER = new URL('./rocketmq-requests.js', import.meta.url)
 const PROTO = fileURLToPath(new URL('../../../src/contract/proto/rocketmq.proto', import.meta.url))
 const SEED = Number(process.env['FUZZ_SEED'] ?? 1)
-const RUNS = Number(process.env['FUZZ_RUNS'] ?? 1_500)
+const RUNS = Number(process.env['FUZZ_RUNS'] ?? depth(400, 1_500))
 
 test('generated and corrupted requests are decoded within their bounds, or refused with a status', () => {
   const tally = runInSmallHeap<Tally>(FUZZER, 'fuzzRequests', PROTO, SEED, RUNS)

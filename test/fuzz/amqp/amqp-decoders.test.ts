@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInSmallHeap } from '../small-heap.ts'
+import { depth } from '../../depth.ts'
 
 const FUZZER = new URL('./fuzzer.js', import.meta.url)
-const RUNS = 100
+const RUNS = depth(30, 100)
 
 const given = (name: string, otherwise: number): number => Number(process.env[name] ?? otherwise)
 
