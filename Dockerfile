@@ -20,11 +20,13 @@ COPY --from=build /app/dist/roles ./dist/roles
 COPY --from=build /app/dist/src ./dist/src
 COPY --from=build /app/dist/console ./dist/console
 COPY --from=build /app/dist/program ./dist/program
-COPY --from=build /app/scripts/container-health.mjs /app/scripts/container-engine.sh ./
+COPY --from=build /app/scripts/container-health.mjs /app/scripts/container-engine.sh /app/scripts/warm-code-cache.mjs ./
 COPY --from=build /app/deploy/helm/robustmq/scripts ./kubernetes
 # Cluster nodes share a volume at /secret (see docker-compose.cluster.yml). An empty volume inherits the directory's owner.
 RUN install -d -o node -g node /data /secret
 RUN chmod +x /app/dist/roles/robustmq.cjs && ln -s /app/dist/roles/robustmq.cjs /usr/local/bin/robustmq
+# Every container starts from the image, so the code cache must be part of it.
+RUN node warm-code-cache.mjs robustmq
 USER node
 VOLUME /data
 

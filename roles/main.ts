@@ -14,9 +14,8 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { BUILD, VERSION } from '#base/version'
 import { type CtlCommand, helpText, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
-import { applyMemoryVariables, createSecretFile, NodeFileReader, readProgramCommit, runQuic, saveCodeCache } from '#runtime'
+import { applyMemoryVariables, createSecretFile, NodeFileReader, readProgramCommit, saveCodeCache } from '#runtime'
 import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments, type StartOptions } from './arguments.ts'
-import { hashPassword, readPassword } from './command/hash-password.ts'
 import { promptForPassword } from './command/password-prompt.ts'
 import { openShell } from './command/shell.ts'
 import { type ConfigResult, readConfig } from './configuration/configuration.ts'
@@ -36,8 +35,7 @@ const crashPath = new CrashPath({
 
 process.on('uncaughtException', crash)
 process.on('unhandledRejection', crash)
-// A node saves the cache when it is ready.
-if (!['run', 'embedded', 'worker', 'quic'].includes(invocation.kind)) process.on('exit', () => saveCodeCache('command'))
+process.on('exit', (code) => code === EXIT.clean && saveCommandCode(invocation))
 void main(invocation)
 
 async function main(command: Command): Promise<void> {
@@ -81,7 +79,7 @@ async function main(command: Command): Promise<void> {
       return process.exit(EXIT.usage)
     }
     case 'quic':
-      if (runQuic()) return
+      if ((await import('#runtime')).runQuic()) return
       printError('--quic-process is for a process that a node starts itself: set mqtt.quic_port')
       return process.exit(EXIT.usage)
     case 'recover':
@@ -99,6 +97,12 @@ async function main(command: Command): Promise<void> {
     default:
       return assertNever(command)
   }
+}
+
+/** A node saves its code when it is ready instead, because it changes V8's flags and may be killed. */
+function saveCommandCode({ kind }: Command): void {
+  if (kind === 'run' || kind === 'embedded' || kind === 'worker' || kind === 'quic') return
+  saveCodeCache(kind === 'shell' || kind === 'ctl' || kind === 'message' ? kind : 'otherCommand')
 }
 
 async function run(command: ConfigOptions & StartOptions): Promise<void> {
@@ -181,6 +185,7 @@ async function restore(command: Extract<Command, { readonly kind: 'recover' | 'r
 
 /** Reads a password and prints its hash. Returns false if none was entered. */
 async function hash(form: HashAlgorithm): Promise<boolean> {
+  const { hashPassword, readPassword } = await import('./command/hash-password.ts')
   const { stdin, stderr } = process
   const password = stdin.isTTY ? await promptForPassword(stdin, (text) => stderr.write(text)) : await readPassword(stdin)
   const isGiven = password !== undefined && password.length > 0

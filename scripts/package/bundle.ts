@@ -33,16 +33,19 @@ export async function bundleProgram(root: string, target: Target): Promise<Bundl
   const assets = new Map([[COMMIT, readFileSync(path.join(root, COMMIT))]])
   for (const page of readdirSync(path.join(root, PAGES))) assets.set(`${PAGES}/${page}`, readFileSync(path.join(root, PAGES, page)))
   const { scripts, packages } = await bundleChunks(root, {
+    entryPoints: ['dist/src/runtime/program/addon-copy.js'],
     nodePaths: [target.modules],
-    plugins: [nativeLibraries(root, target, assets)],
+    // Resolves packages as Node.js does. With esbuild's `module` condition, the AWS packages would `require` ES modules.
+    conditions: [],
+    plugins: [nativeLibraries(target, assets)],
     define: { __filename: 'process.execPath' },
   })
   for (const [name, script] of scripts) assets.set(name, Buffer.from(script))
-  for (const thread of THREADS) assets.set(thread, Buffer.from(await bundle(root, target, thread, assets)))
-  return { script: await bundle(root, target, PROGRAM, assets), assets, packages }
+  for (const thread of THREADS) assets.set(thread, Buffer.from(await bundle(root, target, thread)))
+  return { script: await bundle(root, target, PROGRAM), assets, packages }
 }
 
-async function bundle(root: string, target: Target, entry: string, assets: Map<string, Buffer>): Promise<string> {
+async function bundle(root: string, target: Target, entry: string): Promise<string> {
   const { outputFiles } = await build({
     absWorkingDir: root,
     entryPoints: [entry],
@@ -55,7 +58,7 @@ async function bundle(root: string, target: Target, entry: string, assets: Map<s
     minifySyntax: true,
     legalComments: 'none',
     banner: { js: `${NO_DEPRECATION}\n${REQUIRE}` },
-    plugins: [lazyProtobuf(), unbundledLoader(root), nativeLibraries(root, target, assets)],
+    plugins: [lazyProtobuf(), unbundledLoader(root)],
     // Only code paths of an npm installation use a module's URL.
     logOverride: { 'empty-import-meta': 'silent' },
     logLevel: 'warning',
@@ -76,8 +79,7 @@ function unbundledLoader(root: string): Plugin {
 }
 
 /** Native libraries become assets. Their imports are redirected to `loadPackedLibrary`. */
-function nativeLibraries(root: string, target: Target, assets: Map<string, Buffer>): Plugin {
-  const loader = JSON.stringify(path.join(root, 'dist/src/runtime/program/addon-copy.js'))
+function nativeLibraries(target: Target, assets: Map<string, Buffer>): Plugin {
   return {
     name: 'native libraries',
     setup({ onLoad, onResolve }) {
@@ -91,7 +93,8 @@ function nativeLibraries(root: string, target: Target, assets: Map<string, Buffe
       onLoad({ filter: /\.node$/ }, ({ path: file }) => {
         const name = path.basename(file)
         assets.set(name, readFileSync(file))
-        return { contents: `module.exports = require(${loader}).loadPackedLibrary(${JSON.stringify(name)})`, resolveDir: root }
+        // With `require`, esbuild would initialize that module and its imports lazily, and so reassign their exports.
+        return { contents: `module.exports = $importStatic('./addon-copy.js').loadPackedLibrary(${JSON.stringify(name)})` }
       })
     },
   }

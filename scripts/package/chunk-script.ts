@@ -8,10 +8,12 @@ import { transform } from 'esbuild'
 export const META = '$meta'
 
 const IMPORT = /^import (?:([^;"']+) from )?("[^"]+");\n/gm
-const DYNAMIC_IMPORT = /(?<![\w$.#{])import\((?="[^"]+"\))/g
+/** Skips comment lines, where JSDoc imports types. */
+const DYNAMIC_IMPORT = /(?<![\w$.#])import\((?="[^"]+"\))(?<!^ *(?:\/\/|\/?\*).*)/gm
 const EXPORT = /^export \{([^}]*)\};\n$(?![\s\S])/m
 /** Ends the entry chunk of a lazily imported CommonJS package. */
 const COMMONJS_EXPORT = /^export default ([\w$]+\(\));\n$(?![\s\S])/m
+const COMMENT_LINE = /^ *(?:\/\/|\/?\*).*/gm
 
 /**
  * `imports` are the chunk's imports according to esbuild. Imports and exports become copies, so this rejects a chunk that reassigns an
@@ -30,6 +32,7 @@ export async function chunkScript(code: string, imports: readonly { readonly kin
   const body = code
     .replace(IMPORT, '')
     .replace(DYNAMIC_IMPORT, '$$importDynamic(')
+    .replace(COMMENT_LINE, toAscii)
     .replace(EXPORT, '')
     .replace(COMMONJS_EXPORT, 'return ((value) => Object.create(value, { default: { value } }))($1);\n')
   await validateBody(body, new Set(exported.map(([local]) => local)))
@@ -40,6 +43,10 @@ export async function chunkScript(code: string, imports: readonly { readonly kin
     `return (function (${imported}) {\n${body}return { ${exported.map(([local, name]) => `${name}: ${local}`)} };\n})(${imported});\n})\n`,
   ].join('\n')
 }
+
+/** V8 keeps a script's source, in two bytes per character if a single one needs them. esbuild escapes strings, but not comments. */
+const toAscii = (text: string): string =>
+  text.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 
 /** Parses 'a, b as c' into [a, a] and [b, c]. */
 function aliasesOf(list: string): readonly (readonly [string, string])[] {

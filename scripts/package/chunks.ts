@@ -5,6 +5,8 @@ import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
 import { CHUNK_DIRECTORY } from '../../src/runtime/program/chunk-loader.ts'
 import { chunkScript, META } from './chunk-script.ts'
 
+const CORE_IMPORTERS = ['main.js', 'arguments.js', 'command/shell.js', 'configuration/large-configuration.js']
+
 export interface Chunks {
   /** By path from the package root. */
   readonly scripts: ReadonlyMap<string, string>
@@ -12,14 +14,17 @@ export interface Chunks {
   readonly packages: readonly string[]
 }
 
-export async function bundleChunks(
-  root: string,
-  options: Pick<BuildOptions, 'external' | 'nodePaths' | 'plugins' | 'define'>,
-): Promise<Chunks> {
+interface ChunkOptions extends Pick<BuildOptions, 'external' | 'nodePaths' | 'plugins' | 'define' | 'conditions'> {
+  /** Modules besides main.js that get a chunk under their own file name. */
+  readonly entryPoints?: readonly string[]
+}
+
+export async function bundleChunks(root: string, options: ChunkOptions): Promise<Chunks> {
   const { outputFiles, metafile } = await build({
     ...options,
     absWorkingDir: root,
-    entryPoints: ['dist/roles/main.js'],
+    entryPoints: ['dist/roles/main.js', ...(options.entryPoints ?? [])],
+    entryNames: '[name]',
     outdir: CHUNK_DIRECTORY,
     bundle: true,
     // Code that only some commands need goes into separate chunks.
@@ -27,7 +32,7 @@ export async function bundleChunks(
     platform: 'node',
     format: 'esm',
     target: 'node20',
-    plugins: [lazyProtobuf(), ...(options.plugins ?? [])],
+    plugins: [runtimeCore(root), lazyProtobuf(), ...(options.plugins ?? [])],
     define: { ...options.define, 'import.meta': META },
     legalComments: 'none',
     logLevel: 'warning',
@@ -45,6 +50,22 @@ export async function bundleChunks(
 function packagesIn({ inputs }: Metafile): readonly string[] {
   const inside = Object.keys(inputs).flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? [])
   return [...new Set(inside)].sort()
+}
+
+/**
+ * esbuild keeps everything that an index exports in one chunk. The modules that every command loads therefore get the core of the
+ * runtime layer instead of its index. The build fails if one of them imports a name that the core lacks.
+ */
+function runtimeCore(root: string): Plugin {
+  const importers = CORE_IMPORTERS.map((name) => path.join(root, 'dist/roles', name))
+  return {
+    name: 'runtime core',
+    setup({ onResolve }) {
+      onResolve({ filter: /^#runtime$/ }, ({ importer, kind }) =>
+        kind === 'import-statement' && importers.includes(importer) ? { path: path.join(root, 'dist/src/runtime/core.js') } : undefined,
+      )
+    },
+  }
 }
 
 /** Defers loading protobufjs until a codec first uses it: a standalone node never does, and the codecs cannot await an import. */

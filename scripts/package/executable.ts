@@ -25,7 +25,7 @@ export function writeExecutable(root: string, file: string, bundle: Bundle, targ
   const directory = mkdtempSync(path.join(tmpdir(), 'robustmq-package-'))
   const draft = `${file}.draft`
   try {
-    const blob = writeBlob(directory, bundle, target)
+    const blob = writeBlob(directory, bundle)
     mkdirSync(path.dirname(file), { recursive: true })
     copyFileSync(target.node, draft)
     chmodSync(draft, 0o755)
@@ -38,7 +38,7 @@ export function writeExecutable(root: string, file: string, bundle: Bundle, targ
 }
 
 /** The script and its assets in the form that Node.js reads. Stack traces name the script as the configuration does. */
-function writeBlob(directory: string, { script, assets }: Bundle, target: Target): string {
+function writeBlob(directory: string, { script, assets }: Bundle): string {
   const put = (name: string, bytes: Buffer | string): string => {
     const file = path.join(directory, name)
     mkdirSync(path.dirname(file), { recursive: true })
@@ -49,8 +49,6 @@ function writeBlob(directory: string, { script, assets }: Bundle, target: Target
     main: put('robustmq.cjs', script),
     output: 'blob',
     disableExperimentalSEAWarning: true,
-    // The code cache speeds up startup, but is valid only on the architecture that made it.
-    useCodeCache: target.architecture === process.arch,
     assets: Object.fromEntries([...assets].map(([name, bytes]) => [name, put(`assets/${name}`, bytes)])),
   }
   runNode(directory, '--experimental-sea-config', put('configuration.json', JSON.stringify(configuration)))

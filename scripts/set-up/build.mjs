@@ -11,6 +11,7 @@ import { bundleProgram, PROGRAM_OUTPUT } from './program.mjs'
 const SOURCE_DIRECTORIES = ['src', 'roles', 'test', 'scripts']
 const SOURCE = /\.(ts|cts|mts)$/
 const CONSOLE_SOURCE = /\.(ts|tsx|css|html|svg|json)$/
+const PROGRAM_SOURCE = /^(src|roles|scripts\/package)\//
 const DECLARATION = /\.d\.(ts|cts|mts)$/
 const OUTPUT = /\.(js|cjs|mjs)(\.map)?$/
 /** TypeScript 7, the native compiler. The `typescript` package stays for its JavaScript API, which tidy uses. */
@@ -24,7 +25,7 @@ const COMMAND = 'dist/roles/robustmq.cjs'
 export function isBuilt(root) {
   const sources = listSources(root)
   const outputs = [...listOutputs(root, sources), ...listConsoleOutputs(root), path.join(root, PROGRAM_OUTPUT)]
-  return outputs.every((file) => existsSync(file)) && readStamp(root) === fingerprint(root, sources)
+  return outputs.every((file) => existsSync(file)) && readStamp(root)?.sources === fingerprint(root, sources)
 }
 
 /** Compiles what changed, without checking types. Outputs of sources that are gone are removed, so that nothing can run or import them. */
@@ -33,6 +34,7 @@ export async function build(root, mention) {
   const sources = listSources(root)
   // Computed before the build, so that the next set-up notices a source that changes during it.
   const built = fingerprint(root, sources)
+  const program = fingerprint(root, ['package.json', ...sources.filter((file) => PROGRAM_SOURCE.test(file))])
   // The compiler trusts its own record of what it wrote; where outputs were deleted by hand, that record has to go too.
   const outputs = listOutputs(root, sources)
   if (outputs.some((file) => !existsSync(file))) rmSync(path.join(root, 'dist/.tsbuildinfo'), { force: true })
@@ -43,9 +45,10 @@ export async function build(root, mention) {
     throw new SetUpProblem(`the sources do not compile\n\n${result.excerpt}\n`, 'All errors: npm run typecheck')
   }
   stampBuild(root, sources)
-  await bundleProgram(root)
+  // Editing a test keeps the bundle and its code cache.
+  if (readStamp(root)?.program !== program || !existsSync(path.join(root, PROGRAM_OUTPUT))) await bundleProgram(root)
   if (existsSync(path.join(root, COMMAND))) chmodSync(path.join(root, COMMAND), 0o755)
-  writeFileSync(path.join(root, STAMP), JSON.stringify({ sources: built }))
+  writeFileSync(path.join(root, STAMP), JSON.stringify({ sources: built, program }))
 }
 
 /** Writes a hash of the program's sources into the compiled `BUILD`. Equal sources give the same id on any machine, with or without git. */
@@ -85,7 +88,7 @@ export function fingerprint(root, sources = listSources(root)) {
 
 function readStamp(root) {
   try {
-    return JSON.parse(readFileSync(path.join(root, STAMP), 'utf8')).sources
+    return JSON.parse(readFileSync(path.join(root, STAMP), 'utf8'))
   } catch (error) {
     if (error.code === 'ENOENT' || error instanceof SyntaxError) return undefined
     throw error

@@ -21,7 +21,7 @@ export async function bundleProgram(root) {
   const { licensesOf } = await importCompiled('dist/scripts/package/licenses.js')
   const { optionalDependencies } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
   // These packages have native parts, or may be absent.
-  const external = ['rocksdb', 'level-rocksdb', 'bufferutil', 'utf-8-validate', ...Object.keys(optionalDependencies)]
+  const external = ['rocksdb', 'bufferutil', 'utf-8-validate', ...Object.keys(optionalDependencies)]
   const { scripts, packages } = await bundleChunks(root, { external })
   for (const directory of [OUTPUT_DIRECTORY, CACHE_DIRECTORY]) rmSync(path.join(root, directory), { recursive: true, force: true })
   mkdirSync(path.join(root, OUTPUT_DIRECTORY))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that streams a backup.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, fileRoute } from '#contract/http/route'
 import type { Backups } from '../backups.ts'

@@ -563,11 +563,15 @@ export const snakeCase = (name: string): string => name.replaceAll(/[A-Z]/g, (le
 /** The path of a table in a list: 'topic[0]'. */
 export const rowPath = (path: string, index: number): string => `${path}[${index}]`
 
+/** Flattened once, because dozens of modules list its keys at every start. */
+const SCHEMA_PLACES = flatten(SCHEMA, [])
+const placesOf = (parent: Section): readonly (SchemaKey | SchemaTables)[] => (parent === SCHEMA ? SCHEMA_PLACES : flatten(parent, []))
+
 /** All keys under a section in schema order, excluding table columns. */
-export const keysOf = (parent: Section): readonly SchemaKey[] => flatten(parent, []).filter((place) => 'key' in place)
+export const keysOf = (parent: Section): readonly SchemaKey[] => placesOf(parent).filter((place) => 'key' in place)
 
 /** All lists of tables under a section in schema order. */
-export const tablesOf = (parent: Section): readonly SchemaTables[] => flatten(parent, []).filter((place) => 'tables' in place)
+export const tablesOf = (parent: Section): readonly SchemaTables[] => placesOf(parent).filter((place) => 'tables' in place)
 
 function flatten(parent: Section, above: readonly string[]): readonly (SchemaKey | SchemaTables)[] {
   return Object.entries(parent.entries).flatMap(([name, entry]): readonly (SchemaKey | SchemaTables)[] => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the bulk routes share: the dry run, bounded concurrency, and the report (D-1350).
-import { z } from 'zod'
+import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { FLAG_PARAM, MISSING_NODES, missingIn } from '#contract/http/route'

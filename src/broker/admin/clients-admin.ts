@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about connected clients.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

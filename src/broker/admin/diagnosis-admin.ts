@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that explains why a client receives no messages on a topic.
-import { z } from 'zod'
+import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, MISSING_NODES, missingIn, TIME, tenantRoute } from '#contract/http/route'
 import { FINDING_KINDS } from '../connection/client-inspector.ts'

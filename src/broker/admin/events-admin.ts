@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that streams client and session events.
-import { z } from 'zod'
+import * as z from 'zod'
 import { LiveFeed } from '#base/async/live-feed'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that shows who has got a stored message.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { hasExpired } from '#base/clock-correction'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Renders payloads, which may be binary or large, in admin API responses.
-import { z } from 'zod'
+import * as z from 'zod'
 import { isValidJson } from '#base/text/json-outline'
 import { decodeUtf8Start } from '#base/text/utf8'
 import { RawJson } from '#base/value/json'

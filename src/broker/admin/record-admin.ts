@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Renders the key, headers and timestamp of a Kafka record in admin API responses.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { KafkaRecord } from '#contract/client/message-client'
 import { utf8Text } from '#contract/record/property-headers'
 

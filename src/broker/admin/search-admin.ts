@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route for time series, and the parameters that it shares with message search.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that lists shared subscriptions.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { SharedGroup, SharedGroupDirectory } from '#contract/client/directory/shared-group-directory'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, tenantRoute } from '#contract/http/route'
 import { WAITING, waitingOf } from './sessions-admin.ts'

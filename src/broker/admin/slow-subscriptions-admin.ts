@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that lists the subscribers with the highest delivery latency.
-import { z } from 'zod'
+import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import type { SlowSubscription } from '../metric/slow-subscriptions.ts'

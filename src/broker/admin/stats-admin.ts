@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route for cluster-wide broker counters. Callers derive rates from two readings.
-import { z } from 'zod'
+import * as z from 'zod'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, tenantRoute } from '#contract/http/route'
 import { TRAFFIC_FIELDS, type TrafficSplit, totalOf } from '#contract/http/traffic'
 import { type LatencyCounts, percentilesOf, samplesIn } from '../metric/recent-latency.ts'

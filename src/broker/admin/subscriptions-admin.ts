@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that lists the subscriptions of connected and offline sessions.
-import { z } from 'zod'
+import * as z from 'zod'
 import { hasWildcard } from '#base/topic-filter'
 import type { ClientSubscription, SubscriptionDirectory, SubscriptionPageCursor } from '#contract/client/directory/subscription-directory'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, tenantRoute } from '#contract/http/route'

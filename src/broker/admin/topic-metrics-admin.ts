@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that samples publish rates by topic.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, roundRate, tenantRoute } from '#contract/http/route'

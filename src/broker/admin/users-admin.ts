@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for users and ACL rules. Changes apply to connected clients within a second.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { readRule } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin routes for the largest backlogs, and for the history of one.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, MISSING_NODES, missingIn, RequestProblem, TIME, tenantRoute } from '#contract/http/route'

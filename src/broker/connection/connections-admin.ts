@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, show, count and close the client connections of all protocols on all nodes.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, MISSING_NODES, NODE_QUERY, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import { CONNECTION_ID, type ConnectionDirectory } from './connection-directory.ts'

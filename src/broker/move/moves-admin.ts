@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, show and cancel moves. Each protocol has its own routes to start one.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { MOVE, moveJson } from '#contract/http/move'
 import { type ApiRoute, MISSING_NODES, missingIn, tenantRoute } from '#contract/http/route'

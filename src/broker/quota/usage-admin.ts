@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that shows a tenant's use of its quotas. It asks the nodes what they run, and starts nothing.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Alarm } from '#base/alarms'
 import { snakeCase } from '#base/config/schema'
 import { PlatformError } from '#base/error'

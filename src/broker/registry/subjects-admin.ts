@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registry routes that take a schema in the request body or delete versions.
-import { z } from 'zod'
+import * as z from 'zod'
 import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { isPayloadFormat, SCHEMA_TYPES } from '#schema'

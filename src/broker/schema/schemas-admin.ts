@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about the schemas of payloads. Administrators create them.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { ON_INVALIDS, SCHEMA_NAME } from '#base/config/section/payload-schema'
 import { PlatformError } from '#base/error'

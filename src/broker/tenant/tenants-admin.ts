@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that create, change, suspend and delete tenants.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The name of a connector in the paths of the admin API.
-import { z } from 'zod'
+import * as z from 'zod'
 import { CONNECTOR_NAME } from '#base/config/section/connector-schema'
 
 export const NAME = z

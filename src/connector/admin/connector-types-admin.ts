@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that lists connector types with their settings schemas, from which the console builds forms.
-import { z } from 'zod'
+import * as z from 'zod'
 import { type ApiRoute, JSON_VALUE, tenantRoute } from '#contract/http/route'
 import { CONNECTOR_TYPES } from './connector-types.ts'
 

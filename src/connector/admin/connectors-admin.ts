@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connector routes. Creating a connector needs the admin role, because it can read any topic and reach any host that the node can.
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'

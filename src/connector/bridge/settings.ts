@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the MQTT bridge.
-import { z } from 'zod'
+import * as z from 'zod'
 import { BRIDGE_TOPIC_SYNTAX, bridgeTopicProblem, isBridgeable, parseBridgeTopic } from '#base/bridge-topic'
 import { isValidTopic } from '#base/topic-filter'
 import { DURATION } from '../sink/setting.ts'

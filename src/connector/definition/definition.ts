@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Parses a connector's table of settings, from the configuration file or the API, into a runnable definition.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'

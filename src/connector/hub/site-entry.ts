@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A site as every node of the hub knows it: by its user name, with the routes of its last connection.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { ROUTES } from '../link/routes.ts'
 import { SITE_PREFIX } from '../run/hold/filter-change.ts'
 

@@ -5,7 +5,7 @@
 //   head    := JSON [sources, topics, properties, source[], position[], topic[], flags[], time[], expiry[], properties[], length[]]
 //
 // The first three are tables, to which the columns of the same names refer. A message without a source (-1) has no origin mark.
-import { z } from 'zod'
+import * as z from 'zod'
 import { isValidTopic } from '#base/topic-filter'
 import type { MessageProperties } from '#contract/client/message-client'
 import { MARK_POSITION_MAX } from '#contract/record/origin-mark'

@@ -7,7 +7,7 @@
 //
 // The edge sends hello, and the hub answers with refuse or welcome. Both then send state, and from there on they are equals. Each route
 // has at most one batch in flight, which the receiver answers with ack after its logs have committed it.
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { ROUTES, ROUTES_MAX } from './routes.ts'

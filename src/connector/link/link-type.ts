@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `link` connector type, which [[link]] defines: the edge's end of a link.
-import { z } from 'zod'
+import * as z from 'zod'
 import { parseSize } from '#base/config/text/size'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, serverUrl } from '../sink/server.ts'
 import { DURATION } from '../sink/setting.ts'

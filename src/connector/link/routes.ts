@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The routes of a link: which topics cross in one direction, under which names, and how urgently.
-import { z } from 'zod'
+import * as z from 'zod'
 import { filterLevels, overlaps } from '#base/filter-relation'
 import { countLevels, isValidFilter, isValidTopic, matches } from '#base/topic-filter'
 import { RecordError } from '../sink/record-error.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Server URL and CA settings, and connection error classification, shared by sinks.
-import { z } from 'zod'
+import * as z from 'zod'
 import { withTimeout } from '#base/async/deadline'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Setting schemas shared by several sinks.
-import { z } from 'zod'
+import * as z from 'zod'
 import { parseDuration } from '#base/config/text/duration'
 import { isLinkLocal } from '#base/ip-network'
 import { parseTemplate, type Template } from './template.ts'

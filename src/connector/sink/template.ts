@@ -3,7 +3,7 @@
 // message cannot inject into a statement, URL or command.
 //
 //   placeholder := '${' name ('.' key | '[' index ']' | '["' key '"]')* '}' name: one of NAMES; a key is the name of a member, or an index from 0
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fills topic templates. A value fills at most one level, so a message cannot escape the template's topic hierarchy.
-import { z } from 'zod'
+import * as z from 'zod'
 import { isValidTopic } from '#base/topic-filter'
 import { RecordError } from './record-error.ts'
 import { utf8Text } from './scalar.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The schemas that all routes about moves of messages share.
-import { z } from 'zod'
+import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { MOVE_KINDS, MOVE_STATES, type MoveReport } from '../client/move.ts'
 import { TIME } from './route.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads in requests of the admin API. Every encoding in which the API shows a payload is accepted, and decoded exactly or refused.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { isJsonString, stringSlices } from '#base/text/json-outline'
 import { decodeUtf8 } from '#base/text/utf8'

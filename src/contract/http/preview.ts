@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Previews of admin requests that can lose data or widen access: the dry run, and the `effects` of a reply (D-2620).
-import { z } from 'zod'
+import * as z from 'zod'
 import { withTimeout } from '#base/async/deadline'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The response fields that tell where a Raft group is stored.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { GroupReplicas } from '../client/cluster/replica-directory.ts'
 
 const NODES = z.array(z.number().int())

@@ -2,7 +2,7 @@
 // Declarative routes of the admin API. A route's schemas drive both request validation and the OpenAPI document. The server adds
 // authentication, authorization, limits, error mapping and audit logging.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Traffic by protocol, as the statistics and the history report it.
-import { z } from 'zod'
+import * as z from 'zod'
 
 export const TRAFFIC = z
   .object({

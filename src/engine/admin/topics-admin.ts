@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, measure and delete stored topics.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'

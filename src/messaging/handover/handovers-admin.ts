@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that show and force handovers, and the part that handovers have in a change of topic settings.
-import { z } from 'zod'
+import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import type { Effect } from '#contract/change/effect'

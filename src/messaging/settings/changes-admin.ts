@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, confirm and undo held changes.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { HeldChange } from '#contract/change/held-change'

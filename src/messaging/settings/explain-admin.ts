@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that shows which settings and limits apply to a topic.
-import { z } from 'zod'
+import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes that list, create and delete the views of one protocol.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ignoreFailure } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isInternalTopic, isValidFilter, isValidTopic } from '#base/topic-filter'

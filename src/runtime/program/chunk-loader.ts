@@ -26,6 +26,7 @@ const isChunk = (specifier: string): boolean => specifier.startsWith('./')
 export class ChunkLoader {
   readonly #require: Load
   readonly #cache: CodeCache
+  readonly #directory = isSingleBinary() ? CHUNK_DIRECTORY : programPath(CHUNK_DIRECTORY)
   readonly #exports = new Map<string, object>()
 
   /** `require` loads what is not bundled. */
@@ -42,16 +43,16 @@ export class ChunkLoader {
   }
 
   #run(name: string): object {
-    const file = `${CHUNK_DIRECTORY}/${name}`
-    const chunk: Chunk = this.#cache.compile(name, readProgramFile(file), isSingleBinary() ? file : programPath(file)).runInThisContext()
+    const source = readProgramFile(`${CHUNK_DIRECTORY}/${name}`)
+    const chunk: Chunk = this.#cache.compile(name, source, `${this.#directory}/${name}`).runInThisContext()
     return chunk(this.#require, this.#importStatic, this.#importDynamic, { url: import.meta.url, codeCache: this.#cache })
   }
 
   readonly #importStatic: Load = (specifier) => (isChunk(specifier) ? this.load(specifier.slice(2)) : this.#require(specifier))
 
-  /** As with modules, the importer finishes first. */
+  /** As with modules, the importer finishes first. The single binary has no module loader, only `require` for built-in modules. */
   readonly #importDynamic: Load = (specifier) =>
-    isChunk(specifier) ? Promise.resolve(specifier).then(this.#importStatic) : import(specifier)
+    isChunk(specifier) || isSingleBinary() ? Promise.resolve(specifier).then(this.#importStatic) : import(specifier)
 }
 
 /** The user's cache, and the installation's, whose owner could change the program anyway. */

@@ -8,7 +8,7 @@ import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 
 /** V8 compiles a function at its first call, so each kind of process adds its own functions to an entry, once. */
-const WORKLOAD_BITS = { command: 1, standalone: 2, member: 4, broker: 8 } as const
+const WORKLOAD_BITS = { standalone: 1, member: 2, broker: 4, shell: 8, ctl: 16, message: 32, otherCommand: 64 } as const
 export type Workload = keyof typeof WORKLOAD_BITS
 
 const WORKLOADS_OFFSET = 4

@@ -26,13 +26,9 @@ interface BinaryFinder {
 
 /** `directory` is the fallback for the copy if the temporary directory is read-only, full or noexec. */
 export async function loadRocksdb(directory: string): Promise<typeof level> {
-  if (isSingleBinary()) {
-    await loadPacked(directory)
-    return (await import('level-rocksdb')).default
-  }
-  loadInstalled(directory)
-  // `import` would start Node's ES module loader for this package alone.
-  return createRequire(import.meta.url)('level-rocksdb')
+  if (isSingleBinary()) await loadPacked(directory)
+  else loadInstalled(directory)
+  return (await import('level-rocksdb')).default
 }
 
 async function loadPacked(directory: string): Promise<void> {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Generates the admin API's OpenAPI document from the schemas that validate its requests.
 import { OpenAPIRegistry, OpenApiGeneratorV31, type RouteConfig } from '@asteasolutions/zod-to-openapi'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { VERSION } from '#base/version'

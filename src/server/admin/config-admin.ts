@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that show a node's effective configuration and manage cluster-wide runtime overrides.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { validateRuntimeValues } from '#base/config/load'
 import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
 import { SUGGESTIONS_MAX } from '#base/config/text/nearest'

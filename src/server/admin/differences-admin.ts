@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that compares the configurations of all nodes.
-import { z } from 'zod'
+import * as z from 'zod'
 import { isNodeSpecific } from '#base/config/runtime-keys'
 import type { EffectiveSetting } from '#base/config/text/render'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'

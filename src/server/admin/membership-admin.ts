@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that drain and remove nodes. They run the procedures of `robustmq ctl cluster`, which hold all safety checks (D-2166).
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'

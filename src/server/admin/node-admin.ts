@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for node status, the cluster's node list and the log level.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Source } from '#base/config/config-error'
 import type { EffectiveSetting } from '#base/config/text/render'
 import { ignoreFailure } from '#base/error'

@@ -2,7 +2,7 @@
 // Adds a `node` query parameter to node-local routes, which runs the route on the named node. The node that received the HTTP request
 // has already authorized the caller.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list the Raft groups with their replicas, and the moves in progress.
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { MOVE_PHASES, type ReplicaDirectory } from '#contract/client/cluster/replica-directory'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a request on its tenant's instance of the route. A tenant's operator always gets that tenant; a cluster operator chooses one with
 // the `tenant` query parameter.
-import { z } from 'zod'
+import * as z from 'zod'
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

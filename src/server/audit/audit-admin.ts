@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that reads the audit log. No route changes or deletes an entry.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Clock } from '#base/port/clock'
 import { parseTime } from '#base/text/time-text'
 import { AUDIT_APIS } from '#contract/client/audit'

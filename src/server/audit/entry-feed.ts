@@ -2,7 +2,7 @@
 // Gives stored entries dense positions, by which connectors read them and retention deletes them. Writers never contend for a position:
 // they queue their entries, and any node may move the queue to the feed by a compare-and-set of the stream's head.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { must } from '#base/assert'
 import { ageCutoff } from '#base/clock-correction'
 import { type Clock, expiryTime } from '#base/port/clock'

@@ -10,7 +10,7 @@
 //
 // An intent has a key of its own, so a write that is repeated or arrives late never replaces an outcome.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { qualifiedName } from '#base/tenant-name'
 import { parseJson } from '#base/text/json'
 import { AUDIT_APIS, OUTCOME } from '#contract/client/audit'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The file in which a node keeps audit entries while the cluster cannot commit them: one JSON write per line. It exists only then.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Disk } from '#base/port/disk'
 import { parseJson } from '#base/text/json'
 import { AUDIT_ENTRY, type EntryWrite } from './entry.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that lists the alarms of all nodes.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ALARM_NAMES, type Alarm, type Alarms } from '#base/alarms'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'

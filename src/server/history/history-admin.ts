@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route for the traffic and resource history of one node, or of all nodes together.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'

@@ -2,7 +2,7 @@
 // The tarball of `npm pack` installs and runs elsewhere, even with install scripts disabled.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -23,6 +23,8 @@ test('an installed package has the command, without maps or sources, and serves 
   run(ROOT, 'npm', 'pack', '--pack-destination', directory)
   const [packed] = readdirSync(directory)
   run(directory, 'npm', 'install', '--ignore-scripts', '--no-audit', '--no-fund', `./${packed}`)
+  const codeCache = join(directory, MODULES, 'dist/code-cache')
+  assert.ok(!existsSync(codeCache), 'the tarball has no bytecode')
   assert.match(run(directory, 'node_modules/.bin/robustmq', '--help'), /^Usage: robustmq/)
   assert.match(run(directory, 'node_modules/.bin/robustmq', 'pub', '--help'), /^Usage: robustmq pub/)
   assert.match(run(directory, 'node_modules/.bin/robustmq', '--check', '--config', `${MODULES}/config.toml`), /valid/)
@@ -34,6 +36,7 @@ test('an installed package has the command, without maps or sources, and serves 
 
   const executable = join(directory, MODULES, 'dist/roles/robustmq.cjs')
   const server = await ServerProcess.start({ directory: join(directory, 'data'), executable, context })
+  assert.ok(readdirSync(codeCache).some((key) => key.startsWith('run-node-')))
   const { client } = await RawClient.connect(server.port, 'reader')
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'plant/#', qos: 1 }] })
   await client.next('suback')

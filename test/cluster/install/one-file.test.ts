@@ -2,7 +2,7 @@
 // The single binary of `npm run package` runs without Node.js and has every feature of an installation.
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -79,6 +79,12 @@ suite('the single binary', { skip: process.platform !== 'linux' && 'it is made f
     assert.match(run(['--check', '--config', file]), /valid/)
     assert.match(run(['--print-config', '--config', file]), /level = "debug"/)
     assert.match(run(['--hash-password'], 'secret\n'), /^password_hash = "scrypt/)
+  })
+
+  test('the first start needs no code cache but the embedded one', async (context) => {
+    const environment = { TMPDIR: temporaryDirectory(context) }
+    await ServerProcess.start({ directory: temporaryDirectory(context), executable, isSingleBinary: true, environment, context })
+    assert.deepEqual(readdirSync(environment.TMPDIR), [])
   })
 
   test('the examples of the README run', (context) => testReadmeExamples(context, executable))

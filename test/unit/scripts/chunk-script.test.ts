@@ -7,7 +7,7 @@ import { runInThisContext } from 'node:vm'
 import { chunkScript } from '../../../scripts/package/chunk-script.ts'
 import { CHUNK_DIRECTORY, ChunkLoader } from '../../../src/runtime/program/chunk-loader.ts'
 import { CodeCache } from '../../../src/runtime/program/code-cache.ts'
-import { programPath } from '../../../src/runtime/program/program-files.ts'
+import { programPath, readProgramFile } from '../../../src/runtime/program/program-files.ts'
 
 const require = createRequire(import.meta.url)
 const STATIC = { kind: 'import-statement' }
@@ -21,6 +21,7 @@ test('a script keeps every form of import and export', async () => {
 var first = join2("a", "b");
 import path, * as all from "node:path/posix";
 function second() { let first = 1; first++; return path.sep + all.sep + first; }
+/** @type {() => import("./types.js")} */
 var later = () => import("./other.js");
 export {\n  first,\n  first as alias,\n  second as default,\n  later,\n  sep\n};\n`
   const loaded = await run(chunk, [STATIC, STATIC, STATIC, DYNAMIC])
@@ -47,7 +48,18 @@ test('the chunk of a lazily imported CommonJS package has a default export and n
 
 test('every chunk of the built program loads, including those that only some features import', () => {
   const loader = new ChunkLoader(require, new CodeCache([]))
-  const chunks = readdirSync(programPath(CHUNK_DIRECTORY)).filter((name) => name.endsWith('.js') && !name.endsWith('main.js'))
+  const chunks = readdirSync(programPath(CHUNK_DIRECTORY)).filter((name) => name.endsWith('.js') && name !== 'main.js')
   assert.notEqual(chunks.length, 0)
   for (const name of chunks) assert.doesNotThrow(() => loader.load(name), name)
+})
+
+test('the chunks that every command loads contain no package of the server', () => {
+  const chunks = new Set(['main.js'])
+  const packages = new Set<string>()
+  for (const name of chunks) {
+    const code = readProgramFile(`${CHUNK_DIRECTORY}/${name}`).toString()
+    for (const [, imported = ''] of code.matchAll(/\$importStatic\("\.\/(.+?)"\)/g)) chunks.add(imported)
+    for (const [, bundled = ''] of code.matchAll(/^\/\/ \S*node_modules\/([^/]+)/gm)) packages.add(bundled)
+  }
+  assert.deepEqual([...packages].sort(), ['lossless-json', 're2js', 'smol-toml'])
 })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // An edit that removed filters from a connector or site, as it is stored and as operators see it.
-import { z } from 'zod'
+import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '#contract/change/effect'
 import { type ConnectorTable, filtersOf } from '../../definition/definition.ts'

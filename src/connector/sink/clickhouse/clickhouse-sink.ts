@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Inserts messages into a ClickHouse table through its HTTP interface.
-import { z } from 'zod'
+import * as z from 'zod'
 import { crc32c } from '#base/binary/crc32c'
 import type { HttpResponse } from '#base/port/http'
 import { stringifyValue } from '#base/value/json'

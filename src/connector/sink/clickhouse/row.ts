@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps a record to the columns of a table.
-import { z } from 'zod'
+import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { parseValue, stringifyValue } from '#base/value/json'
 import { isValueObject } from '#base/value/value'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Indexes messages in Elasticsearch or OpenSearch. The record id is the document id, which makes retries idempotent.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { HttpResponse } from '#base/port/http'
 import { parseValue, stringifyValue } from '#base/value/json'
 import { numberText } from '#base/value/number'

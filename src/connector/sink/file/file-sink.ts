@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Appends messages as JSON Lines to a file in the data directory. A write succeeds only after fsync.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Semaphore } from '#base/async/semaphore'
 import type { Disk, DiskFile } from '#base/port/disk'
 import { recordJson, recordJsonText } from '../record-json.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes each batch to a file on the connector's node. A file gets its final name only once it is complete and synced.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Disk } from '#base/port/disk'
 import { recordJson } from '../record-json.ts'
 import { type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'

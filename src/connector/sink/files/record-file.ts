@@ -2,7 +2,7 @@
 // The name and content of a batch file. Both are deterministic, which makes retries idempotent.
 //
 //   name := day '/' id of the first record '_' position of the last one '_' checksum of all ids '.' ending
-import { z } from 'zod'
+import * as z from 'zod'
 import { crc32c } from '#base/binary/crc32c'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { recordJsonText } from '../record-json.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes each batch as an object to an S3-compatible bucket.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { ProgressTimeout } from '#base/async/progress-timeout'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

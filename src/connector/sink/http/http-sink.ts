@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends messages to a web service: each in a request of its own, or many in one as a JSON array.
-import { z } from 'zod'
+import * as z from 'zod'
 import { payloadOf } from '#contract/record/payload'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { recordJsonText } from '../record-json.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes line protocol to InfluxDB 1 to 3, VictoriaMetrics and compatible servers. Retries are idempotent, because a point overwrites
 // one with the same series and time.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { HttpResponse } from '#base/port/http'
 import { TIME_UNITS } from '../device-time.ts'
 import { encodeEach } from '../record-error.ts'

@@ -3,7 +3,7 @@
 
 import type kafkajs from 'kafkajs'
 import type { ISocketFactory, Kafka, SASLOptions } from 'kafkajs'
-import { z } from 'zod'
+import * as z from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { messageOf } from '#base/error'
 import { isLinkLocal } from '#base/ip-network'

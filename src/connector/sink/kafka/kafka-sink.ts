@@ -2,7 +2,7 @@
 // Produces messages to a Kafka cluster with acks=all. The record id is sent as a header.
 
 import type { Message, Producer } from 'kafkajs'
-import { z } from 'zod'
+import * as z from 'zod'
 import { BoundedMap } from '#base/collection/bounded-map'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { byName } from '../headers.ts'

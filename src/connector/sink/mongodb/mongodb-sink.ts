@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Inserts messages into a MongoDB collection. The record id is the document's `_id`, which makes retries idempotent.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { urlEndpoint } from '#base/allowed-hosts'
 import { loadOptional } from '#base/optional-package'
 import type { Dialer } from '#base/port/dialer'

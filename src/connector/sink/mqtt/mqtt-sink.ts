@@ -2,7 +2,7 @@
 // Publishes messages to a remote MQTT broker. A hop count prevents loops between bridged brokers.
 
 import type { IClientOptions, IClientPublishOptions, IConnackPacket, MqttClient } from 'mqtt'
-import { z } from 'zod'
+import * as z from 'zod'
 import { urlEndpoint } from '#base/allowed-hosts'
 import { PlatformError } from '#base/error'
 import { parseIpAddress } from '#base/ip-network'

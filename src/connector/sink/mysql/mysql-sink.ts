@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages to MySQL or MariaDB, into a default table or with custom SQL. Every batch is an explicit transaction, so a statement
 // that outlives its timeout or alters a value can be rolled back.
-import { z } from 'zod'
+import * as z from 'zod'
 import { messageOf } from '#base/error'
 import type { SqlConnection } from '#base/port/backends'
 import type { SqlPool } from '#base/port/source-client'

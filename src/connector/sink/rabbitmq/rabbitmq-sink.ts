@@ -2,7 +2,7 @@
 // Publishes to a RabbitMQ queue or exchange with publisher confirms. The record id is the message id.
 
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
-import { z } from 'zod'
+import * as z from 'zod'
 import { urlEndpoint } from '#base/allowed-hosts'
 import { waitAtMost } from '#base/async/deadline'
 import { loadOptional } from '#base/optional-package'

@@ -2,7 +2,7 @@
 // Writes messages to Redis or Valkey, as stream entries or with a custom command. A server-side set of recent ids deduplicates
 // retries.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { urlEndpoint } from '#base/allowed-hosts'
 import { loadOptional } from '#base/optional-package'
 import { payloadOf } from '#contract/record/payload'

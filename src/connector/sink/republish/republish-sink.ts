@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Publishes the transformed messages in this cluster: a rule. Origin marks make the logs store each output once (D-2200).
-import { z } from 'zod'
+import * as z from 'zod'
 import { isValidTopic, matches } from '#base/topic-filter'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { OutgoingMessage } from '#messaging'

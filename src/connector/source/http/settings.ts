@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the HTTP source.
-import { z } from 'zod'
+import * as z from 'zod'
 import { TEMPLATE } from '../../sink/template.ts'
 
 export const HTTP_SETTINGS = z.strictObject({

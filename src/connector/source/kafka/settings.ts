@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the Kafka source.
-import { z } from 'zod'
+import * as z from 'zod'
 import { CLUSTER_SETTINGS, TOPIC_NAME } from '../../sink/kafka/kafka-client.ts'
 import { TEMPLATE } from '../../sink/template.ts'
 

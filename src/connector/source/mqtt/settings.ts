@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the MQTT source.
-import { z } from 'zod'
+import * as z from 'zod'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, serverUrl } from '../../sink/server.ts'
 import { DURATION } from '../../sink/setting.ts'
 import { TEMPLATE } from '../../sink/template.ts'

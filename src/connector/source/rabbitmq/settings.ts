@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the RabbitMQ source.
-import { z } from 'zod'
+import * as z from 'zod'
 import { hostUrls } from '#base/text/host-urls'
 import type { LocalAddress, RemoteQueue } from '#contract/client/amqp-gateway'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, hostListDefects, serverUrl } from '../../sink/server.ts'

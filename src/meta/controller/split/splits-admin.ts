@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that start and cancel an online split, and show its progress.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { SPLIT_GROUPS_MAX, SPLIT_KINDS } from '#contract/client/cluster/group-split'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that show and finalize an upgrade.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, route } from '#contract/http/route'
 import type { UpgradeFinalizer } from './upgrade-finalizer.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dependencies, schemas and error mapping that AMQP's admin routes share.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import { PlatformError } from '#base/error'

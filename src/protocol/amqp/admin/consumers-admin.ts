@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that lists the consumers of all brokers.
-import { z } from 'zod'
+import * as z from 'zod'
 import { type ApiRoute, pageOf, tenantRoute } from '#contract/http/route'
 import { AmqpConnection } from '../connection/connection.ts'
 import { type AdminDeps, COUNT, LIST_QUERY, READ } from './common-admin.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, declare and delete exchanges.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Effect } from '#contract/change/effect'
 import { EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for RabbitMQ's permissions and topic permissions. Changes apply to connected clients within a second.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { userNameOf } from '#base/text/saslprep'

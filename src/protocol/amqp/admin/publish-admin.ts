@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that publish one message to an exchange or a queue. It is routed like a client's message, under the operators' scope.
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'

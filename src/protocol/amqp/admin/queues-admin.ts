@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, declare and delete queues.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Effect } from '#contract/change/effect'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import type { QueueStats } from '#contract/client/queue-client'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Limits, runtime parameters, shovels and federation, which RobustMQ lacks. Tools read and clear them in passing, and take a 404 for an
 // outage or for a deleted virtual host. So their lists are empty, and only setting one is refused.
-import { z } from 'zod'
+import * as z from 'zod'
 import { badRequest, json, noContent, notFound } from './reply.ts'
 import { INTEGER, type ManagementRequest, READ, type Route } from './route.ts'
 import { CHANGE, findUser } from './users.ts'

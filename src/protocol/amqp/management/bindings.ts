@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, create and delete bindings. A binding is named by its two ends and a properties key, which encodes the routing key
 // and a hash of the arguments. Every queue also has an implicit binding from the default exchange.
-import { z } from 'zod'
+import * as z from 'zod'
 import { percentDecoded } from '#base/text/percent-decoded'
 import { SHORT_STRING } from '../admin/common-admin.ts'
 import { sortKey } from '../admin/page.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, declare and delete exchanges.
-import { z } from 'zod'
+import * as z from 'zod'
 import { sortKey } from '../admin/page.ts'
 import { exactTable } from '../codec/field-json.ts'
 import type { Exchange } from '../topology/model.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that publish a message and get messages. As in RabbitMQ, they are meant for scripts: a get is settled before it is answered.
-import { z } from 'zod'
+import * as z from 'zod'
 import { isJsonString } from '#base/text/json-outline'
 import { decodeUtf8 } from '#base/text/utf8'
 import type { Settlement } from '#contract/client/queue-client'

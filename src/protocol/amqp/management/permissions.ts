@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, set and delete the permissions and topic permissions of users.
-import { z } from 'zod'
+import * as z from 'zod'
 import { SHORT_STRING } from '../admin/common-admin.ts'
 import { sortKey } from '../admin/page.ts'
 import { noticesOfGrant } from '../admin/restriction-notices.ts'

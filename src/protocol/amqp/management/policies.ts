@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, set and delete policies and operator policies.
-import { z } from 'zod'
+import * as z from 'zod'
 import { sortKey } from '../admin/page.ts'
 import type { Authorizer } from '../channel/authorizer.ts'
 import { tableFromJson } from '../codec/field-json.ts'

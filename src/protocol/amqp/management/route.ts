@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How a route of the management API is declared, and how it reads its request.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { isExactNumber } from '#base/value/value'
 import { splitTags } from '#broker'

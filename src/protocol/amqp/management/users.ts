@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, set and delete users. These are the users of every protocol.
-import { z } from 'zod'
+import * as z from 'zod'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { User } from '#broker'
 import { eachRow, list, type Row, show } from './listing.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, create, change and delete virtual hosts.
-import { z } from 'zod'
+import * as z from 'zod'
 import { QUEUE_TYPES } from '../topology/model.ts'
 import type { VirtualHost } from '../topology/virtual-hosts.ts'
 import { Columns, list, type Row, show, type Wanted } from './listing.ts'

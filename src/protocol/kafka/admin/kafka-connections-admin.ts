@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The broker's connection routes, restricted to Kafka clients.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { CONNECTION_FIELDS, CONNECTION_QUERY, ConnectionDirectory, type ConnectionRegistry } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'

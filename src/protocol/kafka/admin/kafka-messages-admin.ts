@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that produces one record. It takes the path of a Produce request, under the operators' scope.
-import { z } from 'zod'
+import * as z from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

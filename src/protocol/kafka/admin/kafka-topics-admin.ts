@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for Kafka topics. Topics belong to the cluster, so the routes also work on nodes with Kafka disabled.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { REPLICAS_MAX } from '#contract/client/cluster/placement-admin'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for Kafka views.
-import { z } from 'zod'
+import * as z from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

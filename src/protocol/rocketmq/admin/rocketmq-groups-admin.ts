@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for RocketMQ consumer groups. They work on every node, whether or not it serves RocketMQ clients.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { formatDuration, parseDuration } from '#base/config/text/duration'
 import { PlatformError } from '#base/error'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for the RocketMQ names of MQTT filters. Any other RocketMQ topic exists without being created.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -3,7 +3,7 @@
 //
 // The serving node speaks first. Until then nothing has been sent and the next node can be tried; afterwards the request is never repeated.
 import { type Context, Hono } from 'hono'
-import { z } from 'zod'
+import * as z from 'zod'
 import { ignoreFailure, isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -6,7 +6,7 @@
 //
 // The name in the token of a single sign-on is the id of its session. A tenant's operators and keys are named 'acme+bo'.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'

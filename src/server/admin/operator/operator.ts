@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stored records of operators and API keys. They are independent of the users that MQTT and Kafka clients log in as.
-import { z } from 'zod'
+import * as z from 'zod'
 import { KEY_ROLES, ROLES } from '#contract/http/route'
 
 const OPERATOR = z.object({

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The tokens of password logins that were logged out. A token is valid by its signature, so its row is kept until it has expired.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The logins by single sign-on. A token is valid only while its row exists, so deleting the row revokes it on every node.
-import { z } from 'zod'
+import * as z from 'zod'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that exports the topology in RabbitMQ's definitions format.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { escapePattern } from '#base/text/name-pattern'

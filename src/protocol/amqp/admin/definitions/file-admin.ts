@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Parses RabbitMQ's definitions file one entry at a time, so that a large file does not block the event loop.
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { outlineJson } from '#base/text/json-outline'
 import { parseValue } from '#base/value/json'

@@ -2,7 +2,7 @@
 // The admin route that imports a RabbitMQ definitions file. The whole file is validated before the first change, and every change is
 // idempotent, so an interrupted import can be repeated (D-1177).
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { EFFECTS } from '#contract/http/preview'
