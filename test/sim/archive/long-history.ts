@@ -29,7 +29,15 @@ const RECORD_BYTES = 1_000
 const POLL_MS = 1_000
 /** Beside the lists of packs, the key-value store of a node without local records has tables that do not grow with history. */
 const TABLES_BYTES_MAX = 16_384
-const PERIODIC_KEYS = ['archive-writer/', 'table/clock-checkpoint/']
+const DELETE_AFTER_MS = 30_000
+/** Writes that add to the metadata's change history as time passes. A revision holds the key with its new and its previous value. */
+const PERIODIC_WRITES = [
+  // The archive's last 16 heartbeats, of 31 bytes each.
+  { prefix: 'archive-writer/', intervalMs: DELETE_AFTER_MS / 3, revisionBytesMax: 1_200 },
+  { prefix: 'table/clock-checkpoint/', intervalMs: 60_000, revisionBytesMax: 256 },
+]
+/** The node starts twice, and may write at once each time. */
+const STARTS = 2
 
 export interface HistoryOptions {
   readonly seed: number
@@ -99,7 +107,7 @@ export class LongHistory {
     const { usedBytesMax } = cluster
     if (usedBytesMax >= DISK_BYTES) throw new ArchiveViolation('disk', `the node has had ${usedBytesMax} bytes on a disk of ${DISK_BYTES}`)
     const listBytes = listBytesOf(node)
-    const tablesBytes = storeBytesOf(node) - listBytes - periodicBytesOf(node)
+    const tablesBytes = storeBytesOf(node) - listBytes - checkPeriodicWrites(node, this.world.nowMs)
     const hasCopies = this.configuration.tables.some((table) => table['keep_local'] === undefined)
     if (!hasCopies && tablesBytes > TABLES_BYTES_MAX)
       throw new ArchiveViolation('disk', `with all records in the archive, the store has ${tablesBytes} bytes beside the lists of packs`)
@@ -142,7 +150,7 @@ function configurationOf(random: SimRandom, storage: 'segment' | 'rocksdb'): Arc
   return {
     ...drawn,
     cluster: { ...drawn.cluster, voters: 1, brokers: 0, moves: false, faults: {}, host, settings },
-    sizes: { ...files, diskBytes: DISK_BYTES, retentionMs: 0, packBytes: 128_000, packAgeMs: 60_000, deleteAfterMs: 30_000 },
+    sizes: { ...files, diskBytes: DISK_BYTES, retentionMs: 0, packBytes: 128_000, packAgeMs: 60_000, deleteAfterMs: DELETE_AFTER_MS },
     tables: [{ filter: 'kept/#', archive: 'first', ...(random.chance(0.5) && { keep_local: '10s' }) }],
     topics: Array.from({ length: TOPICS }, (_, at) => ({ name: `kept/${at}`, storage, model: 'shared' })),
   }
@@ -160,13 +168,23 @@ function listBytesOf({ stored, program }: BrokerNode): number {
   return bytes
 }
 
-/** Periodic writes in the metadata's change history. They grow with time, not with records, up to that history's own limit. */
-function periodicBytesOf({ stored }: BrokerNode): number {
+/** Bounds the number and size of periodic writes in the metadata's change history, and returns their bytes. */
+function checkPeriodicWrites({ stored }: BrokerNode, elapsedMs: number): number {
   const keyOf = (revision: number): string => new GroupKeys(GROUP.metadata).kvEvents(revision).toString('latin1')
   let bytes = 0
-  stored.walk(keyOf(0), keyOf(Number.MAX_SAFE_INTEGER), false, (key, value) => {
-    if (PERIODIC_KEYS.some((prefix) => value.includes(prefix))) bytes += key.length + value.length
-    return true
-  })
+  for (const { prefix, intervalMs, revisionBytesMax } of PERIODIC_WRITES) {
+    const sizes: number[] = []
+    stored.walk(keyOf(0), keyOf(Number.MAX_SAFE_INTEGER), false, (key, value) => {
+      if (value.includes(prefix)) sizes.push(key.length + value.length)
+      return true
+    })
+    const countMax = STARTS + Math.floor(elapsedMs / intervalMs)
+    if (sizes.length > countMax) throw new ArchiveViolation('disk', `${prefix} has ${sizes.length} revisions, more than ${countMax}`)
+    for (const size of sizes) {
+      if (size > revisionBytesMax)
+        throw new ArchiveViolation('disk', `a revision of ${prefix} has ${size} bytes, more than ${revisionBytesMax}`)
+      bytes += size
+    }
+  }
   return bytes
 }
