@@ -57,7 +57,7 @@ export class DuplexNetwork implements PipeDependencies {
   readonly #links: Links
   readonly #dependencies: DuplexDependencies
   /** The client and server side of each connection. */
-  readonly #connections = new Set<readonly [DuplexSide, DuplexSide]>()
+  readonly #connections = new Set<{ readonly caller: DuplexSide; readonly served: DuplexSide }>()
 
   constructor(world: World, random: SimRandom, links: Links, dependencies: DuplexDependencies) {
     this.world = world
@@ -76,12 +76,12 @@ export class DuplexNetwork implements PipeDependencies {
 
   /** Stops serving the process's streams. */
   stop(incarnation: Incarnation): void {
-    for (const [, served] of this.#connections) if (served.incarnation === incarnation) served.break('the node is stopping')
+    for (const { served } of this.#connections) if (served.incarnation === incarnation) served.break('the node is stopping')
   }
 
   /** The largest frame backlog of any stream to a node. */
   framesFor(node: NodeId): number {
-    const sides = [...this.#connections].flatMap(([caller, served]) => [
+    const sides = [...this.#connections].flatMap(({ caller, served }) => [
       ...(served.incarnation.node === node ? [caller] : []),
       ...(caller.incarnation.node === node ? [served] : []),
     ])
@@ -91,11 +91,11 @@ export class DuplexNetwork implements PipeDependencies {
   /** To be called after each event. */
   look(): void {
     for (const connection of this.#connections) {
-      const [caller, served] = connection
+      const { caller, served } = connection
       if (caller.incarnation.alive && served.incarnation.alive && !(caller.isClosed && served.isClosed)) continue
       this.#connections.delete(connection)
       // A power loss sends no reset, so the peer has to time out.
-      for (const side of connection) if (!side.incarnation.alive && !side.isClosed && this.#random.chance(0.5)) side.hangUp()
+      for (const side of [caller, served]) if (!side.incarnation.alive && !side.isClosed && this.#random.chance(0.5)) side.hangUp()
     }
   }
 
@@ -157,7 +157,7 @@ export class DuplexNetwork implements PipeDependencies {
       refuse(error)
       return
     }
-    this.#connections.add([caller, served])
+    this.#connections.add({ caller, served })
     back.send(() => caller.begin(served, new BytePipe(this, caller.incarnation, incarnation)))
     served.begin(caller, back)
   }

@@ -15,19 +15,20 @@ export class StateChecker {
   readonly #groups: readonly number[]
   /** The applied-index records, including their hashes, by group and index. */
   readonly #records = new Map<string, string>()
-  readonly #seen = new Map<string, Buffer>()
+  /** Each group's applied-index key, and the record last seen under it by node. */
+  readonly #applied: readonly { readonly group: number; readonly key: string; readonly seen: Map<number, Buffer> }[]
 
   constructor(groups: readonly number[]) {
     this.#groups = groups
+    this.#applied = groups.map((group) => ({ group, key: keyOf(group, TABLE.applied), seen: new Map() }))
   }
 
   /** Call whenever a node's store may have changed. */
   look(node: number, stored: SortedMap): void {
-    for (const group of this.#groups) {
-      const record = stored.get(keyOf(group, TABLE.applied))
-      const place = `${node}/${group}`
-      if (record === undefined || record === this.#seen.get(place)) continue
-      this.#seen.set(place, record)
+    for (const { group, key, seen } of this.#applied) {
+      const record = stored.get(key)
+      if (record === undefined || record === seen.get(node)) continue
+      seen.set(node, record)
       const at = `${group}/${indexOf(record)}`
       const bytes = record.toString('hex')
       const known = this.#records.get(at)
