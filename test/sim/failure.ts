@@ -50,6 +50,8 @@ export async function explain(error: unknown, { again, name, repeat, tailLines, 
 
 /** The prefix of the kind of a failure that JavaScript itself raised. */
 export const CRASH = 'crash: '
+/** The prefix of the kind of a failed assertion, which its sentence follows. */
+export const ASSERTION = 'assertion: '
 const CRASH_TYPES = [ReferenceError, TypeError, SyntaxError, RangeError]
 /** Recognizes such an error where only its message was passed on. */
 const CRASH_MESSAGE = /is not (defined|a function|a constructor|iterable)|Cannot (read|set|destructure) propert|before initialization/
@@ -63,7 +65,7 @@ export function kindOf(failure: unknown): string | undefined {
   if (crash !== undefined) return CRASH + oneLine(crash.message)
   for (const cause of causes) {
     if ('checker' in cause) return String(cause.checker)
-    if (cause.name === 'AssertionError') return `assertion: ${oneLine(cause.message)}`
+    if (cause.name === 'AssertionError') return ASSERTION + oneLine(cause.message)
   }
   return oneLine(messageOf(failure))
 }

@@ -90,7 +90,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     file: 'src/engine/archive/merge-records.js',
     from: 'done = Math.max(done, position);',
     to: '',
-    expected: ['order', 'assertion'],
+    expected: ['order'],
   },
   {
     name: 'archive-time-forgets-the-span-of-chunks',

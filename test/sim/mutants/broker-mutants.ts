@@ -2,11 +2,7 @@
 // Injected bugs in cross-node client handling, which the MQTT cluster simulation must detect.
 import type { Mutant } from './mutant.ts'
 
-const common = {
-  hunt: 'brokers',
-  seedsMax: 30,
-  expected: ['client', 'deliver', 'owed', 'watcher', 'assertion', 'node', 'liveness', 'log', 'pause'],
-} as const
+const common = { hunt: 'brokers', seedsMax: 30 } as const
 
 /** A mutant that a dedicated scenario detects. */
 const told = {
@@ -23,6 +19,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/member/membership-reconciler.js',
     from: "(group.follows(node, index) && modeOf(node) === 'full')",
     to: 'group.follows(node, index)',
+    expected: ['does not have all of its records'],
   },
   {
     ...told,
@@ -42,6 +39,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/append-lane.js',
     from: 'this.#attempt++;\n        this.#sentCount = 0;',
     to: 'this.#attempt++;\n        this.#sentCount = Math.max(0, this.#sentCount - 1);',
+    expected: ['pause'],
   },
   {
     ...common,
@@ -50,6 +48,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/log/append/numbered-appends.js',
     from: "if (place !== undefined)\n                return { kind: 'stored', place };",
     to: "if (place !== undefined)\n                return 'next';",
+    expected: ['got client-n'],
   },
   {
     ...told,
@@ -240,6 +239,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/controller/placement/assigned-membership.js',
     from: '!membersOf(group.status().conf).includes(node)',
     to: 'true',
+    expected: ['does not have all of its records'],
   },
   {
     ...common,
@@ -248,6 +248,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/controller/placement/assignment.js',
     from: 'listed.filter((node) => !wanted.includes(node))',
     to: '[]',
+    expected: ['has deleted its replica'],
   },
   {
     ...common,
@@ -256,6 +257,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/controller/placement/placed-routes.js',
     from: 'joined === undefined ? founders',
     to: 'true ? founders',
+    expected: ['after voting in term'],
   },
   {
     ...told,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides whether the simulation detects a mutant: an expected checker must fail a seed that passes without the mutant. Any other failure
 // would also happen if the checkers were blind.
-import { CRASH } from '../failure.ts'
+import { ASSERTION, CRASH } from '../failure.ts'
 import type { PinnedMutant } from './mutant.ts'
 
 /** Seeds that one process runs. */
@@ -37,6 +37,12 @@ export interface SearchOptions {
   readonly trustsPinnedSeed?: boolean
 }
 
+/** An assertion must be named in full: nearly any bug trips some assertion, and its sentence may contain a checker's name. */
+function isExpected(reason: string, expected: readonly string[]): boolean {
+  if (reason.startsWith(ASSERTION)) return expected.includes(reason)
+  return !reason.startsWith(CRASH) && expected.some((checker) => reason.includes(checker))
+}
+
 const detected = (seed: number, reason: string): Verdict => ({ seed, detail: `seed ${seed}: ${reason}` })
 
 export class Detector {
@@ -66,7 +72,7 @@ export class Detector {
         continue
       }
       const { seed, reason } = result
-      if (!reason.startsWith(CRASH) && mutant.expected.some((checker) => reason.includes(checker)))
+      if (isExpected(reason, mutant.expected))
         return trustsPinnedSeed && seed === mutant.seedFirst ? detected(seed, reason) : this.#confirm(flags, seed, reason)
       rejected.push(`seed ${seed}: ${reason}`)
       from = seed + 1

@@ -2,29 +2,10 @@
 // Injected bugs in the storage engine, which the engine simulation must detect.
 import type { Mutant } from './mutant.ts'
 
-/** Accepted detections: log checker violations, product assertions, and a process that exits or cannot restart. */
-const CHECKERS = [
-  'answers',
-  'assertion',
-  'content',
-  'duplicate',
-  'lost',
-  'node',
-  'order',
-  'phantom',
-  'positions',
-  'read',
-  'removal',
-  'retained',
-  'sequences',
-  'tail',
-  'time',
-]
-
 /** The number of seeds within which each mutant must be detected. */
 const SEEDS_MAX = 200
 
-type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to'>
+type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to' | 'expected'>
 
 const INJECTED: readonly EngineMutant[] = [
   {
@@ -33,6 +14,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/maintenance/retention.js',
     from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom);',
     to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.unarchivedFrom);',
+    expected: ['retained'],
   },
   {
     name: 'entries-go-before-the-state-is-durable',
@@ -40,6 +22,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/raft/group/driver.js',
     from: 'const covered = await this.#machine.persist();',
     to: 'const covered = core.applied;',
+    expected: ['raft group n: the state is'],
   },
   {
     name: 'applied-index-is-stored-ahead-of-records',
@@ -47,6 +30,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) });',
     to: 'await this.#kv.write(operations.splice(-1), { sync: true });\n        await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) });',
+    expected: ['lost'],
   },
   {
     name: 'records-are-stored-without-an-applied-index',
@@ -54,6 +38,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
     to: 'if (this.#waiters.length > 0)\n            operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
+    expected: ['read'],
   },
   {
     name: 'catch-up-begins-one-record-late',
@@ -61,6 +46,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/read/catch-up-reader.js',
     from: 'return Math.min(Math.max(from, kept), tail.end);',
     to: 'return Math.min(Math.max(from, kept) + 1, tail.end);',
+    expected: ['lost'],
   },
   {
     name: 'catch-up-leaves-out-the-last-record-of-a-chunk',
@@ -68,6 +54,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/stored-log.js',
     from: 'return chunk !== undefined && chunk.end > position ? chunk : undefined;',
     to: 'return chunk !== undefined && chunk.end > position + 1 ? chunk : undefined;',
+    expected: ['lost'],
   },
   {
     name: 'engine-forgets-sequences-with-a-restart',
@@ -75,6 +62,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/state/sequence-table.js',
     from: 'this.set(row.publisher, row.sequence, row.position);',
     to: ';',
+    expected: ['sequences'],
   },
   {
     name: 'engine-forgets-producers-with-a-restart',
@@ -82,6 +70,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/state/producer-table.js',
     from: 'of producers.toSorted(',
     to: 'of [].toSorted(',
+    expected: ['sequences'],
   },
   {
     name: 'duplicate-of-a-record-in-flight-is-appended',
@@ -89,6 +78,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/append/duplicates.js',
     from: 'if (known !== undefined) {',
     to: 'if (known !== undefined && known < state.committedEnd) {',
+    expected: ['duplicate'],
   },
   {
     name: 'release-is-answered-before-it-is-committed',
@@ -96,6 +86,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/append/control-proposals.js',
     from: 'const releases = this.#releases;',
     to: 'const releases = this.#releases;\n        for (const release of releases)\n            release.resolve(true);',
+    expected: ['sequences'],
   },
   {
     name: 'segments-are-acknowledged-before-their-fsync',
@@ -103,6 +94,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/raft/log/file/file-log-store.js',
     from: 'if (sync) {',
     to: "if (sync && this.#directory === 'wal') {",
+    expected: ['positions'],
   },
   {
     name: 'index-of-a-segment-is-trusted-unread',
@@ -110,6 +102,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/raft/log/file/index/segment-index.js',
     from: 'if (!isPageValid(bytes.subarray(offset, offset + length), base, offset))\n            return false;',
     to: '',
+    expected: ['read'],
   },
   {
     name: 'chunk-index-is-dropped-and-its-records-are-kept',
@@ -117,6 +110,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/chunk-builder.js',
     from: 'operations.push({ key: keys.chunk(base), ',
     to: 'if (topicIds.length < 3)\n            operations.push({ key: keys.chunk(base), ',
+    expected: ['lost'],
   },
   {
     name: 'stop-gives-up-retained-values-that-meta-lacks',
@@ -124,6 +118,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/retained-view.js',
     from: "const outcome = await this.#retain(writes);\n        if (outcome === 'abandoned')\n            return;",
     to: 'const outcome = await this.#retain(writes);',
+    expected: ['retained'],
   },
   {
     name: 'removed-topic-leaves-chunks-behind',
@@ -131,6 +126,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/maintenance/topic-retention.js',
     from: 'removeTopics([name], cleared)',
     to: 'removeTopics([name], this.#removal.bound)',
+    expected: ['engine log: log n: chunk n'],
   },
   {
     name: 'topic-is-evicted-with-a-stale-row',
@@ -138,6 +134,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-cache.js',
     from: 'topic.last >= this.pinnedFrom',
     to: 'false',
+    expected: ['engine log: log n: chunk n'],
   },
   {
     name: 'evicted-topic-gets-a-new-id',
@@ -145,6 +142,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/store/state-writer.js',
     from: 'if (this.#needsLookup(entries))',
     to: 'if (false)',
+    expected: ['lost'],
   },
   {
     name: 'search-ignores-evicted-topics',
@@ -152,6 +150,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-search.js',
     from: 'const isCached = from >= completeFrom;',
     to: 'const isCached = true;',
+    expected: ['lost'],
   },
   {
     name: 'wildcard-search-trusts-stale-rows',
@@ -159,6 +158,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-search.js',
     from: 'Math.max(found.from, this.#cache.pinnedFrom)',
     to: 'Infinity',
+    expected: ['lost'],
   },
   {
     name: 'restart-trusts-stale-topic-rows',
@@ -166,6 +166,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-loader.js',
     from: 'Math.max(topic.last, end - 1)',
     to: 'topic.last',
+    expected: ['lost'],
   },
   {
     name: 'place-of-a-time-is-after-the-chunk-that-has-it',
@@ -173,6 +174,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/read/time-index.js',
     from: 'chunk.appendTimeMs + CHUNK_SPAN_MS_MAX < timeMs ? chunk.end : chunk.base',
     to: 'chunk.end',
+    expected: ['time'],
   },
   {
     name: 'new-wildcard-interest-does-not-reach-known-topics',
@@ -180,12 +182,12 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/interest/interest-table.js',
     from: 'this.#wildcardCount++;\n        this.#cache.clear();',
     to: 'this.#wildcardCount++;',
+    expected: ['tail'],
   },
 ]
 
 export const ENGINE_MUTANTS: readonly Mutant[] = INJECTED.map((planted) => ({
   ...planted,
   hunt: 'engine',
-  expected: CHECKERS,
   seedsMax: SEEDS_MAX,
 }))

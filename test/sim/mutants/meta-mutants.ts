@@ -2,8 +2,6 @@
 // Injected bugs in session ownership, which the metadata simulation must detect.
 import type { Mutant } from './mutant.ts'
 
-const EXPECTED = ['sessions', 'state', 'liveness', 'assertion']
-
 export const META_MUTANTS: readonly Mutant[] = [
   {
     hunt: 'meta',
@@ -23,7 +21,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'session.epoch !== epoch || hasEnded(session)',
     to: 'hasEnded(session)',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 20,
   },
   {
@@ -35,7 +33,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     // The index assumes one owner for each epoch, and would crash on a negative count.
     also: { file: 'src/meta/machine/apply/data-index.js', from: ' && hasSameRows(before, after)', to: ' && false' },
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 20,
   },
   {
@@ -45,7 +43,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'if (epoch > save.epoch)\n            return false;',
     to: '',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 40,
   },
   {
@@ -55,7 +53,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'if (holder === undefined || holder.epoch < command.epoch)\n            this.#hold(',
     to: 'if (holder === undefined)\n            this.#hold(',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 60,
   },
   {
@@ -65,7 +63,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'storeOrDelete({ ...stored, will: undefined }, recordKey, view);',
     to: 'storeOrDelete(stored, recordKey, view);',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 40,
   },
   {
@@ -75,7 +73,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'const pending = pendingWillsOf(previous);',
     to: 'const pending = [];',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 60,
   },
   {
@@ -85,7 +83,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: '        if (!present)\n            view.deleteItems(subscriptions);\n        const resumed',
     to: '        const resumed',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 60,
   },
   {
@@ -95,7 +93,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'if (session.owner !== undefined || session.expirySeconds === EXPIRY_NEVER)',
     to: 'if (session.expirySeconds > 0)',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 60,
   },
   {
@@ -105,7 +103,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'if (previous !== undefined && !present)',
     to: 'if (previous !== undefined)',
     hunt: 'meta',
-    expected: EXPECTED,
+    expected: ['sessions'],
     seedsMax: 20,
   },
   {
@@ -115,7 +113,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     from: 'writes.push({ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) });',
     to: 'await this.#kv.write([{ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) }], { sync: false });',
     hunt: 'meta',
-    expected: [...EXPECTED, 'exactly once', 'watch'],
+    expected: ['state'],
     seedsMax: 60,
   },
 ]

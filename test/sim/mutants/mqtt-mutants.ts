@@ -2,8 +2,6 @@
 // Injected bugs above the consensus layer, which the single-node MQTT simulation must detect.
 import type { Mutant } from './mutant.ts'
 
-const ORACLE = ['client', 'deliver', 'owed', 'watcher', 'worker', 'assertion', 'node']
-
 export const MQTT_MUTANTS: readonly Mutant[] = [
   {
     name: 'applied-index-is-written-ahead-of-the-state',
@@ -12,7 +10,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'writes.push({ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) });',
     to: 'await this.#kv.write([{ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) }], { sync: true });',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['got client-n'],
     seedsMax: 300,
   },
   {
@@ -22,7 +20,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'return this.#publishers.get(publisher)?.get(sequence);',
     to: 'return undefined;',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['without progress'],
     seedsMax: 300,
   },
   {
@@ -32,7 +30,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: '        this.#remove(publisher, sequence);\n        return true;',
     to: '        return true;',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['without progress'],
     seedsMax: 300,
   },
   {
@@ -42,7 +40,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: '        progress.next = next;',
     to: '        progress.next = next + 1;',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['without progress'],
     seedsMax: 300,
   },
   {
@@ -52,7 +50,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'const stored = group === undefined ? entry : shared.stored(entry, group);',
     to: 'if (group === undefined)\n                continue;\n            const stored = shared.stored(entry, group);',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['packet id n: client-n'],
     seedsMax: 300,
   },
   {
@@ -62,7 +60,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'const begin = startPositionIn(since, log);',
     to: 'if (!since.some((known) => known.log === log))\n                continue;\n            const begin = startPositionIn(since, log);',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['without progress'],
     seedsMax: 300,
   },
   {
@@ -72,7 +70,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'while (this.#find(packetId) !== -1);',
     to: 'while ((packetId = this.#size + 1) === 0);',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['a packet id has one use'],
     seedsMax: 300,
   },
   {
@@ -82,7 +80,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'this.#put(entry.packetId, state |',
     to: 'this.#put(nextPacketId(this.#lastPacketId), state |',
     hunt: 'single',
-    expected: ORACLE,
+    expected: ['a packet id in use'],
     seedsMax: 300,
   },
 ]

@@ -2,13 +2,14 @@
 // Injected bugs in the move of a partition out of the write-ahead log, and in quiescence.
 import type { Mutant } from './mutant.ts'
 
-const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
+const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   {
     name: 'wal-partition-refers-to-its-entries',
     rule: 'R42',
     file: 'src/engine/log/store/state-writer.js',
     from: 'this.#source.storesInline ? this.#builders.inlineChunkBuilder',
     to: 'false ? this.#builders.inlineChunkBuilder',
+    expected: ['report'],
   },
   {
     name: 'wal-partition-trusts-an-unfinished-move',
@@ -16,6 +17,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/dynamic-groups.js',
     from: 'if (given.unclaimed.has(group.id))',
     to: 'if (false)',
+    expected: ['the log has lost entries'],
   },
   {
     name: 'wal-partition-stays-in-the-wal-after-its-move',
@@ -23,6 +25,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/location/log-move.js',
     from: 'await from.pipeline.writeOnce({ group: group.id, entries: [], dropped: true });',
     to: '',
+    expected: ['the log has lost entries'],
   },
   {
     name: 'quiescent-follower-ignores-a-silent-node',
@@ -30,6 +33,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/peer/quiescence/group-ticker.js',
     from: '++receiver.silentTicks >= this.#options.electionTicks',
     to: 'false',
+    expected: ['liveness'],
   },
   {
     name: 'quiescent-leader-needs-no-quorum',
@@ -37,6 +41,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/core/leader/replication.js',
     from: '(voter) => !down.includes(voter)',
     to: '() => true',
+    expected: ['liveness'],
   },
   {
     name: 'quiescent-leader-ignores-a-silent-node',
@@ -44,6 +49,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/peer/quiescence/group-ticker.js',
     from: 'sender.isUp !== wasUp',
     to: '!wasUp && sender.isUp',
+    expected: ['liveness'],
   },
   {
     name: 'quiescent-leader-leaves-a-follower-behind',
@@ -51,12 +57,12 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     file: 'src/raft/core/leader/replication.js',
     from: "(state !== 'replicate' || quorumMatch < log.lastIndex)",
     to: 'false',
+    expected: ['node n had acknowledged'],
   },
 ]
 
 export const PARTITION_MUTANTS: readonly Mutant[] = INJECTED.map((injected) => ({
   ...injected,
   hunt: 'partitions',
-  expected: ['partition', 'report', 'liveness', 'ended itself', 'assertion'],
   seedsMax: 20,
 }))

@@ -25,7 +25,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     file: 'src/engine/log/maintenance/queue-log-cleaner.js',
     from: 'Math.min(needed, through + 1,',
     to: 'Math.min(written + 1, through + 1,',
-    expected: ['assertion', 'lost', 'replicas', 'liveness'],
+    expected: ['assertion: a batch has at least one record'],
   },
   {
     name: 'queue-cleaner-keeps-relocated-messages',

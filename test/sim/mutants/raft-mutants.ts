@@ -2,22 +2,6 @@
 // Injected bugs in the consensus layer.
 import type { Mutant } from './mutant.ts'
 
-const SAFETY = [
-  'assertion',
-  'ended itself',
-  'second history',
-  'election safety',
-  'monotonic',
-  'log matching',
-  'leader completeness',
-  'state machine safety',
-  'commit',
-  'membership',
-  'durability',
-  'linearizability',
-]
-const LIVENESS = [...SAFETY, 'liveness']
-
 export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'replaced-entries-are-not-written',
@@ -26,7 +10,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'this.#submittedIndex = Math.min(this.#submittedIndex, index - 1);',
     to: '',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['commit'],
     seedsMax: 400,
   },
   {
@@ -36,7 +20,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'this.#outbox.sendAfterPersist(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0));',
     to: 'this.step(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0));',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['commit'],
     seedsMax: 400,
   },
   {
@@ -46,7 +30,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: '        if (isDurable)\n            this.#outbox.send(message);',
     to: '        if (isDurable || message.to !== this.#node)\n            this.#outbox.send(message);',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['election safety'],
     seedsMax: 400,
   },
   {
@@ -57,7 +41,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (index <= this.#stableIndex)',
     also: { file: 'src/raft/core/raft-core.js', from: 'if (ready.term === this.term)', to: '' },
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['assertion: only entries that were submitted become durable'],
     seedsMax: 1500,
   },
   {
@@ -67,7 +51,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'return this.#vote === candidate || (this.#vote === NODE_NONE && this.#leader === NODE_NONE);',
     to: 'return this.#vote === candidate || this.#leader === NODE_NONE;',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['assertion: a vote is given once in a term'],
     seedsMax: 400,
   },
   {
@@ -77,7 +61,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'return lastTerm > own || (lastTerm === own && lastIndex >= this.#lastIndex);',
     to: 'return lastTerm >= own;',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['second history'],
     seedsMax: 600,
   },
   {
@@ -88,7 +72,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'writtenTerm !== term || ',
     hunt: 'topologies',
     scenario: 'a refused pre-vote',
-    expected: SAFETY,
+    expected: ['election safety'],
     seedsMax: 20,
   },
   {
@@ -98,7 +82,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: "if (election.role !== 'preCandidate' || (granted && term !== election.term + 1))",
     to: "if (election.role !== 'preCandidate' && election.role !== 'candidate')",
     hunt: 'cluster',
-    expected: LIVENESS,
+    expected: ['election safety'],
     seedsMax: 800,
   },
   {
@@ -109,7 +93,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'this.campaign(true);',
     hunt: 'topologies',
     scenario: 'a flapping follower',
-    expected: LIVENESS,
+    expected: ['liveness'],
     seedsMax: 20,
   },
   {
@@ -120,7 +104,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (replication.checkQuorum() && false)',
     hunt: 'topologies',
     scenario: 'can send but not receive',
-    expected: LIVENESS,
+    expected: ['liveness'],
     seedsMax: 20,
   },
   {
@@ -130,7 +114,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (log.term(committed) !== this.#term || !log.commitTo(committed))',
     to: 'if (!log.commitTo(committed))',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['commit'],
     seedsMax: 800,
   },
   {
@@ -140,7 +124,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'const commit = Math.min(progress.quorumMatch, log.commit);',
     to: 'const commit = log.commit;',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['second history'],
     seedsMax: 200,
   },
   {
@@ -150,7 +134,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'log.commitTo(Math.min(commit, verified));',
     to: 'log.commitTo(Math.min(commit, log.lastIndex));',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['state machine safety'],
     seedsMax: 1500,
   },
   {
@@ -160,7 +144,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: '            if (entry.index <= this.#lastIndex) {\n                if (this.term(entry.index) === entry.term)\n                    continue;\n',
     to: '            if (entry.index <= this.#lastIndex) {\n                if (this.term(entry.index) === entry.term && entry.index <= this.#commit)\n                    continue;\n',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['assertion: only entries that were submitted become durable'],
     seedsMax: 800,
   },
   {
@@ -170,7 +154,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (log.term(previousIndex) !== previousTerm) {',
     to: 'if (log.term(previousIndex) === undefined) {',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['log matching'],
     seedsMax: 800,
   },
   {
@@ -182,7 +166,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     also: { file: 'src/raft/core/follower.js', from: 'log.commitTo(commit);', to: 'log.commitTo(Math.min(commit, log.lastIndex));' },
     hunt: 'topologies',
     scenario: 'detected from the heartbeat',
-    expected: SAFETY,
+    expected: ['leader completeness'],
     seedsMax: 20,
   },
   {
@@ -192,7 +176,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (this.#match < lastIndex)\n            this.#mustSend = true;',
     to: '',
     hunt: 'cluster',
-    expected: LIVENESS,
+    expected: ['liveness'],
     seedsMax: 400,
   },
   {
@@ -202,7 +186,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (!this.hasCommittedInTerm)\n            return this.reads.hold();',
     to: '',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['linearizability'],
     seedsMax: 3000,
   },
   {
@@ -212,7 +196,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'this.#unconfirmed.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 });',
     to: 'this.#unconfirmed.push({ read: ++this.#lastRead, index: commit, round: this.#round });',
     hunt: 'cluster',
-    expected: LIVENESS,
+    expected: ['linearizability'],
     seedsMax: 1500,
   },
   {
@@ -223,7 +207,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'this.#unconfirmed.push({ read: ++this.#lastRead, index: this.#unconfirmed.at(-1)?.index ?? commit, round: this.#round + 1 });',
     hunt: 'topologies',
     scenario: 'applies late',
-    expected: SAFETY,
+    expected: ['linearizability'],
     seedsMax: 20,
   },
   {
@@ -233,7 +217,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'return membership.isOnlyVoter ? this.reads.confirm(log.commit) : this.reads.enqueue(log.commit);',
     to: 'return this.reads.confirm(log.commit);',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['linearizability'],
     seedsMax: 400,
   },
   {
@@ -243,7 +227,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (index > applied)\n                break;',
     to: '',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['linearizability'],
     seedsMax: 800,
   },
   {
@@ -253,7 +237,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (membership.isJoint || membership.hasUnapplied(log.lastIndex))',
     to: 'if (membership.isJoint)',
     hunt: 'cluster',
-    expected: LIVENESS,
+    expected: ['membership'],
     seedsMax: 1500,
   },
   {
@@ -263,7 +247,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'Math.min(committedBy(sets.incoming, matched), committedBy(sets.outgoing, matched))',
     to: 'committedBy(sets.incoming, matched)',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['commit'],
     seedsMax: 1500,
   },
   {
@@ -273,7 +257,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: "if (!this.hasCommittedInTerm)\n            return 'termNotCommitted';",
     to: '',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['membership'],
     seedsMax: 1500,
   },
   {
@@ -284,7 +268,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (false)',
     hunt: 'topologies',
     scenario: 'an empty disk',
-    expected: SAFETY,
+    expected: ['leader completeness'],
     seedsMax: 20,
   },
   {
@@ -294,7 +278,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: "if (progress?.state === 'snapshot')\n            progress.snapshotDone(index);",
     to: "if (progress?.state === 'snapshot' && index !== undefined)\n            progress.snapshotDone(index);",
     hunt: 'cluster',
-    expected: LIVENESS,
+    expected: ['liveness'],
     seedsMax: 800,
   },
   {
@@ -305,7 +289,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'topologies',
     scenario: 'with a slow store',
-    expected: LIVENESS,
+    expected: ['rename snapshot/n.part'],
     seedsMax: 20,
   },
   {
@@ -316,7 +300,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'return log.term(index) !== term;',
     hunt: 'topologies',
     scenario: 'late duplicate',
-    expected: SAFETY,
+    expected: ['assertion: a snapshot that replaces the log is ahead of it'],
     seedsMax: 20,
   },
   {
@@ -326,7 +310,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (!flaw.torn)',
     to: 'if (flaw.torn || !flaw.torn)',
     hunt: 'cluster',
-    expected: LIVENESS,
+    expected: ['n.log is corrupt'],
     seedsMax: 400,
   },
   {
@@ -336,7 +320,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'const corruption = await this.#corruptionIn(window, segment, isLast, offset, flaw);',
     to: 'const corruption = undefined;',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['durability'],
     seedsMax: 800,
   },
   {
@@ -347,7 +331,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'topologies',
     scenario: 'an earlier term',
-    expected: SAFETY,
+    expected: ['leader completeness'],
     seedsMax: 20,
   },
   {
@@ -358,7 +342,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: ';',
     hunt: 'topologies',
     scenario: 'an earlier term',
-    expected: SAFETY,
+    expected: ['leader completeness'],
     seedsMax: 20,
   },
   {
@@ -369,7 +353,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (false)',
     hunt: 'topologies',
     scenario: 'the node has recorded',
-    expected: SAFETY,
+    expected: ['election safety'],
     seedsMax: 20,
   },
   {
@@ -380,7 +364,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'if (false)',
     hunt: 'topologies',
     scenario: 'a truncated log',
-    expected: SAFETY,
+    expected: ['leader completeness'],
     seedsMax: 5,
   },
   {
@@ -391,7 +375,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'undefined',
     hunt: 'brokers',
     scenario: 'form a second history',
-    expected: [...SAFETY, 'story'],
+    expected: ['story'],
     seedsMax: 10,
   },
   {
@@ -401,7 +385,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: '(error) => this.#options.crash(this.#writeError(error))',
     to: '() => this.#completed(groups)',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['election safety'],
     seedsMax: 800,
   },
   {
@@ -411,7 +395,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: '.write(batch, { sync: mustSync })',
     to: '.write(batch, { sync: false })',
     hunt: 'cluster',
-    expected: [...SAFETY, 'commit'],
+    expected: ['durability'],
     seedsMax: 200,
   },
   {
@@ -421,7 +405,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'if (last !== undefined && request <= last && request > last - REPEATS_SPAN)\n            return;',
     to: '',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['linearizability'],
     seedsMax: 800,
   },
   {
@@ -431,7 +415,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'const replies = entries.map((entry) => this.#applyEntry(entry, changed));',
     to: 'const replies = entries.map((entry) => this.#applyEntry(entry, changed));\n        if (entries.length > 1)\n            this.#hash++;',
     hunt: 'cluster',
-    expected: SAFETY,
+    expected: ['state machine safety'],
     seedsMax: 100,
   },
 ]

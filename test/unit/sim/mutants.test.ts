@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Script } from 'node:vm'
 import { transform } from 'esbuild'
+import { AssertionError } from '#base/assert'
 import { kindOf, messageOf } from '../../sim/failure.ts'
 import { MUTANTS } from '../../sim/mutants/catalog.ts'
 import { Detector, type Simulate } from '../../sim/mutants/detector.ts'
@@ -92,6 +93,13 @@ it('a seed that also fails without the mutant is no detection', async () => {
   const run = failing({ 3: violation('lost') })
   const verdict = await new Detector(run).search(MUTANT, ['--a'], run)
   assert.deepEqual(verdict, { detail: '--a --seed 3 fails without the mutant: lost' })
+})
+
+it('an assertion detects only a mutant that names its sentence', async () => {
+  const run = failing({ 1: new AssertionError('no entry is lost') })
+  const search = (...expected: string[]) => new Detector(failing({})).search({ ...MUTANT, expected }, [], run)
+  assert.equal((await search('assertion', 'assertion: ', 'lost')).seed, undefined)
+  assert.equal((await search('assertion: no entry is lost')).seed, 1)
 })
 
 it('only the pinned seed is trusted to pass without the mutant', async () => {
