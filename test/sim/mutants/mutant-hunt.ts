@@ -6,8 +6,6 @@ import { Detector, type SearchOptions } from './detector.ts'
 import type { PinnedMutant } from './mutant.ts'
 import { simulate } from './mutated-program.ts'
 
-export { MUTANTS } from './catalog.ts'
-
 /** Resolves with the exit code. */
 export async function huntMutants(hunted: readonly PinnedMutant[], options: SearchOptions): Promise<number> {
   // Exiting, unlike dying of the signal, stops the simulation.
