@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Batches as Kafka producers send them, and their messages as consumers read them.
 import { runSync } from '#base/async/slicer'
-import { NodeCompression } from '#runtime'
 import { BATCH_AT, KAFKA_HEADER_BYTES, readInt64, seal, writeInt64 } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import { encodeHeaders, type Header, KafkaBatchWriter } from '../../../../../src/protocol/kafka/record/kafka-batch-writer.ts'
 import { openRecords, type Span } from '../../../../../src/protocol/kafka/record/kafka-record-cursor.ts'
+import { NodeCompression } from '../../../../../src/runtime/node-compression.ts'
 
 export interface SentMessage {
   readonly key?: Buffer | string
