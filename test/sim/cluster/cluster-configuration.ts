@@ -137,7 +137,8 @@ function drawHost(random: SimRandom): HostSettings {
 
 /** Limits the backlog: a slow disk that syncs each entry could not work through megabytes of abandoned calls in time. */
 function bounded(host: HostSettings, machine: MachineConditions): HostSettings {
-  return host.writeBytesMax === 1 && isSlow(machine) ? { ...host, uncommittedBytesMax: 1024 } : host
+  const receivesSingleEntries = host.messageBytesMax === 1 && host.inflightMessagesMax === 1
+  return (host.writeBytesMax === 1 || receivesSingleEntries) && isSlow(machine) ? { ...host, uncommittedBytesMax: 1024 } : host
 }
 
 export const isSlow = ({ disk }: MachineConditions): boolean => disk.syncDelayMs >= SLOW_SYNC_MS

@@ -16,6 +16,7 @@ const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [86, 'a lost voter is replaced after the faults end, whatever the operator had planned'],
   [198, 'a sole voter resumes ticking when a member is added'],
   [90_029, 'a membership change completes under client load on disks that sync each entry'],
+  [81_370_043, 'a membership change completes under client load when followers receive one entry per round trip'],
 ]
 
 const run = async (seed: number): Promise<void> => {
