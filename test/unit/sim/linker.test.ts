@@ -31,7 +31,8 @@ it('renamed, re-exported, namespace and dynamic imports share one instance of a 
 
 it('a stack trace has the file and line of the module', () => {
   const { run } = linkLines({ 'main.js': ["import { assert } from '#base/assert';", "export const run = () => assert(false, 'a');"] })
-  assert.throws(run, { stack: /dist.src.base.assert\.js:.*\n.*dist.main\.js:2:/ })
+  // Node applies a module's source map if another test in this process has imported it.
+  assert.throws(run, { stack: /src.base.assert\.[jt]s:.*\n.*dist.main\.js:2:/ })
 })
 
 it('a function imported from a built-in module is poisoned too', () => {
