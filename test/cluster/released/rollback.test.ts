@@ -22,7 +22,7 @@ const RELEASE = must(
   RELEASED_COMMITS.find(({ commit }) => commit === ROLLING_UPGRADE_FROM[0]),
   'there is a release',
 )
-const PREVIOUS = buildReleased(RELEASE.commit).executable
+const PREVIOUS = buildReleased(RELEASE.commit, { withModules: true }).executable
 const OVERRIDE = ['config', 'set', 'engine.retention.change_hold=1h']
 
 const listing = (directory: string): readonly string[] =>
