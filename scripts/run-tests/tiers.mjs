@@ -75,6 +75,8 @@ export const EXCLUSIVE = [
   'cluster/nodes/split-',
   'cluster/released/split-upgrade',
 ]
+/** Eight nodes miss their timers on less. */
+const SPLIT_CORES = 2
 
 export const isIn = (prefixes, source) => prefixes.some((prefix) => source.startsWith(`test/${prefix}`))
 
@@ -98,5 +100,6 @@ function poolOf(source, text) {
 /** A `variant` names another layout or version of Node.js. */
 export function fileUnit(source, variant) {
   const [suffix, pool] = [variant === undefined ? '' : `@${variant}`, poolOf(source, TEXTS.get(source))]
-  return { id: source + suffix, source, pool: pool && pool + suffix, sharesNodes: pool === 'nodes', isExclusive: isIn(EXCLUSIVE, source) }
+  const share = isIn(EXCLUSIVE, source) ? Number.POSITIVE_INFINITY : variant === 'split' ? SPLIT_CORES : undefined
+  return { id: source + suffix, source, pool: pool && pool + suffix, sharesNodes: pool === 'nodes', share }
 }

@@ -18,7 +18,7 @@ const RELEASE_NODE = '24.21.0'
 
 /** A mutant's unit has its own row of the tables as its `definition`. The newer V8 runs the same events in less time. */
 const SIMULATOR = { directory: 'test/sim', unread: /\.test\.ts$|\.md$|\/mutants\/.*(-mutants\.ts|\.json)$/, version: RELEASE_NODE }
-const SOAK = { id: 'soak', directory: 'test/soak', isExclusive: true }
+const SOAK = { id: 'soak', directory: 'test/soak', share: Number.POSITIVE_INFINITY }
 
 const simulations = (list) => async (seed) =>
   (await import('../../dist/test/sim/units.js'))[list](seed).map(({ name, ...unit }) => ({ id: name, ...unit, ...SIMULATOR }))
