@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import { generate, type IPublishPacket, type Packet } from 'mqtt-packet'
 import { encodePublish, OutgoingPublish, type ProtocolVersion } from '../../src/protocol/mqtt/codec/index.ts'
+import { depth } from '../depth.ts'
 import {
   ack,
   binary,
@@ -21,7 +22,6 @@ import {
 } from '../unit/protocol/mqtt/codec/client-packets.ts'
 import { comparable, comparableOracle, forwardedByOracle, oracleReads } from '../unit/protocol/mqtt/codec/oracle.ts'
 import { connected, type Recorded, type RecordedPublish, Recorder } from '../unit/protocol/mqtt/codec/recorder.ts'
-import { depth } from '../depth.ts'
 
 const seed = Number(process.env['FUZZ_SEED'] ?? 20261120)
 const numRuns = Number(process.env['FUZZ_RUNS'] ?? depth(400, 1500))

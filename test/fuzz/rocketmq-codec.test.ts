@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { depth } from '../depth.ts'
 import type { Tally } from './rocketmq-requests.ts'
 import { runInSmallHeap } from './small-heap.ts'
-import { depth } from '../depth.ts'
 
 const FUZZER = new URL('./rocketmq-requests.js', import.meta.url)
 const PROTO = fileURLToPath(new URL('../../../src/contract/proto/rocketmq.proto', import.meta.url))

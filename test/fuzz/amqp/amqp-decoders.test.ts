@@ -2,8 +2,8 @@
 // The AMQP decoders on generated input, with bounds on work and memory. FUZZ_SEED, FUZZ_RUNS and FUZZ_SECONDS choose other and longer runs.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runInSmallHeap } from '../small-heap.ts'
 import { depth } from '../../depth.ts'
+import { runInSmallHeap } from '../small-heap.ts'
 
 const FUZZER = new URL('./fuzzer.js', import.meta.url)
 const RUNS = depth(30, 100)
