@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node's lifecycle: components start in order and stop in reverse order.
+
 import { assert } from '#base/assert'
+import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { messageOf } from '#base/error'
@@ -92,9 +94,8 @@ export class Node {
     return this.#components.flatMap((component) => (component.warnings?.() ?? []).map((warning) => `${component.name}: ${warning}`))
   }
 
-  /** What a rollback to the previous release would delete or break. */
-  rollbackRisks(): readonly string[] {
-    return this.#components.flatMap((component) => component.rollbackRisks?.() ?? [])
+  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
+    return (await Promise.all(this.#components.map((component) => component.rollbackRisks?.() ?? []))).flat()
   }
 
   /** Where the node listens. */

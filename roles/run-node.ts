@@ -149,7 +149,7 @@ export async function runNode(
     declareInfo(ports, config)
     const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
     const formatMarker = new FormatMarker(disk, ports.identity)
-    const target = new RuntimeTarget(disk, reloader, read, () => formatMarker.isSet)
+    const target = new RuntimeTarget(disk, reloader, read, formatMarker)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
     // Not `ports.disk`: a broker-only node or worker empties that subdirectory at every start.
     const historyDisk = await NodeDisk.open(dataPath)
@@ -230,7 +230,7 @@ function viewOf(
   return {
     unready: () => node.unready(),
     warnings: () => node.warnings(),
-    rollbackRisks: () => [...configRollbackRisks(reloader.running), ...node.rollbackRisks()],
+    rollbackRisks: async () => [...configRollbackRisks(reloader.running), ...(await node.rollbackRisks())],
     metrics,
     descriptors: () => ({ used: openDescriptors(), max: filesMax }),
     process: {

@@ -8,6 +8,7 @@
 // The same query finds members of a release below the version floor. The node then stops with its data untouched, so that the release
 // to upgrade through can still open it (D-1720).
 
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -16,7 +17,6 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import { lostNodeAdvice } from '#base/recovery-advice'
 import type { RejoinState } from '#contract/client/cluster/rejoin-client'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import { PROGRAM_VERSION, RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeDisk } from '#runtime'
 import { belowFloorText, type Hello, isOutdated, type OperatorClient, PEER_FILE, PeerFile, PeerRegistry, refusalText } from '#server'

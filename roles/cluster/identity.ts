@@ -3,7 +3,10 @@
 //
 // The file has two lines: JSON {"version", "diskId", "settings"}, and its CRC-32C in hexadecimal. It is written before any other data, and
 // is read first at every start. Only its version ever changes, which makes earlier releases refuse the directory (D-2603).
+
 import { assert } from '#base/assert'
+import { releaseOf, VERSION_FLOOR } from '#base/compatibility/releases'
+import { RELEASES } from '#base/compatibility/table'
 import { GROUP_COUNT_KEYS } from '#base/config/group-counts'
 import { type Config, keysOf, SCHEMA, type SchemaKey } from '#base/config/schema'
 import { PlatformError } from '#base/error'
@@ -18,8 +21,8 @@ export interface Identity {
   readonly diskId: string
   /** The fixed settings by path. */
   readonly settings: ReadonlyMap<string, unknown>
-  /** The directory may hold data that 0.2.0 cannot read. */
-  readonly hasFormat10?: true
+  /** The highest cluster version whose data the directory may hold. At least the version floor. */
+  readonly clusterVersion: number
 }
 
 export interface DataLocation {
@@ -30,8 +33,6 @@ export interface DataLocation {
 }
 
 export const IDENTITY_FILE = 'identity'
-const VERSION = 2
-const VERSION_BEFORE_FORMAT_10 = 1
 const BYTES_MAX = 65_536
 const FIXED: readonly SchemaKey[] = keysOf(SCHEMA).filter(({ key }) => key.fixed)
 
@@ -43,32 +44,35 @@ export async function openIdentity(disk: Disk, random: Random, config: Config, l
   const { dataPath } = location
   if (!(await disk.exists(IDENTITY_FILE))) {
     await requireNoData(disk, location)
-    const identity = { diskId: generateUuid(random), settings: new Map(FIXED.map((fixed) => [fixed.path, configured(config, fixed)])) }
+    const settings = new Map(FIXED.map((fixed) => [fixed.path, configured(config, fixed)]))
+    const identity = { diskId: generateUuid(random), settings, clusterVersion: VERSION_FLOOR }
     await replaceFile(disk, IDENTITY_FILE, encodeIdentity(identity))
     return identity
   }
   return acceptIdentity(await readIdentity(disk), config, dataPath)
 }
 
-/** Records in the identity that the directory may hold data of format 10. */
+/** Records the cluster version in the identity, so that the releases before it refuse the directory. */
 export class FormatMarker {
   readonly #disk: Disk
-  readonly #identity: Identity
-  #writing: Promise<void> | undefined
+  #identity: Identity
+  #writing: Promise<void> = Promise.resolve()
 
   constructor(disk: Disk, identity: Identity) {
     this.#disk = disk
     this.#identity = identity
-    if (identity.hasFormat10) this.#writing = Promise.resolve()
   }
 
-  get isSet(): boolean {
-    return this.#writing !== undefined
+  get clusterVersion(): number {
+    return this.#identity.clusterVersion
   }
 
-  /** Idempotent. Resolves when the marker is durable. */
-  set(): Promise<void> {
-    this.#writing ??= replaceFile(this.#disk, IDENTITY_FILE, encodeIdentity({ ...this.#identity, hasFormat10: true }))
+  /** Never lowers the version. Resolves when the marker is durable. */
+  raise(clusterVersion: number): Promise<void> {
+    if (clusterVersion <= this.clusterVersion) return this.#writing
+    this.#identity = { ...this.#identity, clusterVersion }
+    const bytes = encodeIdentity(this.#identity)
+    this.#writing = this.#writing.then(() => replaceFile(this.#disk, IDENTITY_FILE, bytes))
     return this.#writing
   }
 }
@@ -125,8 +129,8 @@ async function readIdentity(disk: Disk): Promise<Buffer> {
   }
 }
 
-export function encodeIdentity({ diskId, settings, hasFormat10 }: Identity): Buffer {
-  const version = hasFormat10 ? VERSION : VERSION_BEFORE_FORMAT_10
+export function encodeIdentity({ diskId, settings, clusterVersion }: Identity): Buffer {
+  const version = releaseOf(clusterVersion).identityVersion
   const bytes = encodeCheckedJson({ version, diskId, settings: Object.fromEntries(settings) })
   assert(bytes.length < BYTES_MAX, 'an identity is small')
   return bytes
@@ -135,11 +139,12 @@ export function encodeIdentity({ diskId, settings, hasFormat10 }: Identity): Buf
 export function decodeIdentity(bytes: Buffer): Identity | 'damaged' | 'newer' {
   const written = decodeCheckedJson<{ readonly version: number; readonly diskId: string; readonly settings: object }>(bytes)
   if (written === undefined) return 'damaged'
-  if (written.version > VERSION) return 'newer'
+  const release = RELEASES.find(({ identityVersion }) => identityVersion >= written.version)
+  if (release === undefined) return 'newer'
   const settings = new Map(Object.entries(written.settings))
   const isKnown = (path: string): boolean => FIXED.some((fixed) => fixed.path === path)
   if (![...settings.keys()].every(isKnown)) return 'newer'
-  return { diskId: written.diskId, settings, ...(written.version === VERSION && { hasFormat10: true }) }
+  return { diskId: written.diskId, settings, clusterVersion: release.version }
 }
 
 /** Version 4 of RFC 9562. */

@@ -27,6 +27,6 @@ export const archiveOptions = ({ archives, cacheDisk, random }: ArchiveDeps, con
   kv: meta.kv,
   clusterName: config.clusterName,
   intakeEpochMs: config.engine.intakeEpoch,
-  supportsFormat10: () => meta.supportsFormat10,
+  compatibility: meta.compatibility,
   cacheBytes: () => config.engine.archiveCacheBytes,
 })

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes disaster recovery: backups, metadata snapshots in archives, and the archive routes of the admin API.
+
 import {
   type ArchivesOfNode,
   archiveRoutes,
@@ -13,6 +14,7 @@ import {
   Snapshots,
 } from '#backup'
 import type { Alarms } from '#base/alarms'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { isBrokerNode } from '#base/node-kind'
@@ -24,7 +26,7 @@ import type { SplitExclusion } from '#contract/client/cluster/split-exclusion'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import type { EngineService } from '#engine'
-import { FORMAT_10_SINCE, MetaObjectCounter, type MetaService } from '#meta'
+import { MetaObjectCounter, type MetaService } from '#meta'
 import type { RaftHost } from '#raft'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { backupGroups, groupLayout } from '../wiring/backup-groups.ts'
@@ -77,7 +79,7 @@ export function composeBackups(
     () => [...peersOf(ports, cluster).keys()],
   )
   // A node that waits for a quorum has not read the metadata yet.
-  const hasFormat10 = (): boolean => meta.supportsFormat10 || (cluster?.guard?.peers.clusterVersion ?? 0) >= FORMAT_10_SINCE
+  const clusterVersion = (): number => Math.max(VERSION_FLOOR, meta.compatibility.clusterVersion, cluster?.guard?.peers.clusterVersion ?? 0)
   const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, archives, {
     about: aboutNode(config),
     isWriter: () => host.isLeader(GROUP.log),
@@ -87,7 +89,7 @@ export function composeBackups(
     records: () => collector.records('tables'),
     inventory: () => new MetaObjectCounter(),
     splits,
-    hasFormat10,
+    clusterVersion,
   })
   const local = localArchives(archiving, archives, snapshots, collector)
   let isStarted = false
@@ -104,7 +106,7 @@ export function composeBackups(
     barrier: () => (isStarted ? barrier : undefined),
     clusterId: () => cluster?.guard?.peers.lineage.clusterId,
     splits: engine.backupHolds.around(splits),
-    hasFormat10,
+    clusterVersion,
   }
   return {
     components: [...exports, snapshots, { name: 'backups', start, reportAlarms, stop: async () => {} }],

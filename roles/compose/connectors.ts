@@ -52,7 +52,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     watchConnections: (listener) => {
       broker.shared.observers.events.onConnection = listener
     },
-    isFinalized: () => meta.supportsFormat10,
+    compatibility: meta.compatibility,
     connectionsOf: (protocol, clientId) => broker.directory.idsOf(protocol, clientId),
     scopes: broker.shared.scopes,
     quota: broker.shared.quota,
@@ -65,7 +65,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   broker.otherReaders.push(...connectorReaders(connectors, sites, nodes))
   const service = new ConnectorService(connectors, ports.clock, nodes, {
     schemas: host.schemas,
-    isFinalized: host.isFinalized,
+    compatibility: meta.compatibility,
     searches,
     quota: broker.shared.quota,
     publishAdviceOf: (topic) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),

@@ -89,7 +89,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     start: async () => void (await lifecycle.start(components)),
     stop: () => (stopping ??= stop()),
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),
-    rollbackRisks: () => lifecycle.rollbackRisks().map((risk) => `tenant '${name}': ${risk}`),
+    rollbackRisks: async () => (await lifecycle.rollbackRisks()).map((risk) => ({ ...risk, text: `tenant '${name}': ${risk.text}` })),
     checkAlarms: () => {
       for (const component of reporters) component.reportAlarms?.(alarms)
       alarms.report('tenant_quota', quotaProblem(quota))

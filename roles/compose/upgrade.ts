@@ -9,14 +9,12 @@ import type { NodeView } from '../wiring/admin.ts'
 export function composeUpgrade(
   ports: Ports,
   config: Config,
-  { process, formatMarker, rollbackRisks = () => [] }: NodeView,
+  { process, formatMarker, rollbackRisks }: NodeView,
   meta: MetaService,
   nodes: ClusterQueries,
   leads: () => boolean,
 ): UpgradeFinalizer {
-  const markData = async (): Promise<void> => {
-    if (meta.supportsFormat10) await formatMarker?.set()
-  }
+  const markData = async (): Promise<void> => await formatMarker?.raise(meta.compatibility.clusterVersion)
   meta.watchClusterVersion(() => void markData().catch(ports.crash))
   const isConfigured = (): boolean => process?.sourceOf('cluster.finalize_after') !== 'default'
   return new UpgradeFinalizer(ports, config, { versions: meta.versions, nodes, leads, isConfigured, rollbackRisks, markData })

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies cluster-wide runtime settings to this process. Each change is a full reload, so the file is reread as well.
 
+import { needsFinalizing } from '#base/compatibility/compatibility'
 import { formatConfigError } from '#base/config/config-error'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { ConfigTarget } from '#server'
+import type { FormatMarker } from '../cluster/identity.ts'
 import { addedKeysIn } from './added-keys.ts'
 import type { ConfigResult } from './configuration.ts'
 import type { Reloader } from './reloader.ts'
@@ -17,21 +18,26 @@ export class RuntimeTarget implements ConfigTarget {
   readonly #disk: Disk
   readonly #reloader: Reloader
   readonly #read: (values: RuntimeValues) => Promise<ConfigResult>
-  readonly #isFinalized: () => boolean
+  readonly #marker: Pick<FormatMarker, 'clusterVersion'>
 
   /** `read` reloads the file, environment and arguments with the given runtime settings. */
-  constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigResult>, isFinalized: () => boolean) {
+  constructor(
+    disk: Disk,
+    reloader: Reloader,
+    read: (values: RuntimeValues) => Promise<ConfigResult>,
+    marker: Pick<FormatMarker, 'clusterVersion'>,
+  ) {
     this.startedWith = reloader.runtime
     this.#disk = disk
     this.#reloader = reloader
     this.#read = read
-    this.#isFinalized = isFinalized
+    this.#marker = marker
   }
 
   async check(values: RuntimeValues): Promise<readonly string[]> {
     const next = await this.#read(values)
     if (next.kind === 'refused') return next.problems
-    const early = this.#isFinalized() ? [] : addedKeysIn(next).filter(({ source }) => source.kind === 'runtime')
+    const early = addedKeysIn(next).filter(({ source, since }) => source.kind === 'runtime' && since > this.#marker.clusterVersion)
     if (early.length > 0) return early.map(({ path }) => needsFinalizing(`a runtime override of ${path}`))
     const { outcome } = planReload(this.#reloader.running, next)
     return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []

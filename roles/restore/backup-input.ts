@@ -24,6 +24,6 @@ export function restoreBackup(
       if (head.isCollected) return loadCollected(target, backup)
       return head.isAsItIs ? loadSurvivor(target, backup, otherSurvivors) : loadImage(target, backup)
     }
-    return restore(ports, { config: configure(head), hasFormat10: head.hasFormat10 === true, load }, part)
+    return restore(ports, { config: configure(head), clusterVersion: head.clusterVersion, load }, part)
   })
 }

@@ -53,7 +53,8 @@ export interface Loaded<Report> {
 export interface RestoreInput<Report> {
   /** The new node's configuration, with the old cluster's group and stripe counts. */
   readonly config: Config
-  readonly hasFormat10: boolean
+  /** That of the old cluster, as far as it is known. */
+  readonly clusterVersion: number
   /** Leaves every group with the target as its only member, and the metadata without Raft entries. Repairs nothing. */
   load(target: RestoreTarget): Promise<Loaded<Report>>
 }

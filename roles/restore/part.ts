@@ -57,10 +57,10 @@ export const soleMemberOf = (part: RestoredPart, config: Config): Config =>
   part === 'all' ? config : { ...config, nodeId: RESTORED_ENGINE }
 
 /** Gives an empty data directory its identity. */
-export async function identify({ disk, random }: RestorePorts, part: RestoredPart, config: Config, hasFormat10: boolean): Promise<void> {
+export async function identify({ disk, random }: RestorePorts, part: RestoredPart, config: Config, clusterVersion: number): Promise<void> {
   const own = part === 'logs' ? soleMemberOf(part, config) : config
   const identity = await openIdentity(disk, random, own, { dataPath: disk.fullPath(''), dataDirectories: [] })
-  if (hasFormat10) await new FormatMarker(disk, identity).set()
+  await new FormatMarker(disk, identity).raise(clusterVersion)
   // The engine learns the cluster id from the meta nodes, like any other that joins.
   await (part === 'logs' ? PeerFile.create(disk, { clusterId: '', generation: 0, origin: 'empty' }) : markRestored(disk, random))
 }

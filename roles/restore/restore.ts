@@ -15,7 +15,7 @@ export interface Restored<Report> {
 export function restore<Report>(ports: RestorePorts, input: RestoreInput<Report>, part: RestoredPart): Promise<Restored<Report>> {
   const { disk, clock, hashing } = ports
   return fillEmpty(disk, async () => {
-    await identify(ports, part, input.config, input.hasFormat10)
+    await identify(ports, part, input.config, input.clusterVersion)
     const kv = await ports.openKv()
     try {
       const target = { disk, clock, kv, part, config: soleMemberOf(part, input.config) }

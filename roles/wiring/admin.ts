@@ -2,6 +2,8 @@
 // Composes the admin HTTP server: routes, authentication and forwarding.
 
 import type { HttpBindings } from '@hono/node-server'
+import type { Compatibility } from '#base/compatibility/compatibility'
+import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -73,9 +75,9 @@ import { certificatesOf } from './certificate-expiry.ts'
 export interface NodeView {
   readonly unready: () => readonly string[]
   readonly warnings: () => readonly string[]
-  readonly rollbackRisks?: () => readonly string[]
+  readonly rollbackRisks: () => Promise<readonly RollbackRisk[]>
   /** Absent without a data directory, as in the simulator. */
-  readonly formatMarker?: { set(): Promise<void> }
+  readonly formatMarker?: { raise(clusterVersion: number): Promise<void> }
   readonly metrics: MetricsSource
   /** Absent when the node has no process of its own, as in the simulator. */
   readonly process?: ProcessView
@@ -140,7 +142,7 @@ export function composeAdmin(
   config: Config,
   view: ServedView,
   nodes: ClusterQueries,
-  meta: { readonly tables: ClusterTables; readonly supportsFormat10: boolean },
+  meta: { readonly tables: ClusterTables; readonly compatibility: Compatibility },
   routes: readonly ApiRoute[],
   apis: OtherApis = {},
   peers?: ForwardingPeers,
@@ -182,7 +184,7 @@ export function composeAdmin(
     commandLineOf,
     hasIngest: ingest !== undefined,
   }
-  const served = [...operatorRoutes(access, meta), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
+  const served = [...operatorRoutes(access, meta.compatibility), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
   const app = adminAppOf(config, view, [...served, auditRoute(audit, clock, tenants, served)], { ...apis, openTenant }, logins, apiOptions)
   const forwarding = {
     destinationOf: destinationOf.bind(undefined, roles),

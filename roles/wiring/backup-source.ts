@@ -21,7 +21,7 @@ export function backupsOf(
   host: RaftHost,
   engine: Pick<EngineService, 'partialLogs' | 'appliedEnds'> | undefined,
   isStarted: () => boolean,
-  cluster: Pick<BackupSource, 'collector' | 'barrier' | 'clusterId' | 'splits' | 'hasFormat10'>,
+  cluster: Pick<BackupSource, 'collector' | 'barrier' | 'clusterId' | 'splits' | 'clusterVersion'>,
 ): readonly ApiRoute[] {
   if (!config.roles.includes('engine') || engine === undefined) return []
   const backups = new Backups(

@@ -13,24 +13,32 @@
 //   failure  := why the node had to abort it                     in place of the rest
 //
 // Integers are big-endian. Version 1 is an image of one node, with pairs and files. Version 2 is collected group by group, without files.
-// Version 3 is either of them, with data that release 0.2.0 must refuse. A snapshot with such data has version 1, and SNAPSHOT_GUARD
-// before its head.
+// Each later version is either of them, with data that earlier releases must refuse (`Release.backupVersion`). A snapshot with such data
+// has version 1, and guard records before its head.
 import { crc32c } from '#base/binary/crc32c'
+import { releaseOf, THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
+import { RELEASES } from '#base/compatibility/table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 
-const MAGIC = Buffer.from('RobustMQ backup 1\n')
-export const GROUPS_MAGIC = Buffer.from('RobustMQ backup 2\n')
-const FORMAT_10_MAGIC = Buffer.from('RobustMQ backup 3\n')
-const LATER_MAGIC = /^RobustMQ backup [4-9]\n$/
-/**
- * The root group's applied index, in a format that release 0.2.0 answers with "run a newer one". That release takes a snapshot with an
- * unknown magic line for corrupt, and restores an older one instead (D-2811).
- */
-const SNAPSHOT_GUARD: KvPair = { key: Buffer.from('6d0000000001', 'hex'), value: Buffer.of(10) }
 const HEADER_BYTES = 8
 const PAIR_BYTES = 8
+const magicOf = (version: number): Buffer => Buffer.from(`RobustMQ backup ${version}\n`)
+const MAGIC = magicOf(1)
+export const GROUPS_MAGIC = magicOf(2)
+const ANY_MAGIC = /^RobustMQ backup ([1-9])\n$/
+/**
+ * One for each format above the floor: the root group's applied index, in an encoding that a restore answers with "run a newer one".
+ * A release skips the guards that it knows, and stops at the next. Release 0.2.0 would take an unknown magic line for corruption, and
+ * restore an older snapshot instead (D-2811).
+ */
+const SNAPSHOT_GUARDS = RELEASES.slice(1).map(({ version, format }) => ({
+  version,
+  bytes: encodePairs([{ key: Buffer.from('6d0000000001', 'hex'), value: Buffer.of(format) }]),
+}))
+/** Release 0.3.0 stores its cluster version in a head as this flag. */
+const FLAGGED = { version: 11, member: 'hasFormat10' } as const
 /** Larger than any record written. A key-value pair is never split across records. */
 const RECORD_BYTES_MAX = 1 << 30
 
@@ -47,6 +55,8 @@ export interface BackupHead {
   /** RobustMQ version. */
   readonly version: string
   readonly createdAt: string
+  /** Decides which releases can restore the backup. At least the version floor. */
+  readonly clusterVersion: number
   readonly clusterName: string
   readonly nodeId: number
   /** Config values that determine the data layout, by key path. */
@@ -57,9 +67,7 @@ export interface BackupHead {
   readonly clusterId?: string
   /** The groups were copied one after another, from several nodes. */
   readonly isCollected?: true
-  /** The installation was new, or its upgrade from 0.2.0 was finalized. */
-  readonly hasFormat10?: true
-  /** The logs that a collected backup lacks, because they were unavailable. Needs `hasFormat10`. */
+  /** The logs that a collected backup lacks, because they were unavailable. */
   readonly skippedGroups?: readonly number[]
   /** In an image, how far the node had applied each log. The stored states can lag behind. Release 0.2.0 does not set it. */
   readonly appliedEnds?: readonly (readonly [log: number, end: number])[]
@@ -71,17 +79,33 @@ export interface BackupContents extends Readonly<Record<string, unknown>> {
   readonly warnings?: readonly string[]
 }
 
+/** A head is stored as the release of its cluster version wrote it. */
+function storedHead({ clusterVersion, ...head }: BackupHead): object {
+  if (clusterVersion < FLAGGED.version) return head
+  return clusterVersion === FLAGGED.version ? { ...head, [FLAGGED.member]: true } : { ...head, clusterVersion }
+}
+
+export function decodeHead(bytes: Buffer): BackupHead {
+  const { [FLAGGED.member]: isFlagged, ...head } = JSON.parse(bytes.toString())
+  return { clusterVersion: isFlagged ? FLAGGED.version : VERSION_FLOOR, ...head }
+}
+
 export class BackupWriter {
   #chain = 0
 
   start(head: BackupHead): Buffer {
-    const compatible = head.isCollected ? GROUPS_MAGIC : MAGIC
-    return Buffer.concat([head.hasFormat10 ? FORMAT_10_MAGIC : compatible, this.json('head', head)])
+    const isPlainImage = head.clusterVersion <= VERSION_FLOOR && !head.isCollected
+    return Buffer.concat([
+      isPlainImage ? MAGIC : magicOf(releaseOf(head.clusterVersion).backupVersion),
+      this.json('head', storedHead(head)),
+    ])
   }
 
   startSnapshot(head: BackupHead): Buffer {
-    const guard = head.hasFormat10 ? this.record('pairs', encodePairs([SNAPSHOT_GUARD])) : []
-    return Buffer.concat([MAGIC, ...guard, this.json('head', head)])
+    const guards = SNAPSHOT_GUARDS.filter(({ version }) => version <= head.clusterVersion).flatMap(({ bytes }) =>
+      this.record('pairs', bytes),
+    )
+    return Buffer.concat([MAGIC, ...guards, this.json('head', storedHead(head))])
   }
 
   json(kind: RecordKind, value: unknown): Buffer {
@@ -116,11 +140,12 @@ export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator
 
 async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, void> {
   const magic = await source.take(MAGIC.length)
-  if (LATER_MAGIC.test(magic.toString()))
-    throw new PlatformError(ERROR_CODES.dataVersion, 'this backup or snapshot was made by a newer version of RobustMQ')
-  if (![MAGIC, GROUPS_MAGIC, FORMAT_10_MAGIC].some((known) => magic.equals(known)))
+  const [, version] = ANY_MAGIC.exec(magic.toString()) ?? []
+  if (version === undefined)
     throw new PlatformError(ERROR_CODES.dataDamaged, 'this is not a backup, or it was made by a newer version of RobustMQ')
-  for (let chain = 0; ; ) {
+  if (Number(version) > THIS_RELEASE.backupVersion)
+    throw new PlatformError(ERROR_CODES.dataVersion, 'this backup or snapshot was made by a newer version of RobustMQ')
+  for (let chain = 0, index = 0; ; index++) {
     const at = source.position
     const header = await source.take(HEADER_BYTES)
     const length = header.readUInt32BE(0)
@@ -135,8 +160,7 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
     chain = crc32c(header, chain)
     const bytes = record.subarray(1)
     if (kind === 'failure') throw new PlatformError(ERROR_CODES.dataDamaged, `the node could not finish the backup: ${bytes}`)
-    // The stream of a group export has no head, and begins with real pairs.
-    const isGuard = kind === 'pairs' && at === MAGIC.length && magic.equals(MAGIC)
+    const isGuard = kind === 'pairs' && SNAPSHOT_GUARDS[index]?.bytes.equals(bytes) === true
     if (!isGuard) yield { kind, bytes }
   }
 }
@@ -153,7 +177,7 @@ export async function withBackup<Result>(chunks: AsyncIterable<Buffer>, use: (ba
   try {
     const { value } = await records.next()
     if (value?.kind !== 'head') throw corruptAt(MAGIC.length)
-    return await use({ head: JSON.parse(value.bytes.toString()) as BackupHead, records })
+    return await use({ head: decodeHead(value.bytes), records })
   } finally {
     await records.return()
   }

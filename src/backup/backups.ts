@@ -3,13 +3,13 @@
 // that stay open until they have been read. Any other node collects the groups from their hosts.
 import { assert } from '#base/assert'
 import { pagesOf } from '#base/collection/kv-pages'
+import { notFinalized, versionAllows } from '#base/compatibility/compatibility'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Kv, KvIterator } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { notFinalized } from '#contract/client/cluster/finalization'
 import type { SplitExclusion, SplitHold } from '#contract/client/cluster/split-exclusion'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { CopiedFile, NodeCopy } from '#raft'
@@ -22,8 +22,8 @@ import { pairRecords, RECORD_BYTES, throttled } from './pair-records.ts'
 import { LogFileCheck, withWarnings } from './verify.ts'
 
 export interface BackupSource {
-  readonly about: Omit<BackupHead, 'createdAt'>
-  readonly hasFormat10: () => boolean
+  readonly about: Omit<BackupHead, 'createdAt' | 'clusterVersion'>
+  readonly clusterVersion: () => number
   /** Resolves when this node has everything that was committed before the call. */
   catchUp(): Promise<void>
   /** Describes the cluster data that this node lacks, if any. */
@@ -167,7 +167,8 @@ export class Backups {
 
   #collected(collector: GroupCollector, { bytes, skipped }: CollectionPlan): Backup {
     const skippedGroups = [...skipped.keys()]
-    if (skipped.size > 0 && !this.#source.hasFormat10()) throw notFinalized('a backup without the unavailable logs')
+    if (skipped.size > 0 && !versionAllows(this.#source.clusterVersion(), 'partialBackups'))
+      throw notFinalized('a backup without the unavailable logs')
     const head = this.#head({ isCollected: true, ...(skipped.size > 0 && { skippedGroups }) })
     const barrier = this.#source.barrier?.()
     const without = new Set(skippedGroups)
@@ -178,7 +179,7 @@ export class Backups {
 
   #head(flags: HeadFlags): BackupHead {
     const createdAt = formatRfc3339(this.#ports.clock.realtime())
-    return { ...this.#source.about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }), ...flags }
+    return { ...this.#source.about, createdAt, clusterVersion: this.#source.clusterVersion(), ...flags }
   }
 
   #stream(chunks: AsyncGenerator<Buffer, void>, copy?: ImageCopy): BackupStream {

@@ -241,11 +241,11 @@ export class Broker implements Component {
     const managed = this.#managedSecurity
     const permissions = new PermissionService(managed)
     const settings = () => this.#config.security
-    const supportsFormat10 = () => this.#deps.meta.supportsFormat10
+    const { compatibility } = this.#deps.meta
     const hasOtherLogins = () => this.shared.scopes.security.hasOtherLogins
     const { claims } = this.shared.scopes.security
     const { hasSignatureLogins } = this.node.security
-    const users = new UserService({ ports, managed, permissions, settings, supportsFormat10, hasOtherLogins, hasSignatureLogins, claims })
+    const users = new UserService({ ports, managed, permissions, settings, compatibility, hasOtherLogins, hasSignatureLogins, claims })
     return { managedSecurity: managed, permissions, users }
   }
 
@@ -267,7 +267,7 @@ export class Broker implements Component {
     this.#ownNode?.security.setBans(own)
     const bans = this.#ownNode === undefined ? [...own, ...this.node.security.addressBans] : own
     security.setBans(new BanList(bans))
-    const settings = this.#managedSecurity.mergeInto(securitySettings(this.#config, security.claims.own, this.#deps.meta.isUpgraded))
+    const settings = this.#managedSecurity.mergeInto(securitySettings(this.#config, security.claims.own, this.#deps.meta.compatibility))
     this.#accessWarnings.update(this.#config, settings, this.#managedSecurity.users.entries)
     const hasChanged = await security.reload(settings)
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()

@@ -3,6 +3,7 @@
 
 import type { Alarms } from '#base/alarms'
 import { LoopShare } from '#base/async/loop-share'
+import { type Compatibility, NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
@@ -57,8 +58,7 @@ export interface BrokerDeps {
     readonly tables: ClusterTables
     readonly kv: KvClient
     readonly kvShards: KvShards
-    readonly supportsFormat10: boolean
-    readonly isUpgraded: boolean
+    readonly compatibility: Compatibility
   }
   readonly engine: ShardStore &
     ShareClient & {
@@ -159,7 +159,9 @@ export function composeShared(
   const config = currentConfig()
   const refusals = new RefusalLog(clock, logger)
   const claims = claimsOf(deps.tenancy, currentConfig)
-  const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config, claims.own), claims, node.logins)
+  // The strictest settings apply until the broker starts.
+  const settings = securitySettings(config, claims.own, NEW_INSTALLATION)
+  const security = new Security(ports, createSecurityMetrics(ports.metrics), settings, claims, node.logins)
   const deferredPermissions = new DeferredPermissions(security, refusals, nodes, config.roles.includes('broker'))
   const gauges = gaugesOf(
     sessionCounts,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Options and dependencies of the engine.
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogDescription } from '#contract/client/engine-client'
@@ -65,4 +66,4 @@ export interface EngineMachine extends LogDescription {
 
 /** Without `tables`, the stripes cannot be split. */
 export type EngineMeta = Pick<MetaClient, 'retain'> &
-  LogCatalogueClient & { readonly isUpgraded?: boolean; readonly tables?: SplitOptions['tables'] }
+  LogCatalogueClient & { readonly compatibility: Pick<Compatibility, 'topicHashing'>; readonly tables?: SplitOptions['tables'] }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What finalizing an upgrade needs of the root group.
+import type { Release } from '#base/compatibility/table'
 
 export interface MemberVersions {
   /** The members whose programs limit the cluster version: all but a minority of founders that have never started. */
@@ -11,7 +12,9 @@ export interface MemberVersions {
 }
 
 export interface ClusterVersions {
-  readonly isFinalized: boolean
+  readonly clusterVersion: number
+  /** The release that the installation ran before this one. Undefined once the upgrade is finalized, and in a new installation. */
+  readonly rollbackTarget: Release | undefined
   readonly upgradeTimer: {
     elapsedMs(): Promise<number>
     advance(byMs: number): Promise<void>

@@ -48,7 +48,7 @@ export {
   skipSessionEpochs,
   tenantOfItem,
 } from './meta-snapshot.ts'
-export { FORMAT_10_SINCE, PROGRAM_VERSION, type ProgramVersion } from './program-version.ts'
+export { PROGRAM_VERSION, type ProgramVersion } from './program-version.ts'
 export { ClusterKvClient } from './remote/cluster-kv-client.ts'
 export { type AdmissionAccess, admitEngine } from './remote/engine-admission.ts'
 export { claimRestoredLogs, type RestoredLogs, type RestoreSource, readRestoreOrigin, reservationPairs } from './remote/restored-engine.ts'

@@ -1,13 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Version numbers for rolling upgrades. The cluster version is at most the lowest program version among the members. A feature stays
 // disabled until the cluster version reaches it, because a replica must stop when it encounters an unknown command.
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
+import { THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
 
-/** Increment once per release that adds a command or snapshot format. */
-export const PROGRAM_VERSION = 11
-
-/** Earlier versions would stop at, or apply differently, the entries and rows that data format 10 adds. */
-export const FORMAT_10_SINCE = 11
+export const PROGRAM_VERSION = THIS_RELEASE.version
 
 export interface ProgramVersion {
   readonly version: number

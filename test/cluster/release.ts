@@ -3,11 +3,11 @@
 // release lacks one metadata command and one version of the inter-node protocol.
 import { register } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
+import { THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
 
 export type Release = 'older' | 'newer'
 
-export const EMULATED_VERSIONS: Readonly<Record<Release, number>> = { older: VERSION_FLOOR, newer: VERSION_FLOOR + 1 }
+export const EMULATED_VERSIONS: Readonly<Record<Release, number>> = { older: VERSION_FLOOR, newer: THIS_RELEASE.version }
 
 const VARIABLE = 'PRETENDED_RELEASE'
 

@@ -13,7 +13,12 @@ const DISK_BYTES = 1024 ** 4
 export const composeProduction: ComposeConfigured = ({ settings }) => {
   const config = configOf([...settings, `mqtt.tcp_port=${MQTT_PORT}`, 'mqtt.ws_port=0', 'http_port=0'])
   return (ports, unready) =>
-    composeNode(ports, config, { unready, warnings: () => [], metrics: { contentType: 'text/plain', exposition: async () => '' } })
+    composeNode(ports, config, {
+      unready,
+      warnings: () => [],
+      rollbackRisks: async () => [],
+      metrics: { contentType: 'text/plain', exposition: async () => '' },
+    })
 }
 
 function configOf(settings: readonly string[]): Config {

@@ -4,8 +4,10 @@
 //
 // The command and the node coordinate only through the data directory. A running node exits when it sees the request. A starting node
 // waits for the command, or finishes the recovery if the command has died, as happens when both share a container.
+
 import { Backups, closedLogFiles, DataReplacement, logDirectories, removeRestored } from '#backup'
 import { sleep } from '#base/async/sleep'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { GROUP_COUNT_KEYS } from '#base/config/group-counts'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -118,7 +120,7 @@ export class Recovery {
         { clock: this.#clock, kv, logger: SILENT },
         {
           about: aboutNode(old),
-          hasFormat10: () => identity?.hasFormat10 === true,
+          clusterVersion: () => identity?.clusterVersion ?? VERSION_FLOOR,
           catchUp: async () => {},
           missingData: () => undefined,
           copy: async (view) => ({ view: view(), logs: [{ files, close: async () => {} }] }),

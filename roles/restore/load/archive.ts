@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Loads a cluster from its archives: the newest snapshot of the metadata, and logs that list its packs. The archives are only read.
+
 import { bootstrapGroups, chooseCluster, type FoundCluster, findClusters, snapshotPairs } from '#backup'
 import { must } from '#base/assert'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import type { Config } from '#base/config/schema'
 import type { KvPair } from '#base/port/kv'
 import { parseRfc3339 } from '#base/text/rfc3339'
@@ -71,7 +73,7 @@ export async function archiveInput(
     .sort((a, b) => a.log - b.log)
   const report = reportRestore(clusters, cluster, restored, found, (log) => logs.get(log)?.holdsQueues === true)
   const plan = { archives, cluster, logs, restored, report }
-  return { config, hasFormat10: newest?.head.hasFormat10 === true, report, load: (target) => load(target, plan) }
+  return { config, clusterVersion: newest?.head.clusterVersion ?? VERSION_FLOOR, report, load: (target) => load(target, plan) }
 }
 
 async function load(

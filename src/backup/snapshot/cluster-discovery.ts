@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 import { listOwners } from '#contract/client/pack-listing'
 import type { Archive } from '#contract/client/pack-store'
-import { type BackupHead, decodePairs, readBackup } from '../backup-format.ts'
+import { type BackupHead, decodeHead, decodePairs, readBackup } from '../backup-format.ts'
 import { formatSnapshotName, listSnapshots, type StoredSnapshot, snapshotChunks } from './stored-snapshots.ts'
 
 type NamedStore = Pick<Archive, 'name' | 'store'>
@@ -130,7 +130,7 @@ async function verify<Visitor extends SnapshotVisitor>(located: LocatedSnapshot,
   let head: BackupHead | undefined
   let contents: VerifiedSnapshot<Visitor>['contents'] | undefined
   for await (const { kind, bytes } of readBackup(snapshotChunks(located.archive.store, located.stored))) {
-    if (kind === 'head') head = JSON.parse(bytes.toString())
+    if (kind === 'head') head = decodeHead(bytes)
     else if (kind === 'contents') contents = JSON.parse(bytes.toString())
     else if (kind === 'pairs') for (const pair of decodePairs(bytes)) visitor.take(pair)
   }

@@ -16,8 +16,8 @@ import type { Inventory } from '../inventory.ts'
 import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
 
 export interface SnapshotSource {
-  readonly about: Omit<BackupHead, 'createdAt'>
-  readonly hasFormat10: () => boolean
+  readonly about: Omit<BackupHead, 'createdAt' | 'clusterVersion'>
+  readonly clusterVersion: () => number
   /** Whether this node is the one that writes snapshots now. */
   isWriter(): boolean
   /** This cluster's object name prefix. */
@@ -217,7 +217,7 @@ export class Snapshots implements Component {
     const inventory = this.#source.inventory()
     const hold = await this.#source.splits.hold('snapshot')
     try {
-      yield writer.startSnapshot({ ...about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }) })
+      yield writer.startSnapshot({ ...about, createdAt, clusterVersion: this.#source.clusterVersion() })
       for await (const { kind, bytes } of this.#source.records()) {
         if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
         if (kind !== 'pairs') continue

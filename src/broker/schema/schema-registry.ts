@@ -4,12 +4,12 @@
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
+import { needsFinalizing } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { RateLimitedLog } from '#base/rate-limited-log'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { FRAME_BYTES, frameIdOf, PAYLOAD_BYTES_MAX, type ParsedSchema, Payload, type PayloadError, payloadError } from '#schema'
@@ -57,7 +57,7 @@ export class SchemaRegistry {
   readonly normalize: SchemaSetting<'false' | 'true'>
   readonly parsed: ParsedSchemas
   readonly compiled: CompiledSchemas
-  readonly #meta: Pick<TenantMeta, 'isUpgraded' | 'supportsFormat10'>
+  readonly #installation: TenantMeta['compatibility']
   readonly #logger: Logger
   readonly ignoredMetadata: RateLimitedLog
   readonly #quota: QuotaGuard | undefined
@@ -71,9 +71,9 @@ export class SchemaRegistry {
   })
   #isStarted = false
 
-  constructor(meta: Pick<TenantMeta, 'tables' | 'isUpgraded' | 'supportsFormat10'>, clock: Clock, logger: Logger, quota?: QuotaGuard) {
+  constructor(meta: Pick<TenantMeta, 'tables' | 'compatibility'>, clock: Clock, logger: Logger, quota?: QuotaGuard) {
     const { tables } = meta
-    this.#meta = meta
+    this.#installation = meta.compatibility
     this.#logger = logger
     this.ignoredMetadata = new RateLimitedLog({ clock, logger }, 'warn', 'the metadata of a schema is neither stored nor compared', 60_000)
     this.#quota = quota
@@ -190,7 +190,7 @@ export class SchemaRegistry {
       const same = await this.findDuplicate(name, source, options)
       if (same !== undefined) return same
       const parsed = await this.#parseNew(name, source, api)
-      if (!this.#meta.supportsFormat10) await this.#demandPreviousReleaseCompiles(name, source, parsed)
+      if (!this.#installation.allows('addedSchemaSyntax')) await this.#demandPreviousReleaseCompiles(name, source, parsed)
       this.demandWritable(name)
       this.#demandFree(name, source, options)
       if (!this.#subjects.has(name) && this.#quota?.admits('schemas') === false)
@@ -222,7 +222,7 @@ export class SchemaRegistry {
 
   /** Release 0.2.0 was always lenient, which remains the default for its installations and for the admin API. */
   policyOf(name: string, api: AddOptions['api']): Policy {
-    return this.policy.explicit(name) ?? (api === 'registry' && !this.#meta.isUpgraded ? 'strict' : 'lenient')
+    return this.policy.explicit(name) ?? (api === 'registry' && !this.#installation.keeps('lenientJsonSchemas') ? 'strict' : 'lenient')
   }
 
   /**
@@ -322,7 +322,7 @@ export class SchemaRegistry {
 
   async #warnOfLeniency(earlier: readonly SchemaVersion[], added: SchemaVersion, parsed: ParsedSchema): Promise<void> {
     const { subject, version, type } = added
-    if (type !== 'json' || !this.#meta.isUpgraded || this.policy.explicit(subject) !== undefined) return
+    if (type !== 'json' || !this.#installation.keeps('lenientJsonSchemas') || this.policy.explicit(subject) !== undefined) return
     const problem = await this.#obstacleAmong(earlier, added, parsed, 'strict')
     const advice = 'set compatibilityPolicy to STRICT or LENIENT with PUT /registry/config'
     if (problem !== undefined)

@@ -2,6 +2,7 @@
 // Authenticates clients against the active users, sources and bans, and revalidates connected clients when these or the ACL change.
 
 import { inTurns } from '#base/async/turns'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { orderOf, sourcesOfTenant } from '#base/config/authentication'
 import { admissionOf, allowsAuthenticator, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { isSame } from '#base/config/reload'
@@ -13,7 +14,6 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
-import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { userNameOf } from '#base/text/saslprep'
 import { looksLikeToken, TOKEN_QUEUE_MAX } from '#base/token/token'
 import type { SessionUser, WillAuthor } from '#contract/record/session'
@@ -48,12 +48,12 @@ export type SecuritySettings = Config['security'] &
 
 export const securitySettings = (
   { security, authentication, tls, listener, kafka }: Config,
-  tenant = DEFAULT_TENANT_NAME,
-  isUpgraded = false,
+  tenant: string,
+  compatibility: Compatibility,
 ): SecuritySettings => ({
   ...security,
-  ...(security.kafkaAclScope === 'auto' && { kafkaAclScope: isUpgraded ? 'kafka' : 'all' }),
-  ...(security.linkAuthenticators === 'auto' && { linkAuthenticators: isUpgraded ? 'any' : 'listener' }),
+  ...(security.kafkaAclScope === 'auto' && { kafkaAclScope: compatibility.keeps('kafkaAclsOnlyInKafka') ? 'kafka' : 'all' }),
+  ...(security.linkAuthenticators === 'auto' && { linkAuthenticators: compatibility.keeps('anyLinkAuthenticator') ? 'any' : 'listener' }),
   certificateIdentity: tls.identity,
   admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
   kafkaAdmissions: kafka.listener.map(admissionOf),

@@ -2,6 +2,7 @@
 // Reads and changes users, for the admin API, the management API, imports and Kafka's SCRAM requests. Every stored credential is made by
 // `credentialsOf`, or is a SCRAM verifier, and passes `#entryOf`.
 
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
@@ -69,7 +70,7 @@ export interface UserServiceDeps {
   readonly managed: ManagedSecurity
   readonly permissions: PermissionService
   readonly settings: () => Pick<Config['security'], 'users' | 'passwordStorage' | 'scramIterations'>
-  readonly supportsFormat10: () => boolean
+  readonly compatibility: Compatibility
   /** Whether a certificate or an external source can vouch for a name that has no password here. */
   readonly hasOtherLogins: () => boolean
   /** Whether clients of this cluster may log in by signature. */
@@ -217,7 +218,7 @@ export class UserService {
   }
 
   async #hash(password: Buffer, isSigning: boolean): Promise<StoredCredentials> {
-    const { ports, settings, supportsFormat10 } = this.#deps
+    const { ports, settings, compatibility } = this.#deps
     const { hashing, random } = ports
     const { passwordStorage, scramIterations } = settings()
     const salt = random.bytes(SALT_BYTES)
@@ -228,7 +229,8 @@ export class UserService {
     const [passwordHash = '', secondHash] = hashes.map(formatStoredPassword)
     if (!isSigning) return { passwordHash, secondHash }
     // 0.2.0 ignores the signing key of a user with two hashes.
-    return { passwordHash, secondHash: supportsFormat10() ? secondHash : undefined, signingKey: signingKeyOf(hashing, password) }
+    const keepsBoth = compatibility.allows('signingKeyWithTwoHashes')
+    return { passwordHash, secondHash: keepsBoth ? secondHash : undefined, signingKey: signingKeyOf(hashing, password) }
   }
 
   #entryOf(

@@ -64,7 +64,7 @@ export function brokerRoutes(
   const { allClients } = shared.network
   const messages = new OperatorMessages(shared.scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const readers = [sharedReaders(nodes, shares), ...protocols.flatMap(({ readers }) => readers ?? [])]
-  const file = () => securitySettings(config(), shared.scopes.security.claims.own)
+  const file = () => securitySettings(config(), shared.scopes.security.claims.own, meta.compatibility)
   const previews = new AccessPreviews({ users: services.users, managed, security: shared.scopes.security, file })
   const tree = new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })
   const stats = new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))

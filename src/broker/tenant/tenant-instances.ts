@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs an instance of the messaging stack for each tenant that is in use and not suspended, following the tenant table.
+
 import { Backoff } from '#base/async/backoff'
 import { sleep } from '#base/async/sleep'
+import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { errorOf, isPlatformError, PlatformError } from '#base/error'
@@ -12,12 +14,13 @@ import type { TenantId } from '#contract/record/tenant'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
 
 /** An instance starts once. A tenant that is resumed gets a new one. */
-export interface TenantInstance extends Pick<Component, 'rollbackRisks'> {
+export interface TenantInstance {
   start(): Promise<void>
   /** May be called at any time, and repeatedly. Never rejects. */
   stop(): Promise<void>
   /** Takes the node's configuration, and resolves with the errors. */
   reload(config: Config): Promise<readonly string[]>
+  rollbackRisks(): Promise<readonly RollbackRisk[]>
   /** Called once a second. */
   checkAlarms(): void
 }
@@ -98,8 +101,8 @@ export class TenantInstances<Instance extends TenantInstance> implements Compone
     for (const [, instance] of this.running()) instance.checkAlarms()
   }
 
-  rollbackRisks(): readonly string[] {
-    return [...this.running()].flatMap(([, instance]) => instance.rollbackRisks?.() ?? [])
+  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
+    return (await Promise.all(Array.from(this.running(), ([, instance]) => instance.rollbackRisks()))).flat()
   }
 
   *running(): Iterable<readonly [TenantId, Instance]> {

@@ -7,7 +7,6 @@ import { ERROR_CODES } from '#base/error-code'
 import { hasLogs } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
-import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { RejoinClient } from '#contract/client/cluster/rejoin-client'
 import { FIRST_LOG_GROUP, type ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type {
@@ -19,6 +18,7 @@ import type {
   MetaMembers,
   NodeHealth,
   ProgramIdentity,
+  UpgradeSummary,
 } from '#contract/client/meta-admin-client'
 
 /** RPC access to the cluster's nodes. */
@@ -156,9 +156,10 @@ export class ClusterInspector {
     return asked === undefined ? undefined : await this.#access.admin(asked, GATHER_TIMEOUT_MS).moves().catch(ignoreFailure)
   }
 
-  /** Undefined unless a node that is ahead of the cluster version responds. */
+  /** Asks a node on the newest release. Undefined unless one that is ahead of the cluster version responds. */
   async upgrade({ nodes, clusterVersion }: ClusterStatus): Promise<UpgradeSummary | undefined> {
-    const asked = nodes.find(({ programVersion, problem }) => programVersion > clusterVersion && problem === undefined)
+    const ahead = nodes.filter(({ programVersion, problem }) => programVersion > clusterVersion && problem === undefined)
+    const [asked] = ahead.sort((a, b) => b.programVersion - a.programVersion)
     return asked && (await this.#access.admin(asked.node, GATHER_TIMEOUT_MS).upgrade().catch(ignoreFailure))
   }
 

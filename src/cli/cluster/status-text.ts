@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Formats `robustmq ctl cluster status` as tables.
 
-import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
+import type { UpgradeSummary } from '#contract/client/meta-admin-client'
 import { Table } from '../text/table.ts'
 import { cellText } from '../text/value-text.ts'
 import { appliedBy, type ClusterStatus, type GroupSummary, isMember, type NodeSummary, unreadyNodes } from './cluster-inspector.ts'

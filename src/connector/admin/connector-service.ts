@@ -2,6 +2,7 @@
 // Admin operations on connectors, routed to the node that runs each one.
 
 import { LoopShare } from '#base/async/loop-share'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -40,7 +41,7 @@ export interface ConnectorState extends Totals {
 }
 
 export interface ConnectorServiceDeps extends Pick<PreviewDeps, 'schemas' | 'searches'> {
-  readonly isFinalized: () => boolean
+  readonly compatibility: Compatibility
   readonly quota?: QuotaGuard | undefined
   /** Names the consumers that one would expect to get a local topic, and that do not. */
   readonly publishAdviceOf: (topic: string) => readonly string[]
@@ -255,7 +256,7 @@ export class ConnectorService {
   }
 
   #finalizingProblem(table: ConnectorTable, definition: Definition): string | undefined {
-    return this.#cluster.isFinalized() ? undefined : finalizingProblem(table, definition, this.#cluster.schemas)
+    return finalizingProblem(this.#cluster.compatibility, table, definition, this.#cluster.schemas)
   }
 
   /** Advice on the local topics of the outputs. A transform's constant topic counts even if there is no output. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compatibility with release 0.2.0. Until an upgrade is finalized, a connector can fail over or be rolled back to a node of that release.
 import type { LoopShare } from '#base/async/loop-share'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { SchemaCatalog } from '#schema'
 import { MACHINE_ZONE } from '#search'
 import { sinkTypeOf } from '../sink/sink-types.ts'
@@ -21,14 +21,19 @@ export async function readEarlierDefinition(
   secrets: SecretStores,
   share: LoopShare,
 ): Promise<Definition> {
-  const defaults = sinkTypeOf(String(table['type']))?.earlierDefaults
+  const defaults = sinkTypeOf(String(table['type']))?.formerDefaults
   const definition = await readDefinition(name, { ...defaults, ...table }, secrets, share, MACHINE_ZONE)
   // With `each`, that release inserts the element for `${payload}`.
   return definition.payloadType === undefined ? { ...definition, repeatsMessage: false } : definition
 }
 
-/** Names what that release would refuse or run differently. Undefined if there is nothing. */
-export function finalizingProblem(table: ConnectorTable, definition: Definition, schemas: SchemaCatalog): string | undefined {
+/** Names what that release would refuse or run differently. Undefined if there is nothing, or if it can no longer take over. */
+export function finalizingProblem(
+  compatibility: Compatibility,
+  table: ConnectorTable,
+  definition: Definition,
+  schemas: SchemaCatalog,
+): string | undefined {
   const { compiled, decode, repeatsMessage } = definition
   const expressions = [...(compiled?.values() ?? [])]
   const features = new Set([
@@ -40,5 +45,5 @@ export function finalizingProblem(table: ConnectorTable, definition: Definition,
   if (decode !== undefined && schemas.formatOf(decode) !== undefined) features.add(`decode = "${decode}"`)
   if (repeatsMessage === true) features.add('${payload} for the whole message of `each` (${item} is the element)')
   if (filtersOf(table).includes(CONNECTIONS_TOPIC)) features.add(`the filter ${CONNECTIONS_TOPIC}`)
-  return features.size === 0 ? undefined : needsFinalizing(`a connector with ${[...features].join(', ')}`)
+  return features.size === 0 ? undefined : compatibility.refusal('addedConnectorSettings', `a connector with ${[...features].join(', ')}`)
 }

@@ -4,6 +4,7 @@
 
 import type { AllowedHosts } from '#base/allowed-hosts'
 import { LoopShare } from '#base/async/loop-share'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvRevision } from '#contract/client/kv-client'
@@ -54,7 +55,7 @@ export interface SupervisorDeps extends EditDeps {
   readonly acquireDelay: () => number
   /** Grows with each restore, whose logs may know a source by a later revision than its metadata has reached. */
   readonly epochBase: () => number
-  readonly isFinalized: () => boolean
+  readonly compatibility: Compatibility
   readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
 }
 
@@ -191,13 +192,12 @@ export class ConnectorSupervisor {
     const isEarlier = key === this.#name ? !hasCurrentDefaults(glance?.progress) : await progress.hasEarlierDefaults(this.#name)
     const read = isEarlier ? readEarlierDefinition : readDefinition
     const definition = await read(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
-    const unfinalized = finalizingProblem(table, definition, this.#deps.services.schemas)
-    const mustWait = unfinalized !== undefined && !this.#deps.isFinalized()
+    const unfinalized = finalizingProblem(this.#deps.compatibility, table, definition, this.#deps.services.schemas)
     // A waiting connector saves where it begins, so that it misses nothing that is published meanwhile.
-    if (mustWait && glance === undefined)
+    if (unfinalized !== undefined && glance === undefined)
       await progress.save(key, 0, await initialProgress(this.#deps, definition), this.#deps.incarnation())
-    this.#problem = mustWait ? unfinalized : undefined
-    if (mustWait) return
+    this.#problem = unfinalized
+    if (unfinalized !== undefined) return
     const found = await progress.read(key)
     if (
       hasCurrentDefaults(found?.progress) !== hasCurrentDefaults(glance?.progress) ||
@@ -218,7 +218,7 @@ export class ConnectorSupervisor {
     if (revision === undefined) return
     reportGivenUp(this.#deps, this.#name, before, next)
     if (isEarlier && lacksTimeZone(table)) this.#log('warn', MACHINE_ZONE_WARNING)
-    const risk = isEarlier ? sinkTypeOf(String(table['type']))?.earlierDefaultsRisk?.(table) : undefined
+    const risk = isEarlier ? sinkTypeOf(String(table['type']))?.formerDefaultsRisk?.(table) : undefined
     if (risk !== undefined) this.#log('warn', risk)
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }

@@ -3,6 +3,8 @@
 
 import { type Alarms, summarize } from '#base/alarms'
 import { Semaphore } from '#base/async/semaphore'
+import type { Compatibility } from '#base/compatibility/compatibility'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
@@ -14,7 +16,6 @@ import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import { PREVIOUS_RELEASE } from '#contract/client/cluster/finalization'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -86,7 +87,7 @@ export interface ConnectorHost {
   storeAuthors(filters: readonly string[]): void
   /** Replaces the listener for connects and disconnects. */
   watchConnections(listener: ((event: ConnectionEvent) => void) | undefined): void
-  readonly isFinalized: () => boolean
+  readonly compatibility: Compatibility
   readonly scopes: RunServices['scopes']
   readonly quota?: RunServices['quota']
   readonly schemas: RunServices['schemas']
@@ -240,11 +241,13 @@ export class Connectors implements Component {
     return [...this.#problems(configurationProblems), ...this.#problems(lagProblems)]
   }
 
-  rollbackRisks(): readonly string[] {
+  rollbackRisks(): readonly RollbackRisk[] {
     return [...this.#known].flatMap(([name, { table }]) => {
       const type = sinkTypeOf(String(table['type'])) ?? twoWayTypeOf(table['type'])
       const added = type?.addedSettings?.filter((key) => table[key] !== undefined) ?? []
-      return added.length === 0 ? [] : `${PREVIOUS_RELEASE} rejects the connector '${name}' while it has ${added.join(', ')}`
+      return added.length === 0
+        ? []
+        : riskWithout('addedSinkSettings', `the connector '${name}' is rejected while it has ${added.join(', ')}`)
     })
   }
 
@@ -397,7 +400,7 @@ export class Connectors implements Component {
 
   /** Nodes of 0.2.0 store no births. The next reconciliation repeats a failed attempt. */
   async coverBirths(): Promise<void> {
-    if (this.#host.isFinalized()) await this.births.reconcile().catch(ignoreFailure)
+    if (this.#host.compatibility.allows('storedBirths')) await this.births.reconcile().catch(ignoreFailure)
   }
 
   async #reconcileAll(): Promise<void> {
@@ -445,7 +448,7 @@ export class Connectors implements Component {
       audit: this.#host.audit,
       holds: this.holds,
       ...this.#ownership(),
-      isFinalized: this.#host.isFinalized,
+      compatibility: this.#host.compatibility,
       epochBase: () => this.#idHistory.length * EPOCHS_PER_RESTORE,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {

@@ -57,7 +57,7 @@ export interface Progress {
   readonly catchUp?: CatchUp | undefined
   /** `filters` are remote. Release 0.2.0 does not set this. */
   readonly isSource?: boolean | undefined
-  /** Absent for a connector that release 0.2.0 or an earlier one has saved, which keeps its type's `earlierDefaults`. */
+  /** Absent for a connector that release 0.2.0 or an earlier one has saved, which keeps its type's `formerDefaults`. */
   readonly hasCurrentDefaults?: boolean | undefined
 }
 

@@ -204,9 +204,9 @@ export interface SinkType<Settings = unknown> {
   /** The destination recognises a repeat only of the same batch, so a batch that has timed out is not divided. */
   readonly deduplicatesBatches?: boolean
   /** The defaults of release 0.2.0 that have changed since. Its connectors keep them. */
-  readonly earlierDefaults?: Readonly<Record<string, unknown>>
-  /** Says what a connector risks by keeping the `earlierDefaults`, if anything. */
-  earlierDefaultsRisk?(table: Readonly<Record<string, unknown>>): string | undefined
+  readonly formerDefaults?: Readonly<Record<string, unknown>>
+  /** Says what a connector risks by keeping the `formerDefaults`, if anything. */
+  formerDefaultsRisk?(table: Readonly<Record<string, unknown>>): string | undefined
   /** The settings that release 0.2.0 rejects. */
   readonly addedSettings?: readonly string[]
   batch(settings: Settings): BatchSize

@@ -2,7 +2,6 @@
 // Inspects and changes the membership and leadership of Raft groups through one node.
 
 import type { NodeId } from '#base/port/peer-transport'
-import type { UpgradeSummary } from './cluster/finalization.ts'
 import type { ReplicaMove } from './cluster/replica-directory.ts'
 
 export interface MetaGroupStatus {
@@ -46,6 +45,14 @@ export interface MetaMember {
 export interface NodeZone {
   readonly node: NodeId
   readonly zone: string
+}
+
+/** The state of an upgrade, in words. */
+export interface UpgradeSummary {
+  /** Whether a rollback is possible, and until when. */
+  readonly message: string
+  /** What a rollback would delete or break. */
+  readonly rollbackRisks: readonly string[]
 }
 
 /** The program that a node runs. An unknown field is absent or '', as all are for releases before 0.2.0. */

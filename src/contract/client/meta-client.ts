@@ -19,7 +19,7 @@ export interface OpenSessionRequest extends SessionKey {
   readonly nowMs: number
   /** Needs `openOwnSession`. */
   readonly memory?: MemoryOpen
-  /** Lets the session keep several pending will messages. Needs `openOwnSession` and `supportsFormat10`. */
+  /** Lets the session keep several pending will messages. Needs `openOwnSession` and the feature `willQueues`. */
   readonly queuesWills?: boolean
   /**
    * The client has no session, and no other node or call can open one meanwhile. `openOwnSession` may then store the session up to a

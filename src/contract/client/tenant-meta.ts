@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One tenant's view of the metadata, which is all that its instance of the messaging stack can see.
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { TenantId } from '../record/tenant.ts'
 import type { ClusterTables } from './cluster/cluster-table.ts'
 import type { KvClient, KvShards } from './kv-client.ts'
@@ -27,10 +28,7 @@ export interface TenantMeta extends MetaClient {
   readonly kv: KvClient
   readonly kvShards: KvShards
   readonly topicSettings: TopicSettingsClient
-  /** Whether data that 0.2.0 cannot read may be written: the installation is new, or its upgrade has been finalized. */
-  readonly supportsFormat10: boolean
-  /** Whether 0.2.0 or an earlier release created the installation. Equal on all nodes, and unchanged by finalizing or a restore. */
-  readonly isUpgraded: boolean
+  readonly compatibility: Compatibility
   /** Valid once `duties.start` has resolved, and lags as DutyClient does. */
   usage(): TenantUsage
   /** The size of the retained, delayed and will messages and the stored subscriptions of a tenant other than `default`. Lags as `usage`. */

@@ -27,7 +27,7 @@ export interface PlacementPlan {
   /** In match order. */
   readonly rows: readonly PolicyRow[]
   readonly defaults: Pick<TopicDefaults, 'storage' | 'model' | 'replicas' | 'copies'>
-  /** Sparkplug topics without `order_by` have stripes of their own, because the others of an upgraded installation hash whole topics. */
+  /** Sparkplug topics without `order_by` have stripes of their own, because the others of an upgraded installation may hash whole names. */
   readonly movesSparkplug?: true
 }
 
@@ -37,7 +37,9 @@ const STANDALONE_REDUNDANCY = { replicas: STRIPE_REPLICAS, copies: STRIPE_REPLIC
 const OTHER_DEFAULTS = { offline: true, storeQos0: false, maxAge: 0, maxBytes: 0, offlineAge: 0, offlineMessages: 0 }
 
 /** A row without placement keys is kept only if it can hide a later one that has some. */
-export function planOf({ inputs: { rows, defaults }, isUpgraded, orderKeys }: TopicPolicy, { isCluster }: PlacementFacts): PlacementPlan {
+export function planOf(policy: TopicPolicy, { isCluster }: PlacementFacts): PlacementPlan {
+  const { inputs, formerBehaviours, orderKeys } = policy
+  const { rows, defaults } = inputs
   const keys = (isCluster ? CLUSTER_KEYS : STANDALONE_KEYS).filter((key) => key !== 'orderBy' || orderKeys !== 'none')
   const keysOf = (row: PolicyRow) => keys.filter((key) => row[key] !== undefined)
   const places = (row: PolicyRow): boolean => keysOf(row).length > 0
@@ -53,7 +55,7 @@ export function planOf({ inputs: { rows, defaults }, isUpgraded, orderKeys }: To
       })),
     defaults: { storage: defaults.storage, model: defaults.model, replicas, copies },
   }
-  if (!isUpgraded || orderKeys !== 'all') return plan
+  if (!formerBehaviours.has('sparkplugInSharedStripes') || orderKeys !== 'all') return plan
   // The row only marks the region. It cannot carry the default, which an earlier row would hide.
   return { ...plan, rows: [...plan.rows, { filter: SPARKPLUG.filter, inherit: true }], movesSparkplug: true }
 }
@@ -66,7 +68,7 @@ export class Placements {
     this.plan = plan
     this.policy = new TopicPolicy(
       { rows: plan.rows, defaults: { ...OTHER_DEFAULTS, ...plan.defaults }, unset: [], archives: [] },
-      false,
+      new Set(),
       plan.movesSparkplug ? 'all' : 'explicit',
     )
   }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // One version of the settings of all topics, and the rules by which rows, archives, Kafka configs and defaults combine (D-2700).
+
 import { FilterList } from '#base/collection/filter-list'
+import type { FormerBehaviour } from '#base/compatibility/table'
 import type { TopicRow } from '#base/config/topic-table'
 import { covers, filterLevels } from '#base/filter-relation'
 import { hasWildcard } from '#base/topic-filter'
@@ -55,17 +57,16 @@ export type OrderKeys = 'none' | 'explicit' | 'all'
 
 export class TopicPolicy {
   readonly inputs: PolicyInputs
-  /** The installation was created by a release in which `max_age` did not apply to the local records of Kafka topics. */
-  readonly isUpgraded: boolean
+  readonly formerBehaviours: ReadonlySet<FormerBehaviour>
   readonly orderKeys: OrderKeys
   /** The settings of every topic that matches no row. */
   readonly unmatched: ResolvedTopic
   readonly #rows: FilterList<PolicyRow>
   #byId: ReadonlyMap<string, PolicyRow> | undefined
 
-  constructor(inputs: PolicyInputs, isUpgraded: boolean, orderKeys: OrderKeys = isUpgraded ? 'none' : 'all') {
+  constructor(inputs: PolicyInputs, formerBehaviours: ReadonlySet<FormerBehaviour>, orderKeys: OrderKeys) {
     this.inputs = inputs
-    this.isUpgraded = isUpgraded
+    this.formerBehaviours = formerBehaviours
     this.orderKeys = orderKeys
     this.unmatched = new ResolvedTopic(this, [])
     this.#rows = new FilterList(inputs.rows)
@@ -203,7 +204,7 @@ export class ResolvedTopic {
     const withoutMaxAge = retention ?? this.defaultLimit('maxAge')
     if (maxAge === NO_LIMIT) return withoutMaxAge
     const explicit = retention === undefined ? maxAge : lower(retention, maxAge)
-    return this.policy.isUpgraded && !isArchived ? higher(explicit, withoutMaxAge) : explicit
+    return this.policy.formerBehaviours.has('kafkaIgnoresShortMaxAge') && !isArchived ? higher(explicit, withoutMaxAge) : explicit
   }
 }
 

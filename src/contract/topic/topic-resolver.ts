@@ -3,6 +3,7 @@
 //
 // While a change is held, the policy from before it stays beside the current one, and each limit is the higher of the two unless the
 // operator asked for the lower. Settings that delete nothing always come from the current policy.
+import { OLDEST_INSTALLATION } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import type { StorageModel } from '../client/engine-client.ts'
 import { higher, type Limit, lower, NO_LIMIT } from './limit.ts'
@@ -43,7 +44,7 @@ export class TopicResolver {
 
   /** For the time until the stored settings are loaded. */
   static ofConfig(config: Config): TopicResolver {
-    return new TopicResolver(new TopicPolicy(inputsOf(config), true))
+    return new TopicResolver(new TopicPolicy(inputsOf(config), OLDEST_INSTALLATION.formerBehaviours(), 'none'))
   }
 
   get rows(): readonly PolicyRow[] {
@@ -124,7 +125,7 @@ export class TopicResolver {
 
   /** The age at which single records in the packs of `archive` expire. In 0.2.0, those of a topic that had left it stayed with their pack. */
   packedRecordAge(topic: string, archive?: string): Limit {
-    return this.archivedAge(topic, this.policy.isUpgraded ? undefined : archive)
+    return this.archivedAge(topic, this.policy.formerBehaviours.has('packedRecordsOutliveTopic') ? undefined : archive)
   }
 
   /** No lower than `archivedAge` of any topic under the filters. For when they have too many regions to ask about each. */
@@ -186,7 +187,7 @@ export class TopicResolver {
   /** For a tenant that is stopped, and so cannot record the change. Its side effects wait until the tenant runs again. */
   withDefaultsOf(config: Config): TopicResolver {
     const { defaults, unset } = inputsOf(config)
-    const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset }, this.policy.isUpgraded, this.policy.orderKeys)
+    const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset }, this.policy.formerBehaviours, this.policy.orderKeys)
     if (changedFilters(this.policy, policy).length === 0) return this
     return new TopicResolver(policy, [...this.holds, { id: PENDING, policy: this.policy }], this.formerOneCopy)
   }

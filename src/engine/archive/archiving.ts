@@ -3,6 +3,7 @@
 // else.
 
 import { sleep } from '#base/async/sleep'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
@@ -61,7 +62,7 @@ export interface ArchiveOptions {
   /** Must fail when full instead of waiting for space. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number
-  readonly supportsFormat10: () => boolean
+  readonly compatibility: Compatibility
   /** Nodes whose disks are nearly full. Absent on a standalone node. */
   readonly fullNodes?: () => readonly NodeId[]
 }
@@ -143,13 +144,13 @@ export class Archiving {
       lost,
       catalogue: deps.catalogue,
       removedLogs,
-      supportsFormat10: options.supportsFormat10,
+      compatibility: options.compatibility,
       startJob: (name, work) => this.#startJob(name, work),
       onReleased: () => this.#sweeper.listSoon(),
     })
     this.#sweeper = new Sweeper(context, { lost, writer: this.writer, removedLogs, catchUp: deps.catchUp })
     this.#series = new SeriesReconciler(context, this.#sweeper)
-    this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper), options.supportsFormat10)
+    this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper), options.compatibility)
     this.#payloads = new PackPayloads(context, deps.payloads)
     this.#markers = new MarkerKeeper(context, deps.stores)
     const packer = new Packer(context, this.#sweeper, this.#payloads)

@@ -21,7 +21,7 @@ import type { Stripe } from '../log/stripe.ts'
 import { memoryLogOf, qualified, tenantOf, unqualified } from '../log/tenant-name.ts'
 import { isQueueLogName, nameOfQueueLog, qualifiedSet, stripeNamed } from './dynamic-stripe.ts'
 import { nameOfPartition, partitionNamed, sharedLogNamed } from './partition-name.ts'
-import { StripeRoutes } from './stripe-routes.ts'
+import { type HashingFacts, StripeRoutes } from './stripe-routes.ts'
 
 /** Stripe ids follow this order. Never change it: sessions store the ids. */
 export const STORAGE_TYPES = ['rocksdb', 'memory', 'segment'] as const satisfies readonly StorageType[]
@@ -79,12 +79,11 @@ export class LogTable {
   #switches = 0
 
   /** `create` is called for each initial stripe, by id. It returns nothing for a stripe that is opened later. */
-  constructor(stripeCount: number, create: (id: LogId, storage: StorageType) => Stripe | undefined, isUpgraded = () => false) {
+  constructor(stripeCount: number, create: (id: LogId, storage: StorageType) => Stripe | undefined, hashing: HashingFacts) {
     assert(Number.isInteger(stripeCount) && stripeCount > 0, 'an engine has at least one stripe')
-    this.routes = new StripeRoutes(stripeCount, {
+    this.routes = new StripeRoutes(stripeCount, hashing, {
       initialIdOf: (storage, index) => STORAGE_TYPES.indexOf(storage) * stripeCount + index,
       idOf: (storage, name) => this.idOf(storage, name),
-      isUpgraded,
     })
     for (const [kind, storage] of STORAGE_TYPES.entries())
       for (let index = 0; index < stripeCount; index++) {

@@ -5,6 +5,7 @@
 // the initial rocksdb set, the *marker*. Logs with a lower id may hold records of the moved topics, and hand them over one by one. A log
 // with a higher id never stores them, which is safe because every node that knows such a log also knows the marker (D-2122).
 
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { StripeOrigin } from '#contract/client/engine-client'
 import { type LogDescription, type LogId, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
 import { firstModulusOf, parentIndexOf } from '#contract/client/stripe-lineage'
@@ -41,14 +42,21 @@ export interface RouteListener {
 interface KnownLogs {
   initialIdOf(storage: StorageType, index: number): LogId
   idOf(storage: StorageType, name: string): LogId | undefined
-  /** See `TenantMeta`. */
-  isUpgraded(): boolean
 }
 
+export interface HashingFacts {
+  readonly compatibility: Pick<Compatibility, 'topicHashing'>
+  readonly isCluster: boolean
+}
+
+const BOTH_HASHINGS = ['name', 'key'] as const
+/** For the topics on which they agree. */
+const ONE_HASHING = ['name'] as const
 const UNKNOWN_HANDOVER = { position: Number.POSITIVE_INFINITY, offsetBase: 0 }
 
 export class StripeRoutes {
   readonly initialCount: number
+  readonly #hashing: HashingFacts
   readonly #logs: KnownLogs
   /** The durable stripes, by ascending id. */
   readonly #stripes = new Map<LogId, StoredStripe>()
@@ -61,8 +69,9 @@ export class StripeRoutes {
   #lastChildren: ReadonlyMap<LogId, number> = new Map()
   #origins: ReadonlyMap<LogId, StripeOrigin> = new Map()
 
-  constructor(initialCount: number, logs: KnownLogs) {
+  constructor(initialCount: number, hashing: HashingFacts, logs: KnownLogs) {
     this.initialCount = initialCount
+    this.#hashing = hashing
     this.#logs = logs
     this.#count = this.#begunCount = initialCount
   }
@@ -117,14 +126,16 @@ export class StripeRoutes {
     return this.#rows?.markerOf(index) ?? this.idOf(this.markerAddressOf(index))
   }
 
-  /** Several memory logs add no throughput. Only an upgraded installation spreads topics over them, as its 0.2.0 nodes expect (D-2833). */
+  /** Several memory logs add no throughput. Only a cluster that hashes by name spreads topics over them, as 0.2.0 expects (D-2833). */
   memoryLogOf(topic: string, isOrdered: boolean): LogId {
-    return this.#logs.initialIdOf('memory', this.#logs.isUpgraded() && !isOrdered ? topicHash(topic) % this.initialCount : 0)
+    const { compatibility, isCluster } = this.#hashing
+    const isSpread = isCluster && compatibility.topicHashing === 'name' && !isOrdered
+    return this.#logs.initialIdOf('memory', isSpread ? topicHash(topic) % this.initialCount : 0)
   }
 
   /** The log for a topic's next message. A stripe is created before its children, because its id decides whether it is split already. */
   logOf(storage: StorageType, set: string | undefined, topic: string, obtain: ObtainStripe): LogId {
-    const hash = stripeHash(topic, orderByOf(set), this.#logs.isUpgraded())
+    const hash = stripeHash(topic, orderByOf(set), this.#hashing.compatibility.topicHashing)
     for (let index = hash % this.initialCount, modulus = this.initialCount; ; index = hash % modulus) {
       const log = this.idOf({ storage, set, index }) ?? obtain(storage, nameOfStripe(set, index))
       const lastChild = log < PROVISIONAL_LOGS ? this.#lastChildren.get(log) : undefined
@@ -139,10 +150,15 @@ export class StripeRoutes {
   logsOf(storage: StorageType, set: string | undefined, topic: string): readonly LogId[] {
     if (storage === 'memory')
       return set === undefined ? [...new Set([true, false].map((isOrdered) => this.memoryLogOf(topic, isOrdered)))] : []
-    // A restore without metadata cannot tell whether its messages come from an upgraded installation.
-    const hashes = (isSparkplug(topic) ? [true, false] : [true]).map((isUpgraded) => stripeHash(topic, orderByOf(set), isUpgraded))
+    // An installation that has run both 0.2.0 and 0.3.0 has messages under both hashes, as may one that was restored without metadata.
+    const hashes = (isSparkplug(topic) ? BOTH_HASHINGS : ONE_HASHING).map((hashing) => stripeHash(topic, orderByOf(set), hashing))
     const indexes = new Set(hashes.flatMap((hash) => this.#indexesOf(hash, this.#begunCount)))
     return [...indexes].sort((a, b) => a - b).flatMap((index) => this.idOf({ storage, set, index }) ?? [])
+  }
+
+  /** The stripes in which a release that hashes by name looks for a topic. */
+  indexesByName(topic: string): readonly number[] {
+    return this.#indexesOf(topicHash(topic), this.#begunCount)
   }
 
   /** The index that a name hashes to among the current count. */

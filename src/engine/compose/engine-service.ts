@@ -4,6 +4,7 @@
 
 import { type Alarms, summarize } from '#base/alarms'
 import { must } from '#base/assert'
+import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { expiryTime, type Timer } from '#base/port/clock'
@@ -23,6 +24,7 @@ import type { Archiving } from '../archive/archiving.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from '../catalogue/dynamic-logs.ts'
 import { LogQueries } from '../catalogue/log-queries.ts'
 import { LogTable } from '../catalogue/log-table.ts'
+import type { HashingFacts } from '../catalogue/stripe-routes.ts'
 import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
 import type { FeedListener } from '../cluster/feed/remote-log.ts'
 import { defineForgetOrigins } from '../deduplication/forget-origins.ts'
@@ -69,6 +71,7 @@ import { StoredBytes } from '../tenant/stored-bytes.ts'
 import type { MessagingEngine, TenantEngine } from '../tenant/tenant-engine.ts'
 import { eraseLogs } from '../tenant/tenant-erasure.ts'
 import { TenantViews } from '../tenant/tenant-views.ts'
+import { hashingRisks } from '../topic/hashing-risks.ts'
 import { defineTopicQueries } from '../topic/topic-list.ts'
 import { type CommitListeners, createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
@@ -88,6 +91,7 @@ export class EngineService implements Component {
   readonly name = 'engine'
   readonly #ports: EnginePorts
   readonly #options: EngineOptions
+  readonly #hashing: HashingFacts
   readonly #unpacker: Unpacker
   readonly #table: LogTable
   readonly #views: TenantViews
@@ -139,6 +143,7 @@ export class EngineService implements Component {
   ) {
     this.#ports = ports
     this.#options = options
+    this.#hashing = { compatibility: meta.compatibility, isCluster: cluster !== undefined }
     const { external } = options
     const identity = external && { ...external, owner: new ArchiveOwner(external.kv, external.random, external.clusterName) }
     this.externalStores = new ExternalStores(external?.archives, identity)
@@ -152,7 +157,7 @@ export class EngineService implements Component {
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
-    const { table, create } = this.#createTable(meta, (log) => stripeDepsOf(shares, log, listeners.inMemory), cluster !== undefined)
+    const { table, create } = this.#createTable((log) => stripeDepsOf(shares, log, listeners.inMemory))
     this.#table = table
     this.#retentionIntervalMs = options.retentionIntervalMs
     const holds = holdSourcesOf(this.#table, () => this.#views)
@@ -339,6 +344,10 @@ export class EngineService implements Component {
     return this.#cluster?.unavailable.describe() ?? []
   }
 
+  rollbackRisks(): Promise<readonly RollbackRisk[]> {
+    return hashingRisks(this.#table, this.#hashing)
+  }
+
   reportAlarms(alarms: Alarms): void {
     alarms.report('external_store', summarize(this.#intake.failures()))
     alarms.report('blocked_readers', summarize([...this.#reader.warnings(), ...this.#maintenance.blockedWarnings()]))
@@ -453,16 +462,16 @@ export class EngineService implements Component {
   }
 
   /** In a cluster, the durable stripes are opened once their hosts are known. */
-  #createTable(meta: EngineMeta, depsOf: (log: LogDescription) => StripeDeps, isCluster: boolean) {
-    const isUpgraded = (): boolean => meta.isUpgraded === true
+  #createTable(depsOf: (log: LogDescription) => StripeDeps) {
+    const { compatibility, isCluster } = this.#hashing
     const create: LogLifecycle['create'] = (log) => {
       const stripe = new Stripe(log.id, log.storage, depsOf(log), this.intakeEpochs)
-      stripe.moved.hashOf = (topic) => stripeHash(topic, log.orderBy, isUpgraded())
+      stripe.moved.hashOf = (topic) => stripeHash(topic, log.orderBy, compatibility.topicHashing)
       return stripe
     }
     const createInitial = (id: LogId, storage: StorageType): Stripe | undefined =>
       isCluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' })
-    return { table: new LogTable(this.#options.stripes, createInitial, isUpgraded), create }
+    return { table: new LogTable(this.#options.stripes, createInitial, this.#hashing), create }
   }
 
   #unreplicated(stripes: readonly Stripe[]): readonly Stripe[] {

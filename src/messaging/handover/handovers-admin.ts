@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that show and force handovers, and the part that handovers have in a change of topic settings.
 import * as z from 'zod'
+import { needsFinalizing } from '#base/compatibility/compatibility'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import type { Effect } from '#contract/change/effect'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
 import type { Placements } from '#contract/topic/placement'
 import { TopicMove } from '#contract/topic/topic-move'

@@ -6,12 +6,13 @@ import { Backoff } from '#base/async/backoff'
 import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { isSameList } from '#base/collection/same-list'
+import { needsFinalizing } from '#base/compatibility/compatibility'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { Boundary } from '#contract/client/handover-client'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { type PlacementPlan, Placements } from '#contract/topic/placement'
@@ -33,7 +34,7 @@ const POLL_MS = 10
 export type HandoversDeps = DriverDeps &
   LocalRoutesDeps & {
     readonly ports: Pick<Ports, 'hashing' | 'crash'>
-    readonly meta: Pick<TenantMeta, 'tables' | 'supportsFormat10'>
+    readonly meta: Pick<TenantMeta, 'tables' | 'compatibility'>
     /** The plan that this node's settings ask for. */
     readonly plan: () => PlacementPlan
   }
@@ -63,7 +64,7 @@ export class Handovers implements Component {
 
   /** A node of release 0.2.0 would not pause. Until a cluster is finalized, each node therefore follows its own settings. */
   get isCoordinated(): boolean {
-    return this.#deps.roster === undefined || this.#deps.meta.supportsFormat10
+    return this.#deps.roster === undefined || this.#deps.meta.compatibility.allows('coordinatedHandovers')
   }
 
   /** The topics that do not follow their settings yet, and why. */
@@ -103,10 +104,13 @@ export class Handovers implements Component {
     return [`${due.move} still use their previous storage: ${due.obstacle}; see robustmq ctl topics handovers`]
   }
 
-  rollbackRisks(): readonly string[] {
+  rollbackRisks(): readonly RollbackRisk[] {
     const shifted = this.#table.state?.boundaries.filter(({ firstOffset }) => firstOffset > 0) ?? []
-    return shifted.map(
-      ({ move }) => `${new TopicMove(move)} have changed their storage: backlogs would be reordered, and replay offsets fall`,
+    return shifted.map(({ move }) =>
+      riskWithout(
+        'standaloneHandovers',
+        `${new TopicMove(move)} have changed their storage: backlogs would be reordered, and replay offsets fall`,
+      ),
     )
   }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A tenant's held changes, from all the components that hold any, and their alarm.
+
 import { type Alarms, summarize } from '#base/alarms'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -43,8 +45,10 @@ export class HeldChanges implements Component {
     alarms.report('held_change', problem && `messages will be lost when a hold ends: ${problem}. See robustmq ctl changes`)
   }
 
-  rollbackRisks(): readonly string[] {
-    return this.list().flatMap(({ id, effects }) => effects.map(({ message }) => `the held change ${id} would act at once: ${message}`))
+  rollbackRisks(): readonly RollbackRisk[] {
+    return this.list().flatMap(({ id, effects }) =>
+      effects.map(({ message }) => riskWithout('heldChanges', `the held change ${id} would act at once: ${message}`)),
+    )
   }
 }
 

@@ -18,7 +18,7 @@ const DECISION = 'sparkplug'
 
 interface OrderRolloutDeps {
   readonly ports: Pick<Ports, 'clock' | 'logger'>
-  readonly meta: Pick<TenantMeta, 'tables' | 'isUpgraded' | 'supportsFormat10'>
+  readonly meta: Pick<TenantMeta, 'tables' | 'compatibility'>
   readonly nodes: Pick<ClusterQueries, 'share'>
   readonly views: Pick<ViewRegistry, 'all'>
   readonly isEngine: boolean
@@ -41,14 +41,14 @@ export class OrderRollout implements Component {
   }
 
   get keys(): OrderKeys {
-    const { isUpgraded, supportsFormat10 } = this.#deps.meta
+    const { compatibility } = this.#deps.meta
     const decision = this.#table.entries.get(DECISION)
-    if (!isUpgraded || decision === true) return 'all'
-    return supportsFormat10 || decision === false ? 'explicit' : 'none'
+    if (!compatibility.keeps('sparkplugInSharedStripes') || decision === true) return 'all'
+    return compatibility.allows('orderingKeys') || decision === false ? 'explicit' : 'none'
   }
 
   async start(): Promise<void> {
-    if (!this.#deps.meta.isUpgraded) return
+    if (!this.#deps.meta.compatibility.keeps('sparkplugInSharedStripes')) return
     await this.#table.watch(() => this.#report())
     void this.#check()
   }
@@ -68,7 +68,7 @@ export class OrderRollout implements Component {
     const { ports, meta, isEngine } = this.#deps
     this.#report()
     if (this.#table.entries.has(DECISION)) return
-    if (isEngine && meta.supportsFormat10) await this.#decide().catch(ignoreFailure)
+    if (isEngine && meta.compatibility.allows('orderingKeys')) await this.#decide().catch(ignoreFailure)
     if (!this.#isStopped) this.#timer = ports.clock.after(CHECK_MS, () => void this.#check())
   }
 

@@ -8,7 +8,6 @@ import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect } from '#contract/change/effect'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { type TopicEntry, withEntry } from '#contract/client/topic-settings-client'
 import { describeSource, SETTING_KEYS } from '#contract/topic/limit'
@@ -44,16 +43,22 @@ interface Review extends EditOutcome {
   readonly complete?: () => Promise<readonly Effect[]> | undefined
 }
 
+/** An earlier release would ignore a whole entry with one of these keys. */
+const ADDED_KEYS = [
+  ['inherit', 'inheritedTopicSettings'],
+  ['order_by', 'orderingKeys'],
+] as const
+
 export class TopicEditor {
   readonly #storage: StorageChanges | undefined
-  readonly #meta: Pick<TenantMeta, 'topicSettings' | 'supportsFormat10'>
+  readonly #meta: Pick<TenantMeta, 'topicSettings' | 'compatibility'>
   readonly #settings: TopicSettings | undefined
   readonly #validate: RowValidator | undefined
   readonly #noticeOf: ((row: PolicyRow) => string | undefined) | undefined
 
   /** A meta-only node has no `settings`. It stores a change as it is, and the engines hold its side effects when they see it. */
   constructor(
-    meta: Pick<TenantMeta, 'topicSettings' | 'supportsFormat10'>,
+    meta: Pick<TenantMeta, 'topicSettings' | 'compatibility'>,
     settings?: TopicSettings,
     validate?: RowValidator,
     storage?: StorageChanges,
@@ -75,9 +80,10 @@ export class TopicEditor {
     const settings = this.#requireSettings()
     const resolve = (entries: readonly TopicEntry[], filter: string) => settings.policyOf({ ...settings.version, entries }).resolve(filter)
     return (entries) => {
-      const entry = updatedEntry(update, { entries, resolve, canInherit: this.#meta.supportsFormat10 })
+      const canInherit = this.#meta.compatibility.allows('inheritedTopicSettings')
+      const entry = updatedEntry(update, { entries, resolve, canInherit })
       const before = entries.find(({ name }) => name === update.name)?.table
-      if (before === undefined && !this.#meta.supportsFormat10) requireNoHold(settings, entry)
+      if (before === undefined && !canInherit) requireNoHold(settings, entry)
       for (const [written, value] of Object.entries(update.settings)) {
         if (value !== null || valueIn(before ?? {}, written) !== undefined) continue
         const key = SETTING_KEYS.find((known) => valueIn({ [written]: true }, known))
@@ -115,9 +121,10 @@ export class TopicEditor {
   #review(name: string, edit: Edit, entries: readonly TopicEntry[], isForced: boolean): Review {
     const entry = edit(entries)
     if (entry !== undefined) this.#meta.topicSettings.check(entry, entries)
-    // Release 0.2.0 would ignore the whole entry.
-    const added = entry && ['inherit', 'order_by'].find((key) => valueIn(entry.table, key) !== undefined)
-    if (added !== undefined && !this.#meta.supportsFormat10) throw refused(name, needsFinalizing(added))
+    for (const [key, feature] of ADDED_KEYS) {
+      const refusal = entry && valueIn(entry.table, key) !== undefined ? this.#meta.compatibility.refusal(feature, key) : undefined
+      if (refusal !== undefined) throw refused(name, refusal)
+    }
     const settings = this.#settings
     if (settings === undefined) return { entry, effects: [] }
     const before = { ...settings.version, entries }

@@ -6,6 +6,8 @@
 
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { hasExpired } from '#base/clock-correction'
+import { needsFinalizing } from '#base/compatibility/compatibility'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { formatConfigError } from '#base/config/config-error'
 import { isSame } from '#base/config/reload'
@@ -16,7 +18,6 @@ import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { Archives } from '#contract/client/pack-store'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
@@ -35,6 +36,7 @@ import { type HistoryState, type Hold, PolicyHistory, type SettingsVersion } fro
 const CHECK_MS = 1_000
 /** Every hold adds to the cost of resolving a limit. From this many on, a change joins the newest hold if that keeps enough. */
 const SEPARATE_HOLDS_MAX = 8
+const UNREAD_BEYOND_MAX_BYTES = 'unread messages beyond engine.retention.max_bytes would be deleted, although stored_bytes allows more'
 
 /** What a node knows about its configuration beyond the values. */
 export interface ConfigFacts {
@@ -46,13 +48,13 @@ export interface ConfigFacts {
 
 export interface TopicSettingsDeps extends ConfigFacts {
   readonly ports: Pick<Ports, 'clock' | 'logger' | 'hashing'>
-  readonly meta: Pick<TenantMeta, 'topicSettings' | 'tables' | 'isUpgraded' | 'supportsFormat10'>
+  readonly meta: Pick<TenantMeta, 'topicSettings' | 'tables' | 'compatibility'>
   /** Undefined for a tenant, which has none. */
   readonly archives: Pick<Archives, 'all'> | undefined
   readonly partitionedTopics: () => readonly PartitionedTopic[]
   readonly views?: () => readonly View[]
   readonly quota?: () => StorageQuota | undefined
-  readonly orderKeys?: () => OrderKeys
+  readonly orderKeys: () => OrderKeys
   /** The number of stripes in each set. */
   readonly stripes?: () => number
   readonly apply: (resolver: TopicResolver) => void
@@ -129,12 +131,12 @@ export class TopicSettings implements Component {
 
   /** Errors in settings stored by a version with different keys, and settings that wait for the upgrade. */
   warnings(): readonly string[] {
-    const isWaiting = this.#deps.orderKeys?.() === 'none' && this.#file.rows.some(({ orderBy }) => orderBy !== undefined)
+    const isWaiting = this.#deps.orderKeys() === 'none' && this.#file.rows.some(({ orderBy }) => orderBy !== undefined)
     return [...this.#read(this.#entries).problems, ...(isWaiting ? [needsFinalizing('order_by of [[topic]]')] : [])]
   }
 
   /** Held changes are reported by HeldChanges. */
-  rollbackRisks(): readonly string[] {
+  rollbackRisks(): readonly RollbackRisk[] {
     const { policy } = this.#resolver
     const keptLonger = this.#deps.partitionedTopics().filter((topic) => {
       const settings = policy.resolve(topic.name)
@@ -146,21 +148,23 @@ export class TopicSettings implements Component {
     const longLived = policy.inputs.rows.filter(({ maxAge = 0, archive }) => maxAge > defaultMs && archive === undefined)
     const keepsMore = (this.#resolver.unreadQuota()?.value ?? 0) > this.#resolver.sharedLimit('maxBytes').value
     return [
-      ...(keepsMore ? ['unread messages beyond engine.retention.max_bytes would be deleted, although stored_bytes allows more'] : []),
-      ...longLived.map(
-        ({ filter }) => `any messages of '${filter}' in shared logs would be deleted by engine.retention, despite their max_age`,
-      ),
-      ...keptLonger.map(
-        ({ name }) => `the Kafka topic '${name}' would lose its messages older than engine.retention.max_age; set retention.ms`,
-      ),
+      ...(keepsMore ? [riskWithout('unreadWithinQuota', UNREAD_BEYOND_MAX_BYTES)] : []),
+      ...[
+        ...longLived.map(
+          ({ filter }) => `any messages of '${filter}' in shared logs would be deleted by engine.retention, despite their max_age`,
+        ),
+        ...keptLonger.map(
+          ({ name }) => `the Kafka topic '${name}' would lose its messages older than engine.retention.max_age; set retention.ms`,
+        ),
+      ].map((text) => riskWithout('longerRetention', text)),
     ]
   }
 
   policyOf({ file, entries }: SettingsVersion): TopicPolicy {
     return new TopicPolicy(
       { ...file, rows: [...this.#read(entries).rows, ...file.rows] },
-      this.#deps.meta.isUpgraded,
-      this.#deps.orderKeys?.(),
+      this.#deps.meta.compatibility.formerBehaviours(),
+      this.#deps.orderKeys(),
     )
   }
 
@@ -173,7 +177,7 @@ export class TopicSettings implements Component {
     const heldUntil = formatRfc3339(this.#deps.ports.clock.realtime() + engine.retention.changeHold)
     const held = options.isHeld ? sideEffects({ id: PENDING, policy: previous }, policy) : []
     const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, options))
-    const ofViews = moveEffects(this.#deps.views?.() ?? [], placementsOf(previous), placementsOf(policy), this.#deps.meta.supportsFormat10)
+    const ofViews = moveEffects(this.#deps.views?.() ?? [], placementsOf(previous), placementsOf(policy), this.#deps.meta.compatibility)
     return [
       ...held.map((effect) => ({ ...effect, heldUntil })),
       ...immediateEffects(new TopicResolver(previous, holds), policy, options, this.#deps.partitionedTopics()),

@@ -2,9 +2,9 @@
 // Where the topics of a view are stored, and what a change of that means for its consumers.
 
 import { groupBy } from '#base/collection/group-by'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { isSame } from '#base/config/reload'
 import type { Effect } from '#contract/change/effect'
-import { PREVIOUS_RELEASE } from '#contract/client/cluster/finalization'
 import type { StorageType } from '#contract/client/engine-client'
 import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { Placement, Placements } from '#contract/topic/placement'
@@ -31,23 +31,29 @@ export const regionsUnder = (filter: string, ...placements: readonly Placements[
   )
 
 /** One effect for each protocol that has views whose topics change logs. */
-export function moveEffects(views: readonly View[], before: Placements, after: Placements, isFinalized: boolean): readonly Effect[] {
+export function moveEffects(
+  views: readonly View[],
+  before: Placements,
+  after: Placements,
+  compatibility: Compatibility,
+): readonly Effect[] {
   if (isSame(before.plan, after.plan)) return []
   const logsOf = (placement: Placement) => ({ ...stripesOf(placement), model: placement.model })
   const moves = (region: string): boolean => !isSame(logsOf(before.of(region)), logsOf(after.of(region)))
   const moved = views.filter(({ filter }) => regionsUnder(filter, before, after)?.some(moves) ?? true)
   return [...groupBy(moved, ({ protocol }) => protocol).values()].flatMap(([first, ...others]) =>
-    first === undefined ? [] : moveEffect(first, others.length, isFinalized),
+    first === undefined ? [] : moveEffect(first, others.length, compatibility),
   )
 }
 
-function moveEffect(view: View, otherCount: number, isFinalized: boolean): Effect {
+function moveEffect(view: View, otherCount: number, compatibility: Compatibility): Effect {
   const subject = `topics of ${describeView(view)}${otherCount > 0 ? ` and of ${otherCount} more` : ''} move to other`
   const overtaking = "so a consumer with a backlog can get a topic's newer messages before its older ones"
   if (view.protocol === 'rocketmq') return { kind: 'order-changes', message: `${subject} logs: order holds only per log, ${overtaking}` }
-  if (isFinalized) return { kind: 'order-changes', message: `${subject} partitions: order holds only per partition, ${overtaking}` }
+  if (compatibility.allows('viewLayouts'))
+    return { kind: 'order-changes', message: `${subject} partitions: order holds only per partition, ${overtaking}` }
   return {
     kind: 'backlog-loss',
-    message: `${subject} logs, and consumers can miss messages, as in ${PREVIOUS_RELEASE}; run robustmq ctl cluster finalize first`,
+    message: `${subject} logs, and consumers can miss messages; run robustmq ctl cluster finalize first`,
   }
 }

@@ -9,7 +9,6 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Random } from '#base/port/random'
 import { isString, objectOf, optional } from '#base/text/json-shape'
 import type { SerialTable } from '#contract/client/cluster/cluster-table'
-import { notFinalized } from '#contract/client/cluster/finalization'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { ShardRouter } from '../directory/shard-router.ts'
 
@@ -44,7 +43,7 @@ const keyOf = ({ protocol, name }: ViewName): string => `${protocol}/${name}`
 
 export const describeView = ({ protocol, name }: ViewName): string => `the ${VIEW_NOUNS[protocol]} '${name}'`
 
-export type ViewMeta = Pick<TenantMeta, 'tables' | 'supportsFormat10'>
+export type ViewMeta = Pick<TenantMeta, 'tables' | 'compatibility'>
 
 export class ViewRegistry implements Component {
   readonly name = 'views'
@@ -116,7 +115,7 @@ export class ViewRegistry implements Component {
   /** Throws what `create` would, by this node's cache. */
   checkCreation(view: View): void {
     // Brokers of release 0.2.0 would neither serve the view nor store its QoS 0 messages.
-    if (!this.#meta.supportsFormat10) throw notFinalized(`creating a ${VIEW_NOUNS[view.protocol]} outside [[${view.protocol}.topic]]`)
+    this.#meta.compatibility.require('storedViews', `creating a ${VIEW_NOUNS[view.protocol]} outside [[${view.protocol}.topic]]`)
     const existing = this.find(view.protocol, view.name)
     if (existing !== undefined && existing.filter !== view.filter) {
       const place = this.isStored(view) ? '' : ` in [[${view.protocol}.topic]]`

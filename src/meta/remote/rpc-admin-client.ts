@@ -2,7 +2,6 @@
 // RPC client for another node's MetaAdmin service.
 
 import type { NodeId } from '#base/port/peer-transport'
-import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type {
@@ -12,6 +11,7 @@ import type {
   MetaAdminClient,
   MetaGroupStatus,
   MetaMembers,
+  UpgradeSummary,
 } from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../wire/admin-wire.ts'

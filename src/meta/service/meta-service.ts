@@ -3,6 +3,7 @@
 
 import { assert } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -62,6 +63,7 @@ export interface MetaGroups extends RootMembership, ShardSource {
 type MetaPorts = Pick<Ports, 'clock' | 'logger' | 'metrics' | 'probe' | 'crash'>
 
 interface NodeServices extends SharedServices {
+  readonly gate: VersionGate
   readonly root: GroupClient
   readonly leaderTimeout: LeaderTimeout
   readonly shards: ShardGroups
@@ -80,6 +82,7 @@ export class MetaService implements LogCatalogueClient, Component {
   readonly kv: KvClient
   readonly members: MemberService
   readonly versions: ClusterVersions
+  readonly compatibility: Compatibility
   readonly shards: ShardGroups
   /** Used by engines in a cluster. */
   readonly logDirectory: LogDirectory
@@ -108,6 +111,7 @@ export class MetaService implements LogCatalogueClient, Component {
     this.#services = services
     this.shards = shards
     this.versions = nodes
+    this.compatibility = nodes.compatibility
     this.members = new MemberService(root, nodes)
     const logDirectory = new LogDirectoryService(root, catalogue, ports.crash)
     this.logDirectory = logDirectory
@@ -122,11 +126,6 @@ export class MetaService implements LogCatalogueClient, Component {
   /** The key-value store with the prefixed keys of all tenants, for other nodes. */
   get kvOfAllTenants(): KvService {
     return this.#services.kv
-  }
-
-  /** As in TenantMeta. */
-  get supportsFormat10(): boolean {
-    return this.defaultTenant.supportsFormat10
   }
 
   get #groups(): readonly GroupClient[] {

@@ -78,7 +78,7 @@ const contextOf = ({
   kv: meta.kv,
   kvShards: meta.kvShards,
   tables: meta.tables,
-  upgrade: meta,
+  compatibility: meta.compatibility,
   nodes,
   isConfined: tenancy.kind === 'tenant',
   parent: cluster?.parent,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dependencies shared by a node's Kafka components.
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { BrokerServices } from '#broker'
@@ -22,7 +23,7 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   readonly kv: KvClient
   readonly kvShards: KvShards
   readonly tables: ClusterTables
-  readonly upgrade: Pick<BrokerServices['meta'], 'supportsFormat10' | 'isUpgraded'>
+  readonly compatibility: Compatibility
   readonly nodes: ClusterQueries
   /** Set in a tenant other than `default`, whose clients must not see or change the nodes. */
   readonly isConfined?: boolean

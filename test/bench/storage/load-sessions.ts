@@ -85,7 +85,12 @@ const loaded = loadConfig({
 assert.equal(loaded.kind, 'loaded')
 const early = openEarlyPorts(loaded.config, (line) => process.stderr.write(line))
 const ports = await openPorts(early, loaded.config, assert.ifError)
-const components = composeNode(ports, loaded.config, { unready: () => [], warnings: () => [], metrics: ports.metrics })
+const components = composeNode(ports, loaded.config, {
+  unready: () => [],
+  warnings: () => [],
+  rollbackRisks: async () => [],
+  metrics: ports.metrics,
+})
 const node = new Node(early.clock, early.logger)
 await node.start([storeComponent(ports), ...components])
 const meta = components.find((component) => component instanceof MetaService)

@@ -9,7 +9,7 @@ import type { ValidatingAdmissionPolicy } from 'kubernetes-types/admissionregist
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
 import { parseAllDocuments, parse as parseYaml } from 'yaml'
 import { type Manifest, manifestsIn, ofKind, ROOT, typeErrors, workloadsOf } from '../../unit/deploy/manifests.ts'
-import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { RELEASE_0_2_0 } from '../released/commits.ts'
 import { temporaryDirectory } from '../server-process.ts'
 import { CHART, helm, render, withoutHelm } from './helm.ts'
 import { example } from './kubernetes/helm-release.ts'
@@ -188,12 +188,10 @@ suite('the Helm chart', { skip: withoutHelm }, () => {
 
 test('deploy/kubernetes can be applied over the manifests of the last release', () => {
   for (const directory of ['deploy/kubernetes', 'deploy/kubernetes/split']) {
-    const released = git('ls-tree', '--name-only', ROLLING_UPGRADE_FROM[0] ?? '', `${directory}/`)
+    const released = git('ls-tree', '--name-only', RELEASE_0_2_0, `${directory}/`)
       .split('\n')
       .filter((file) => file.endsWith('.yaml') && !file.endsWith('kustomization.yaml'))
-      .flatMap((file) =>
-        parseAllDocuments(git('show', `${ROLLING_UPGRADE_FROM[0]}:${file}`)).map((document) => document.toJS() as Manifest),
-      )
+      .flatMap((file) => parseAllDocuments(git('show', `${RELEASE_0_2_0}:${file}`)).map((document) => document.toJS() as Manifest))
     const current = immutableFields(manifestsIn(directory))
     // The selector of a disruption budget can change.
     for (const [name, fields] of immutableFields(released))

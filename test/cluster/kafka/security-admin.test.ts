@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { Admin } from '@platformatic/kafka'
 import kafkajs, { type AclEntry, type SASLOptions } from 'kafkajs'
 import { connectAsync } from 'mqtt'
-import { must } from '#base/assert'
 import { DELETE_GROUPS } from '../../../src/protocol/kafka/group/message/admin-messages.ts'
 import { ALTER_CLIENT_QUOTAS } from '../../../src/protocol/kafka/quota/quota-services.ts'
 import { CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS } from '../../../src/protocol/kafka/security/acl-api.ts'
@@ -15,7 +14,7 @@ import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from '../../../src/protocol/kafka/s
 import { ALTER_USER_SCRAM_CREDENTIALS, DESCRIBE_USER_SCRAM_CREDENTIALS } from '../../../src/protocol/kafka/security/scram-services.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { eventually, until } from '../eventually.ts'
-import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { RELEASE_0_2_0 } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import { startKafkaCluster } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
@@ -54,7 +53,7 @@ function credential(name: string, mechanism: number, iterations = 4096) {
 const errorsOf = (results: readonly { readonly error: number }[]): number[] => results.map(({ error }) => error)
 
 test('users, ACLs and quotas through the Kafka protocol', async (context) => {
-  const { executable } = buildReleased(must(ROLLING_UPGRADE_FROM[0], 'there is a release'))
+  const { executable } = buildReleased(RELEASE_0_2_0)
   const newSettings: string[] = []
   const { cluster, bootstrap, kafkaPortOf } = await startKafkaCluster(context, { executable, config, settingsOf: () => newSettings })
   newSettings.push('kafka.cluster_admins=admin')

@@ -21,7 +21,7 @@ test('a node without MQTT serves a Kafka producer and consumer group, and stops 
   assert.ok(loaded.kind === 'loaded')
   const early = openEarlyPorts(loaded.config, () => undefined)
   const ports = await openPorts(early, loaded.config, (reason) => assert.fail(reason))
-  const view = { unready: () => [], warnings: () => [], metrics: ports.metrics }
+  const view = { unready: () => [], warnings: () => [], rollbackRisks: async () => [], metrics: ports.metrics }
   const node = new Node(early.clock, early.logger)
   context.after(async () => void (await node.stop()))
   await node.start([storeComponent(ports), ...composeNode(ports, loaded.config, view, undefined, undefined, [kafkaProtocol])])

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// A rolling upgrade from the previous release while clients of every protocol keep working.
+// A rolling upgrade from each supported release while clients of every protocol keep working.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import { PROGRAM_VERSION } from '../../../src/meta/program-version.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { ProtocolTraffic, threeBrokers } from '../protocol-traffic.ts'
 import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
-import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { RELEASE_0_2_0, ROLLING_UPGRADE_FROM, releaseAt } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 
 for (const commit of ROLLING_UPGRADE_FROM)
@@ -26,8 +25,12 @@ for (const commit of ROLLING_UPGRADE_FROM)
 
     added = ['cluster.finalize_after=0s']
     for (const node of cluster.nodes) {
-      assert.equal(await clusterVersionOn(1), VERSION_FLOOR, `node ${node} still holds the cluster version back`)
-      if (node === 3) assert.match(await cluster.mustCtl('status'), /Not upgraded yet: node 3\.\n.*after a rollback: .*finalize_after/)
+      assert.equal(await clusterVersionOn(1), releaseAt(commit).version, `node ${node} still holds the cluster version back`)
+      if (node === 3) {
+        const status = await cluster.mustCtl('status')
+        assert.ok(status.includes(`a rollback to ${releaseAt(commit).name} is possible. Not upgraded yet: node 3.`), status)
+        assert.equal(/after a rollback: .*finalize_after/.test(status), commit === RELEASE_0_2_0, status)
+      }
       await publisher.connect(cluster.process((node % 3) + 1).port)
       await traffic.during(async () => {
         await publishMore()

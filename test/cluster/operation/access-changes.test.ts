@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { pbkdf2Sync } from 'node:crypto'
 import { test } from 'node:test'
 import kafkajs, { type SASLOptions } from 'kafkajs'
-import { must } from '#base/assert'
 import type { Effect } from '#contract/change/effect'
 import { CREATE_ACLS, DELETE_ACLS } from '../../../src/protocol/kafka/security/acl-api.ts'
 import { ALTER_USER_SCRAM_CREDENTIALS } from '../../../src/protocol/kafka/security/scram-services.ts'
@@ -14,7 +13,7 @@ import { ADMIN_PASSWORD_SETTING, adminCall } from '../admin-call.ts'
 import { auditEntries } from '../audit-entries.ts'
 import { startKafkaNode } from '../kafka/kafka-nodes.ts'
 import { WireClient } from '../kafka/wire-client.ts'
-import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { RELEASE_0_2_0 } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { logIn, send } from '../tenants/http-caller.ts'
@@ -136,7 +135,7 @@ test('users and rules of the admin API', async (context) => {
 
 test('an upgrade locks out no client, and warns of the topics that stay open', async (context) => {
   const options = { directory: temporaryDirectory(context), settings: [...settings, KAFKA_ADMIN], config: '' }
-  const { executable } = buildReleased(must(ROLLING_UPGRADE_FROM[0], 'there is a release'))
+  const { executable } = buildReleased(RELEASE_0_2_0)
   const old = await startKafkaNode(context, { ...options, executable })
   const acls = [{ resourceType: 2, name: 'payroll', patternType: 3, principal: 'User:hr', host: '*', operation: 2, permission: 3 }]
   await (await WireClient.connect(context, old.kafkaPort)).call(CREATE_ACLS, { acls })

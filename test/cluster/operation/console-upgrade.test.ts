@@ -2,15 +2,14 @@
 // The console's notice of an upgrade that is not finalized, on a standalone node whose workers count as members.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { must } from '#base/assert'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
-import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { RELEASE_0_2_0 } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 test('an admin sees the countdown and the risks of a rollback, and finalizes in the browser', async (context) => {
-  const { executable } = buildReleased(must(ROLLING_UPGRADE_FROM[0], 'there is a release'))
+  const { executable } = buildReleased(RELEASE_0_2_0)
   const options = { context, directory: temporaryDirectory(context), settings: [`admin.password=${PASSWORD}`, 'broker.workers=2'] }
   assert.equal(await (await ServerProcess.start({ ...options, executable })).stop(), 0)
   const { httpPort } = await ServerProcess.start({ ...options, config: '[cluster]\nfinalize_after = "150m"\n' })

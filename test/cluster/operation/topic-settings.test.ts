@@ -34,7 +34,12 @@ async function startNode(context: TestScope, directory: string): Promise<Running
   const ports = await openPorts(early, config, (reason) => {
     throw reason
   })
-  const components = composeNode(ports, config, { unready: () => [], warnings: () => [], metrics: ports.metrics })
+  const components = composeNode(ports, config, {
+    unready: () => [],
+    warnings: () => [],
+    rollbackRisks: async () => [],
+    metrics: ports.metrics,
+  })
   const node = new Node(early.clock, early.logger)
   const stop = async (): Promise<void> => assert.deepEqual(await node.stop(), { kind: 'clean' })
   context.after(stop)

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Ordering keys in an installation of the previous release, whose stripes hash whole topics.
+// Ordering keys in an installation of 0.2.0, whose stripes hash whole topics.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { must } from '#base/assert'
 import { subscriber } from '../bridging/bridge-fixture.ts'
 import { assertInOrder, numbered } from '../clients/ordered-traffic.ts'
 import { eventually } from '../eventually.ts'
@@ -10,10 +9,10 @@ import { ctl } from '../nodes/stripe-traffic.ts'
 import { done } from '../operator-command.ts'
 import { type TestScope, temporaryDirectory } from '../server-process.ts'
 import { publishAll, readStored, startNode } from '../transform/transform-fixture.ts'
-import { ROLLING_UPGRADE_FROM } from './commits.ts'
+import { RELEASE_0_2_0 } from './commits.ts'
 import { buildReleased } from './program.ts'
 
-const { executable } = buildReleased(must(ROLLING_UPGRADE_FROM[0], 'there is a release'))
+const { executable } = buildReleased(RELEASE_0_2_0)
 const TOPIC = 'spBv1.0/g/t0/n/d0'
 
 async function upgraded(context: TestScope, config = '') {

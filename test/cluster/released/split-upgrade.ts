@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import { must } from '#base/assert'
 import { VERSION } from '#base/version'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type { ClusterStatus } from '../../../src/cli/cluster/cluster-inspector.ts'
 import { PROGRAM_VERSION } from '../../../src/meta/program-version.ts'
 import { readProgramCommit } from '../../../src/runtime/program/program-files.ts'
@@ -20,6 +19,7 @@ import { MetaCluster, type RoleLayout } from '../meta-cluster.ts'
 import { type Broker, chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 import { EXECUTABLE, freePort, temporaryDirectory } from '../server-process.ts'
 import { byTopic, publishAll, readStored } from '../transform/transform-fixture.ts'
+import { releaseAt } from './commits.ts'
 import { buildReleased } from './program.ts'
 
 /** A broker's name, or the id of a meta node or an engine. */
@@ -121,7 +121,7 @@ export function testSplitUpgrade(commit: string, scenario: SplitUpgrade): void {
         }
         const programs = nodes.flatMap((one) => (one.programVersion === PROGRAM_VERSION ? `${one.release} ${one.commit}` : []))
         assert.deepEqual(programs, Array(upgraded).fill(`${VERSION} ${readProgramCommit()}`))
-        assert.deepEqual([clusterVersion, upgrade !== undefined], [version, upgraded > 0 && version === VERSION_FLOOR])
+        assert.deepEqual([clusterVersion, upgrade !== undefined], [version, upgraded > 0 && version === releaseAt(commit).version])
       })
     const finalize = () => ctl(first().process.httpPort, 'cluster', 'finalize')
     await Promise.all(order.filter((node) => typeof node === 'string').map((name) => startBroker(name, released)))
@@ -135,7 +135,10 @@ export function testSplitUpgrade(commit: string, scenario: SplitUpgrade): void {
       for (const [done, node] of order.entries()) {
         const restarted = restart([node], executable)
         await Promise.all((done === 0 ? [traffic] : [traffic, later]).map((clients) => clients.during(() => restarted, sendIntervalMs)))
-        await Promise.all([features.send(), assertStatus(executable === released ? order.length - done - 1 : done + 1, VERSION_FLOOR)])
+        await Promise.all([
+          features.send(),
+          assertStatus(executable === released ? order.length - done - 1 : done + 1, releaseAt(commit).version),
+        ])
         if (executable === EXECUTABLE && node === order.at(-2)) await assert.rejects(finalize(), /cannot be finalized yet/)
       }
       await Promise.all([traffic, later, features].map((clients) => clients.verify()))

@@ -2,7 +2,7 @@
 // The data of earlier formats after a clean stop, on a cluster that is upgraded all at once.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { RELEASED_COMMITS } from './commits.ts'

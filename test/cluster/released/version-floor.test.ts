@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { PROGRAM_VERSION } from '../../../src/meta/program-version.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'

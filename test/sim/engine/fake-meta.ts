@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // A fake meta service with retained values and a log catalogue. It is sometimes slow or unavailable, and survives engine restarts.
+
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
-import type { LogCatalogueClient, MetaClient, RetainedMessage, RetainedWrite } from '#contract/client/meta-client'
+import type { RetainedMessage, RetainedWrite } from '#contract/client/meta-client'
+import type { EngineMeta } from '#engine'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import type { RetainConditions } from './engine-configuration.ts'
@@ -13,8 +16,6 @@ import type { RetainConditions } from './engine-configuration.ts'
 const SLOW_MS_MAX = 3_000
 const OUTAGE_MS_MAX = 2_000
 const REFUSALS = [ERROR_CODES.notReady, ERROR_CODES.proposalDropped, ERROR_CODES.outcomeUnknown]
-
-export type EngineMeta = Pick<MetaClient, 'retain'> & LogCatalogueClient
 
 export interface RetainedValue {
   readonly position: Position
@@ -52,6 +53,7 @@ export class FakeMeta {
   /** One process's handle on the service. Its pending calls end with the process. */
   forProcess(clock: Clock): EngineMeta {
     return {
+      compatibility: NEW_INSTALLATION,
       retain: (writes) => this.#call(clock, () => this.#write(writes)),
       createLog: (log) => this.#call(clock, () => this.#create(log)),
       removeLog: (log) => this.#call(clock, () => this.#remove(log)),

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // A truncated or altered backup is always detected.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RELEASES } from '#base/compatibility/table'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type BackupHead, BackupWriter, decodePairs, encodePairs, readBackup } from '../../../src/backup/backup-format.ts'
+import { type BackupHead, BackupWriter, decodePairs, encodePairs, headOf, readBackup } from '../../../src/backup/backup-format.ts'
 
-const HEAD: BackupHead = { version: '1', createdAt: '2026-01-31T09:30:00Z', clusterName: 'c', nodeId: 1, numbers: {} }
+const HEAD: BackupHead = { version: '1', createdAt: '2026-01-31T09:30:00Z', clusterVersion: 10, clusterName: 'c', nodeId: 1, numbers: {} }
 const PAIRS = ['', 'value'].map((value, at) => ({ key: Buffer.from(`key ${at}`), value: Buffer.from(value) }))
 
 function backup(): Buffer {
@@ -54,4 +56,14 @@ test('a backup aborted by the node carries the reason', async () => {
   const writer = new BackupWriter()
   const bytes = Buffer.concat([writer.start(HEAD), ...writer.record('failure', Buffer.from('no disk'))])
   await assert.rejects(read(bytes), /could not finish the backup: no disk/)
+})
+
+test('a backup and a snapshot keep their cluster version, and their guards are not returned', async () => {
+  for (const { version: clusterVersion } of RELEASES)
+    for (const begin of ['start', 'startSnapshot'] as const) {
+      const writer = new BackupWriter()
+      const bytes = Buffer.concat([writer[begin]({ ...HEAD, clusterVersion }), writer.end()])
+      assert.deepEqual(await read(bytes), ['head'])
+      assert.deepEqual(await headOf(inChunks(bytes, 64)), { ...HEAD, clusterVersion })
+    }
 })

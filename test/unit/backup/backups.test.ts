@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Backups and splits exclude each other, and a backup names the logs that it lacks.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Backups, type GroupCollector, verifyBackup } from '#backup'
+import { THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
 import type { Clock } from '#base/port/clock'
 import { NodeClock } from '#runtime'
 import { SILENT } from '../../../roles/wiring/silent-logger.ts'
@@ -10,7 +12,7 @@ import { MemoryKv } from '../meta/memory-kv.ts'
 import { ManualClock } from '../raft/log/manual-clock.ts'
 import { FakeSplits } from './fake-splits.ts'
 
-function nodeThat(makes: 'an image' | 'a collected backup', hasFormat10 = false, clock: Clock = new NodeClock()) {
+function nodeThat(makes: 'an image' | 'a collected backup', isFinal = false, clock: Clock = new NodeClock()) {
   const splits = new FakeSplits()
   const collector = {
     isAllLocal: async () => makes === 'an image',
@@ -21,7 +23,7 @@ function nodeThat(makes: 'an image' | 'a collected backup', hasFormat10 = false,
     { clock, kv: new MemoryKv(), logger: SILENT },
     {
       about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
-      hasFormat10: () => hasFormat10,
+      clusterVersion: () => (isFinal ? THIS_RELEASE.version : VERSION_FLOOR),
       catchUp: async () => {},
       missingData: () => undefined,
       copy: async (view) => ({ view: view(), logs: [] }),

@@ -2,12 +2,12 @@
 // A fake cluster without consensus. Its nodes answer operator requests, and its leaders apply changes or fail as the test specifies.
 
 import { must } from '#base/assert'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterAccess } from '#cli'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type {
   GroupAssignment,
   KnownNode,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A restartable engine on fakes: manually committed groups, a manual clock and a forkable store.
 
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -61,6 +62,7 @@ export class ManualClock implements Clock {
 }
 
 export class FakeMeta {
+  readonly compatibility = NEW_INSTALLATION
   readonly catalogue = new FakeCatalogue()
   readonly calls: (readonly RetainedWrite[])[] = []
   /** The retained-message view: position and payload by topic. */

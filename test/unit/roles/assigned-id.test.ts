@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which configurations leave the node id to the cluster, and which keep the default of 1.
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { loadConfig } from '#base/config/load'
 import { ASSIGNED_ENGINES_FROM } from '#base/node-kind'
 import { NodeFileReader } from '#runtime'
@@ -34,7 +36,10 @@ for (const [name, settings, expected, stored] of CASES)
   test(`an engine starts as node ${expected} when ${name}`, async (context) => {
     const directory = temporaryDirectory(context)
     if (stored !== undefined)
-      writeFileSync(`${directory}/identity`, encodeIdentity({ diskId: 'disk', settings: new Map([['node_id', stored]]) }))
+      writeFileSync(
+        `${directory}/identity`,
+        encodeIdentity({ clusterVersion: VERSION_FLOOR, diskId: 'disk', settings: new Map([['node_id', stored]]) }),
+      )
     const loaded = loadConfig({ settings: ['roles=engine', `data_path=${directory}`, 'cluster.secret=a_secret_of_this_test', ...settings] })
     assert.ok(loaded.kind === 'loaded', JSON.stringify(loaded))
     assert.equal((await withAssignedId(new NodeFileReader(), loaded)).config.nodeId, expected)

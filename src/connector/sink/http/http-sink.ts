@@ -126,8 +126,8 @@ export const HTTP_SINK = sinkType({
   summary: 'Sends messages to a web service (webhook).',
   schema: SCHEMA,
   secrets: ['headers'],
-  earlierDefaults: { escape_formulas: false },
-  earlierDefaultsRisk: ({ escape_formulas: isEscaped, headers }) =>
+  formerDefaults: { escape_formulas: false },
+  formerDefaultsRisk: ({ escape_formulas: isEscaped, headers }) =>
     isEscaped === undefined && Object.values(headers ?? {}).some((value) => CSV_TYPE.test(String(value)))
       ? 'a spreadsheet would run formulas that publishers put into these CSV bodies: set escape_formulas to true, or false'
       : undefined,

@@ -6,6 +6,7 @@
 
 import { crc32c } from '#base/binary/crc32c'
 import { ageCutoff } from '#base/clock-correction'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
@@ -43,18 +44,18 @@ interface Scan extends ErasureScan {
 export class Eraser {
   readonly #context: ArchiveContext
   readonly #rewriter: PackRewriter
-  readonly #supportsFormat10: () => boolean
+  readonly #compatibility: Compatibility
   /** By archive, monotonic. */
   readonly #lastRunMs = new Map<string, number>()
-  /** The progress before format 10. It is not carried over, because those scans have passed the packs that need a rewrite. */
+  /** The progress before `packErasure`. It is not carried over, because those scans have passed the packs that need a rewrite. */
   readonly #unsaved = new WeakMap<Series, readonly ErasureScan[]>()
   /** Empty until the stored settings are known, which may keep more than the file does. */
   #ageBasis = ''
 
-  constructor(context: ArchiveContext, rewriter: PackRewriter, supportsFormat10: () => boolean) {
+  constructor(context: ArchiveContext, rewriter: PackRewriter, compatibility: Compatibility) {
     this.#context = context
     this.#rewriter = rewriter
-    this.#supportsFormat10 = supportsFormat10
+    this.#compatibility = compatibility
   }
 
   /** `rules` is JSON that changes whenever the plan's age limit of any topic does, and is otherwise the same on all nodes. */
@@ -84,7 +85,7 @@ export class Eraser {
   async #erase(stripe: Stripe, series: Series): Promise<void> {
     const { isStopping } = this.#context
     const { machine } = stripe
-    const mayRewrite = this.#supportsFormat10()
+    const mayRewrite = this.#compatibility.allows('packErasure')
     const ageBasis = this.#ageBasis
     const known = (mayRewrite ? series.progress.scans : this.#unsaved.get(series)) ?? []
     const scans = known.filter(({ ageMs, basis }) => ageMs === undefined || basis === ageBasis).map((scan) => ({ ...scan }))

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the trusted time in the metadata, so that a starting node notices a wrong clock and a restart neither ends nor restarts a hold.
 // Stores the corrections of the clock too, and raises the alarm while expiry is on hold.
+
 import type { Alarms } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Correction } from '#base/clock-correction'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
@@ -54,9 +56,11 @@ export class ClockCheckpoints implements Component {
     this.#clock.holdMs = meta.clockJumpHold
   }
 
-  rollbackRisks(): readonly string[] {
+  rollbackRisks(): readonly RollbackRisk[] {
     if (this.#clock.corrections.length === 0) return []
-    return ['the clock was set forward, and the previous release would count the skipped time towards the age of earlier messages']
+    return [
+      riskWithout('clockCorrections', 'the clock was set forward, and the skipped time would count towards the age of earlier messages'),
+    ]
   }
 
   reportAlarms(alarms: Alarms): void {

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Controls online splits: accepts one request at a time, reports its progress, and keeps splits and backups apart. Runs on every node.
 
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import { notFinalized } from '#contract/client/cluster/finalization'
 import { SPLIT_GROUPS_MAX, SPLIT_KINDS, type SplitKind, type SplitRequest, type SplitStep } from '#contract/client/cluster/group-split'
 import type { CopyKind, SplitExclusion, SplitHold } from '#contract/client/cluster/split-exclusion'
 import { SplitDriver, type SplitPorts, type Splitters } from './split-driver.ts'
@@ -34,7 +34,7 @@ type SplitQueries = { readonly activity: () => Promise<NodeActivity> }
 
 interface SplitMeta {
   readonly tables: ClusterTables
-  readonly supportsFormat10: boolean
+  readonly compatibility: Compatibility
 }
 
 export class GroupSplits implements Component, SplitExclusion {
@@ -105,7 +105,7 @@ export class GroupSplits implements Component, SplitExclusion {
       const { active } = this.#table
       if (active === undefined || active.isCancelled) return
       // The driver may be of release 0.2.0, which would stop halfway through a stripe.
-      if (active.state === 'running' && !this.#meta.supportsFormat10) throw notFinalized('cancelling a running split')
+      if (active.state === 'running') this.#meta.compatibility.require('cancelRunningSplit', 'cancelling a running split')
       if (await this.#table.cancel(active, (await this.groupsOf(active.kind).catch(ignoreFailure)) ?? active.from)) return
     }
   }

@@ -12,7 +12,7 @@ const STATUS = z
   .object({
     state: z
       .enum(UPGRADE_STATES)
-      .describe('mixed: some members run the previous release. unfinalized: none does, but they can return to it.'),
+      .describe('mixed: some members run an earlier release. unfinalized: none does, but they can return to it.'),
     message: z.string().describe('Whether a rollback is possible, and until when.'),
     olderNodes: NODES.describe('The members that last started on an older release.'),
     silentNodes: NODES.describe('The other members that are down or starting. They pause the countdown, and their risks are not listed.'),

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finalizes an upgrade, on request or once all members have run this release for `cluster.finalize_after`. The root group's leader
 // measures that time on its monotonic clock, and only while every member responds (D-2601, D-2602).
+
 import { PeriodicTask } from '#base/async/periodic-task'
+import { describeRisks, type RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
@@ -24,8 +26,8 @@ export interface FinalizerDeps {
   readonly leads: () => boolean
   /** Whether this node's `cluster.finalize_after` is set rather than the default. */
   readonly isConfigured: () => boolean
-  readonly rollbackRisks: () => readonly string[]
-  /** Makes the previous release refuse this node's data directory. Idempotent. */
+  readonly rollbackRisks: () => Promise<readonly RollbackRisk[]>
+  /** Makes the releases before the cluster version refuse this node's data directory. Idempotent. */
   readonly markData: () => Promise<void>
 }
 
@@ -60,7 +62,7 @@ export class UpgradeFinalizer implements Component {
     this.#rounds = new PeriodicTask(clock, ROUND_MS, () => this.#round().catch(ignoreFailure))
     this.#nodes = deps.nodes.share<Queries>('upgrade', {
       setting: async () => (this.#rounds.isRunning ? this.#setting : undefined),
-      risks: async () => (this.#rounds.isRunning ? deps.rollbackRisks() : undefined),
+      risks: async () => (this.#rounds.isRunning ? await this.#localRisks() : undefined),
     })
   }
 
@@ -69,8 +71,8 @@ export class UpgradeFinalizer implements Component {
   }
 
   async start(): Promise<void> {
-    if (this.#deps.versions.isFinalized) await this.#deps.markData()
-    else this.#rounds.start()
+    await this.#deps.markData()
+    if (this.#deps.versions.rollbackTarget !== undefined) this.#rounds.start()
   }
 
   async stop(): Promise<void> {
@@ -83,30 +85,36 @@ export class UpgradeFinalizer implements Component {
 
   /** Needs no quorum. */
   async status(): Promise<UpgradeStatus> {
-    if (this.#deps.versions.isFinalized) return FINALIZED
+    const target = this.#deps.versions.rollbackTarget
+    if (target === undefined) return FINALIZED
     const [progress, { answers }] = await Promise.all([this.#progress(), this.#nodes.all('risks', [])])
-    return describeUpgrade(progress, mergeRisks(answers))
+    return describeUpgrade(target, progress, mergeRisks(answers))
   }
 
   /** Idempotent. Rejects with conflict while a member has not started on this release. */
   async finalize(): Promise<void> {
     const { versions, markData } = this.#deps
-    const wasFinalized = versions.isFinalized
+    const wasPending = versions.rollbackTarget !== undefined
     await versions.finalize()
-    if (!versions.isFinalized) {
+    if (versions.rollbackTarget !== undefined) {
       const { older, unregistered } = await versions.memberVersions()
       const behind = nodesText([...older, ...unregistered])
       throw new PlatformError(ERROR_CODES.conflict, `the upgrade cannot be finalized yet: upgrade and start, or remove, ${behind}`)
     }
     await markData()
-    if (!wasFinalized) this.#ports.logger.log('info', 'the upgrade is finalized, and can no longer be rolled back')
+    if (wasPending) this.#ports.logger.log('info', 'the upgrade is finalized, and can no longer be rolled back')
+  }
+
+  async #localRisks(): Promise<readonly string[]> {
+    const { clusterVersion, rollbackTarget } = this.#deps.versions
+    return rollbackTarget === undefined ? [] : describeRisks(await this.#deps.rollbackRisks(), clusterVersion, rollbackTarget.version)
   }
 
   async #round(): Promise<void> {
     const { versions, leads } = this.#deps
     const previousMs = this.#countedAtMs
     this.#countedAtMs = undefined
-    if (versions.isFinalized) return this.#rounds.stop()
+    if (versions.rollbackTarget === undefined) return this.#rounds.stop()
     const progress = leads() ? await this.#progress() : undefined
     if (progress === undefined || progress.older.length > 0) {
       this.#unsavedMs = 0

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes the state of an upgrade to operators.
+
+import type { Release } from '#base/compatibility/table'
 import type { NodeResponses } from '#contract/client/cluster/cluster-queries'
-import { PREVIOUS_RELEASE, type UpgradeSummary } from '#contract/client/cluster/finalization'
+import type { UpgradeSummary } from '#contract/client/meta-admin-client'
 
 export const UPGRADE_STATES = ['mixed', 'unfinalized', 'finalized'] as const
 
@@ -25,7 +27,7 @@ export interface UpgradeStatus extends UpgradeSummary {
 
 export const FINALIZED: UpgradeStatus = Object.freeze({
   state: 'finalized',
-  message: `No upgrade is pending. Release ${PREVIOUS_RELEASE} cannot open this data.`,
+  message: 'No upgrade is pending. Earlier releases cannot open this data.',
   olderNodes: [],
   silentNodes: [],
   rollbackRisks: [],
@@ -34,12 +36,12 @@ export const FINALIZED: UpgradeStatus = Object.freeze({
 export const nodesText = (nodes: readonly number[]): string =>
   `${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.toSorted((a, b) => a - b).join(', ')}`
 
-export function describeUpgrade(progress: UpgradeProgress, rollbackRisks: readonly string[]): UpgradeStatus {
+export function describeUpgrade(target: Release, progress: UpgradeProgress, rollbackRisks: readonly string[]): UpgradeStatus {
   const { older, silent, leftMs } = progress
   const isMixed = older.length > 0
   return {
     state: isMixed ? 'mixed' : 'unfinalized',
-    message: `The upgrade is not finalized, so a rollback to ${PREVIOUS_RELEASE} is possible. ${nextStep(progress)}`,
+    message: `The upgrade is not finalized, so a rollback to ${target.name} is possible. ${nextStep(progress)}`,
     olderNodes: older,
     silentNodes: silent,
     ...(!isMixed && Number.isFinite(leftMs) && { secondsLeft: Math.ceil(leftMs / 1000) }),

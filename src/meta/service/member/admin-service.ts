@@ -6,7 +6,6 @@ import { ERROR_CODES } from '#base/error-code'
 import type { LogFields, Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
-import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
 import type {
@@ -17,6 +16,7 @@ import type {
   MetaGroupStatus,
   MetaMembers,
   NodeHealth,
+  UpgradeSummary,
 } from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../../wire/admin-wire.ts'

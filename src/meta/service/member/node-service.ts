@@ -2,18 +2,19 @@
 // Registers this node and maintains the cluster version. That version is at least this program's floor, and rises further only when
 // all members support it: at once in a new installation, and otherwise when the upgrade is finalized (D-330, D-1720, D-1721, D-2601).
 
+import { Compatibility, type InstallationVersions } from '#base/compatibility/compatibility'
+import { releaseOf } from '#base/compatibility/releases'
+import type { Release, TopicHashing } from '#base/compatibility/table'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { AppliedSignal } from '../../applied-signal.ts'
 import type { ClusterVersions, MemberVersions } from '../../cluster-versions.ts'
 import { decodeClusterVersion } from '../../codec/cluster-version-codec.ts'
-import { nodeOfKey } from '../../codec/key.ts'
 import { decodeNode } from '../../codec/node-codec.ts'
 import { type RegisterReply, raiseClusterVersion, registerNode } from '../../command/node-command.ts'
-import { scanRange } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
-import { Installation } from './installation.ts'
+import { Installation, readRegistrations } from './installation.ts'
 import { UpgradeTimer } from './upgrade-timer.ts'
 import type { VersionGate } from './version-gate.ts'
 
@@ -24,7 +25,8 @@ export interface RootMembership {
   readonly voters?: () => readonly number[]
 }
 
-export class NodeService implements ClusterVersions {
+export class NodeService implements ClusterVersions, InstallationVersions {
+  readonly compatibility = new Compatibility(this)
   readonly upgradeTimer: UpgradeTimer
   readonly #group: GroupClient
   readonly #gate: VersionGate
@@ -39,24 +41,34 @@ export class NodeService implements ClusterVersions {
   constructor(group: GroupClient, gate: VersionGate, signal: AppliedSignal, membership: RootMembership, crash: (reason: Error) => void) {
     this.#group = group
     this.#gate = gate
-    this.#installation = new Installation(group, gate.programVersion)
+    this.#installation = new Installation(group, gate.programVersion, () => membership.members?.())
     this.upgradeTimer = new UpgradeTimer(group)
     this.#membership = membership
     this.#crash = crash
     this.#stopListening = signal.listen(() => this.#onApplied())
   }
 
-  /** The program version that created the installation, or 0 up to release 0.2.0. */
-  get createdAtVersion(): number {
-    return this.#installation.version
+  get clusterVersion(): number {
+    return this.#gate.clusterVersion
   }
 
-  /** Whether the cluster version has reached this program's. */
-  get isFinalized(): boolean {
+  get createdAtVersion(): number {
+    return this.#installation.createdAtVersion
+  }
+
+  get topicHashing(): TopicHashing {
+    return this.#installation.origin.topicHashing
+  }
+
+  get rollbackTarget(): Release | undefined {
+    return this.#isFinal ? undefined : releaseOf(Math.max(this.clusterVersion, this.#installation.origin.version))
+  }
+
+  get #isFinal(): boolean {
     return this.#gate.clusterVersion >= this.#gate.programVersion
   }
 
-  /** Reads the versions from the local replica, which must have caught up. Rejects with `dataVersion` if this program is too old. */
+  /** Reads the versions from the local replica, which must have caught up. Rejects with `dataVersion` if this program cannot join. */
   async load(): Promise<void> {
     await this.#installation.load()
     await this.#readClusterVersion()
@@ -116,9 +128,9 @@ export class NodeService implements ClusterVersions {
     if (gate.clusterVersion < gate.floor) gate.raise(await this.#group.submit(raiseClusterVersion(gate.floor, [])))
   }
 
-  /** Raises the cluster version to this program's, unless a member has not announced as much. `isFinalized` has the outcome. */
+  /** Raises the cluster version to this program's, unless a member has not announced as much. `rollbackTarget` has the outcome. */
   async finalize(): Promise<void> {
-    if (this.isFinalized) return
+    if (this.#isFinal) return
     await this.#group.barrier()
     const { members, older, unregistered } = await this.memberVersions()
     if (members.length === 0 || older.length + unregistered.length > 0) return
@@ -127,11 +139,7 @@ export class NodeService implements ClusterVersions {
 
   /** Reads the local replica. */
   async memberVersions(): Promise<MemberVersions> {
-    const announced = new Map<number, number>()
-    await scanRange(this.#group.kv, this.#group.keys.nodes(), ({ key, value }) => {
-      announced.set(nodeOfKey(key), decodeNode(value).programVersion)
-      return true
-    })
+    const announced = await readRegistrations(this.#group)
     const all = this.#membership.members?.() ?? [...announced.keys()]
     const voters = this.#membership.voters?.() ?? []
     const absent = voters.filter((node) => !announced.has(node))
@@ -139,7 +147,7 @@ export class NodeService implements ClusterVersions {
     const { programVersion } = this.#gate
     return {
       members,
-      older: members.filter((node) => (announced.get(node) ?? programVersion) < programVersion),
+      older: members.filter((node) => (announced.get(node)?.programVersion ?? programVersion) < programVersion),
       unregistered: members.filter((node) => !announced.has(node)),
     }
   }
@@ -147,7 +155,7 @@ export class NodeService implements ClusterVersions {
   /** Picks up a cluster version raised by another node, until it equals this program's version. */
   #onApplied(): void {
     this.#isDirty = true
-    if (this.#reading || this.isFinalized) return
+    if (this.#reading || this.#isFinal) return
     this.#reading = true
     this.#read().catch(this.#crash)
   }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements TenantMeta on the services that all tenants of a node share.
+
 import type { LoopShare } from '#base/async/loop-share'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ExclusiveClient } from '#contract/client/exclusive-client'
@@ -24,14 +26,12 @@ import type { TenantMeta, TenantUsage } from '#contract/client/tenant-meta'
 import type { BrokerIdentity, Session, SessionKey, Subscription, Will } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { CursorSave } from '../../command/cursor-command.ts'
-import { FORMAT_10_SINCE } from '../../program-version.ts'
 import { DelayedService } from '../delayed-service.ts'
 import type { DataIndexes } from '../duty/data-indexes.ts'
 import { DutyService } from '../duty/duty-service.ts'
 import type { ExclusiveService } from '../exclusive-service.ts'
 import type { KvTables } from '../kv/kv-table.ts'
 import type { NodeService } from '../member/node-service.ts'
-import type { VersionGate } from '../member/version-gate.ts'
 import { RetainedService } from '../retained/retained-service.ts'
 import { RetainedTotals } from '../retained/retained-totals.ts'
 import type { RetainedWriter } from '../retained/retained-writer.ts'
@@ -46,7 +46,6 @@ export interface SharedServices {
   readonly clock: Clock
   readonly logger: Logger
   readonly share: LoopShare
-  readonly gate: VersionGate
   readonly nodes: NodeService
   readonly data: GroupRouter
   readonly indexes: DataIndexes
@@ -66,6 +65,7 @@ export interface TenantStore {
 
 export class TenantClient implements TenantMeta {
   readonly tenant: TenantId
+  readonly compatibility: Compatibility
   readonly kv: KvClient
   readonly tables: KvTables
   readonly kvShards: KvShards
@@ -81,6 +81,7 @@ export class TenantClient implements TenantMeta {
 
   constructor(shared: SharedServices, tenant: TenantId, store: TenantStore) {
     this.tenant = tenant
+    this.compatibility = shared.nodes.compatibility
     this.#shared = shared
     this.#store = store
     this.kv = store.kv
@@ -93,14 +94,6 @@ export class TenantClient implements TenantMeta {
     this.#sessions = tenantSessions(shared.sessions, tenant)
     this.#totals = new RetainedTotals(shared.indexes, tenant)
     this.#retained = new RetainedService(shared.data, tenant, this.#totals, shared.share, shared.clock)
-  }
-
-  get isUpgraded(): boolean {
-    return this.#shared.nodes.createdAtVersion < FORMAT_10_SINCE
-  }
-
-  get supportsFormat10(): boolean {
-    return this.#shared.gate.clusterVersion >= FORMAT_10_SINCE
   }
 
   usage(): TenantUsage {

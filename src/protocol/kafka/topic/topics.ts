@@ -6,7 +6,6 @@ import { summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { LogId } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { parseStripeSetKey } from '#contract/client/stripe-set'
@@ -192,7 +191,7 @@ export class Topics implements KafkaTopics, Component {
 
   /** A leader that runs the previous release would restore the former factor. */
   factorChangeBlocker(): string | undefined {
-    return this.#context.upgrade.supportsFormat10 ? undefined : needsFinalizing('such a change')
+    return this.#context.compatibility.refusal('changeReplicationFactor', 'such a change')
   }
 
   /** `before` is undefined for a new topic. */

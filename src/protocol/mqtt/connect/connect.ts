@@ -176,7 +176,7 @@ async function openOver(
       : await planResume(context, stored, inMemory, expirySeconds > 0 && !inMemory)
   const { cleanStart, memory } = plan
   const will = willToStore(context, packet, access)
-  const queuesWills = context.meta.supportsFormat10
+  const queuesWills = context.meta.compatibility.allows('willQueues')
   const nowMs = await context.offlineSessions.prepareOpen(
     stored,
     cleanStart,

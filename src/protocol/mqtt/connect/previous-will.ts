@@ -33,7 +33,7 @@ export async function settlePrevious({ offlineSessions, meta }: MqttContext, ope
   if (first === undefined || last === undefined) return opened
   const publishing = offlineSessions.publishPendingWill(session)
   const needsRoom = !mayOvertake(session.will, last, true)
-  if (needsRoom && !meta.supportsFormat10) await publishing
+  if (needsRoom && !meta.compatibility.allows('willQueues')) await publishing
   else if (!(await offlineSessions.waitBriefly(first, publishing))) {
     if (needsRoom && isWillQueueFull(due)) throw new Error(`${due.length} earlier will messages wait for the topic '${first.topic}'`)
     return opened

@@ -2,13 +2,12 @@
 // Admin routes for logging in and for managing operators and API keys.
 
 import * as z from 'zod'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { notFinalized } from '#contract/client/cluster/finalization'
-import type { TenantMeta } from '#contract/client/tenant-meta'
 import { widening } from '#contract/http/preview'
 import { type ApiRoute, type Caller, hasRole, KEY_ROLES, type KeyRole, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
@@ -73,10 +72,8 @@ async function realmOf(
   return { tenant: name, operators: operators.of(tenant), apiKeys: apiKeys.of(tenant) }
 }
 
-type Upgrade = Pick<TenantMeta, 'supportsFormat10'>
-
-export function operatorRoutes(access: OperatorAccess, upgrade: Upgrade): readonly ApiRoute[] {
-  return [...loginRoutes(access), logoutRoute(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access, upgrade)]
+export function operatorRoutes(access: OperatorAccess, compatibility: Compatibility): readonly ApiRoute[] {
+  return [...loginRoutes(access), logoutRoute(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access, compatibility)]
 }
 
 const operatorResponse = (username: string, { role, createdMs }: Operator) => ({
@@ -257,7 +254,7 @@ function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
   ]
 }
 
-function apiKeyRoutes(access: OperatorAccess, upgrade: Upgrade): readonly ApiRoute[] {
+function apiKeyRoutes(access: OperatorAccess, compatibility: Compatibility): readonly ApiRoute[] {
   const common = { ...IN_REALM, tag: 'API keys' } as const
   return [
     route(
@@ -292,14 +289,14 @@ function apiKeyRoutes(access: OperatorAccess, upgrade: Upgrade): readonly ApiRou
         risk: 'access',
         preview: async ({ body: { name, role }, ...request }) => {
           const realm = await realmOf(access, request)
-          requireAvailable(role, upgrade)
+          requireAvailable(role, compatibility)
           if (realm.apiKeys.entries.has(name)) throw nameTaken('API key', name)
           return role === 'admin' ? widening(`API key '${name}' gets full access to ${scopeOf(realm)}`) : []
         },
       },
       async ({ body: { name, role, description, expiresAt }, ...request }) => {
         const { tenant, apiKeys } = await realmOf(access, request)
-        requireAvailable(role, upgrade)
+        requireAvailable(role, compatibility)
         const secret = await access.createKey(apiKeys, name, { role, description, expiresMs: expiresAt ?? 0 })
         return { name: tenant === undefined ? name : qualifiedName(tenant, name), secret }
       },
@@ -323,8 +320,8 @@ function apiKeyRoutes(access: OperatorAccess, upgrade: Upgrade): readonly ApiRou
 }
 
 /** Release 0.2.0 rejects a key whose role it does not know. */
-function requireAvailable(role: KeyRole, { supportsFormat10 }: Upgrade): void {
-  if (role === 'registry' && !supportsFormat10) throw notFinalized('an API key with the role registry')
+function requireAvailable(role: KeyRole, compatibility: Compatibility): void {
+  if (role === 'registry') compatibility.require('registryApiKeys', 'an API key with the role registry')
 }
 
 const scopeOf = ({ tenant }: Realm): string => (tenant === undefined ? 'the cluster and all its tenants' : `tenant '${tenant}'`)

@@ -3,13 +3,13 @@
 // enough release on the disk recorded for it, and be its newest incarnation.
 
 import { must } from '#base/assert'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { type ClusterGroupCounts, findCountMismatch } from '#base/config/group-counts'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasAssignedId, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { lostNodeAdvice } from '#base/recovery-advice'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type { Hello } from '../wire/peer-codec.ts'
 import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
 import { compareDisks, type DiskEvidence, type DiskVerdict, UNKNOWN_PEER } from './disk-evidence.ts'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides whether a peer's release is recent enough for this node and its cluster (D-1720).
+
+import { FLOOR_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
 import type { NodeId } from '#base/port/peer-transport'
-import { FLOOR_RELEASE, VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type { Hello } from '../wire/peer-codec.ts'
 
 /** Cause and remedy if the peer is too old. A CLI command applies no entries, so the cluster version does not concern it. */
@@ -10,7 +11,7 @@ export function outdatedText(peer: Hello, clusterVersion: number): string | unde
   if (peer.isOperator) {
     // The commands of 0.2.0 announce no version, so only those from before disk evidence can be told apart.
     if (peer.evidence !== undefined) return undefined
-    return `this command or joining node is from a release before ${FLOOR_RELEASE}: use the same release as the cluster`
+    return `this command or joining node is from a release before ${FLOOR_RELEASE.name}: use the same release as the cluster`
   }
   if (version < VERSION_FLOOR) return belowFloorText(peer.node)
   if (version >= clusterVersion) return undefined
@@ -18,5 +19,5 @@ export function outdatedText(peer: Hello, clusterVersion: number): string | unde
 }
 
 export const belowFloorText = (node: NodeId): string =>
-  `node ${node} runs a release before ${FLOOR_RELEASE}, which cannot share a cluster with later releases: ` +
-  `upgrade all nodes to ${FLOOR_RELEASE} first, or stop all older nodes and start them on the new release`
+  `node ${node} runs a release before ${FLOOR_RELEASE.name}, which cannot share a cluster with later releases: ` +
+  `upgrade all nodes to ${FLOOR_RELEASE.name} first, or stop all older nodes and start them on the new release`

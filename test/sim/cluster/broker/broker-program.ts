@@ -54,7 +54,13 @@ export function composeBrokerNode(
   const { adjust, archivesOf, voters } = configuration
   const config = configOf(incarnation.node, configuration)
   const routes: ApiRoute[] = []
-  const view = { unready: () => [], warnings: () => [], metrics, onRoutes: (all: readonly ApiRoute[]) => void routes.push(...all) }
+  const view = {
+    unready: () => [],
+    warnings: () => [],
+    rollbackRisks: async () => [],
+    metrics,
+    onRoutes: (all: readonly ApiRoute[]) => void routes.push(...all),
+  }
   const components = composeNode(
     configuration.adjustPorts?.(ports, incarnation) ?? ports,
     adjust?.(config) ?? config,

@@ -70,7 +70,7 @@ export function composeMetaNode(
   const cluster = clusterParts(incarnation, settings, world)
   const metrics = { contentType: 'text/plain', exposition: async () => '' }
   const config = configOf(incarnation.node, place, tickMs, tickMs * timing.electionTicks)
-  const components = composeNode(ports, config, { unready: () => [], warnings: () => [], metrics }, cluster)
+  const components = composeNode(ports, config, { unready: () => [], warnings: () => [], rollbackRisks: async () => [], metrics }, cluster)
   const meta = must(
     components.find((component) => component instanceof MetaService),
     'a node of a cluster has the meta service',

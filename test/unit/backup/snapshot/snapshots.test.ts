@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { chooseCluster, findClusters, Snapshots, type SnapshotVisitor } from '#backup'
+import { THIS_RELEASE } from '#base/compatibility/releases'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { encodePairs } from '../../../../src/backup/backup-format.ts'
@@ -38,7 +40,7 @@ class Bucket {
       { get: () => archive, all: () => [archive] },
       {
         about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
-        hasFormat10: () => true,
+        clusterVersion: () => THIS_RELEASE.version,
         isWriter: () => state.isWriter,
         owner: async () => owner,
         mayDelete: async () => state.mayDelete,
@@ -203,7 +205,7 @@ test('a snapshot of a newer release is refused, not replaced by an older one', a
   await bucket.node('a')
   await bucket.pass()
   const name = { owner: 'a', number: 2, createdAtMs: bucket.clock.realtime(), stamp: 'ff' }
-  await putSnapshot(bucket.store, name, Readable.from([Buffer.from('RobustMQ backup 4\n')]))
+  await putSnapshot(bucket.store, name, Readable.from([Buffer.from(`RobustMQ backup ${THIS_RELEASE.backupVersion + 1}\n`)]))
   await assert.rejects(bucket.choose(), /made by a newer version/)
 })
 

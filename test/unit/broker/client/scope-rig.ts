@@ -2,6 +2,7 @@
 // Real client scopes without a node: real security and publisher, alarms that the test raises, and a schema that refuses 'bad…'.
 
 import assert from 'node:assert/strict'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
@@ -39,7 +40,7 @@ export function scopeRig(
   const logger = { log: (_level: string, line: string) => void lines.push(line), scope: () => logger }
   const refusals = new RefusalLog(clock, logger)
   const ports = { clock, logger, random: new CryptoRandom(), hashing: new NodeHashing(16), files: NO_FILES, sources: new NodeSources() }
-  const security = new Security(ports, createSecurityMetrics(metrics), securitySettings(config))
+  const security = new Security(ports, createSecurityMetrics(metrics), securitySettings(config, 'default', NEW_INSTALLATION))
   const guardOf: GuardOf = (schema, onInvalid) => ({
     onInvalid,
     validate: (_topic, _retain, bytes, start, end) => (bytes.toString('utf8', start, end).startsWith('bad') ? 'it is bad' : undefined),

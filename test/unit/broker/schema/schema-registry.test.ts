@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { SchemaType } from '#schema'
 import { type AddOptions, SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts'
+import { TestInstallation, upgradedInstallation } from '../../../installation.ts'
 import { times } from '../../schema/languages.ts'
 import { tablesWith } from './memory-tables.ts'
 
@@ -12,7 +14,7 @@ import { tablesWith } from './memory-tables.ts'
 async function open(
   schemas: readonly string[],
   inUse: readonly string[] = ['s'],
-  { type = 'json' as SchemaType, isUpgraded = false } = {},
+  { type = 'json' as SchemaType, installation = new TestInstallation() } = {},
 ) {
   const loop = { nowMs: 0, turns: 0 }
   const endOfTurn = (run: () => void): void => {
@@ -23,7 +25,7 @@ async function open(
   const entries = schemas.map((schema, at) => [`${at + 1}`, { subject: 's', version: at + 1, type, schema, createdMs: 0 }] as const)
   const warnings: string[] = []
   const logger = { log: (_: string, message: string) => void warnings.push(message) } as unknown as Logger
-  const meta = { tables: tablesWith(new Map<string, unknown>(entries)), isUpgraded, supportsFormat10: true }
+  const meta = { tables: tablesWith(new Map<string, unknown>(entries)), compatibility: installation.compatibility }
   const registry = new SchemaRegistry(meta, clock, logger)
   registry.setInUse(inUse)
   await registry.start()
@@ -34,7 +36,7 @@ async function open(
   const add = (name: string, schema: string, options?: AddOptions) => registry.add(name, { type, schema, references: [] }, options)
   const register = async (name: string, schema: string, options?: AddOptions) =>
     (await add(name, schema, { ...options, api: 'registry' })).id
-  return { registry, meta, loop, warnings, check, add, register }
+  return { registry, installation, loop, warnings, check, add, register }
 }
 
 const LARGE = JSON.stringify({ properties: Object.fromEntries(times(2000, (at) => [`p${at}`, { type: 'number' }])) })
@@ -145,7 +147,7 @@ test('the admin API and upgraded installations may extend an open content model,
   const fresh = await open(['{}'])
   await assert.rejects(fresh.register('s', withProperty('a')), /open content model/)
   assert.equal((await fresh.add('s', withProperty('a'))).version, 2)
-  const { registry, register, warnings } = await open(['{}'], [], { isUpgraded: true })
+  const { registry, register, warnings } = await open(['{}'], [], { installation: upgradedInstallation() })
   assert.equal(await register('s', withProperty('a')), 2)
   assert.match(warnings.join(), /lenient/)
   await registry.policy.set('', 'strict')
@@ -162,11 +164,11 @@ test('schemas that the previous release cannot compile wait for finalizing', asy
     ['json', '{}', 'true'],
     ['json', '{}', '{"$schema": "urn:custom"}'],
   ] as const) {
-    const { meta, register } = await open([], [], { type })
-    meta.supportsFormat10 = false
+    const { installation, register } = await open([], [], { type })
+    installation.setFinalized(false)
     assert.equal(await register('known', known), 1)
     await assert.rejects(register('added', added), /once the upgrade is finalized/)
-    meta.supportsFormat10 = true
+    installation.setFinalized(true)
     assert.equal(await register('added', added), 2)
   }
 })

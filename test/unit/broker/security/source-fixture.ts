@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Security with real external authentication sources and a settable clock.
+
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
 import type { LogFields } from '#base/port/logger'
@@ -16,7 +18,7 @@ export function newSecurity(context: TestContext, authentication: Json, security
   const settingsOf = (table: Json) => {
     const outcome = loadConfig({ file: { name: 'test.toml', text: '', table } })
     assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
-    return securitySettings(outcome.config)
+    return securitySettings(outcome.config, 'default', NEW_INSTALLATION)
   }
   const lines: string[] = []
   const logger = {

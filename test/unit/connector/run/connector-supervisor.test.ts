@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ConnectorSupervisor, type SupervisorDeps } from '../../../../src/connector/run/connector-supervisor.ts'
 import type { Progress, SavedProgress } from '../../../../src/connector/run/progress-store.ts'
@@ -58,7 +59,12 @@ async function takeOver(table: Record<string, unknown>, progress: object | undef
   const clock = { monotonic: () => 0, realtime: () => 0, endOfTurn() {}, after: () => ({ cancel() {} }) }
   const ports = { clock, random: { stream() {} }, sources: {} }
   const services = { logger: { log() {} }, ...given, ports, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
-  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, epochBase: () => 0, isFinalized: () => true }
+  const cluster = {
+    incarnation: () => ({ node: 1, bootEpoch: 1 }),
+    acquireDelay: () => 0,
+    epochBase: () => 0,
+    compatibility: NEW_INSTALLATION,
+  }
   const deps = { ...cluster, holds: HOLDS, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   supervisor.set(table as never)

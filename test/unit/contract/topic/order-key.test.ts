@@ -40,9 +40,11 @@ test('only a finalized upgrade moves topics for their order, and no other settin
     { filter: 'line/#', orderBy: [3, 2] },
     { filter: '#', storage: 'segment' },
   ]).policy
-  const setsOf = (isUpgraded: boolean, keys: OrderKeys) =>
+  const setsOf = (isFromFloor: boolean, keys: OrderKeys) =>
     ['line/1', 'spBv1.0/g/NDATA/n', 'spBv1.0x/g'].map((topic) =>
-      stripeSetKeyOf(place(new TopicPolicy(inputs, isUpgraded, keys)).of(topic).set),
+      stripeSetKeyOf(
+        place(new TopicPolicy(inputs, new Set(isFromFloor ? (['sparkplugInSharedStripes'] as const) : []), keys)).of(topic).set,
+      ),
     )
   assert.deepEqual(setsOf(true, 'none'), [undefined, undefined, undefined])
   assert.deepEqual(setsOf(true, 'explicit'), ['3o2.3', undefined, undefined])

@@ -22,7 +22,8 @@ export const resolverOf = (
   rows: readonly PolicyRow[] = [],
   defaults: Partial<TopicDefaults> = {},
   archives: PolicyInputs['archives'] = [],
-): TopicResolver => new TopicResolver(new TopicPolicy({ rows, defaults: { ...DEFAULTS, ...defaults }, unset: [], archives }, false))
+): TopicResolver =>
+  new TopicResolver(new TopicPolicy({ rows, defaults: { ...DEFAULTS, ...defaults }, unset: [], archives }, new Set(), 'all'))
 
 export const placementsOf = (rows: readonly PolicyRow[] = [], defaults: Partial<TopicDefaults> = {}): Placements =>
   new Placements(planOf(resolverOf(rows, defaults).policy, { isCluster: true }))

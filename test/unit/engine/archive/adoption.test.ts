@@ -42,7 +42,7 @@ test('a partition that is lost twice keeps its packed records and their offsets,
 test('before format 10 the packs are kept and reported, and the partition starts empty', async () => {
   const log = await ExternalLog.partition()
   const { node } = log
-  node.supportsFormat10 = false
+  node.installation.setFinalized(false)
   await packAndLose(log, textsOf(0, 3))
   await log.send(['new'])
   assert.deepEqual([await log.read(), node.cold.packs.length], [['new'], 1])

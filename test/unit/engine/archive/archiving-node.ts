@@ -6,6 +6,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { ArchiveOptions } from '#engine'
+import { TestInstallation } from '../../../installation.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
 import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
@@ -28,7 +29,7 @@ export class ArchivingNode {
   /** What was written, by log. */
   readonly written = new Map<LogId, SeenRecord[]>()
   node = undefined as unknown as EngineNode
-  supportsFormat10 = true
+  readonly installation = new TestInstallation()
   #all: readonly Archive[] = []
   #tables: readonly TopicRow[] = []
 
@@ -140,7 +141,7 @@ export class ArchivingNode {
       random: new SimRandom(1),
       intakeEpochMs: EPOCH_MS,
       cacheDisk: undefined,
-      supportsFormat10: () => this.supportsFormat10,
+      compatibility: this.installation.compatibility,
       cacheBytes: () => 0,
     }
   }

@@ -75,12 +75,12 @@ test("a topic that has left an archive leaves its shared packs at the archive's 
 
 test('before format 10 only whole packs go, and shared ones follow when the upgrade is finalized', async () => {
   const one = await packed(['plant/1'])
-  one.supportsFormat10 = false
+  one.installation.setFinalized(false)
   await one.write(SEGMENT, ['plant/1', 'plant/2'], 5)
   await one.pass(20 * SECOND)
   await erase(one, 'plant/1')
   assert.equal(storedOf(one, 'plant/1'), 5)
-  one.supportsFormat10 = true
+  one.installation.setFinalized(true)
   await one.pass(BOUND_MS)
   assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [0, 5])
 })

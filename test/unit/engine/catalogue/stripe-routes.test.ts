@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { firstModulusOf, unreadAncestor } from '#contract/client/stripe-lineage'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
@@ -21,7 +22,7 @@ class Cluster {
   #nextId: LogId
 
   constructor(stripes: number) {
-    this.table = new LogTable(stripes, () => undefined)
+    this.table = new LogTable(stripes, () => undefined, { compatibility: NEW_INSTALLATION, isCluster: true })
     this.#nextId = this.table.firstDynamicId
     this.table.routes.connect(
       { handoverOf: (parent, index) => this.#handovers.get(`${parent}/${index}`), markerOf: (index) => this.#markers.get(index) },
@@ -145,12 +146,13 @@ test('the topics of an ordering key share one stripe through splits, where an ex
   }
 })
 
-test('an upgraded installation keeps the stripes and memory logs of its topics', () => {
-  const { routes } = new LogTable(
-    4,
-    () => undefined,
-    () => true,
-  )
+test('a standalone node has one memory log, also if it hashes by name', () => {
+  const { routes } = new LogTable(4, () => undefined, { compatibility: { topicHashing: 'name' }, isCluster: false })
+  assert.deepEqual(new Set(TOPICS.map((topic) => routes.memoryLogOf(topic, false))), new Set([4]))
+})
+
+test('a cluster that hashes by name keeps the stripes and memory logs of its topics', () => {
+  const { routes } = new LogTable(4, () => undefined, { compatibility: { topicHashing: 'name' }, isCluster: true })
   for (const topic of TOPICS.map((name) => `spBv1.0/${name}`)) {
     const index = topicHash(topic) % 4
     assert.equal(

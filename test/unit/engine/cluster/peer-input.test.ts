@@ -6,6 +6,7 @@ import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { it } from 'node:test'
 import { asOneBuffer } from '#base/binary/gathered'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { ERROR_CODES } from '#base/error-code'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { BATCH_HEADER_BYTES, RecordBatch } from '#contract/record/record-batch'
@@ -89,6 +90,6 @@ it('a forwarded batch that names a stored log is dropped', ({ mock }) => {
   const stripe = standaloneStripe({ storage: 'rocksdb' })
   const append = mock.method(stripe, 'append')
   const done = mock.fn()
-  memoryLogsOf(new LogTable(1, () => stripe)).appendForwarded(0, batchAt(0), done)
+  memoryLogsOf(new LogTable(1, () => stripe, { compatibility: NEW_INSTALLATION, isCluster: true })).appendForwarded(0, batchAt(0), done)
   assert.deepEqual([append.mock.callCount(), done.mock.callCount()], [0, 1])
 })

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Live delivery on a node that applies a child's batches before it has all of the parent.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { LogTable } from '../../../../src/engine/catalogue/log-table.ts'
 import { TailFeed } from '../../../../src/engine/interest/tail-feed.ts'
 import { NodeLineage } from '../../../../src/engine/split/node-lineage.ts'
@@ -11,7 +13,7 @@ const [PARENT, CHILD] = [0, 3]
 
 test("a child's batch waits, and holds the live position back, until the parent is delivered up to the split", async () => {
   const clock = new ManualClock()
-  const table = new LogTable(1, () => undefined)
+  const table = new LogTable(1, () => undefined, { compatibility: NEW_INSTALLATION, isCluster: true })
   const { routes } = table
   const rows = { handoverOf: () => ({ position: 1, offsetBase: 1 }), markerOf: () => undefined }
   routes.connect(rows, { beforeChange: () => {}, onRouted: () => {}, afterChange: () => {} })

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Changes of topic settings on a real metadata service: inheritance, effects, holds and undo.
+
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -13,6 +14,7 @@ import { TopicEditor, TopicHolds, TopicSettings } from '#messaging'
 import { NodeHashing } from '#runtime'
 import { KvTables } from '../../../../src/meta/service/kv/kv-table.ts'
 import { eventually } from '../../../cluster/eventually.ts'
+import { TestInstallation } from '../../../installation.ts'
 import { ManualClock } from '../../engine/engine-node.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
 
@@ -27,13 +29,14 @@ function configOf(topic: readonly TopicTable[], retention: object = {}): Config 
   return outcome.config
 }
 
-async function setUp(context: TestContext, first: Config, supportsFormat10 = true) {
+async function setUp(context: TestContext, first: Config, isFinal = true) {
+  const { compatibility } = new TestInstallation().setFinalized(isFinal)
   const { kv, topicSettings } = (await createMetaNode()).service.defaultTenant
   const clock = new ManualClock()
   const logged: string[] = []
   const logger: Logger = { log: (_level, message) => void logged.push(message), scope: () => logger }
   const startNode = async (config: Config) => {
-    const meta = { topicSettings, tables: new KvTables(kv, clock, logger), isUpgraded: false, supportsFormat10 }
+    const meta = { topicSettings, tables: new KvTables(kv, clock, logger), compatibility }
     const ports = { clock, logger, hashing: new NodeHashing(1) }
     const facts = { isSet: () => false, isAgreed: () => true }
     const settings = new TopicSettings(config, {
@@ -42,6 +45,7 @@ async function setUp(context: TestContext, first: Config, supportsFormat10 = tru
       meta,
       archives: { all: () => [COLD] },
       partitionedTopics: () => [],
+      orderKeys: () => 'all',
       apply() {},
     })
     const editor = new TopicEditor(meta, settings)
@@ -88,7 +92,13 @@ describe('stored topic settings', () => {
   it('may lengthen retention without a warning, which a rollback would undo', async (context) => {
     const { set, settings } = await setUp(context, configOf([]))
     assert.deepEqual((await set('a', { filter: 'a/#', max_age: '365d' })).effects, [])
-    assert.match(settings.rollbackRisks().join(), /'a\/#' in shared logs would be deleted/)
+    assert.match(
+      settings
+        .rollbackRisks()
+        .map(({ text }) => text)
+        .join(),
+      /'a\/#' in shared logs would be deleted/,
+    )
   })
 
   it('name the limit that acts before a larger max_bytes, and the entry that hides them', async (context) => {

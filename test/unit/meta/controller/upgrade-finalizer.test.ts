@@ -35,71 +35,71 @@ async function releasedCluster() {
       nodes: new AllNodes(node, clock, { ...mesh.endpoint(node), others: () => [3 - node] } as never),
       leads: () => node === 1,
       isConfigured: () => seconds !== undefined,
-      rollbackRisks: () => ['common', `own ${node}`],
-      markData: async () => void marked.add(node),
+      rollbackRisks: async () => ['common', `own ${node}`].map((text) => ({ since: PROGRAM_VERSION, text })),
+      markData: async () => void (versions.clusterVersion === PROGRAM_VERSION && marked.add(node)),
     })
     await finalizer.start()
     running.set(node, finalizer)
     return finalizer
   }
-  const isFinalizedAfter = async (seconds: number): Promise<boolean> => {
+  const isFinalAfter = async (seconds: number): Promise<boolean> => {
     for (let left = seconds; left > 0; left--) {
       clock.pass(1000)
       await meta.idle()
     }
-    return versions.isFinalized
+    return versions.rollbackTarget === undefined
   }
   for (const node of [1, 2]) await rollBack(node)
-  return { clock, marked, start, rollBack, isFinalizedAfter }
+  return { clock, marked, start, rollBack, isFinalAfter }
 }
 
 test('a request is refused while a member is older, and needs no member to be running', async () => {
-  const { start, marked, isFinalizedAfter } = await releasedCluster()
+  const { start, marked, isFinalAfter } = await releasedCluster()
   const one = await start(1, 0)
   await assert.rejects(one.finalize(), /upgrade and start, or remove, node 2$/)
-  assert.deepEqual([await isFinalizedAfter(3), (await one.status()).state, [...marked]], [false, 'mixed', []])
+  assert.deepEqual([await isFinalAfter(3), (await one.status()).state, [...marked]], [false, 'mixed', []])
   await (await start(2)).stop()
   await one.finalize()
   assert.deepEqual([(await one.status()).state, [...marked]], ['finalized', [1]])
 })
 
 test('the countdown pauses while a member is down, and survives a restart of the leader', async () => {
-  const { start, isFinalizedAfter } = await releasedCluster()
+  const { start, isFinalAfter } = await releasedCluster()
   const [one, two] = [await start(1), await start(2)]
-  assert.equal(await isFinalizedAfter(121), false)
+  assert.equal(await isFinalAfter(121), false)
   await two.stop()
-  assert.equal(await isFinalizedAfter(100), false)
+  assert.equal(await isFinalAfter(100), false)
   assert.match((await one.status()).message, /ends in 0h 2m.*waits for node 2/)
   for (const node of [1, 2]) await start(node)
-  assert.deepEqual([await isFinalizedAfter(79), await isFinalizedAfter(3)], [false, true])
+  assert.deepEqual([await isFinalAfter(79), await isFinalAfter(3)], [false, true])
 })
 
 for (const nodes of [[2], [1, 2]])
   test(`the countdown starts again after a rollback of the nodes ${nodes}`, async () => {
-    const { start, rollBack, isFinalizedAfter } = await releasedCluster()
+    const { start, rollBack, isFinalAfter } = await releasedCluster()
     for (const node of [1, 2]) await start(node)
-    await isFinalizedAfter(150)
+    await isFinalAfter(150)
     for (const node of nodes) await rollBack(node)
-    assert.equal(await isFinalizedAfter(1), false)
+    assert.equal(await isFinalAfter(1), false)
     for (const node of nodes) await start(node)
-    assert.deepEqual([await isFinalizedAfter(DEFAULT_SECONDS - 1), await isFinalizedAfter(3)], [false, true])
+    assert.deepEqual([await isFinalAfter(DEFAULT_SECONDS - 1), await isFinalAfter(3)], [false, true])
   })
 
 test('a jump of both clocks, as after a suspended machine, does not end the countdown', async () => {
-  const { clock, start, isFinalizedAfter } = await releasedCluster()
+  const { clock, start, isFinalAfter } = await releasedCluster()
   for (const node of [1, 2]) await start(node)
-  await isFinalizedAfter(2)
+  await isFinalAfter(2)
   clock.nowMs += 7 * 86_400_000
-  assert.equal(await isFinalizedAfter(10), false)
+  assert.equal(await isFinalAfter(10), false)
 })
 
 test('the longest time that a node sets applies, even if it is shorter than the default', async () => {
-  const { start, isFinalizedAfter } = await releasedCluster()
+  const { start, isFinalAfter } = await releasedCluster()
   const one = await start(1, 0)
   await start(2, Number.POSITIVE_INFINITY)
-  assert.deepEqual([await isFinalizedAfter(5), (await one.status()).secondsLeft], [false, undefined])
+  assert.deepEqual([await isFinalAfter(5), (await one.status()).secondsLeft], [false, undefined])
   await start(2)
-  assert.equal(await isFinalizedAfter(1), true)
+  assert.equal(await isFinalAfter(1), true)
 })
 
 test('the status lists the risks of all nodes once', async () => {

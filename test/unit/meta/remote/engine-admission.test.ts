@@ -2,8 +2,8 @@
 // Admission of engines against a model of the cluster in which the reply to any write can be lost.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { brokerIdAfter, isBrokerNode } from '#base/node-kind'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type { KvItem } from '#contract/client/kv-client'
 import { type AdmissionAccess, admitEngine, type JoiningEngine } from '../../../../src/meta/remote/engine-admission.ts'
 

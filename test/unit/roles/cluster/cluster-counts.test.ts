@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'smol-toml'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { loadConfig } from '#base/config/load'
 import { NodeFileReader } from '#runtime'
 import { withStoredCounts } from '../../../../roles/cluster/cluster-counts.ts'
@@ -27,7 +29,10 @@ for (const [name, text, stored, stripes] of CASES)
   test(`${name} has engine.stripes = ${stripes}`, async (context) => {
     const directory = temporaryDirectory(context)
     if (stored !== undefined)
-      writeFileSync(`${directory}/${IDENTITY_FILE}`, encodeIdentity({ diskId: 'x', settings: new Map([['engine.stripes', stored]]) }))
+      writeFileSync(
+        `${directory}/${IDENTITY_FILE}`,
+        encodeIdentity({ clusterVersion: VERSION_FLOOR, diskId: 'x', settings: new Map([['engine.stripes', stored]]) }),
+      )
     const loaded = loadConfig({ file: { name: 'node.toml', text, table: parse(text) }, settings: [`data_path=${directory}`] })
     assert.ok(loaded.kind === 'loaded', JSON.stringify(loaded))
 

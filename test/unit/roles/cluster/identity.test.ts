@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The identity of a node's data (R35): generated once, durable before any data is, and never replaced.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { isPlatformError } from '#base/error'
@@ -92,13 +94,16 @@ describe('identity', () => {
   it('of a newer version, or with settings that this one does not know, refuses the start', async () => {
     const disk = new SimDisk()
     const { diskId, settings } = await open(disk)
-    assert.equal(decodeIdentity(encodeIdentity({ diskId, settings: new Map([...settings, ['engine.colour', 1]]) })), 'newer')
+    assert.equal(
+      decodeIdentity(encodeIdentity({ clusterVersion: VERSION_FLOOR, diskId, settings: new Map([...settings, ['engine.colour', 1]]) })),
+      'newer',
+    )
   })
 
   it('a fixed setting that older data does not record is assumed to have its default', async () => {
     const disk = new SimDisk()
     const file = await disk.open('identity', 'create')
-    await file.write(0, [encodeIdentity({ diskId: 'd', settings: new Map([['node_id', 1]]) })])
+    await file.write(0, [encodeIdentity({ clusterVersion: VERSION_FLOOR, diskId: 'd', settings: new Map([['node_id', 1]]) })])
     assert.equal((await open(disk)).diskId, 'd')
     await assert.rejects(open(disk, configOf('engine.stripes=5')), refuses(ERROR_CODES.configInvalid, /created with engine\.stripes = 4/))
   })

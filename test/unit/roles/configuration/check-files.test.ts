@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // --check detects the certificate and data problems that would fail startup.
+
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { formatConfigError } from '#base/config/config-error'
 import { loadConfig } from '#base/config/load'
 import { NodeFileReader } from '#runtime'
@@ -52,7 +54,10 @@ describe('certificates', { skip: withoutOpenssl }, () => {
 it('data that was created with other fixed settings is reported, and nothing is written', async () => {
   assert.deepEqual(await check(), [])
   mkdirSync(`${directory}/data`)
-  writeFileSync(`${directory}/data/identity`, encodeIdentity({ diskId: 'x', settings: new Map([['engine.stripes', 4]]) }))
+  writeFileSync(
+    `${directory}/data/identity`,
+    encodeIdentity({ clusterVersion: VERSION_FLOOR, diskId: 'x', settings: new Map([['engine.stripes', 4]]) }),
+  )
   assert.deepEqual(await check(), [])
   assert.match((await check('engine.stripes=8')).join(), /^engine\.stripes = 8, but the data was created with engine\.stripes = 4/)
 })

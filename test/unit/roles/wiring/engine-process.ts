@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // An engine with a real Raft host and log files, on a disk and a store that can lose power.
+
 import assert from 'node:assert/strict'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Kv, KvIterator, KvRange } from '#base/port/kv'
@@ -103,6 +105,7 @@ export class Process {
       { nodeId: 1, dynamicGroupsFrom: FIRST },
     )
     const meta: EngineMeta = {
+      compatibility: NEW_INSTALLATION,
       retain: async () => {},
       createLog: (log) => machine.catalogue.create(log),
       removeLog: (log) => machine.catalogue.remove(log),

@@ -2,11 +2,11 @@
 // Nodes that communicate over loopback sockets and record their events. Tests wait for conditions, never for a fixed time.
 
 import type { TestContext } from 'node:test'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import type { LogFields } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
 import type { NodeId, PeerTransport, TransportHandler } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
-import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { type ClusterProtection, type ClusterTls, type GrpcServer, type HandshakeObserver, type KnownPeers, refusalText } from '#server'
 import { createClusterGrpc } from '../../../../src/server/grpc/index.ts'

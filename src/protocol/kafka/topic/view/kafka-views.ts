@@ -5,11 +5,11 @@
 // and the sets in which a search finds matching messages. Being late loses nothing, because groups read an added partition from its start.
 // Until an upgrade is finalized, nothing is stored, and a view has the one set that release 0.2.0 derives from the settings (D-2822).
 import { CoalescedCall } from '#base/async/coalesced-call'
+import { needsFinalizing } from '#base/compatibility/compatibility'
 import { ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { VersionedTable } from '#contract/client/cluster/cluster-table'
-import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { LogDescription, LogId, Position } from '#contract/client/engine-client'
 import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
 import { type Placement, Placements, planOf } from '#contract/topic/placement'
@@ -155,7 +155,7 @@ export class KafkaViews {
       return [
         `${describeView(view)} has the maximum of ${VIEW_PARTITIONS_MAX} partitions, and omits further logs; replace it with a new view`,
       ]
-    if (this.#context.upgrade.supportsFormat10) return []
+    if (this.#context.compatibility.allows('viewLayouts')) return []
     return [...placements]
       .filter(([, placement]) => placement.model === 'independent' || setNameOf(stripesOf(placement)) !== setNameOf(first))
       .map(
@@ -177,7 +177,7 @@ export class KafkaViews {
 
   /** Only a broker's settings are sure to give the id that clients know. */
   get #mayWrite(): boolean {
-    return this.#isRunning && this.#context.upgrade.supportsFormat10 && this.#context.config().roles.includes('broker')
+    return this.#isRunning && this.#context.compatibility.allows('viewLayouts') && this.#context.config().roles.includes('broker')
   }
 
   /** A reload has nobody to answer to, so its notices go to the log. */
@@ -206,19 +206,19 @@ export class KafkaViews {
   }
 
   #stateOf(view: View): ViewState {
-    const { ports, upgrade } = this.#context
+    const { ports, compatibility } = this.#context
     const key = layoutKeyOf(ports.hashing, view)
     const previous = this.#states.get(view.name)
     // The settings may change between the first use of an id and its storage.
-    const kept = previous?.key === key && upgrade.supportsFormat10 ? previous : undefined
+    const kept = previous?.key === key && compatibility.allows('viewLayouts') ? previous : undefined
     const { first = this.#firstStripesOf(view), foundSets = new Set<string>(), searchedTo = new Map<LogId, Position>() } = kept ?? {}
     const layout = this.#table.entries.get(key) ?? firstLayoutOf(ports.hashing, view, first, this.#messaging.store.lineage.count)
     return { view, key, first, layout, foundSets, searchedTo, placements: this.#placementsUnder(view.filter) }
   }
 
   #firstStripesOf({ filter, uid }: View): Stripes {
-    const { upgrade, liveness } = this.#context
-    if (uid !== undefined || !upgrade.isUpgraded) return stripesOf(this.#placements.of(filter))
+    const { compatibility, liveness } = this.#context
+    if (uid !== undefined || !compatibility.keeps('viewIdsFromSettings')) return stripesOf(this.#placements.of(filter))
     return releasedStripesOf(this.#resolver.resolve(filter), liveness !== undefined)
   }
 

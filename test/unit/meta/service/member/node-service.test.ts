@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // R55: a mixed-version cluster runs at its lowest version, which rises once the upgrade is finalized.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { createMetaMachine, type ProgramVersion } from '#meta'
@@ -53,6 +55,10 @@ describe('the registration of a node', () => {
 })
 
 describe('an installation', () => {
+  const stateOf = ({ compatibility }: { compatibility: Compatibility }) => [
+    compatibility.keeps('lenientJsonSchemas'),
+    compatibility.allows('storedViews'),
+  ]
   const restarted = async (kv: MemoryKv) => {
     const node = await createMetaNode({ kv: kv.fork() })
     await node.service.start()
@@ -69,9 +75,9 @@ describe('an installation', () => {
       })
       await assert.rejects(first.service.registerNode(1, NOW_MS), /killed/)
       const { service } = await restarted(first.kv)
-      assert.equal(service.defaultTenant.isUpgraded, false)
+      assert.equal(service.compatibility.formerBehaviours().size, 0)
       await service.registerNode(1, NOW_MS)
-      assert.deepEqual([service.defaultTenant.isUpgraded, service.supportsFormat10], [false, true])
+      assert.deepEqual(stateOf(service), [false, true])
     })
 
   it('of 0.2.0 counts as upgraded before and after finalizing, also for a tenant', async () => {
@@ -79,10 +85,10 @@ describe('an installation', () => {
     await old.metadata.commit(encodeEntry([registerNode(1, NOW_MS, 10), raiseClusterVersion(10, [1])]))
     const { service, kv } = await restarted(old.kv)
     await service.registerNode(1, NOW_MS)
-    assert.deepEqual([service.defaultTenant.isUpgraded, service.supportsFormat10], [true, false])
+    assert.deepEqual(stateOf(service), [true, false])
     await service.versions.finalize()
     const tenant = (await restarted(kv)).service.openTenant(1)
-    assert.deepEqual([tenant.isUpgraded, tenant.supportsFormat10], [true, true])
+    assert.deepEqual(stateOf(tenant), [true, true])
   })
 })
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ids and partitions of views on several brokers, while settings, logs and the stripe count change.
+
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { must } from '#base/assert'
@@ -15,6 +16,7 @@ import { moveEffects } from '../../../../../src/messaging/view/view-placement.ts
 import { KvTables } from '../../../../../src/meta/service/kv/kv-table.ts'
 import { KafkaViews } from '../../../../../src/protocol/kafka/topic/view/kafka-views.ts'
 import { viewHolds } from '../../../../../src/protocol/kafka/topic/view/view-holds.ts'
+import { upgradedInstallation } from '../../../../installation.ts'
 import { HandClock } from '../../../hand-clock.ts'
 import { createMetaNode } from '../../../meta/meta-node.ts'
 import { configOf, SILENT } from './topic-nodes.ts'
@@ -30,7 +32,8 @@ const resolverOf = (...rows: readonly object[]) => TopicResolver.ofConfig(config
 async function cluster() {
   const { service, clock } = await createMetaNode()
   let logs: readonly LogDescription[] = (['rocksdb', 'memory', 'segment'] as const).map((storage, id) => ({ id, storage, model: 'shared' }))
-  const upgrade = { supportsFormat10: true, isUpgraded: true }
+  const upgrade = upgradedInstallation()
+  const { compatibility } = upgrade
   const lineage = { initialCount: 1, count: 1, addUnorderedReaders: () => {}, afterCountChange: () => {} }
   const [matching, failing] = [new Set<LogId>(), new Set<LogId>()]
   const store = { lineage, logs: () => logs, confirm: async () => new Map(logs.map(({ id }) => [id, { kind: 'current', end: 9 }])) }
@@ -40,9 +43,9 @@ async function cluster() {
   }
   const broker = async (config = IN_FILE, resolver = resolverOf()) => {
     const tables = new KvTables(service.kv, clock, SILENT)
-    const registry = new ViewRegistry(config, { ...upgrade, tables }, { forceDurable: () => {} }, new CryptoRandom())
+    const registry = new ViewRegistry(config, { compatibility, tables }, { forceDurable: () => {} }, new CryptoRandom())
     const ports = { clock: new HandClock(), logger: SILENT, hashing: new NodeHashing(1) }
-    const context = { ports, tables, upgrade, config: () => config, liveness: {}, partitions: { endOfMatching } }
+    const context = { ports, tables, compatibility, config: () => config, liveness: {}, partitions: { endOfMatching } }
     const views = new KafkaViews({ ...context, shared: { messaging: { store, views: registry } } } as never, () => {})
     views.setResolver(resolver)
     await registry.start()
@@ -108,7 +111,7 @@ it('a view gains matching independent logs, and stripes with earlier messages as
 
 it('until an upgrade is finalized, a view is that of the release, warns of omissions and stores nothing', async () => {
   const { broker, upgrade, layoutCount } = await cluster()
-  upgrade.supportsFormat10 = false
+  upgrade.setFinalized(false)
   const { registry, views, shown } = await broker(IN_FILE, resolverOf(ROCKSDB))
   assert.deepEqual((await shown()).logs, [0])
   views.setResolver(resolverOf({ ...ROCKSDB, filter: 's/a' }, { filter: '+/b', model: 'independent' }, { filter: 's/c', max_age: '1h' }))
@@ -120,7 +123,7 @@ it('until an upgrade is finalized, a view is that of the release, warns of omiss
   await assert.rejects(registry.create({ ...VIEW, name: 'new' }), /cluster finalize/)
   assert.equal(await layoutCount(), 0)
 
-  upgrade.supportsFormat10 = true
+  upgrade.setFinalized(true)
   views.setResolver(resolverOf(ROCKSDB))
   assert.deepEqual([await shown(), views.omissionsOf('v')], [{ id: RELEASED_ID, logs: [2, 0] }, []])
 })
@@ -147,8 +150,10 @@ it('a view that is taken over from the file keeps its id, and a recreated one do
 
 it('a preview names only the views whose topics change logs', () => {
   const placementsOf = (...rows: readonly object[]) => new Placements(planOf(resolverOf(...rows).policy, { isCluster: true }))
-  const kindsOf = (row: object, isFinalized = true) =>
-    moveEffects([VIEW], placementsOf(), placementsOf(row), isFinalized).map(({ kind }) => kind)
+  const kindsOf = (row: object, isFinal = true) =>
+    moveEffects([VIEW], placementsOf(), placementsOf(row), upgradedInstallation().setFinalized(isFinal).compatibility).map(
+      ({ kind }) => kind,
+    )
   for (const row of [ROCKSDB, { filter: '+/a', replicas: 5 }, { filter: 's/a', model: 'independent' }])
     assert.deepEqual([kindsOf(row), kindsOf(row, false)], [['order-changes'], ['backlog-loss']])
   for (const row of [

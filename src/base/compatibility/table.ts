@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+// The compatibility table: everything that depends on a version (D-3300). Refusals, rollback risks, format markers and the lists in
+// docs/reference/compatibility.md derive from it. A version is the highest cluster version that a release supports.
+
+/**
+ * How topics are assigned to logs. 'name' hashes every topic's whole name, over the stripes and over the memory logs. 'key' hashes a
+ * Sparkplug topic's ordering key instead, and uses one memory log (D-3301).
+ */
+export type TopicHashing = 'name' | 'key'
+
+export interface Release {
+  readonly version: number
+  readonly name: string
+  /** The data format, which is written once the cluster version has reached `version`. */
+  readonly format: number
+  /** The versions of the identity file and of a backup that make earlier releases refuse that format (D-2603). */
+  readonly identityVersion: number
+  readonly backupVersion: number
+  /** Set if the release always hashes this way. Otherwise it keeps the hashing that the installation has. */
+  readonly topicHashing?: TopicHashing
+  /** The configuration keys that earlier releases refuse to start with. 'list[].name' is a key of the tables in a list. */
+  readonly addedKeys: readonly string[]
+}
+
+/** The releases that can share a cluster with this one, oldest first. The last row is this program. */
+export const RELEASES: readonly [Release, ...Release[]] = [
+  { version: 10, name: '0.2.0', format: 9, identityVersion: 1, backupVersion: 2, topicHashing: 'name', addedKeys: [] },
+  {
+    version: 11,
+    name: '0.3.0',
+    format: 10,
+    identityVersion: 2,
+    backupVersion: 3,
+    topicHashing: 'key',
+    addedKeys: [
+      'amqp.definitions_file',
+      'amqp.management_requires_tag',
+      'archive[].bucketKey',
+      'archive[].encryption',
+      'archive[].kmsKeyId',
+      'archive[].nodeRole',
+      'admin.oidc.accept_id_tokens',
+      'admin.oidc.device_client_id',
+      'admin.oidc.device_client_secret',
+      'cluster.finalize_after',
+      'default_password',
+      'default_user',
+      'engine.qos0_batch_time',
+      'engine.retention.change_hold',
+      'kafka.listener',
+      'kafka.purge_on_low_disk',
+      'kafka.strict_topic_configs',
+      'prometheus.require_login',
+      'rocketmq.group_start',
+      'security.kafka_acl_scope',
+      'security.link_authenticators',
+      'security.password_storage',
+      'security.protect_kafka_topics',
+      'tenant[].countAllBytes',
+      'tenant[].exactMaxBytes',
+      'tenant[].keepUnread',
+      'topic[].inherit',
+      'topic[].orderBy',
+    ],
+  },
+  { version: 12, name: '0.4.0', format: 11, identityVersion: 3, backupVersion: 4, addedKeys: [] },
+]
+
+export interface Change {
+  /** The version of the release that made the change. */
+  readonly since: number
+  /** For the manual, in Markdown. */
+  readonly text: string
+}
+
+/** What an earlier release would stop at, ignore or undo. A feature is off until the cluster version has reached `since`. */
+export const FEATURES = {
+  addedConnectorSettings: {
+    since: 11,
+    text: 'Connectors with `payload_type`, `time_zone`, CBOR, Sparkplug, the filter `$SYS/connections`, an [added function](functions.md), chained macros, `clientid` or `username` in an expression, or both `each` and `${payload}`',
+  },
+  addedSchemaSyntax: { since: 11, text: 'Schemas that import a standard file such as `google/type/date.proto` without a reference' },
+  cancelRunningSplit: { since: 11, text: 'Cancelling a running split' },
+  changeReplicationFactor: { since: 11, text: "Changing a Kafka topic's replication factor" },
+  coordinatedHandovers: { since: 11, text: 'Storage changes that keep the order of messages in a cluster' },
+  inheritedTopicSettings: { since: 11, text: '`inherit` in stored topic settings' },
+  lostLogAdoption: { since: 11, text: 'Reading the packed messages of an engine that was removed with `--lose-messages`' },
+  orderingKeys: { since: 11, text: '`order_by`, and the ordering key of Sparkplug topics' },
+  packErasure: { since: 11, text: 'Erasing single deleted or expired messages from the packs of an archive' },
+  partialBackups: { since: 11, text: 'Backups without the unavailable logs' },
+  registryApiKeys: { since: 11, text: 'API keys with the role `registry`' },
+  signingKeyWithTwoHashes: { since: 11, text: 'Both SCRAM mechanisms for a user with a RocketMQ signing key' },
+  storedBirths: { since: 11, text: 'Storing the births of Sparkplug topics for connectors that decode them' },
+  storedViews: { since: 11, text: 'Kafka views and RocketMQ topics that are created through the API' },
+  viewLayouts: { since: 11, text: 'Kafka views over topics with different storage' },
+  willQueues: { since: 11, text: 'Several pending will messages for one session' },
+} as const satisfies Readonly<Record<string, Change>>
+
+/** What applies as soon as a node runs the release, and what a rollback therefore undoes. */
+export const CORRECTIONS = {
+  addedSinkSettings: { since: 11, text: 'Settings that were added to a sink type' },
+  clockCorrections: { since: 11, text: 'Setting the clock forward does not age messages' },
+  heldChanges: { since: 11, text: 'What a change would delete as a side effect is held' },
+  longerRetention: { since: 11, text: 'A `max_age` above `engine.retention.max_age` applies in shared logs and Kafka topics' },
+  readBothHashings: { since: 11, text: "Subscribers find a topic's messages wherever 0.2.0 or 0.3.0 has put them" },
+  standaloneHandovers: { since: 11, text: 'Storage changes keep the order of messages on a standalone node' },
+  unreadWithinQuota: { since: 11, text: "A tenant's unread messages stay within its `stored_bytes`" },
+} as const satisfies Readonly<Record<string, Change>>
+
+/** What an installation keeps if a release before `since` has created it, because the correction could lock out working clients. */
+export const FORMER_BEHAVIOURS = {
+  anyLinkAuthenticator: {
+    since: 11,
+    text: "A link may log in with a password on every listener, whatever the listener's `authenticators`",
+  },
+  kafkaAclsOnlyInKafka: { since: 11, text: 'Kafka ACLs close a topic only to Kafka clients' },
+  kafkaIgnoresShortMaxAge: { since: 11, text: "A `max_age` does not shorten a Kafka topic's local retention" },
+  lenientJsonSchemas: { since: 11, text: 'The schema registry accepts a new property in an open JSON Schema' },
+  packedRecordsOutliveTopic: { since: 11, text: 'The packed messages of a topic that has left its archive stay as long as their pack' },
+  sparkplugInSharedStripes: { since: 11, text: 'Sparkplug topics have no ordering key until they have moved to stripes of their own' },
+  viewIdsFromSettings: { since: 11, text: 'A Kafka view in the configuration file has the topic id that 0.2.0 gave it' },
+} as const satisfies Readonly<Record<string, Change>>
+
+export type Feature = keyof typeof FEATURES
+export type Correction = keyof typeof CORRECTIONS
+export type FormerBehaviour = keyof typeof FORMER_BEHAVIOURS
