@@ -101,7 +101,7 @@ async function rollBack(context: TestContext, release: ReleasedCommit): Promise<
       ctl(node.httpPort, ...OVERRIDE, 'topic=[{"filter": "a", "inherit": true}]'),
       /change_hold is available once the upgrade is finalized.*inherit is available once/s,
     )
-  else await ctl(node.httpPort, ...OVERRIDE)
+  else for (const words of [OVERRIDE, ['config', 'unset', 'engine.retention.change_hold']]) await ctl(node.httpPort, ...words)
   await write('upgraded')
   await ctl(node.httpPort, 'backup', `${files}/unfinalized`)
   for (const state of states) await state.write(node)
