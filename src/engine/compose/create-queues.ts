@@ -12,7 +12,7 @@ import type { EngineCluster, EngineClusterOptions } from '../cluster/engine-clus
 import type { EnginePorts } from '../engine-options.ts'
 import type { QueueLogs } from '../hosting/queue-logs.ts'
 import type { Stripe } from '../log/stripe.ts'
-import type { SessionDeps } from '../queue/client/log-session.ts'
+import type { SessionHost } from '../queue/client/log-session.ts'
 import { queueRecordsOf } from '../queue/core/entry-builder.ts'
 import { QUEUE_LIMITS } from '../queue/core/limits.ts'
 import type { LeaderDeps } from '../queue/leader/queue-leader.ts'
@@ -88,7 +88,7 @@ export const locatorOf = (
   node: NodeId,
   cluster: EngineCluster | undefined,
   exists: (log: LogId) => boolean,
-): Pick<SessionDeps, 'leaderOf' | 'locate'> => ({
+): Pick<SessionHost, 'leaderOf' | 'locate'> => ({
   leaderOf: (log) => {
     if (!exists(log)) return undefined
     if (cluster === undefined) return node

@@ -3,7 +3,6 @@
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { RateLimitedLog } from '#base/rate-limited-log'
 import type { LogId } from '#contract/client/engine-client'
 import type {
   DeleteConditions,
@@ -22,7 +21,7 @@ import type {
 } from '#contract/client/queue-client'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { ClientHolder, saturate } from './client/lease-holder.ts'
-import { LogSession, type SessionDeps } from './client/log-session.ts'
+import { LogSession, type SessionDeps, type SessionHost, timeoutLog } from './client/log-session.ts'
 import type { Call } from './client/outbox.ts'
 import type { LeaderDeps } from './leader/queue-leader.ts'
 import type { QueueServer, TenantLeaders } from './leader/queue-server.ts'
@@ -30,14 +29,13 @@ import { costOf, type OperationOf } from './protocol.ts'
 
 /** Small messages are copied into shared buffers of this size. */
 const SLAB_BYTES = 64 * 1024
-const WARNING_INTERVAL_MS = 60_000
 
 /** `connect` is used only for other nodes. */
-export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node'> & SessionDeps & { readonly logs: { place(uid: number): Promise<LogId> } }
+export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node'> & SessionHost & { readonly logs: { place(uid: number): Promise<LogId> } }
 
 export class QueueService implements QueueClient {
   pendingBytes = 0
-  readonly #deps: QueueServiceDeps
+  readonly #deps: QueueServiceDeps & SessionDeps
   readonly #leaders: TenantLeaders
   readonly #sessions = new Map<LogId, LogSession>()
   /** By queue and origin, the last sequence that was enqueued in this tick. */
@@ -49,10 +47,9 @@ export class QueueService implements QueueClient {
 
   constructor(deps: QueueServiceDeps, server: QueueServer, tenant = DEFAULT_TENANT) {
     this.#leaders = server.open(tenant)
-    const timeouts = new RateLimitedLog(deps.ports, 'warn', 'a queue log has no reachable leader; its calls fail', WARNING_INTERVAL_MS)
     this.#deps = {
       ...deps,
-      onTimeout: (log) => timeouts.log({ log }),
+      timeouts: timeoutLog(deps.ports),
       connect: (node, client) => (node === deps.node ? server.accept(client, node) : deps.connect(node, client)),
     }
   }

@@ -17,13 +17,13 @@ import type {
   SettleOutcome,
 } from '#contract/client/range-queue-client'
 import type { QueueTable } from '../log/state/queue-table.ts'
-import { LogSession, type SessionDeps } from './client/log-session.ts'
+import { LogSession, type SessionDeps, type SessionHost, timeoutLog } from './client/log-session.ts'
 import type { Operation } from './protocol.ts'
 
 /** Longer than a call waits for a leader. */
 const IDLE_MS = 30_000
 
-export interface RangeServiceDeps extends SessionDeps {
+export interface RangeServiceDeps extends SessionHost {
   logsOf(filter: string): readonly LogId[]
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
   stateOf(log: LogId, name: string, position: Position): Promise<RangeState | undefined>
@@ -46,13 +46,13 @@ const settleIn = async ({ session }: UsedLog, operation: Operation): Promise<Set
   (await session.call<0 | 'notLeased' | 'deleted'>(operation)) || 'done'
 
 export class RangeQueueService implements RangeQueueClient {
-  readonly #deps: RangeServiceDeps
+  readonly #deps: RangeServiceDeps & SessionDeps
   readonly #logs = new Map<LogId, UsedLog>()
   #sweep: Timer | undefined
   #isStopped = false
 
   constructor(deps: RangeServiceDeps) {
-    this.#deps = deps
+    this.#deps = { ...deps, timeouts: timeoutLog(deps.ports) }
   }
 
   stop(): void {

@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { LogId } from '#contract/client/engine-client'
 import type { ConsumerListener } from '#contract/client/queue-client'
 import type { Result } from '../../log/state/queue-changes.ts'
@@ -24,21 +25,29 @@ import { type Call, endCall, Outbox } from './outbox.ts'
 
 /** Calls fail after this long without a leader. */
 const TIMEOUT_MS = 10_000
+const WARNING_INTERVAL_MS = 60_000
 /** A deposed leader normally closes its connections. Polling finds the successor of one that is hung or cut off. */
 const POLL_MS = 250
 const RECONNECT = { initialMs: 2, maxMs: 100 }
 
-export interface SessionDeps {
-  readonly ports: Pick<Ports, 'clock' | 'crash'>
+/** What a session needs from the engine. */
+export interface SessionHost {
+  readonly ports: Pick<Ports, 'clock' | 'crash' | 'logger'>
   readonly boot: number | undefined
   incarnation(): number
   leaderOf(log: LogId): NodeId | undefined
   /** Called when the leader is unknown or has closed the connection. Resolves with false if the log does not exist. */
   locate(log: LogId): Promise<boolean>
   connect(leader: NodeId, client: ClientEndpoint): LeaderEndpoint
-  /** The log has had no reachable leader for so long that the waiting calls fail. */
-  onTimeout?(log: LogId): void
 }
+
+export interface SessionDeps extends SessionHost {
+  /** Shared by the sessions of a service. */
+  readonly timeouts: RateLimitedLog
+}
+
+export const timeoutLog = (ports: SessionHost['ports']): RateLimitedLog =>
+  new RateLimitedLog(ports, 'warn', 'a queue log has no reachable leader; its calls fail', WARNING_INTERVAL_MS)
 
 export interface Subscription {
   readonly id: number
@@ -223,7 +232,7 @@ export class LogSession {
     if (leader === undefined) this.#locate()
     if (this.#deps.ports.clock.monotonic() < this.#deadlineMs) return
     this.#restartDeadline()
-    this.#deps.onTimeout?.(this.#log)
+    this.#deps.timeouts.log({ log: this.#log })
     this.#fail(`queue log ${this.#log} has no reachable leader`)
   }
 

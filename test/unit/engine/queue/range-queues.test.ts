@@ -389,6 +389,7 @@ test('a release that fails for lack of a leader takes effect after the election'
   await world.acquire('a', 1)
   cluster.elect(undefined)
   await Promise.all([assert.rejects(cluster.ranges(2).releaseAll(QUEUE, 'a'), /no reachable leader/), cluster.clock.pass(11_000)])
+  assert.match(cluster.lines.join(), /no reachable leader/)
   cluster.elect(1)
   assert.deepEqual(await world.acquire('b', 1), ['0/2'])
 })
