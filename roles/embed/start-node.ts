@@ -6,6 +6,7 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ADDRESS_IN_USE } from '#base/address'
+import { MEMORY_VARIABLES } from '#base/memory-variables'
 import type * as api from './api.d.cts'
 import { CallbackServer } from './callback-server.ts'
 import { AUTHORIZER_VARIABLE, type CallbackEndpoint, EMBEDDED_OPTION, type Setup, type ToHost } from './messages.ts'
@@ -63,7 +64,7 @@ function launch(setup: Setup, authorizer: CallbackEndpoint | undefined, cleanUp:
   const child = fork(PROGRAM, [EMBEDDED_OPTION], {
     // The host's loaders, debugger port and heap size are not meant for the node.
     execArgv: [],
-    env: { ...process.env, NODE_OPTIONS: undefined, [AUTHORIZER_VARIABLE]: JSON.stringify(authorizer) },
+    env: { ...MEMORY_VARIABLES, ...process.env, NODE_OPTIONS: undefined, [AUTHORIZER_VARIABLE]: JSON.stringify(authorizer) },
     // Ctrl-C reaches only the host, which may need the node during its own shutdown.
     detached: true,
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// glibc malloc settings that return freed memory to the system. They are read at process start, so `npm start`, the container image
-// and the systemd unit set them. The single binary re-executes itself with them where it can.
+// The single binary has no start script, so it re-executes itself with the malloc settings where it can.
+import { MEMORY_VARIABLES } from '#base/memory-variables'
 import { isSingleBinary } from './program-files.ts'
-
-export const MEMORY_VARIABLES = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_TRIM_THRESHOLD_: '262144' }
 
 /** Since Node.js 22.15. */
 type Execute = (file: string, words: readonly string[], environment: Readonly<Record<string, string | undefined>>) => never

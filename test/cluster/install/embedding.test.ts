@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawnSync } from 'node:child_process'
 import { subscribe } from 'node:diagnostics_channel'
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import mqtt from 'mqtt'
 import { type AuthorizeRequest, type NodeOptions, type NodePorts, startNode } from 'robustmq'
@@ -193,4 +193,13 @@ test('the host survives a killed node, and stop() reports it', async () => {
   child.process.kill('SIGKILL')
   await until(async () => !(await isListenedOn(ports.mqtt)))
   await assert.rejects(stop(), /ended with SIGKILL/)
+})
+
+test('the node releases freed memory, like one from a start script', {
+  skip: process.platform !== 'linux' && 'needs /proc',
+}, async (context) => {
+  const spawned = new Promise((resolve) => subscribe('child_process', resolve))
+  await start(context)
+  const child = (await spawned) as { readonly process: ChildProcess }
+  assert.match(readFileSync(`/proc/${child.process.pid}/environ`, 'utf8'), /\bMALLOC_TRIM_THRESHOLD_=\d/)
 })
