@@ -27,6 +27,7 @@ import {
   saveCodeCache,
   setPretenuring,
   tuneCompiler,
+  warnOfIgnoredCodeCache,
 } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
 import { withAssignedId } from './cluster/assigned-id.ts'
@@ -169,6 +170,7 @@ export async function runNode(
     const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...guarded])
     if (outcome === 'stopped') return
     reloader.open()
+    if (worker === undefined) warnOfIgnoredCodeCache(early.logger)
     saveStartupCode(config)
     // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.
     if (worker !== undefined || isStandalone) tuneCompiler()

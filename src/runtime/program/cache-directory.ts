@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { CacheStore } from './code-cache.ts'
+import type { CacheStore, Distrust } from './code-cache.ts'
 
 const WRITABLE_BY_OTHERS = 0o022
 
@@ -22,6 +22,7 @@ export class CacheDirectory implements CacheStore {
   readonly #owner: number
   #isReadable: boolean
   #isWritable: boolean
+  #distrust: Distrust | undefined
 
   /** Only the user `owner` is trusted, and only that user's processes write. */
   constructor(path: string, owner: number) {
@@ -31,10 +32,15 @@ export class CacheDirectory implements CacheStore {
     this.#isWritable = owner === process.geteuid?.()
   }
 
+  get distrust(): Distrust | undefined {
+    return this.#distrust
+  }
+
   read(key: string): Buffer | undefined {
     if (!this.#isReadable) return undefined
+    const path = join(this.#path, key)
     // The open file is checked too, because the directory may have been replaced since its own check.
-    return withFile(join(this.#path, key), 'r', (file) => (this.#isTrusted(fstatSync(file)) ? readFileSync(file) : undefined))
+    return withFile(path, 'r', (file) => (this.#accept(path, this.#flawOf(fstatSync(file))) ? readFileSync(file) : undefined))
   }
 
   /** Gives up for good after one failure. */
@@ -51,11 +57,17 @@ export class CacheDirectory implements CacheStore {
 
   #isTrustedDirectory(): boolean {
     const status = attempt(() => lstatSync(this.#path, { throwIfNoEntry: false }))
-    return status?.isDirectory() === true && this.#isTrusted(status)
+    return status !== undefined && this.#accept(this.#path, status.isDirectory() ? this.#flawOf(status) : 'it is not a directory')
   }
 
-  #isTrusted({ uid, mode }: Stats): boolean {
-    return uid === this.#owner && (mode & WRITABLE_BY_OTHERS) === 0
+  #flawOf({ uid, mode }: Stats): string | undefined {
+    if (uid !== this.#owner) return `its owner is user ${uid}, not ${this.#owner}`
+    return (mode & WRITABLE_BY_OTHERS) === 0 ? undefined : 'its group or others can write to it'
+  }
+
+  #accept(path: string, flaw: string | undefined): boolean {
+    if (flaw !== undefined) this.#distrust ??= { path, reason: flaw }
+    return flaw === undefined
   }
 }
 

@@ -61,7 +61,7 @@ function cacheStores(): readonly CacheStore[] {
   // Windows has no owners and modes to check. Cached bytecode has no coverage counters.
   if (user === undefined || process.env['NODE_V8_COVERAGE']) return []
   const installed: CacheStore = isSingleBinary()
-    ? { read: (key) => readOptionalProgramFile(`${CACHE_DIRECTORY}/${key}`), write: () => false }
+    ? { distrust: undefined, read: (key) => readOptionalProgramFile(`${CACHE_DIRECTORY}/${key}`), write: () => false }
     : new CacheDirectory(programPath(CACHE_DIRECTORY), statSync(programPath(CHUNK_DIRECTORY)).uid)
   return [new CacheDirectory(userCachePath(tmpdir()), user), installed]
 }

@@ -16,8 +16,16 @@ const DATA_OFFSET = 5
 /** V8's data begins with hashes of its format, its version, the source's length and its flags. */
 const V8_HEADER_BYTES = 16
 
+/** A directory or entry that is ignored because another user could have written it. */
+export interface Distrust {
+  readonly path: string
+  readonly reason: string
+}
+
 /** Neither method throws. */
 export interface CacheStore {
+  /** The first thing that the store has ignored. */
+  readonly distrust: Distrust | undefined
   read(key: string): Buffer | undefined
   /** Returns whether the entry was stored. A store that is not writable does not call `encode`. */
   write(key: string, encode: () => Buffer): boolean
@@ -39,6 +47,11 @@ export class CodeCache {
   /** Reads try the stores in order and writes in reverse, so a fallback that extends a read-only store goes before it. */
   constructor(stores: readonly CacheStore[]) {
     this.#stores = stores
+  }
+
+  /** At most one for each store. */
+  get distrusted(): readonly Distrust[] {
+    return this.#stores.flatMap(({ distrust }) => distrust ?? [])
   }
 
   /** `filename` appears in stack traces. */

@@ -6,8 +6,9 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, cpSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { userCachePath } from '../../../src/runtime/program/chunk-loader.ts'
 import { programPath } from '../../../src/runtime/program/program-files.ts'
-import { temporaryDirectory } from '../server-process.ts'
+import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const WARM = 'scripts/warm-code-cache.mjs'
 const EXECUTABLE = 'dist/roles/robustmq.cjs'
@@ -59,4 +60,17 @@ test("a cache that the owner filled, as in the image, serves another user's firs
   const { runAsOwner, runReadOnly } = install(context)
   runAsOwner()
   assert.deepEqual(runReadOnly(), new Map())
+})
+
+test('a node with workers warns once of a cache that others can write to', async (context) => {
+  const temporary = temporaryDirectory(context)
+  const cache = userCachePath(temporary)
+  mkdirSync(cache)
+  chmodSync(cache, 0o777)
+  const options = { directory: temporaryDirectory(context), settings: ['broker.workers=2'], environment: { TMPDIR: temporary } }
+  const node = await ServerProcess.start({ ...options, context })
+  await node.stop()
+  const warnings = node.stderr.split('\n').filter((line) => line.includes(cache))
+  assert.equal(warnings.length, 1, node.stderr)
+  assert.match(warnings.join(), /a code cache is ignored.*its group or others can write to it/)
 })

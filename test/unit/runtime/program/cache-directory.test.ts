@@ -8,6 +8,7 @@ import { CacheDirectory } from '../../../../src/runtime/program/cache-directory.
 
 const USER = process.geteuid?.() ?? 0
 const ENTRY = Buffer.from('bytecode')
+const WRITABLE = 'its group or others can write to it'
 
 function filledDirectory(context: TestContext): string {
   const parent = mkdtempSync(join(tmpdir(), 'robustmq-cache-'))
@@ -17,8 +18,8 @@ function filledDirectory(context: TestContext): string {
   return path
 }
 
-function assertUnused(directory: CacheDirectory): void {
-  assert.deepEqual([directory.read('key'), directory.write('key', () => ENTRY)], [undefined, false])
+function assertUnused(directory: CacheDirectory, reason?: string): void {
+  assert.deepEqual([directory.read('key'), directory.write('key', () => ENTRY), directory.distrust?.reason], [undefined, false, reason])
 }
 
 suite('a cache directory', { skip: process.platform === 'win32' && 'Windows has no code cache' }, () => {
@@ -27,13 +28,14 @@ suite('a cache directory', { skip: process.platform === 'win32' && 'Windows has 
     const directory = new CacheDirectory(path, USER)
     assert.ok(!directory.write('key', () => assert.fail('disk full')))
     assert.deepEqual([directory.read('key'), directory.read('missing'), readdirSync(path)], [ENTRY, undefined, ['key']])
+    assert.equal(directory.distrust, undefined)
   })
 
   test('is not used if it has another owner, is a link, or cannot be created', (context) => {
     const path = filledDirectory(context)
-    assertUnused(new CacheDirectory(path, USER + 1))
+    assertUnused(new CacheDirectory(path, USER + 1), `its owner is user ${USER}, not ${USER + 1}`)
     symlinkSync(path, `${path}-link`)
-    assertUnused(new CacheDirectory(`${path}-link`, USER))
+    assertUnused(new CacheDirectory(`${path}-link`, USER), 'it is not a directory')
     assertUnused(new CacheDirectory(join(path, 'key/below-a-file'), USER))
   })
 
@@ -41,9 +43,10 @@ suite('a cache directory', { skip: process.platform === 'win32' && 'Windows has 
     test(`ignores a directory or an entry with mode ${mode.toString(8)}`, (context) => {
       const [open, closed] = [filledDirectory(context), filledDirectory(context)]
       chmodSync(open, mode)
-      assertUnused(new CacheDirectory(open, USER))
+      assertUnused(new CacheDirectory(open, USER), WRITABLE)
       chmodSync(join(closed, 'key'), mode)
-      assert.equal(new CacheDirectory(closed, USER).read('key'), undefined)
+      const directory = new CacheDirectory(closed, USER)
+      assert.deepEqual([directory.read('key'), directory.distrust], [undefined, { path: join(closed, 'key'), reason: WRITABLE }])
     })
   }
 })

@@ -8,6 +8,7 @@ import { type CacheStore, CodeCache, type Workload } from '../../../../src/runti
 
 class MemoryStore implements CacheStore {
   readonly entries = new Map<string, Buffer>()
+  readonly distrust = undefined
   writes = 0
   isWritable = true
 
