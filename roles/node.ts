@@ -2,7 +2,7 @@
 // A node's lifecycle: components start in order and stop in reverse order.
 
 import { assert } from '#base/assert'
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
+import { collectRisks, type RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { messageOf } from '#base/error'
@@ -94,8 +94,8 @@ export class Node {
     return this.#components.flatMap((component) => (component.warnings?.() ?? []).map((warning) => `${component.name}: ${warning}`))
   }
 
-  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
-    return (await Promise.all(this.#components.map((component) => component.rollbackRisks?.() ?? []))).flat()
+  rollbackRisks(): Promise<readonly RollbackRisk[]> {
+    return collectRisks(this.#clock, this.#components)
   }
 
   /** Where the node listens. */

@@ -12,6 +12,7 @@ import {
   TenantEraser,
   TenantInstances,
   TenantNotices,
+  TenantRisks,
   type TenantTable,
   tableEffects,
   tenantRoutes,
@@ -26,6 +27,7 @@ import { quotaEffects, type TopicSettings } from '#messaging'
 import { TenantRpc } from '#server'
 import { tenantTimers } from '../wiring/tenant-ports.ts'
 import { composeQuotas } from './quotas.ts'
+import { stoppedTenantRisks } from './stopped-tenant.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
 
 export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers' | 'timers' | 'routeHints'> {
@@ -63,6 +65,12 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     cluster: cluster && sharedCluster(cluster),
   }
   const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
+  const risks = new TenantRisks(
+    ports.clock,
+    config,
+    tenants,
+    (tenant, current) => instances.ifRunning(tenant.id)?.rollbackRisks() ?? stoppedTenantRisks(host, tenant, current),
+  )
   const eraser = new TenantEraser(ports, {
     table: tenants,
     nodes,
@@ -81,13 +89,14 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
   const notices = new TenantNotices(ports.logger.scope('tenants'), config, tenants)
   const routes = tenantRoutes({
     table: tenants,
+    compatibility: meta.compatibility,
     conflictOf,
     isInFile: (name) => file.has(name),
     storedBytes: usage.storedBytes,
     previewQuota,
     creationNotices: notices.effects,
   })
-  const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances]
+  const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances, risks]
   return {
     instances,
     eraser,

@@ -8,7 +8,7 @@ import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'
 import type { ConfigTarget } from '#server'
 import type { FormatMarker } from '../cluster/identity.ts'
-import { addedKeysIn } from './added-keys.ts'
+import { prematureOverrides } from './added-settings.ts'
 import type { ConfigResult } from './configuration.ts'
 import type { Reloader } from './reloader.ts'
 import { writeRuntimeValues } from './runtime-values.ts'
@@ -37,8 +37,9 @@ export class RuntimeTarget implements ConfigTarget {
   async check(values: RuntimeValues): Promise<readonly string[]> {
     const next = await this.#read(values)
     if (next.kind === 'refused') return next.problems
-    const early = addedKeysIn(next).filter(({ source, since }) => source.kind === 'runtime' && since > this.#marker.clusterVersion)
-    if (early.length > 0) return early.map(({ path }) => needsFinalizing(`a runtime override of ${path}`))
+    const current = await this.#read(this.#reloader.runtime)
+    const early = prematureOverrides(current.kind === 'loaded' ? current : undefined, next, this.#marker.clusterVersion)
+    if (early.length > 0) return early.map(needsFinalizing)
     const { outcome } = planReload(this.#reloader.running, next)
     return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
   }

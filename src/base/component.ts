@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The lifecycle of a node's components, which start in order and stop in reverse.
 import type { Alarms } from './alarms.ts'
-import type { RollbackRisk } from './compatibility/rollback-risk.ts'
+import type { RiskSource } from './compatibility/rollback-risk.ts'
 import type { Config } from './config/schema.ts'
 
-export interface Component {
-  readonly name: string
+export interface Component extends RiskSource {
   /** Resolves when the component can serve. */
   start(): Promise<void>
   /** Called on shutdown while `start` is pending. A component that may wait for other nodes makes `start` reject promptly. */
@@ -20,8 +19,6 @@ export interface Component {
   unready?(): string | undefined
   /** Conditions that need attention but do not affect readiness. */
   warnings?(): readonly string[]
-  /** What a rollback would delete or break. Asked only until the upgrade is finalized, and must not wait for a quorum. */
-  rollbackRisks?(): readonly RollbackRisk[] | Promise<readonly RollbackRisk[]>
   /** Raises and clears the component's alarms. Called once a second, possibly before `start`. */
   reportAlarms?(alarms: Alarms): void
   /** Bound addresses for the ready line: 'mqtt 127.0.0.1:1883'. */

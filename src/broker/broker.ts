@@ -4,6 +4,7 @@
 // through `ProtocolFactory`.
 
 import { inTurns } from '#base/async/turns'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -197,6 +198,13 @@ export class Broker implements Component {
     const shadowed = users.find(({ userName }) => claims.shadowingTenant(userName) !== undefined)
     const ofUsers = shadowed && `the user '${shadowed.userName}' of [[security.users]] cannot log in: the name begins with that of a tenant`
     return ofUsers === undefined ? this.guards.warnings() : [...this.guards.warnings(), ofUsers]
+  }
+
+  rollbackRisks(): readonly RollbackRisk[] {
+    const { users, refusesAnonymousPermanently } = this.#managedSecurity
+    const opens = refusesAnonymousPermanently && users.entries.size === 0 && this.#config.security.allowAnonymous
+    const text = 'anonymous clients would be admitted, because no user is stored; set security.allow_anonymous = false'
+    return [...(opens ? [riskWithout('anonymousRefusal', text)] : []), ...this.schemas.rollbackRisks()]
   }
 
   /** Applies topic settings to everything that is published from now on. */

@@ -80,14 +80,22 @@ export const FEATURES = {
     text: 'Connectors with `payload_type`, `time_zone`, CBOR, Sparkplug, the filter `$SYS/connections`, an [added function](functions.md), chained macros, `clientid` or `username` in an expression, or both `each` and `${payload}`',
   },
   addedSchemaSyntax: { since: 11, text: 'Schemas that import a standard file such as `google/type/date.proto` without a reference' },
+  addedSinkSettings: { since: 11, text: "A link's `proxy`, and an S3 sink's `node_role`, `encryption`, `kms_key_id` and `bucket_key`" },
   cancelRunningSplit: { since: 11, text: 'Cancelling a running split' },
   changeReplicationFactor: { since: 11, text: "Changing a Kafka topic's replication factor" },
+  connectorHostPorts: { since: 11, text: "A port or brackets in a tenant's `connector_hosts`" },
   coordinatedHandovers: { since: 11, text: 'Storage changes that keep the order of messages in a cluster' },
+  exposureWithStoredUsers: {
+    since: 11,
+    text: 'A runtime override that exposes a listener while the configuration has neither users nor `security.allow_anonymous`',
+  },
   inheritedTopicSettings: { since: 11, text: '`inherit` in stored topic settings' },
+  largeSchemas: { since: 11, text: 'Schemas above 64 KiB, or whose references exceed 256 KiB' },
   lostLogAdoption: { since: 11, text: 'Reading the packed messages of an engine that was removed with `--lose-messages`' },
   orderingKeys: { since: 11, text: '`order_by`, and the ordering key of Sparkplug topics' },
   packErasure: { since: 11, text: 'Erasing single deleted or expired messages from the packs of an archive' },
   partialBackups: { since: 11, text: 'Backups without the unavailable logs' },
+  quotedQosLists: { since: 11, text: 'A runtime override of `security.acl` with a `qos` list in a string, such as `"0,1"`' },
   registryApiKeys: { since: 11, text: 'API keys with the role `registry`' },
   signingKeyWithTwoHashes: { since: 11, text: 'Both SCRAM mechanisms for a user with a RocketMQ signing key' },
   storedBirths: { since: 11, text: 'Storing the births of Sparkplug topics for connectors that decode them' },
@@ -98,12 +106,17 @@ export const FEATURES = {
 
 /** What applies as soon as a node runs the release, and what a rollback therefore undoes. */
 export const CORRECTIONS = {
-  addedSinkSettings: { since: 11, text: 'Settings that were added to a sink type' },
+  anonymousRefusal: { since: 11, text: 'Anonymous clients stay refused after the last user is deleted' },
+  archiveClaims: { since: 11, text: 'Nothing is deleted in an archive that a copy of the cluster writes to' },
   clockCorrections: { since: 11, text: 'Setting the clock forward does not age messages' },
+  contiguousPartitions: { since: 11, text: 'A formerly archived Kafka topic keeps its local records until the packs before them are gone' },
   heldChanges: { since: 11, text: 'What a change would delete as a side effect is held' },
   longerRetention: { since: 11, text: 'A `max_age` above `engine.retention.max_age` applies in shared logs and Kafka topics' },
+  lostLogPacks: { since: 11, text: 'The packed messages of an engine that was removed with `--lose-messages` are kept' },
   readBothHashings: { since: 11, text: "Subscribers find a topic's messages wherever 0.2.0 or 0.3.0 has put them" },
+  registryOptions: { since: 11, text: 'The schema registry applies `compatibilityPolicy` and `normalize`' },
   standaloneHandovers: { since: 11, text: 'Storage changes keep the order of messages on a standalone node' },
+  tenantByteOptions: { since: 11, text: "A tenant's `count_all_bytes` and `exact_max_bytes` apply" },
   unreadWithinQuota: { since: 11, text: "A tenant's unread messages stay within its `stored_bytes`" },
 } as const satisfies Readonly<Record<string, Change>>
 

@@ -3,6 +3,7 @@
 
 import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
+import type { Feature } from '../compatibility/table.ts'
 import { MASK } from '../secret/mask.ts'
 import { formatDuration, parseDuration } from './text/duration.ts'
 import { canonicalName, normalizeInput, splitList } from './text/normalize.ts'
@@ -49,6 +50,14 @@ export interface Column<T, P extends Presence = 'required'> extends Kind<T> {
   readonly presence: P
   /** Collects all keys that match no other column. The consumer validates them. */
   readonly takesOthers?: boolean
+  readonly added?: AddedForm
+}
+
+/** A way to write a value that the releases before a feature reject, although they know its key. */
+export interface AddedForm {
+  readonly feature: Feature
+  /** The parts of a valid written value that have this form. */
+  partsOf(written: unknown): readonly string[]
 }
 
 export interface Section<E extends Entries = Entries> {
@@ -103,6 +112,8 @@ export const tables = <const C extends Columns>(
 })
 
 export const optional = <T>(column: Column<T>): Column<T, 'optional'> => ({ ...column, presence: 'optional' })
+
+export const withAddedForm = <T>(added: AddedForm, column: Column<T>): Column<T> => ({ ...column, added })
 
 /** A catch-all column. Strings are masked when formatted, since they may hold passwords. */
 export const otherKeys = (options: ColumnOptions<OtherKeys>): Column<OtherKeys> => ({

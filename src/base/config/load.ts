@@ -238,9 +238,9 @@ class Loader {
   }
 
   #setTables(path: string, tables: Tables, value: unknown, sourceOf: SourceOf, lines?: TableLines): void {
-    const { rows, problems } = readTables(path, tables, value, sourceOf, this.#home)
+    const { rows, problems, addedValues } = readTables(path, tables, value, sourceOf, this.#home)
     for (const problem of problems) this.problems.push(problem)
-    this.#settings.set(path, { value: rows, source: sourceOf(), lines })
+    this.#settings.set(path, { value: rows, source: sourceOf(), lines, ...(addedValues.length > 0 && { addedValues }) })
   }
 
   /** Sets a key from its string form. */

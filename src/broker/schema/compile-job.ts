@@ -48,7 +48,7 @@ export function* stepsOf<Result>(source: SchemaSource, versions: SchemaVersions,
 }
 
 /** The schemas that one refers to, in dependency order. Of two with one name, the first counts. Throws if one is missing or they are too large. */
-export function usedBy(source: SchemaSource, versions: SchemaVersions): readonly UsedSchema[] {
+export function usedBy(source: SchemaSource, versions: Pick<SchemaVersions, 'find'>): readonly UsedSchema[] {
   const used: UsedSchema[] = []
   const names = new Set<string>()
   const collect = ({ type, references }: SchemaSource): void => {

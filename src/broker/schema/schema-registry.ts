@@ -5,6 +5,7 @@ import { CoalescedCall } from '#base/async/coalesced-call'
 import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import { needsFinalizing } from '#base/compatibility/compatibility'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -15,6 +16,7 @@ import type { TenantMeta } from '#contract/client/tenant-meta'
 import { FRAME_BYTES, frameIdOf, PAYLOAD_BYTES_MAX, type ParsedSchema, Payload, type PayloadError, payloadError } from '#schema'
 import { CompiledSchemas } from './compiled-schemas.ts'
 import { ParsedSchemas } from './parsed-schemas.ts'
+import { excessOf } from './previous-release.ts'
 import { demandReadable, identityOf, type SchemaSource, spellingOf } from './schema-identity.ts'
 import {
   ALL_SUBJECTS,
@@ -101,6 +103,25 @@ export class SchemaRegistry {
     })
     await Promise.all([this.compiled.update(), this.#warmUp.join()])
     this.#isStarted = true
+  }
+
+  rollbackRisks(): readonly RollbackRisk[] {
+    const large = [...this.versions.bySubject.values()].flat().flatMap((one) => {
+      const excess = one.isDeleted ? undefined : excessOf(one, this.versions)
+      const text = `version ${one.version} of the schema '${one.subject}' is rejected, because it has ${excess}`
+      return excess === undefined ? [] : riskWithout('largeSchemas', text)
+    })
+    const options = [
+      ...(this.policy.isUsed('strict') ? ['compatibilityPolicy STRICT'] : []),
+      ...(this.normalize.isUsed('true') ? ['normalize'] : []),
+    ]
+    return [...large, ...options.map((option) => riskWithout('registryOptions', `the schema registry would ignore ${option}`))]
+  }
+
+  /** For a tenant that is not running, in place of `start`. Compiles nothing. */
+  async storedRollbackRisks(): Promise<readonly RollbackRisk[]> {
+    await Promise.all([this.versions, this.policy, this.normalize].map((table) => table.follow(() => undefined)))
+    return this.rollbackRisks()
   }
 
   /** The subjects that topics are checked against. */
@@ -191,6 +212,7 @@ export class SchemaRegistry {
       if (same !== undefined) return same
       const parsed = await this.#parseNew(name, source, api)
       if (!this.#installation.allows('addedSchemaSyntax')) await this.#demandPreviousReleaseCompiles(name, source, parsed)
+      if (!this.#installation.allows('largeSchemas')) this.#demandPreviousLimits(source)
       this.demandWritable(name)
       this.#demandFree(name, source, options)
       if (!this.#subjects.has(name) && this.#quota?.admits('schemas') === false)
@@ -293,6 +315,11 @@ export class SchemaRegistry {
     const problem = defect ?? (await this.compiled.obstacleToAdding(name, source))
     const feature = problem === undefined ? addedFeature : `a construct that the previous release rejects (${problem})`
     if (feature !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, needsFinalizing(`a schema with ${feature}`))
+  }
+
+  #demandPreviousLimits(source: SchemaSource): void {
+    const excess = excessOf(source, this.versions)
+    if (excess !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, needsFinalizing(`a schema with ${excess}`))
   }
 
   #comparedVersions(name: string): readonly SchemaVersion[] {

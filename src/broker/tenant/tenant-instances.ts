@@ -3,7 +3,6 @@
 
 import { Backoff } from '#base/async/backoff'
 import { sleep } from '#base/async/sleep'
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { errorOf, isPlatformError, PlatformError } from '#base/error'
@@ -20,7 +19,6 @@ export interface TenantInstance {
   stop(): Promise<void>
   /** Takes the node's configuration, and resolves with the errors. */
   reload(config: Config): Promise<readonly string[]>
-  rollbackRisks(): Promise<readonly RollbackRisk[]>
   /** Called once a second. */
   checkAlarms(): void
 }
@@ -99,10 +97,6 @@ export class TenantInstances<Instance extends TenantInstance> implements Compone
 
   reportAlarms(): void {
     for (const [, instance] of this.running()) instance.checkAlarms()
-  }
-
-  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
-    return (await Promise.all(Array.from(this.running(), ([, instance]) => instance.rollbackRisks()))).flat()
   }
 
   *running(): Iterable<readonly [TenantId, Instance]> {

@@ -2,6 +2,7 @@
 // Admin routes that create, change, suspend and delete tenants.
 
 import * as z from 'zod'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
@@ -11,11 +12,12 @@ import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, widening } from '#contract/http/preview'
 import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
 import { type QuotaPreview, settingsEffects } from './tenant-effects.ts'
-import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
+import { changeSettings, requireKnownValues, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
 
 export interface TenantsAdminDeps {
   readonly table: TenantTable
+  readonly compatibility: Compatibility
   /** Says why a new tenant cannot have the name. */
   readonly conflictOf: (name: string) => string | undefined
   /** Whether this node's configuration file defines the tenant. */
@@ -91,7 +93,9 @@ function setRoute(deps: TenantsAdminDeps, method: 'put' | 'patch', summary: stri
     refuseIfInFile(deps, name)
     const conflict = current === undefined ? conflictOf(name) : undefined
     if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-    return changeSettings(name, (method === 'patch' && current) || {}, changes)
+    const settings = changeSettings(name, (method === 'patch' && current) || {}, changes)
+    requireKnownValues(deps.compatibility, name, current ?? {}, settings)
+    return settings
   }
   return route(
     {

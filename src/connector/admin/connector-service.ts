@@ -13,7 +13,7 @@ import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
 import type { RecordAuthor } from '#contract/record/record-author'
 import { type ConnectorTable, type Definition, filtersOf, lacksTimeZone, readDefinition, secretsOf } from '../definition/definition.ts'
-import { finalizingProblem, MACHINE_ZONE_WARNING, readEarlierDefinition } from '../definition/previous-release.ts'
+import { finalizingProblem, MACHINE_ZONE_WARNING, readEarlierDefinition, requireKnownSettings } from '../definition/previous-release.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
@@ -151,6 +151,7 @@ export class ConnectorService {
     const { definition } = await this.#read(name, table, new LoopShare(this.#clock))
     const unfinalized = this.#finalizingProblem(table, definition)
     if (unfinalized !== undefined) throw new PlatformError(ERROR_CODES.conflict, unfinalized)
+    requireKnownSettings(this.#cluster.compatibility, before?.table, table)
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) this.#refuseDefects(definition)
     await this.#connectors.checkHosts(table)

@@ -5,11 +5,11 @@ import type { Compatibility } from '#base/compatibility/compatibility'
 import type { SchemaCatalog } from '#schema'
 import { MACHINE_ZONE } from '#search'
 import { sinkTypeOf } from '../sink/sink-types.ts'
-import { CONNECTIONS_TOPIC, type ConnectorTable, type Definition, filtersOf, readDefinition } from './definition.ts'
+import { CONNECTIONS_TOPIC, type ConnectorTable, type Definition, filtersOf, readDefinition, twoWayTypeOf } from './definition.ts'
 import { readsAuthor } from './expressions.ts'
 import type { SecretStores } from './secrets.ts'
 
-const ADDED_KEYS = ['payload_type', 'time_zone']
+export const ADDED_KEYS = ['payload_type', 'time_zone']
 
 export const MACHINE_ZONE_WARNING =
   "timestamp() reads times without an offset in the zone of the machine that runs the connector, and guesses at unknown forms: set the connector's time_zone"
@@ -34,6 +34,11 @@ export function finalizingProblem(
   definition: Definition,
   schemas: SchemaCatalog,
 ): string | undefined {
+  const features = addedFeaturesOf(table, definition, schemas)
+  return features.length === 0 ? undefined : compatibility.refusal('addedConnectorSettings', `a connector with ${features.join(', ')}`)
+}
+
+export function addedFeaturesOf(table: ConnectorTable, definition: Definition, schemas: SchemaCatalog): readonly string[] {
   const { compiled, decode, repeatsMessage } = definition
   const expressions = [...(compiled?.values() ?? [])]
   const features = new Set([
@@ -45,5 +50,18 @@ export function finalizingProblem(
   if (decode !== undefined && schemas.formatOf(decode) !== undefined) features.add(`decode = "${decode}"`)
   if (repeatsMessage === true) features.add('${payload} for the whole message of `each` (${item} is the element)')
   if (filtersOf(table).includes(CONNECTIONS_TOPIC)) features.add(`the filter ${CONNECTIONS_TOPIC}`)
-  return features.size === 0 ? undefined : compatibility.refusal('addedConnectorSettings', `a connector with ${[...features].join(', ')}`)
+  return [...features]
+}
+
+/** The keys of the connector's type that 0.2.0 rejects. 0.3.0 ran such connectors before finalizing, so those that exist keep running. */
+export function addedSettingsOf(table: ConnectorTable): readonly string[] {
+  const type = sinkTypeOf(String(table['type'])) ?? twoWayTypeOf(table['type'])
+  return type?.addedSettings?.filter((key) => table[key] !== undefined) ?? []
+}
+
+/** Throws conflict if an edit introduces one of `addedSettingsOf` too soon. */
+export function requireKnownSettings(compatibility: Compatibility, before: ConnectorTable | undefined, after: ConnectorTable): void {
+  const existing = addedSettingsOf(before ?? {})
+  const added = addedSettingsOf(after).filter((key) => !existing.includes(key))
+  if (added.length > 0) compatibility.require('addedSinkSettings', `a connector with ${added.join(', ')}`)
 }

@@ -2,9 +2,10 @@
 // This node's view of the cluster's connectors. Each runs on one node and fails over when that node dies.
 
 import { type Alarms, summarize } from '#base/alarms'
+import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import type { Compatibility } from '#base/compatibility/compatibility'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
+import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
@@ -34,14 +35,15 @@ import {
   filtersOf,
   needsAuthor,
   secretsOf,
-  twoWayTypeOf,
 } from '../definition/definition.ts'
 import { type SecretStores, withoutSecrets } from '../definition/secrets.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { type ConnectionEvent, ConnectionEvents } from './connection-events.ts'
+import { type ConnectorEntry, openConnectorEntries } from './connector-entries.ts'
 import { configurationProblems, deliveryProblems, lagProblems, linkProblems } from './connector-health.ts'
+import { entryRisks, fileConnectorRisks } from './connector-risks.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { ConnectorHolds } from './hold/connector-holds.ts'
@@ -52,13 +54,6 @@ import type { RunCounters, RunServices } from './sink-run.ts'
 import { BirthCoverage } from './sparkplug/birth-coverage.ts'
 import { BirthStore } from './sparkplug/birth-store.ts'
 import { initialProgress, requireKnownStart } from './start-offsets.ts'
-
-/** A connector's entry in the cluster metadata. */
-export interface ConnectorEntry {
-  /** Absent for a connector of the configuration file. */
-  readonly table?: ConnectorTable
-  readonly isPaused: boolean
-}
 
 /** A connector that is to run, unless it is paused. */
 export interface KnownConnector {
@@ -151,7 +146,7 @@ export class Connectors implements Component {
     this.#storage = defaultStorage === 'memory' ? 'segment' : defaultStorage
     this.runsHere = config.roles.includes('broker')
     this.#ownIncarnation = { node: config.nodeId, bootEpoch: 0 }
-    this.entries = host.tables.table('connectors', readEntry)
+    this.entries = openConnectorEntries(host.tables)
     this.progress = new ProgressStore(host.kv)
     this.births = new BirthCoverage(ports.clock, host.tables)
     this.#holdMs = config.engine.retention.changeHold
@@ -241,14 +236,11 @@ export class Connectors implements Component {
     return [...this.#problems(configurationProblems), ...this.#problems(lagProblems)]
   }
 
-  rollbackRisks(): readonly RollbackRisk[] {
-    return [...this.#known].flatMap(([name, { table }]) => {
-      const type = sinkTypeOf(String(table['type'])) ?? twoWayTypeOf(table['type'])
-      const added = type?.addedSettings?.filter((key) => table[key] !== undefined) ?? []
-      return added.length === 0
-        ? []
-        : riskWithout('addedSinkSettings', `the connector '${name}' is rejected while it has ${added.join(', ')}`)
-    })
+  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
+    const file = this.#host.compatibility.allows('addedConnectorSettings') ? [] : this.#file
+    const deps = { progress: this.progress, secrets: this.secrets, schemas: this.#host.schemas, share: new LoopShare(this.#ports.clock) }
+    const ofFile = await Promise.all(file.map(({ name, table }) => fileConnectorRisks(name, table, deps)))
+    return [...entryRisks(this.entries.entries), ...ofFile.flat()]
   }
 
   reportAlarms(alarms: Alarms): void {
@@ -486,10 +478,4 @@ export class Connectors implements Component {
     for (const supervisor of this.#supervisors.values()) if (supervisor.isRunning) count++
     return count
   }
-}
-
-function readEntry(value: unknown): ConnectorEntry | undefined {
-  const { table, isPaused } = value as Partial<ConnectorEntry>
-  if (typeof isPaused !== 'boolean') return undefined
-  return { isPaused, ...(typeof table === 'object' && { table }) }
 }

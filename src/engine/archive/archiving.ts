@@ -4,6 +4,7 @@
 
 import { sleep } from '#base/async/sleep'
 import type { Compatibility } from '#base/compatibility/compatibility'
+import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
@@ -14,7 +15,7 @@ import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archives } from '#contract/client/pack-store'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
-import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
+import { type EpochKv, IntakeEpochs, STALE } from '../external/intake-epochs.ts'
 import { PackList } from '../log/archived/pack-list.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { Stripe } from '../log/stripe.ts'
@@ -250,6 +251,25 @@ export class Archiving {
       ),
       ...(logs.all.some(({ leading, machine }) => leading && machine.archive.blocksAppends) ? [BACKPRESSURE_WARNING] : []),
       ...failures,
+    ]
+  }
+
+  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
+    const archives = this.#context.archives.all()
+    const contested = archives.filter(({ name }) => this.writer.conflictIn(name) !== undefined)
+    const lost = archives.length === 0 ? [] : [...(await new LostLogs(this.#options.kv).all(STALE)).values()]
+    return [
+      ...contested.map(({ name }) =>
+        riskWithout('archiveClaims', `the archive '${name}' has another writer, and each would delete the other's messages`),
+      ),
+      ...lost.map(({ id, name }) =>
+        riskWithout('lostLogPacks', `the packed messages of the discarded log ${id} ('${name}') would be deleted`),
+      ),
+      ...this.#series
+        .suspendedTopics()
+        .map((topic) =>
+          riskWithout('contiguousPartitions', `retention would delete the messages of the Kafka topic '${topic}' that follow its packs`),
+        ),
     ]
   }
 

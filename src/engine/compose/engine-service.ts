@@ -344,8 +344,8 @@ export class EngineService implements Component {
     return this.#cluster?.unavailable.describe() ?? []
   }
 
-  rollbackRisks(): Promise<readonly RollbackRisk[]> {
-    return hashingRisks(this.#table, this.#hashing)
+  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
+    return (await Promise.all([hashingRisks(this.#table, this.#hashing), this.archives?.rollbackRisks() ?? []])).flat()
   }
 
   reportAlarms(alarms: Alarms): void {

@@ -7,7 +7,7 @@ import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { isSameList } from '#base/collection/same-list'
 import { needsFinalizing } from '#base/compatibility/compatibility'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
+import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -19,6 +19,7 @@ import { type PlacementPlan, Placements } from '#contract/topic/placement'
 import { TopicMove } from '#contract/topic/topic-move'
 import { PagedState } from '../settings/paged-state.ts'
 import { type DriverDeps, HandoverDriver } from './handover-driver.ts'
+import { handoverRisks } from './handover-risks.ts'
 import { HANDOVER_FORMAT, type HandoverState, type HandoverTable, hasSources, isAbout, withoutExpired } from './handover-state.ts'
 import { LocalRoutes, type LocalRoutesDeps } from './local-routes.ts'
 
@@ -105,13 +106,7 @@ export class Handovers implements Component {
   }
 
   rollbackRisks(): readonly RollbackRisk[] {
-    const shifted = this.#table.state?.boundaries.filter(({ firstOffset }) => firstOffset > 0) ?? []
-    return shifted.map(({ move }) =>
-      riskWithout(
-        'standaloneHandovers',
-        `${new TopicMove(move)} have changed their storage: backlogs would be reordered, and replay offsets fall`,
-      ),
-    )
+    return handoverRisks(this.#table.state)
   }
 
   /** Call when the result of `plan` may have changed. */

@@ -46,11 +46,14 @@ export class HeldChanges implements Component {
   }
 
   rollbackRisks(): readonly RollbackRisk[] {
-    return this.list().flatMap(({ id, effects }) =>
-      effects.map(({ message }) => riskWithout('heldChanges', `the held change ${id} would act at once: ${message}`)),
-    )
+    return heldChangeRisks(this.list())
   }
 }
+
+export const heldChangeRisks = (changes: readonly Pick<HeldChange, 'id' | 'effects'>[]): readonly RollbackRisk[] =>
+  changes.flatMap(({ id, effects }) =>
+    effects.map(({ message }) => riskWithout('heldChanges', `the held change ${id} would act at once: ${message}`)),
+  )
 
 export const notHeld = (id: string): PlatformError =>
   new PlatformError(ERROR_CODES.notFound, `there is no held change '${id}'; its hold may have ended`)

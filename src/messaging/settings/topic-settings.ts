@@ -109,6 +109,13 @@ export class TopicSettings implements Component {
     this.reload(this.#config)
   }
 
+  /** Reads the stored settings once, in place of `start`. Records nothing. */
+  async load(): Promise<void> {
+    await this.#history.watch(() => undefined)
+    this.#entries = await this.#deps.meta.topicSettings.list()
+    this.#resolve()
+  }
+
   async stop(): Promise<void> {
     this.#isRunning = false
     this.#timer?.cancel()
@@ -135,7 +142,7 @@ export class TopicSettings implements Component {
     return [...this.#read(this.#entries).problems, ...(isWaiting ? [needsFinalizing('order_by of [[topic]]')] : [])]
   }
 
-  /** Held changes are reported by HeldChanges. */
+  /** HeldChanges reports the recorded holds. A stopped tenant records none, so a change of its quota or of the defaults stays pending. */
   rollbackRisks(): readonly RollbackRisk[] {
     const { policy } = this.#resolver
     const keptLonger = this.#deps.partitionedTopics().filter((topic) => {
@@ -147,7 +154,11 @@ export class TopicSettings implements Component {
     // A topic of any model may have earlier messages in shared logs.
     const longLived = policy.inputs.rows.filter(({ maxAge = 0, archive }) => maxAge > defaultMs && archive === undefined)
     const keepsMore = (this.#resolver.unreadQuota()?.value ?? 0) > this.#resolver.sharedLimit('maxBytes').value
+    const pending = this.#isEngine ? this.#resolver.holds.filter(({ id }) => id === PENDING) : []
     return [
+      ...pending
+        .flatMap((hold) => sideEffects(hold, policy))
+        .map(({ message }) => riskWithout('heldChanges', `a change that is not recorded yet would act at once: ${message}`)),
       ...(keepsMore ? [riskWithout('unreadWithinQuota', UNREAD_BEYOND_MAX_BYTES)] : []),
       ...[
         ...longLived.map(
@@ -248,6 +259,11 @@ export class TopicSettings implements Component {
 
   #update(): void {
     if (!this.#isRunning) return
+    this.#resolve()
+    this.#check()
+  }
+
+  #resolve(): void {
     const history = this.#history
     const applied = history.state?.applied
     // A broker's file need not have the archives, nor the keys of `engine.retention`.
@@ -263,7 +279,6 @@ export class TopicSettings implements Component {
       this.#resolver = new TopicResolver(this.policyOf(current), held, formerOneCopy)
       this.#deps.apply(this.#resolver)
     }
-    this.#check()
   }
 
   /** Only engines record by themselves, because only they delete. The timer runs while there is something to wait for. */

@@ -13,7 +13,7 @@ import type { Ports } from '#base/port/ports'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
 import type { KvClient } from '#contract/client/kv-client'
 import type { LogCatalogueClient, RetainedWrite } from '#contract/client/meta-client'
-import type { TenantMeta } from '#contract/client/tenant-meta'
+import type { InspectedMeta, TenantMeta } from '#contract/client/tenant-meta'
 import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 import type { ClusterVersions } from '../cluster-versions.ts'
@@ -38,6 +38,7 @@ import { countAllRetained } from './retained/retained-totals.ts'
 import { RetainedWriter } from './retained/retained-writer.ts'
 import { SessionService } from './session-service.ts'
 import { ShardGroups, type ShardSource } from './split/shard-groups.ts'
+import { InspectedKv } from './tenant/inspected-kv.ts'
 import { type SharedServices, TenantClient, type TenantStore } from './tenant/tenant-client.ts'
 import { TenantEraser } from './tenant/tenant-eraser.ts'
 import { TenantKv } from './tenant/tenant-kv.ts'
@@ -148,6 +149,13 @@ export class MetaService implements LogCatalogueClient, Component {
     this.#views.add(view)
     if (this.#state === 'stopping') view.close()
     return view
+  }
+
+  /** Opens a read-only view of what the local replica has of a tenant's tables and topic settings. */
+  inspectTenant(tenant: TenantId): InspectedMeta {
+    checkTenant(tenant)
+    const kv = new InspectedKv(new TenantKv(this.#services.kv, tenant))
+    return new TenantClient(this.#services, tenant, { kv, tables: new KvTables(kv, this.#ports.clock, this.#logger) })
   }
 
   /**

@@ -6,7 +6,20 @@ import { HASH_EXPECTED, ITERATIONS_DEFAULT, ITERATIONS_MIN, parseStoredPassword 
 import { LinearRegex, REGEX_RULE } from '../../text/linear-regex.ts'
 import { saslprep } from '../../text/saslprep.ts'
 import { hasWildcard, isValidFilter } from '../../topic-filter.ts'
-import { boolean, choice, duration, integer, integers, optional, section, tables, text, texts } from '../key.ts'
+import {
+  type AddedForm,
+  boolean,
+  choice,
+  duration,
+  integer,
+  integers,
+  optional,
+  section,
+  tables,
+  text,
+  texts,
+  withAddedForm,
+} from '../key.ts'
 import { secret } from '../secret-key.ts'
 import { FLAPPING } from './operation-schema.ts'
 
@@ -83,6 +96,11 @@ export const DEFAULT_USER = {
   }),
 } as const
 
+const QUOTED_LIST: AddedForm = {
+  feature: 'quotedQosLists',
+  partsOf: (written) => (typeof written === 'string' && !/^\s*\d+\s*$/.test(written) ? [written] : []),
+}
+
 const ACL = tables(
   'ACL rules. The first matching rule decides. All keys of a rule must match; omitted keys match everything.',
   {
@@ -135,7 +153,12 @@ const ACL = tables(
         text: 'Client addresses or networks.',
       }),
     ),
-    qos: optional(integers({ example: [0, 1], min: 0, max: 2, text: 'QoS of the message, or QoS that the subscription asks for.' })),
+    qos: optional(
+      withAddedForm(
+        QUOTED_LIST,
+        integers({ example: [0, 1], min: 0, max: 2, text: 'QoS of the message, or QoS that the subscription asks for.' }),
+      ),
+    ),
     retain: optional(boolean({ example: true, text: 'RETAIN flag of the message. Ignored for subscriptions.' })),
   },
   { reload: true },

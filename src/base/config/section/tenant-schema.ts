@@ -1,8 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [[tenant]], which the admin API accepts too.
-import { isHostEntry } from '../../allowed-hosts.ts'
+import { isHostEntry, isPlainHost } from '../../allowed-hosts.ts'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
-import { boolean, choice, integer, optional, size, tables, text, texts } from '../key.ts'
+import { type AddedForm, boolean, choice, integer, optional, size, tables, text, texts, withAddedForm } from '../key.ts'
+
+const HOST_PORTS: AddedForm = {
+  feature: 'connectorHostPorts',
+  partsOf: (written) =>
+    [written]
+      .flat()
+      .map(String)
+      .filter((entry) => !isPlainHost(entry)),
+}
 
 const count = (example: number, text: string) => optional(integer({ example, min: 0, max: 1_000_000_000, text }))
 const rate = (example: number, text: string) => optional(integer({ example, min: 1, max: 1_000_000_000, text }))
@@ -62,12 +71,15 @@ export const TENANTS = tables(
       }),
     ),
     connectorHosts: optional(
-      texts({
-        example: ['db.acme.example', '10.1.0.0/16'],
-        pattern: { test: (text) => text.length <= 255 && isHostEntry(text) },
-        expected: 'a host name, an IP address or a CIDR range, optionally with a port, as in db:5432 or [fd00::1]:5432',
-        text: 'The hosts that connectors and links of the tenant may reach. Default: none.',
-      }),
+      withAddedForm(
+        HOST_PORTS,
+        texts({
+          example: ['db.acme.example', '10.1.0.0/16'],
+          pattern: { test: (text) => text.length <= 255 && isHostEntry(text) },
+          expected: 'a host name, an IP address or a CIDR range, optionally with a port, as in db:5432 or [fd00::1]:5432',
+          text: 'The hosts that connectors and links of the tenant may reach. Default: none.',
+        }),
+      ),
     ),
   },
   { reload: true },

@@ -49,13 +49,24 @@ export interface KeyedChange {
   readonly change: FilterChange
 }
 
+const openTable = (tables: ClusterTables): VersionedTable<HoldEntry> => tables.versionedTable('connector-holds', readHoldEntry)
+
+/** For a tenant that is not running. */
+export async function storedConnectorHolds(tables: ClusterTables): Promise<readonly Pick<HeldChange, 'id' | 'effects'>[]> {
+  const table = openTable(tables)
+  await table.watch(() => undefined)
+  return [...table.entries].flatMap(([key, { changes }]) =>
+    changes.map(({ id, filters }) => ({ id, effects: [backlogLoss(key, filters)] })),
+  )
+}
+
 export class ConnectorHolds {
   readonly #deps: HoldDeps
   readonly #table: VersionedTable<HoldEntry>
 
   constructor(deps: HoldDeps) {
     this.#deps = deps
-    this.#table = deps.tables.versionedTable('connector-holds', readHoldEntry)
+    this.#table = openTable(deps.tables)
   }
 
   watch(listener: () => void): Promise<void> {

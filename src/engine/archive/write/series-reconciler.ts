@@ -111,8 +111,13 @@ export class SeriesReconciler {
     }
   }
 
-  /** Names the Kafka topics whose retention waits behind archived packs. */
   warnings(): readonly string[] {
+    const problem = summarize(this.suspendedTopics().map((topic) => `the retention of the Kafka topic '${topic}' is suspended`))
+    return problem === undefined ? [] : [`${problem}: ${ARCHIVED_HISTORY}`]
+  }
+
+  /** The Kafka topics whose retention waits behind archived packs. */
+  suspendedTopics(): readonly (string | undefined)[] {
     const { logs, policyOf, cleanupOf } = this.#context
     const topics = new Set<string | undefined>()
     for (const { machine } of logs.all) {
@@ -125,8 +130,7 @@ export class SeriesReconciler {
       const { maxAgeMs = 0, maxBytes = 0 } = external ?? policyOf(log) ?? {}
       if (maxAgeMs > 0 || maxBytes > 0) topics.add(logs.describe(machine.log)?.topic)
     }
-    const problem = summarize([...topics].map((topic) => `the retention of the Kafka topic '${topic}' is suspended`))
-    return problem === undefined ? [] : [`${problem}: ${ARCHIVED_HISTORY}`]
+    return [...topics]
   }
 
   /** Drops an unreadable or erased pack, from any replica. False if the series does not list it. */

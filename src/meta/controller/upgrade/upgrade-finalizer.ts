@@ -3,7 +3,7 @@
 // measures that time on its monotonic clock, and only while every member responds (D-2601, D-2602).
 
 import { PeriodicTask } from '#base/async/periodic-task'
-import { describeRisks, type RollbackRisk } from '#base/compatibility/rollback-risk'
+import { describeRisks, RISK_CHECK_MS, type RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
@@ -18,6 +18,8 @@ const ROUND_MS = 1_000
 const GAP_MS_MAX = 5 * ROUND_MS
 /** A restart or an election loses at most this much of the measured time, which only delays finalizing. */
 const SAVE_MS = 60_000
+/** Lets a node report which of its checks have timed out. */
+const RISKS_MS = RISK_CHECK_MS + 500
 
 export interface FinalizerDeps {
   readonly versions: ClusterVersions
@@ -87,8 +89,8 @@ export class UpgradeFinalizer implements Component {
   async status(): Promise<UpgradeStatus> {
     const target = this.#deps.versions.rollbackTarget
     if (target === undefined) return FINALIZED
-    const [progress, { answers }] = await Promise.all([this.#progress(), this.#nodes.all('risks', [])])
-    return describeUpgrade(target, progress, mergeRisks(answers))
+    const [progress, responses] = await Promise.all([this.#progress(), this.#nodes.all('risks', [], { withinMs: RISKS_MS })])
+    return describeUpgrade(target, progress, mergeRisks(responses, progress))
   }
 
   /** Idempotent. Rejects with conflict while a member has not started on this release. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes the state of an upgrade to operators.
 
+import { NOT_EXAMINED, notExamined } from '#base/compatibility/rollback-risk'
 import type { Release } from '#base/compatibility/table'
 import type { NodeResponses } from '#contract/client/cluster/cluster-queries'
 import type { UpgradeSummary } from '#contract/client/meta-admin-client'
@@ -57,13 +58,23 @@ function nextStep({ older, silent, leftMs }: UpgradeProgress): string {
   return `This ends in ${Math.floor(minutes / 60)}h ${minutes % 60}m, or with robustmq ctl cluster finalize.${pause}`
 }
 
-/** Lists each risk once, with the nodes that report it unless all do. */
-export function mergeRisks(answers: NodeResponses<readonly string[] | undefined>['answers']): readonly string[] {
+/**
+ * Lists each risk once, with the nodes that report it unless all do. What was not examined comes first, so that a long list shows it. A
+ * node that still runs an older release has nothing to roll back.
+ */
+export function mergeRisks(
+  { answers, missing }: NodeResponses<readonly string[] | undefined>,
+  { older, silent }: UpgradeProgress,
+): readonly string[] {
+  const examined = answers.flatMap(({ node, value }) => (value === undefined ? [] : node))
+  const asked = new Set([...silent, ...missing, ...answers.map(({ node }) => node)])
+  const unexamined = [...asked].filter((node) => !examined.includes(node) && !older.includes(node))
   const reporters = new Map<string, Set<number>>()
   for (const { node, value = [] } of answers)
     for (const risk of value) reporters.set(risk, (reporters.get(risk) ?? new Set<number>()).add(node))
-  const shown = [...reporters]
-    .slice(0, RISKS_MAX)
-    .map(([risk, nodes]) => (nodes.size === answers.length ? risk : `${risk} (${nodesText([...nodes])})`))
-  return reporters.size > RISKS_MAX ? [...shown, `and ${reporters.size - RISKS_MAX} more`] : shown
+  const risks = [...reporters]
+    .map(([risk, nodes]) => (nodes.size === examined.length ? risk : `${risk} (${nodesText([...nodes])})`))
+    .sort((a, b) => Number(b.startsWith(NOT_EXAMINED)) - Number(a.startsWith(NOT_EXAMINED)))
+  if (unexamined.length > 0) risks.unshift(notExamined(nodesText(unexamined), 'down, starting or not responding').text)
+  return risks.length > RISKS_MAX ? [...risks.slice(0, RISKS_MAX), `and ${risks.length - RISKS_MAX} more`] : risks
 }

@@ -5,9 +5,20 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
 import type { ChangeHolder, HeldChange, UndoOutcome } from '#contract/change/held-change'
 import { Refusal } from './refusal.ts'
-import { withoutBasis } from './setting/config-effects.ts'
+import { type ConfigEffects, withoutBasis } from './setting/config-effects.ts'
 import { type ConfiguredTopic, holdIdOf, withHeld } from './setting/topic-settings.ts'
 import type { Topics } from './topics.ts'
+
+/** Leaves out a hold that keeps no more than the defaults do. */
+export const describeHolds = (topics: readonly ConfiguredTopic[], configEffects: ConfigEffects): readonly HeldChange[] =>
+  topics.flatMap((topic) => {
+    const { name, held } = topic
+    const effects = configEffects.ofHold(topic).map(withoutBasis)
+    if (held === undefined || effects.length === 0) return []
+    const removed = Object.entries(held.settings).map((pair) => pair.join('='))
+    const summary = `the Kafka topic '${name}' lost ${removed.join(', ')}`
+    return { id: holdIdOf(name), summary, changedMs: held.changedMs, untilMs: held.untilMs, effects }
+  })
 
 export class HeldConfigs implements ChangeHolder {
   readonly #topics: Topics
@@ -16,16 +27,8 @@ export class HeldConfigs implements ChangeHolder {
     this.#topics = topics
   }
 
-  /** Leaves out a hold that keeps no more than the defaults do. */
   heldChanges(): readonly HeldChange[] {
-    return this.#topics.withHolds().flatMap((topic) => {
-      const { name, held } = topic
-      const effects = this.#topics.effects.ofHold(topic).map(withoutBasis)
-      if (held === undefined || effects.length === 0) return []
-      const removed = Object.entries(held.settings).map((pair) => pair.join('='))
-      const summary = `the Kafka topic '${name}' lost ${removed.join(', ')}`
-      return { id: holdIdOf(name), summary, changedMs: held.changedMs, untilMs: held.untilMs, effects }
-    })
+    return describeHolds(this.#topics.withHolds(), this.#topics.effects)
   }
 
   catchUp(): Promise<void> {

@@ -154,6 +154,8 @@ test('the admin API and upgraded installations may extend an open content model,
   await assert.rejects(register('s', withProperty('b')), /open content model/)
 })
 
+const described = (length: number): string => JSON.stringify({ description: 'x'.repeat(length) })
+
 test('schemas that the previous release cannot compile wait for finalizing', async () => {
   const importing = (file: string) => `syntax = "proto3"; import "google/${file}.proto"; message M {}`
   const defaulting = (value: unknown) =>
@@ -162,6 +164,7 @@ test('schemas that the previous release cannot compile wait for finalizing', asy
     ['protobuf', importing('protobuf/timestamp'), importing('type/date')],
     ['avro', defaulting(null), defaulting(1)],
     ['json', '{}', 'true'],
+    ['json', described(60_000), described(70_000)],
     ['json', '{}', '{"$schema": "urn:custom"}'],
   ] as const) {
     const { installation, register } = await open([], [], { type })
@@ -171,6 +174,22 @@ test('schemas that the previous release cannot compile wait for finalizing', asy
     installation.setFinalized(true)
     assert.equal(await register('added', added), 2)
   }
+})
+
+test('references beyond the limit of the previous release wait for finalizing, and are a risk once stored', async () => {
+  const { installation, registry } = await open([], [])
+  const references = times(5, String).map((subject) => ({ name: `${subject}.json`, subject, version: 1 }))
+  for (const { subject } of references) await registry.add(subject, { type: 'json', schema: described(60_000), references: [] })
+  const add = (name: string, count: number) => registry.add(name, { type: 'json', schema: '{}', references: references.slice(0, count) })
+  await add('stored', 5)
+  installation.setFinalized(false)
+  await add('four', 4)
+  await assert.rejects(add('five', 5), /references of more than 256 KiB is available once the upgrade is finalized/)
+  await add('stored', 5)
+  assert.deepEqual(
+    registry.rollbackRisks().map(({ text }) => text),
+    ["version 1 of the schema 'stored' is rejected, because it has references of more than 256 KiB"],
+  )
 })
 
 test('a large Protobuf schema is serialized and normalized over many turns', async () => {

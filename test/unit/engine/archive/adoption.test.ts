@@ -47,6 +47,7 @@ test('before format 10 the packs are kept and reported, and the partition starts
   await log.send(['new'])
   assert.deepEqual([await log.read(), node.cold.packs.length], [['new'], 1])
   assert.match(node.archives.warnings().join(), /kept but not served/)
+  assert.match(JSON.stringify(await node.archives.rollbackRisks()), /packed messages of the discarded log/)
   for (const name of node.cold.packs) node.cold.objects.delete(name)
   await node.pass(61 * SECOND)
   assert.deepEqual(node.archives.warnings(), [])

@@ -107,3 +107,12 @@ test('the status lists the risks of all nodes once', async () => {
   const [one] = [await start(1), await start(2)]
   assert.deepEqual((await one.status()).rollbackRisks, ['common', 'own 1 (node 1)', 'own 2 (node 2)'])
 })
+
+test('the status names a member that was not examined, unless it has nothing to roll back', async () => {
+  const { start, rollBack } = await releasedCluster()
+  const [one, two] = [await start(1), await start(2)]
+  await two.stop()
+  assert.deepEqual((await one.status()).rollbackRisks, ['not examined: node 2: down, starting or not responding', 'common', 'own 1'])
+  await rollBack(2)
+  assert.deepEqual((await one.status()).rollbackRisks, ['common', 'own 1'])
+})

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// Compares the values that today's validators accept with those of each release that can take over. A value that only today's accept
+// needs a row in FEATURES.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import * as z from 'zod'
+import { FEATURES, type Feature } from '#base/compatibility/table'
+import type { Column, Kind } from '#base/config/key'
+import * as config from '#base/config/schema'
+import { excessOf } from '../../../src/broker/schema/previous-release.ts'
+import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
+import * as schemaSetting from '../../../src/broker/schema/schema-setting.ts'
+import * as connectors from '../../../src/connector/definition/definition.ts'
+import { ADDED_KEYS, addedSettingsOf } from '../../../src/connector/definition/previous-release.ts'
+import * as kafka from '../../../src/protocol/kafka/topic/setting/topic-settings.ts'
+import { ROLLING_UPGRADE_FROM, releaseAt } from './commits.ts'
+import { buildReleased } from './program.ts'
+
+/** Spellings that a parser might learn. The choices and bounds of each key are added from its description. */
+const SPELLINGS: readonly unknown[] = [
+  ...[-1, 0, 1, 1.5, true, '', '1', '0,1', '[0, 1]', '[]', [], [0, 1], 'never', 'auto', '1w', '1y', '1.5h', '1h30m', '1kB', '1PiB', '50%'],
+  ...['db', 'db:5432', '*.example', '[fd00::1]', '[fd00::1]:80', '10.0.0.0/8', '10.0.0.0/8:80', 'a b', 'a/#', '$a', 'ä', 'https://a/b'],
+]
+
+const samplesOf = ({ expected }: Kind<unknown>): readonly unknown[] =>
+  [...SPELLINGS, ...(expected.match(/[\w.-]+/g) ?? [])].flatMap((sample) => [sample, [sample]])
+
+const kindsOf = ({ SCHEMA, keysOf, tablesOf }: typeof config): ReadonlyMap<string, Kind<unknown> & Pick<Column<unknown>, 'added'>> =>
+  new Map<string, Kind<unknown>>([
+    ...keysOf(SCHEMA).map(({ path, key }) => [path, key] as const),
+    ...tablesOf(SCHEMA).flatMap(({ path, tables }) =>
+      Object.entries(tables.columns).map(([name, column]) => [`${path}[].${name}`, column] as const),
+    ),
+  ])
+
+/** The types, choices and bounds of each setting of a connector type. */
+function constraintsOf({ schemaOf }: typeof connectors, type: string): Readonly<Record<string, unknown>> {
+  const { properties } = z.toJSONSchema(schemaOf({ type }) ?? z.object({}), { io: 'input', unrepresentable: 'any' })
+  const isAnnotation = (key: string, value: unknown): boolean => ['description', 'examples', 'default'].includes(key) && value !== undefined
+  return JSON.parse(JSON.stringify(properties, (key, value) => (isAnnotation(key, value) ? undefined : value)))
+}
+
+for (const commit of ROLLING_UPGRADE_FROM)
+  describe(`${releaseAt(commit).name} accepts, unless a feature withholds it,`, () => {
+    const released = <Module>(path: string): Promise<Module> =>
+      import(new URL(`../src/${path}.js`, pathToFileURL(buildReleased(commit, { withModules: true }).executable)).href)
+    const lacks = (feature: Feature): boolean => FEATURES[feature].since > releaseAt(commit).version
+
+    it('every value of the configuration keys that it knows', async () => {
+      const known = kindsOf(await released<typeof config>('base/config/schema'))
+      const rejected = [...kindsOf(config)].flatMap(([path, kind]) =>
+        samplesOf(kind)
+          .filter((sample) => known.has(path) && kind.parse(sample) !== undefined && known.get(path)?.parse(sample) === undefined)
+          .filter((sample) => !(kind.added && lacks(kind.added.feature) && kind.added.partsOf(sample).length > 0))
+          .map((sample) => `${path} = ${JSON.stringify(sample)}`),
+      )
+      assert.deepEqual(rejected, [])
+    })
+
+    it('every type and setting of connectors', async () => {
+      const known = await released<typeof connectors>('connector/definition/definition')
+      for (const type of connectors.TYPES.split(', ')) {
+        const today = constraintsOf(connectors, type)
+        const withheld = [
+          ...(lacks('addedConnectorSettings') ? ADDED_KEYS : []),
+          ...(lacks('addedSinkSettings') ? addedSettingsOf({ ...today, type }) : []),
+        ]
+        const accepted = Object.fromEntries(Object.entries(today).filter(([key]) => !withheld.includes(key)))
+        assert.deepEqual({ [type]: accepted }, { [type]: constraintsOf(known, type) })
+      }
+    })
+
+    it('every Kafka topic config', async () => {
+      const known = await released<typeof kafka>('protocol/kafka/topic/setting/topic-settings')
+      assert.deepEqual([...kafka.TOPIC_SETTINGS.keys()], [...known.TOPIC_SETTINGS.keys()])
+      assert.equal(kafka.SETTINGS_LENGTH_MAX, known.SETTINGS_LENGTH_MAX)
+    })
+
+    it('every level, mode and size of schemas', async () => {
+      const { COMPATIBILITIES, MODES } = await released<typeof schemaSetting>('broker/schema/schema-setting')
+      assert.deepEqual([schemaSetting.COMPATIBILITIES, schemaSetting.MODES], [COMPATIBILITIES, MODES])
+      const { SCHEMA_BYTES_MAX } = await released<typeof schemaIdentity>('broker/schema/schema-identity')
+      const larger = { type: 'json', schema: ' '.repeat(SCHEMA_BYTES_MAX + 1), references: [] } as const
+      if (lacks('largeSchemas')) assert.notEqual(excessOf(larger, { find: () => undefined }), undefined)
+      else assert.equal(schemaIdentity.SCHEMA_BYTES_MAX, SCHEMA_BYTES_MAX)
+    })
+  })
