@@ -4,7 +4,7 @@ import { type Arguments, SIMULATIONS } from './simulations.ts'
 
 const TAIL_LINES_DEFAULT = 60
 /** `--brief` prints only a failure's seed and checker, for the mutation runner. */
-const SWITCHES = ['--hash', '--minimize', '--reference', '--fixed-roles', '--brief']
+const SWITCHES = ['--hash', '--minimize', '--reference', '--fixed-roles', '--new-installation', '--brief']
 const NUMBERS = ['--seed', '--seeds', '--from', '--tail']
 const SIMULATION_FLAGS = Object.keys(SIMULATIONS).map((name) => `--${name}`)
 const USAGE = `usage: main.js (--seeds COUNT [--from SEED] | --seed SEED) [SIMULATION ... | [--topologies] --story PART-OF-A-NAME] [OPTION ...]
@@ -66,6 +66,7 @@ function readCommand(words: readonly string[]): Command | undefined {
     hash: words.includes('--hash'),
     minimize: words.includes('--minimize'),
     drawsRoles: !words.includes('--fixed-roles'),
+    drawsInstallation: !words.includes('--new-installation'),
     brief: words.includes('--brief'),
     tailLines: numbers.get('--tail') ?? TAIL_LINES_DEFAULT,
   }

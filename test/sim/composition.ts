@@ -10,11 +10,12 @@ import { SimFailure } from './world/world.ts'
 /** Larger than any run fills. */
 const DISK_BYTES = 1024 ** 4
 
-export const composeProduction: ComposeConfigured = ({ settings }) => {
+export const composeProduction: ComposeConfigured = ({ settings }, onRoutes) => {
   const config = configOf([...settings, `mqtt.tcp_port=${MQTT_PORT}`, 'mqtt.ws_port=0', 'http_port=0'])
   return (ports, unready) =>
     composeNode(ports, config, {
       unready,
+      onRoutes,
       warnings: () => [],
       rollbackRisks: async () => [],
       metrics: { contentType: 'text/plain', exposition: async () => '' },

@@ -5,6 +5,7 @@
 import type { NodeConditions } from './node.ts'
 import type { NetworkConditions } from './port/network.ts'
 import type { FaultRates } from './port/probe.ts'
+import type { Upgrade } from './upgrade/installation.ts'
 import type { SimRandom } from './world/random.ts'
 
 /** Mean time between two faults of a kind; undefined for never. */
@@ -33,6 +34,8 @@ export interface ActionWeights {
 export interface WorkloadConfiguration {
   readonly clients: number
   readonly topics: number
+  /** The topics are Sparkplug's, which each release has placed differently. */
+  readonly usesSparkplug?: boolean
   /** Mean time between two actions of a client. */
   readonly actionMs: number
   readonly burstMax: number
@@ -61,6 +64,8 @@ export interface SimConfiguration {
   readonly workload: WorkloadConfiguration
   /** Settings of config.toml: 'section.key=value'. */
   readonly settings: readonly string[]
+  /** Absent for a new installation. */
+  readonly upgrade?: Upgrade
 }
 
 /** A client that acts less often would also reconnect less often. */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Classifies a failed run and reports how to reproduce it. Shared by all simulations.
+
 import { inspect } from 'node:util'
+import type { InstallationOptions } from './upgrade/installation.ts'
 import type { World } from './world/world.ts'
 
 /** A run whose trace and log can be inspected afterwards. */
@@ -23,6 +25,10 @@ export interface FailureContext {
   /** The key by which two failures count as the same. */
   readonly sameBy: (failure: unknown) => string | undefined
 }
+
+/** The option that repeats a run on the same installation, with its leading space. */
+export const installationFlag = ({ drawsInstallation }: InstallationOptions): string =>
+  drawsInstallation === true ? '' : ' --new-installation'
 
 /** The run's error, or undefined if it passed. */
 export const failureOf = (run: Pick<InspectableRun, 'run'>): Promise<unknown> =>

@@ -56,8 +56,8 @@ export class FinalChecks {
   }
 
   /** Checks retained values and history concurrently, because each reader ends with a long wait for silence. */
-  async checkKept(retainedPort: number, historyPort: number): Promise<void> {
-    const request = { port: retainedPort, filter: 't/#', mayLag: this.#oracle.mayLag }
+  async checkKept(filter: string, retainedPort: number, historyPort: number): Promise<void> {
+    const request = { port: retainedPort, filter, mayLag: this.#oracle.mayLag }
     const retained = new RetainedReader(this.#world, this.#network, this.#world.random.stream('retained reader'), request)
     await this.checkHistory(historyPort)
     await this.#readAll(retained)

@@ -24,7 +24,7 @@ async function startNode(settings: readonly string[]) {
   const drawn = drawConfiguration(world.random.stream('configuration'))
   const network = new SimNetwork(world, world.random.stream('network'), drawn.network)
   const probe = new SimProbe(world.random.stream('probe'), drawn.probe)
-  const compose = composeProduction({ ...drawn, settings })
+  const compose = composeProduction({ ...drawn, settings }, () => {})
   let components: readonly Component[] = []
   const node = new SimNode(1, { world, network, probe, log: new LogCollector(world) }, drawn.node, (ports, unready) => {
     Object.assign(ports.clock, { poller: new Poller(ports.clock) })

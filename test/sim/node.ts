@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One simulated machine: its durable state and its current process, if any.
+
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import { messageOf } from '#base/error'
@@ -18,6 +19,7 @@ import type { SimNetwork } from './port/network.ts'
 import { NO_FILES } from './port/no-files.ts'
 import { NO_SOURCES } from './port/no-sources.ts'
 import type { SimProbe } from './port/probe.ts'
+import type { SortedMap } from './port/sorted-map.ts'
 import { Incarnation } from './world/incarnation.ts'
 import type { SimRandom } from './world/random.ts'
 import { SimFailure, type World } from './world/world.ts'
@@ -76,6 +78,10 @@ export class SimNode implements ServerHistory {
     this.#disk = new SimDisk()
   }
 
+  get incarnation(): Incarnation {
+    return this.#incarnation
+  }
+
   /** A process runs, though it may not serve yet. */
   get alive(): boolean {
     return this.#incarnation.alive
@@ -100,6 +106,11 @@ export class SimNode implements ServerHistory {
     return this.#metrics
   }
 
+  /** Fills the key-value store before the first start. */
+  preload(stored: SortedMap): void {
+    this.#kv.restore(stored)
+  }
+
   /** Starts a process. A start that fails while nothing is broken is a failure of the run. */
   start(): void {
     const incarnation = new Incarnation(this.id, this.#incarnation.number + 1)
@@ -107,14 +118,14 @@ export class SimNode implements ServerHistory {
     this.#serving = false
     this.#exitExpected = false
     this.#disk = this.#disk.kill({ delay: this.#diskDelay(incarnation) })
-    this.#note('start')
+    this.note('start')
     const ports = this.#ports(incarnation)
     const process = new Node(ports.clock, ports.logger)
     this.#process = process
     this.#run(incarnation, async () => {
       await process.start(this.#compose(ports, () => process.unready()))
       this.#serving = true
-      this.#note('serving')
+      this.note('serving')
     })
   }
 
@@ -123,7 +134,7 @@ export class SimNode implements ServerHistory {
     const incarnation = this.#incarnation
     const process = must(this.#process, 'a node that stops has started')
     this.#serving = false
-    this.#note('stop')
+    this.note('stop')
     this.#run(incarnation, async () => {
       const outcome = await process.stop()
       if (!incarnation.alive) return
@@ -146,20 +157,20 @@ export class SimNode implements ServerHistory {
   /** Pauses the process, like a long garbage collection. */
   pause(durationMs: number): void {
     const { world } = this.#dependencies
-    this.#note(`pause ${durationMs.toFixed(0)} ms`)
+    this.note(`pause ${durationMs.toFixed(0)} ms`)
     this.#incarnation.pauseUntil(world.nowUs + Math.ceil(durationMs * 1000))
   }
 
   /** The next sync of a file fails; the process must end itself (R48). */
   failNextSync(): void {
-    this.#note('next sync fails')
+    this.note('next sync fails')
     this.#exitExpected = true
     this.#disk.fail('sync')
   }
 
   /** Limits the disk's free space, or lifts the limit if undefined. The process must wait for space rather than exit (R49). */
   limitDisk(roomBytes: number | undefined): void {
-    this.#note(roomBytes === undefined ? 'disk has room again' : `disk has room for ${roomBytes} bytes`)
+    this.note(roomBytes === undefined ? 'disk has room again' : `disk has room for ${roomBytes} bytes`)
     const used = this.#disk.paths().reduce((sum, path) => sum + this.#disk.bytes(path).length, 0)
     this.#disk.setCapacity(roomBytes === undefined ? Number.MAX_SAFE_INTEGER : used + roomBytes)
   }
@@ -171,7 +182,7 @@ export class SimNode implements ServerHistory {
     const path = random.pick(paths)
     const offset = random.range(0, this.#disk.bytes(path).length - 1)
     this.#disk.damage(path, offset, 1 << random.range(0, 7))
-    this.#note(`a bit of ${path} at ${offset} has flipped`)
+    this.note(`a bit of ${path} at ${offset} has flipped`)
     return true
   }
 
@@ -188,7 +199,7 @@ export class SimNode implements ServerHistory {
 
   #end(ending: Ending): void {
     if (!this.#incarnation.alive) return
-    this.#note(ending)
+    this.note(ending)
     this.#incarnation.end()
     this.#serving = false
     if (ending !== 'stop') this.#deaths++
@@ -255,7 +266,7 @@ export class SimNode implements ServerHistory {
       })
   }
 
-  #note(text: string): void {
+  note(text: string): void {
     const { world } = this.#dependencies
     if (world.trace.recording)
       world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} node ${this.id}.${this.#incarnation.number}: ${text}`)

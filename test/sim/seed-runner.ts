@@ -1,27 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the seeds of a simulation, and reports a failure so that it can be repeated.
+
 import type { ClusterArguments } from './cluster/cluster-main.ts'
-import { explain, type InspectableRun, kindOf } from './failure.ts'
+import { explain, type InspectableRun, installationFlag, kindOf } from './failure.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
+import type { InstallationOptions } from './upgrade/installation.ts'
 
 interface ProbedRun extends InspectableRun {
   /** Resolves with the probes reached. */
   run(): Promise<ReadonlyMap<string, number>>
 }
 
+export interface SeedOptions extends InstallationOptions {
+  readonly seed: number
+  readonly recording?: boolean
+}
+
 /** The runner takes the name of its command-line flag, and resolves with the exit code. */
-export function seedRunner(Simulation: new (options: { seed: number; recording?: boolean }) => ProbedRun) {
-  return async ({ from, count, hash, brief, tailLines }: ClusterArguments, name: string): Promise<number> => {
+export function seedRunner(Simulation: new (options: SeedOptions) => ProbedRun) {
+  return async ({ from, count, hash, brief, tailLines, drawsInstallation }: ClusterArguments, name: string): Promise<number> => {
     const reached: Reached = new Map()
     for (let seed = from; seed < from + count; seed++) {
       try {
-        const simulation = new Simulation({ seed })
+        const simulation = new Simulation({ seed, drawsInstallation })
         addReached(reached, await simulation.run())
         if (hash) process.stdout.write(`${name} ${seed} hash ${simulation.world.trace.hash()}\n`)
       } catch (error) {
-        const again = new Simulation({ seed, recording: true })
+        const again = new Simulation({ seed, drawsInstallation, recording: true })
+        const repeat = `--${name}${installationFlag({ drawsInstallation })} --seed ${seed}`
         if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
-        else await explain(error, { again, name: `${name} ${seed}`, repeat: `--${name} --seed ${seed}`, tailLines, sameBy: kindOf })
+        else await explain(error, { again, name: `${name} ${seed}`, repeat, tailLines, sameBy: kindOf })
         return 1
       }
     }

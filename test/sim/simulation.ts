@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One run of a single node and its clients: under faults, then healed until every delivery guarantee is met (T9).
+import type { ApiRoute } from '#contract/http/route'
 import { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { drawConfiguration, type SimConfiguration } from './configuration.ts'
 import { FinalChecks } from './final-checks.ts'
@@ -7,6 +8,8 @@ import { type Compose, SimNode } from './node.ts'
 import { LogCollector } from './port/logger.ts'
 import { SimNetwork } from './port/network.ts'
 import { SimProbe } from './port/probe.ts'
+import { type InstallationOptions, storeBefore, withInstallation } from './upgrade/installation.ts'
+import { UpgradeOperator, type UpgradeTarget } from './upgrade/upgrade-operator.ts'
 import { ClientPool } from './workload/client-pool.ts'
 import { FaultSchedule } from './workload/fault-schedule.ts'
 import { SimFailure, World } from './world/world.ts'
@@ -17,9 +20,9 @@ const STOP_MS_MAX = 30_000
 const POLL_MS = 250
 
 /** The node under test: production's composition, or a stand-in. */
-export type ComposeConfigured = (configuration: SimConfiguration) => Compose
+export type ComposeConfigured = (configuration: SimConfiguration, onRoutes: (routes: readonly ApiRoute[]) => void) => Compose
 
-export interface SimulationOptions {
+export interface SimulationOptions extends InstallationOptions {
   readonly seed: number
   readonly compose: ComposeConfigured
   readonly recording?: boolean
@@ -49,20 +52,27 @@ export class Simulation {
   readonly #oracle: DeliveryOracle
   readonly #shares: boolean
   readonly #clientPool: ClientPool
+  readonly #upgrade: UpgradeOperator | undefined
+  #routes: readonly ApiRoute[] = []
   #faults: FaultSchedule | undefined
 
-  constructor({ seed, compose, recording = false, shares = false }: SimulationOptions) {
+  constructor({ seed, compose, recording = false, shares = false, ...options }: SimulationOptions) {
     this.#shares = shares
     const world = new World({ seed, recording })
     this.world = world
-    this.configuration = drawConfiguration(world.random.stream('configuration'))
+    this.configuration = withInstallation(drawConfiguration(world.random.stream('configuration')), world.random, options)
     this.log = new LogCollector(world)
     this.#network = new SimNetwork(world, world.random.stream('network'), this.configuration.network)
     this.#probe = new SimProbe(world.random.stream('probe'), this.configuration.probe)
     const dependencies = { world, network: this.#network, log: this.log, probe: this.#probe }
-    this.#node = new SimNode(1, dependencies, this.configuration.node, compose(this.configuration))
+    const onRoutes = (routes: readonly ApiRoute[]): void => {
+      this.#routes = routes
+    }
+    this.#node = new SimNode(1, dependencies, this.configuration.node, compose(this.configuration, onRoutes))
     this.#oracle = new DeliveryOracle(this.#node, () => world.nowMs)
-    const { workload } = this.configuration
+    const { workload, upgrade } = this.configuration
+    if (upgrade !== undefined) this.#node.preload(storeBefore(upgrade, 1))
+    this.#upgrade = upgrade && new UpgradeOperator(this.#upgradeTarget(), upgrade)
     const [server, network, oracle] = [this.#node, this.#network, this.#oracle]
     this.#clientPool = new ClientPool({ world, network, workload, oracle, server, portOf: () => MQTT_PORT })
   }
@@ -72,17 +82,19 @@ export class Simulation {
     const { world, configuration } = this
     this.#node.start()
     await this.#until('the node serves', 60_000, () => this.#node.serving)
+    if (this.#upgrade !== undefined) await this.#upgrade.prepare()
     this.#clientPool.createClients(world.random.stream('clients'))
     if (this.#shares) {
       const isCalm = configuration.workload.workerLeavesMs === undefined && configuration.probe.enabledRatio === 0
       this.#clientPool.createWorkers(world.random.stream('workers'), isCalm)
     }
     this.#faults = new FaultSchedule(world, world.random.stream('faults'), this.#node, configuration.faults)
+    this.#upgrade?.start(configuration.workload.durationMs)
     await world.runFor(configuration.workload.durationMs)
     await this.#heal()
     const end = new FinalChecks(world, this.#network, this.#oracle, this.#clientPool)
     await end.awaitDeliveries()
-    await end.checkKept(MQTT_PORT, MQTT_PORT)
+    await end.checkKept(this.#clientPool.filter, MQTT_PORT, MQTT_PORT)
     await this.#stop()
     return {
       hash: this.hash(),
@@ -101,9 +113,29 @@ export class Simulation {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
   }
 
+  #upgradeTarget(): UpgradeTarget {
+    const node = this.#node
+    const routes = (): readonly ApiRoute[] => this.#routes
+    const engine = {
+      get serving() {
+        return node.serving
+      },
+      get incarnation() {
+        return node.incarnation
+      },
+      get program() {
+        return { routes: routes() }
+      },
+      note: (text: string) => node.note(text),
+    }
+    const describe = (): string => `the node is ${node.serving ? 'serving' : 'not serving'}`
+    return { world: this.world, network: this.#network, probe: this.#probe, withRole: () => [engine], describe }
+  }
+
   async #heal(): Promise<void> {
     this.#faults?.heal()
     this.#probe.heal()
+    if (this.#upgrade !== undefined) await this.#upgrade.finish()
     this.#clientPool.settle()
     await this.#until('the node serves again', 60_000, () => this.#node.serving)
   }

@@ -3,7 +3,7 @@
 
 import type { ClusterArguments } from './cluster/cluster-main.ts'
 import { composeProduction } from './composition.ts'
-import { explain, kindOf, messageOf } from './failure.ts'
+import { explain, installationFlag, kindOf, messageOf } from './failure.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
@@ -43,7 +43,8 @@ export async function runSingle(given: SingleArguments): Promise<number> {
 
 /** Reports a failure and then returns undefined. */
 async function runSeed(seed: number, compose: ComposeConfigured, given: SingleArguments): Promise<SimulationResult | undefined> {
-  const simulation = new Simulation({ seed, compose, shares: !given.reference })
+  const options = { seed, compose, shares: !given.reference, drawsInstallation: given.drawsInstallation && !given.reference }
+  const simulation = new Simulation(options)
   try {
     return await simulation.run()
   } catch (error) {
@@ -51,9 +52,9 @@ async function runSeed(seed: number, compose: ComposeConfigured, given: SingleAr
     else if (given.hash) process.stdout.write(`seed ${seed} hash ${simulation.hash()} failed: ${messageOf(error)}\n`)
     else
       await explain(error, {
-        again: new Simulation({ seed, compose, recording: true, shares: !given.reference }),
+        again: new Simulation({ ...options, recording: true }),
         name: `seed ${seed}`,
-        repeat: `--seed ${seed}${given.reference ? ' --reference' : ''}`,
+        repeat: `--seed ${seed}${given.reference ? ' --reference' : installationFlag(given)}`,
         tailLines: given.tailLines,
         sameBy: messageOf,
       })

@@ -9,6 +9,8 @@ import { SCENARIOS } from './scenarios.ts'
 import { TOPOLOGIES } from './topologies.ts'
 
 export interface ClusterArguments {
+  /** Only some simulations of whole nodes have a choice. */
+  readonly drawsInstallation: boolean
   readonly from: number
   readonly count: number
   readonly hash: boolean

@@ -178,6 +178,11 @@ export class ClusterNode<P extends Program> {
     return must(this.#process, 'only a running node reloads').reload(config)
   }
 
+  /** Fills the key-value store before the first start. */
+  preload(stored: SortedMap): void {
+    this.#kv.restore(stored)
+  }
+
   start(): void {
     const incarnation = new Incarnation(this.id, this.#incarnation.number + 1)
     this.#incarnation = incarnation

@@ -47,8 +47,8 @@ function subscribe(cluster: Cluster, oracle: DeliveryOracle, id: string, filter:
 }
 
 /** Subscribes to the workload's topics, and stays offline until `returnsAtMs`. */
-export function createOfflineSubscriber(cluster: Cluster, oracle: DeliveryOracle, returnsAtMs: number): void {
-  subscribe(cluster, oracle, 'offline', 't/#', () => cluster.world.nowMs < returnsAtMs)
+export function createOfflineSubscriber(cluster: Cluster, oracle: DeliveryOracle, filter: string, returnsAtMs: number): void {
+  subscribe(cluster, oracle, 'offline', filter, () => cluster.world.nowMs < returnsAtMs)
 }
 
 /** Publishes to a local topic, and expects its messages back in time whenever the nodes are healthy. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The seeded configuration of a run with external topics. Epochs and packs last about a second, so that a short run deletes many.
+
 import type { Config } from '#base/config/schema'
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import type { ArchiveSetup, NodeSizes } from '../archive/archive-configuration.ts'
@@ -9,6 +10,7 @@ import { withRoleLayout } from '../cluster/broker/role-layout.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS } from '../cluster/broker/workload-run.ts'
 import type { WorkloadConfiguration } from '../configuration.ts'
 import { drawKafkaConfiguration, type KafkaConfiguration } from '../kafka/kafka-configuration.ts'
+import { rootOf } from '../workload/message-source.ts'
 import type { SimRandom } from '../world/random.ts'
 
 export interface ExternalFaultRates {
@@ -40,9 +42,14 @@ const KAFKA_RATIO = 0.35
 const LONG_OUTAGE_RATIO = 0.2
 const DURATION_MS = { standalone: 20_000, cluster: 12_000 } as const
 
-export function drawExternalConfiguration(random: SimRandom): ExternalConfiguration {
+/** `adapt` changes the drawn cluster. */
+export function drawExternalConfiguration(
+  random: SimRandom,
+  adapt: (drawn: BrokerConfiguration) => BrokerConfiguration,
+): ExternalConfiguration {
   const kafka = random.stream('clients').chance(KAFKA_RATIO) ? drawKafkaConfiguration(random.stream('kafka')) : undefined
-  const drawn = drawNodes(kafka?.cluster ?? drawWorkloadCluster(random.stream('cluster')), random.stream('nodes'))
+  const drawn = adapt(drawNodes(kafka?.cluster ?? drawWorkloadCluster(random.stream('cluster')), random.stream('nodes')))
+  const root = rootOf(drawn.workload)
   const durationMs = drawn.voters === 1 ? DURATION_MS.standalone : DURATION_MS.cluster
   const own = random.stream('faults')
   const isFaulty = own.chance(0.9)
@@ -61,7 +68,7 @@ export function drawExternalConfiguration(random: SimRandom): ExternalConfigurat
       adjust: (config) => withFewerRounds(drawn.adjust?.(config) ?? config),
     },
     sizes: drawSizes(random.stream('sizes')),
-    tables: drawTables(random.stream('tables'), kafka === undefined ? ['t/0/#', 't/1/#'] : ['input', 'output']),
+    tables: drawTables(random.stream('tables'), kafka === undefined ? [`${root}/0/#`, `${root}/1/#`] : ['input', 'output']),
     backend: { delayMs: own.pick([1, 10, 60]), lossRatio: ratio(0.05, 0.2), lateRatio: ratio(0.05, 0.2), listLagMs: ratio(500, 5_000) },
     faults: { outagePeriodMs: ratio(3_000, 8_000) || undefined, deathRatio: ratio(0.003), isolationRatio: ratio(0.02) },
     externalFaults: {

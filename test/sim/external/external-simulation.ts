@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One run of nodes with external topics. MQTT or Kafka clients work under faults, with the checkers that they have in any other run.
 // Then all intake objects and orphan packs must disappear, and the packs alone must hold the whole history.
+
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { ArchiveCluster } from '../archive/archive-cluster.ts'
 import { DeliveryOracle } from '../checker/delivery-oracle.ts'
@@ -15,6 +16,8 @@ import { KafkaLedger, type Partition, type SentRecord } from '../kafka/kafka-led
 import { KafkaRun } from '../kafka/kafka-run.ts'
 import { KafkaWorkload } from '../kafka/kafka-workload.ts'
 import type { LogCollector } from '../port/logger.ts'
+import type { SeedOptions } from '../seed-runner.ts'
+import { withInstallation } from '../upgrade/installation.ts'
 import { ClientPool } from '../workload/client-pool.ts'
 import { World } from '../world/world.ts'
 import { createOfflineSubscriber, externalTopicsOf, LOCAL_TOPIC, LocalClient } from './bystanders.ts'
@@ -38,10 +41,12 @@ export class ExternalSimulation {
   readonly #disks: DiskChecker
   readonly #run: WorkloadRun
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, recording = false, ...options }: SeedOptions) {
     const world = new World({ seed, recording })
     this.world = world
-    this.configuration = drawExternalConfiguration(world.random.stream('external configuration'))
+    this.configuration = drawExternalConfiguration(world.random.stream('external configuration'), (drawn) =>
+      withInstallation(drawn, world.random, options),
+    )
     const cluster = new ArchiveCluster(world, this.configuration)
     this.#cluster = cluster
     this.log = cluster.log
@@ -85,7 +90,7 @@ export class ExternalSimulation {
     await this.#run.start()
     clientPool.createClients(world.random.stream('clients'))
     clientPool.createWorkers(world.random.stream('workers'), false)
-    createOfflineSubscriber(cluster, oracle, world.nowMs + 2 * workload.durationMs * random.fraction())
+    createOfflineSubscriber(cluster, oracle, clientPool.filter, world.nowMs + 2 * workload.durationMs * random.fraction())
     const local = new LocalClient(cluster, oracle, random.pick([LOCAL_TOPIC, '#']))
     const disturb = (): void => {
       const logs = this.#logs()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Share groups and RocketMQ groups on whole nodes: first a round without faults, in which only the poison jobs may reach the delivery
 // limit, and then under faults, after which every acknowledged job must be accounted for.
+
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import type { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import { machinesOf } from '../archive/archive-cluster.ts'
@@ -10,6 +11,8 @@ import { KafkaLedger } from '../kafka/kafka-ledger.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
+import type { SeedOptions } from '../seed-runner.ts'
+import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
 import { drawGroupConfiguration, type GroupConfiguration } from './group-configuration.ts'
@@ -28,9 +31,10 @@ export class GroupSimulation {
   readonly #context: GroupContext
   readonly #run: WorkloadRun
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, recording = false, ...options }: SeedOptions) {
     const world = new World({ seed, recording })
-    const configuration = drawGroupConfiguration(world.random.stream('group configuration'))
+    const drawn = drawGroupConfiguration(world.random.stream('group configuration'))
+    const configuration = { ...drawn, cluster: withInstallation(drawn.cluster, world.random, options) }
     this.world = world
     this.log = new LogCollector(world)
     this.configuration = configuration

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // One seed's cluster with Kafka clients.
+
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
+import type { SeedOptions } from '../seed-runner.ts'
+import { withInstallation } from '../upgrade/installation.ts'
 import { World } from '../world/world.ts'
 import { drawKafkaConfiguration, type KafkaConfiguration, withSharedPartitions } from './kafka-configuration.ts'
 import { KafkaLedger } from './kafka-ledger.ts'
@@ -14,10 +17,11 @@ export class KafkaSimulation extends KafkaRun {
   readonly log: LogCollector
   readonly configuration: KafkaConfiguration
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }, hasSharedPartitions = false) {
+  constructor({ seed, recording = false, ...options }: SeedOptions, hasSharedPartitions = false) {
     const world = new World({ seed, recording })
     const drawn = drawKafkaConfiguration(world.random.stream('kafka configuration'))
-    const configuration = hasSharedPartitions ? withSharedPartitions(drawn) : drawn
+    const installed = { ...drawn, cluster: withInstallation(drawn.cluster, world.random, options) }
+    const configuration = hasSharedPartitions ? withSharedPartitions(installed) : installed
     const log = new LogCollector(world)
     const network = new SimNetwork(world, world.random.stream('network'), configuration.cluster.network)
     const probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })

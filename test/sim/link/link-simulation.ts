@@ -14,11 +14,12 @@ import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS, WorkloadRun } from '../cluster/broker/workload-run.ts'
 import type { AdminClient } from '../operation/admin-client.ts'
-import { type OperationPlan, Operator, withPlan } from '../operation/operator.ts'
+import { type OperatedOptions, Operator, withPlan } from '../operation/operator.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
 import { SplitOperator } from '../stripe-split/split-operator.ts'
+import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
 import { COPIES, CopyLedger, CopyViolation, INPUT_TOPICS, type Stored } from './copy-ledger.ts'
@@ -79,7 +80,7 @@ export class LinkSimulation {
   #publisher: ClientConnection | undefined
   #isConnected = false
 
-  constructor({ seed, recording = false, plan }: { readonly seed: number; readonly recording?: boolean; readonly plan?: OperationPlan }) {
+  constructor({ seed, recording = false, plan, ...options }: OperatedOptions) {
     const world = new World({ seed, recording })
     const random = world.random.stream('link')
     const drawn = drawWorkloadCluster(random.stream('cluster'))
@@ -98,7 +99,7 @@ export class LinkSimulation {
       adjust: (config) => withListener(plan === undefined ? withConnectors(config, hasRate) : config),
       adjustPorts: (ports, incarnation) => withLinks(ports, incarnation, this.#dialler),
     }
-    this.configuration = withPlan(configuration, plan)
+    this.configuration = withPlan(withInstallation(configuration, world.random, options), plan)
     this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     this.#cluster = new BrokerCluster(world, this.configuration, network, this.log, this.#probe)
     this.#run = new WorkloadRun(this.#cluster, random, () => this.#cluster.describe())

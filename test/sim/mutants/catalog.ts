@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Every mutant, with the seed that `seeds.json` pins for it.
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
 import { BROKER_MUTANTS } from './broker-mutants.ts'
@@ -23,6 +24,7 @@ import { REPLICA_MUTANTS } from './replica-mutants.ts'
 import { RETENTION_MUTANTS } from './retention-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { STRIPE_SPLIT_MUTANTS } from './stripe-split-mutants.ts'
+import { UPGRADE_MUTANTS } from './upgrade-mutants.ts'
 
 const SEEDS_FILE = new URL('../../../../test/sim/mutants/seeds.json', import.meta.url)
 const readSeeds = (): Record<string, number> => JSON.parse(readFileSync(SEEDS_FILE, 'utf8'))
@@ -50,6 +52,7 @@ export const MUTANTS: readonly PinnedMutant[] = [
   ...LINK_MUTANTS,
   ...OPERATION_MUTANTS,
   ...HANDOVER_MUTANTS,
+  ...UPGRADE_MUTANTS,
 ].map((mutant) => ({ ...mutant, seedFirst: SEEDS[mutant.name] ?? 1 }))
 
 /** Also drops the seeds of removed mutants. */
@@ -59,9 +62,9 @@ export function pinSeed(mutant: Mutant, seed: number): void {
   writeFileSync(SEEDS_FILE, `${JSON.stringify(seeds, names, 2)}\n`)
 }
 
-export function flagsOf({ hunt, scenario }: Mutant): readonly string[] {
+export function flagsOf({ hunt, scenario, drawsInstallation }: Mutant): readonly string[] {
   if (scenario !== undefined) return [`--${hunt}`, '--story', scenario]
-  return hunt === 'brokers' ? ['--brokers', '--fixed-roles'] : [`--${hunt}`]
+  return [`--${hunt}`, ...(hunt === 'brokers' ? ['--fixed-roles'] : []), ...(drawsInstallation ? [] : ['--new-installation'])]
 }
 
 /** Each part selects the mutant of that name, or else all whose names contain it. No parts select every mutant. */

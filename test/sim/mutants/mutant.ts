@@ -19,6 +19,8 @@ export interface Mutant extends Replacement {
   readonly hunt: SimulationName
   /** Runs only the scenarios whose names contain this string. */
   readonly scenario?: string
+  /** The seeds draw their installations. Otherwise all are new. */
+  readonly drawsInstallation?: true
   /** The failures that count as a detection: parts of what `kindOf` returns, or all of it for an assertion. */
   readonly expected: readonly string[]
   /** The number of runs within which the mutant must be detected. */

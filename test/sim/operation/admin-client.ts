@@ -2,14 +2,34 @@
 // Calls the admin routes of a cluster under faults, in the tenant of its clients.
 import { must } from '#base/assert'
 import { isPlatformError, type PlatformError } from '#base/error'
-import { type Caller, routeName } from '#contract/http/route'
-import type { BrokerCluster, BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import { type ApiRoute, type Caller, routeName } from '#contract/http/route'
+import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import type { SimNetwork } from '../port/network.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
+import type { World } from '../world/world.ts'
 
 const CALLER: Caller = { name: 'operator', role: 'admin', address: '', login: 'local' }
 const POLL_MS = 50
 const RETRY_MS = 500
 const USER = { username: 'client', password: 'password' }
+
+export interface AdminNode {
+  readonly serving: boolean
+  readonly incarnation: Incarnation
+  readonly program: { readonly routes: readonly ApiRoute[] } | undefined
+  note(text: string): void
+}
+
+export interface AdminTarget<Node extends AdminNode> {
+  readonly world: World
+  readonly network: SimNetwork
+  withRole(role: 'engine'): readonly Node[]
+}
+
+interface HandoverList {
+  readonly data: readonly { readonly state: string; readonly reason?: string }[]
+}
 
 export interface AdminRequest {
   readonly params?: object
@@ -20,7 +40,7 @@ export interface AdminRequest {
 /** A failure has no error if the node has died. */
 type Attempt<Reply> = { readonly kind: 'done'; readonly reply: Reply } | { readonly kind: 'failed'; readonly error?: PlatformError }
 
-export function callRoute<Reply>(node: BrokerNode, name: string, request: AdminRequest, tenant?: string): Promise<Reply> {
+export function callRoute<Reply>(node: AdminNode, name: string, request: AdminRequest, tenant?: string): Promise<Reply> {
   const { params = {}, query = {}, body } = request
   const route = must(
     node.program?.routes.find((known) => routeName(known) === name),
@@ -30,15 +50,15 @@ export function callRoute<Reply>(node: BrokerNode, name: string, request: AdminR
   return route.handle({ params, query: { ...query, ...selector }, body, caller: CALLER }) as Promise<Reply>
 }
 
-export class AdminClient {
+export class AdminClient<Node extends AdminNode = BrokerNode> {
   /** Undefined for `default`. */
   readonly tenant: string | undefined
   /** For the report of an operation that does not end. */
   lastError = 'none'
-  readonly #cluster: BrokerCluster
+  readonly #cluster: AdminTarget<Node>
   readonly #random: SimRandom
 
-  constructor(cluster: BrokerCluster, random: SimRandom, tenant: string | undefined) {
+  constructor(cluster: AdminTarget<Node>, random: SimRandom, tenant: string | undefined) {
     this.#cluster = cluster
     this.#random = random
     this.tenant = tenant
@@ -57,24 +77,36 @@ export class AdminClient {
   }
 
   /** Repeats a request until it succeeds. */
-  async request(name: string, request: AdminRequest): Promise<void> {
-    while ((await this.attempt(name, request)).kind === 'failed') await this.sleep(RETRY_MS)
+  async request<Reply = void>(name: string, request: AdminRequest): Promise<Reply> {
+    for (; ; await this.sleep(RETRY_MS)) {
+      const attempt = await this.attempt<Reply>(name, request)
+      if (attempt.kind === 'done') return attempt.reply
+    }
   }
 
-  async attempt(name: string, request: AdminRequest): Promise<Attempt<unknown>> {
+  /** Resolves when every topic has the storage that its settings ask for. */
+  async untilHandedOver(): Promise<void> {
+    for (; ; await this.sleep(RETRY_MS)) {
+      const waiting = (await this.request<HandoverList>('GET /handovers', {})).data.find(({ state }) => state === 'waiting')
+      if (waiting === undefined) return
+      this.lastError = waiting.reason ?? this.lastError
+    }
+  }
+
+  async attempt<Reply = unknown>(name: string, request: AdminRequest): Promise<Attempt<Reply>> {
     const node = await this.anyEngine()
     node.note(`operator: ${name} ${JSON.stringify(request)}`)
-    return await this.on(node, () => callRoute(node, name, request, this.tenant))
+    return await this.on(node, () => callRoute<Reply>(node, name, request, this.tenant))
   }
 
-  async anyEngine(): Promise<BrokerNode> {
-    const serving = (): readonly BrokerNode[] => this.#cluster.withRole('engine').filter((node) => node.serving)
+  async anyEngine(): Promise<Node> {
+    const serving = (): readonly Node[] => this.#cluster.withRole('engine').filter((node) => node.serving)
     await this.until(() => serving().length > 0)
     return this.#random.pick(serving())
   }
 
   /** Runs work in a node's process. */
-  on<Reply>({ incarnation }: BrokerNode, work: () => Promise<Reply>): Promise<Attempt<Reply>> {
+  on<Reply>({ incarnation }: Node, work: () => Promise<Reply>): Promise<Attempt<Reply>> {
     return new Promise((resolve, reject) => {
       let isOver = false
       const run = async (): Promise<void> => {

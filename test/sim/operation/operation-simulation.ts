@@ -10,20 +10,14 @@ import { LinkSimulation } from '../link/link-simulation.ts'
 import { QueueSimulation } from '../queue/queue-simulation.ts'
 import { SimRandom } from '../world/random.ts'
 import { SPREAD_MS } from './operation.ts'
-import { drawPlan, type OperationPlan } from './operator.ts'
-
-interface Options {
-  readonly seed: number
-  readonly recording?: boolean
-  readonly plan?: OperationPlan
-}
+import { drawPlan, type OperatedOptions, type OperationPlan } from './operator.ts'
 
 interface HostRun extends InspectableRun {
   readonly cluster: BrokerCluster
 }
 
 /** Each client publishes about every 200 ms, for as long as the operations may take. Among many topics, a retained message lasts. */
-function drawMqttCluster({ seed, plan }: Options): BrokerConfiguration {
+function drawMqttCluster({ seed, plan }: OperatedOptions): BrokerConfiguration {
   const random = new SimRandom(seed, 'mqtt')
   const drawn = plan?.backup === undefined ? drawWorkloadCluster(random) : withBusyWindows(drawWorkloadCluster(random))
   const hasManyTopics = random.chance(0.3)
@@ -44,7 +38,7 @@ function withBusyWindows(drawn: BrokerConfiguration): BrokerConfiguration {
   return { ...drawn, workload, settings, network: { ...drawn.network, delayMs: 200 } }
 }
 
-const WORKLOADS: readonly (readonly [name: string, create: (options: Options) => HostRun])[] = [
+const WORKLOADS: readonly (readonly [name: string, create: (options: OperatedOptions) => HostRun])[] = [
   ['mqtt', (options) => new BrokerSimulation({ ...options, adapt: () => drawMqttCluster(options) })],
   ['queues', (options) => new QueueSimulation(options)],
   ['links', (options) => new LinkSimulation(options)],
@@ -56,7 +50,7 @@ export class OperationSimulation implements InspectableRun {
   readonly configuration: OperationPlan & { readonly workload: string; readonly host: unknown }
   readonly #run: HostRun
 
-  constructor(options: Options) {
+  constructor(options: OperatedOptions) {
     const [workload, create] = must(WORKLOADS[options.seed % WORKLOADS.length], 'the index is in range')
     const plan = options.plan ?? drawPlan(options.seed)
     this.#run = create({ ...options, plan })
@@ -69,7 +63,7 @@ export class OperationSimulation implements InspectableRun {
   async run(): Promise<ReadonlyMap<string, number>> {
     const { workload, tenant = 'default' } = this.configuration
     await this.#run.run()
-    const probes = [...this.#run.cluster.probe.counts()].filter(([name]) => /^operation\.|handover\./.test(name))
+    const probes = [...this.#run.cluster.probe.counts()].filter(([name]) => /^(operation|upgrade)\.|handover\./.test(name))
     return new Map([...probes, [`run.${workload}.${tenant}`, 1]])
   }
 }
@@ -78,7 +72,7 @@ const BACKUPS = ['image', 'collected', 'survivor'] as const
 
 /** Only a restore, without random faults. Nine consecutive seeds give each workload each kind of backup. */
 export class RestoreSimulation extends OperationSimulation {
-  constructor(options: Options) {
+  constructor(options: OperatedOptions) {
     const backup = must(BACKUPS[Math.floor(options.seed / WORKLOADS.length) % BACKUPS.length], 'the index is in range')
     super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['restore'], backup } })
   }
@@ -86,7 +80,7 @@ export class RestoreSimulation extends OperationSimulation {
 
 /** Only storage changes. The seeds take turns between one calm node, a calm cluster, and a cluster under faults. */
 export class HandoverSimulation extends OperationSimulation {
-  constructor(options: Options) {
+  constructor(options: OperatedOptions) {
     const backup = (['image', 'survivor', undefined] as const)[Math.floor(options.seed / WORKLOADS.length) % 3]
     super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['changeStorage'], ...(backup && { backup }) } })
   }

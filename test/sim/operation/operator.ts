@@ -6,6 +6,7 @@ import { asStandalone, type BrokerConfiguration, withSettings } from '../cluster
 import { LivenessBroken } from '../cluster/liveness.ts'
 import { calmRpc } from '../cluster/meta/meta-configuration.ts'
 import { calm } from '../cluster/network/conditions.ts'
+import type { SeedOptions } from '../seed-runner.ts'
 import { SimRandom } from '../world/random.ts'
 import { AdminClient } from './admin-client.ts'
 import type { OperatedWorkload, OperationContext, RestorePoint } from './operation.ts'
@@ -23,6 +24,10 @@ export interface OperationPlan {
   readonly operations: readonly OperationName[]
   /** Asks for the smallest cluster that gives this kind of backup, and for no random faults. */
   readonly backup?: RestorePoint['kind']
+}
+
+export interface OperatedOptions extends SeedOptions {
+  readonly plan?: OperationPlan
 }
 
 /** A restore has the most variants, so it is in every second run. Storage changes join the other operations in two runs of three. */

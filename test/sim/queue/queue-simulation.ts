@@ -13,10 +13,11 @@ import { machinesOf } from '../archive/archive-cluster.ts'
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { DISK_FREE_MIN_BYTES } from '../cluster/broker/broker-configuration.ts'
 import { WorkloadRun } from '../cluster/broker/workload-run.ts'
-import { type OperationPlan, Operator, withPlan } from '../operation/operator.ts'
+import { type OperatedOptions, Operator, withPlan } from '../operation/operator.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
+import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
 import { DEVICE_TOPIC, QueueClients } from './queue-clients.ts'
@@ -41,12 +42,12 @@ export class QueueSimulation {
   readonly #clients: QueueClients
   readonly #operator: Operator | undefined
 
-  constructor({ seed, recording = false, plan }: { readonly seed: number; readonly recording?: boolean; readonly plan?: OperationPlan }) {
+  constructor({ seed, recording = false, plan, ...options }: OperatedOptions) {
     const world = new World({ seed, recording })
     this.world = world
     this.log = new LogCollector(world)
     const drawn = drawQueueConfiguration(world.random.stream('queue configuration'))
-    this.configuration = { ...drawn, cluster: withPlan(drawn.cluster, plan) }
+    this.configuration = { ...drawn, cluster: withPlan(withInstallation(drawn.cluster, world.random, options), plan) }
     const { cluster, deliveryLimit } = this.configuration
     const network = new SimNetwork(world, world.random.stream('network'), cluster.network)
     this.#random = world.random.stream('queue faults')

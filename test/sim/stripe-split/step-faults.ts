@@ -4,6 +4,7 @@ import type { BrokerCluster, BrokerNode } from '../cluster/broker/broker-cluster
 import type { SimRandom } from '../world/random.ts'
 import { driverOf } from './split-requests.ts'
 
+export const HANDOVER_STEP = /^handover\.(begun|batch-held|drained|sealed|completed)$/
 const PARTITION_MS_MEAN = 2_000
 /** Leaves the cluster time to make progress between two faults at steps. */
 const FAULTS_APART_MS = 2_000

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Another simulation's run, with its faults and checkers, during which the stripes are split. The seed chooses the simulation.
+
 import { must } from '#base/assert'
 import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { asStandalone, type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
@@ -10,12 +11,8 @@ import { LivenessBroken } from '../cluster/liveness.ts'
 import { ExternalSimulation } from '../external/external-simulation.ts'
 import type { InspectableRun } from '../failure.ts'
 import { QueueSimulation } from '../queue/queue-simulation.ts'
+import type { SeedOptions } from '../seed-runner.ts'
 import { SplitOperator } from './split-operator.ts'
-
-interface Options {
-  readonly seed: number
-  readonly recording?: boolean
-}
 
 interface HostRun extends InspectableRun {
   readonly cluster: BrokerCluster
@@ -38,12 +35,12 @@ function standalone(drawn: BrokerConfiguration): BrokerConfiguration {
 }
 
 /** A scenario requests its own splits. */
-function scenario(options: Options): HostRun {
+function scenario(options: SeedOptions): HostRun {
   const chosen = STRIPE_SCENARIOS[Math.floor(options.seed / 5) % STRIPE_SCENARIOS.length]
   return new ScenarioSimulation({ ...options, scenario: must(chosen, 'the index is in range') })
 }
 
-const RUNS: readonly (readonly [name: string, create: (options: Options) => HostRun])[] = [
+const RUNS: readonly (readonly [name: string, create: (options: SeedOptions) => HostRun])[] = [
   ['standalone', (options) => new BrokerSimulation({ ...options, adapt: standalone })],
   ['brokers', (options) => new BrokerSimulation({ ...options, adapt: onStripes })],
   ['roles', (options) => new BrokerSimulation({ ...options, drawsRoles: true, adapt: onStripes })],
@@ -60,7 +57,7 @@ export class StripeSplitSimulation implements InspectableRun {
   readonly #name: string
   readonly #run: HostRun
 
-  constructor(options: Options) {
+  constructor(options: SeedOptions) {
     const [name, create] = RUNS[options.seed % RUNS.length] as (typeof RUNS)[number]
     this.#name = name
     this.#run = create(options)
@@ -89,6 +86,6 @@ export class StripeSplitSimulation implements InspectableRun {
     operator.stop()
     if (!(await world.reaches(FINISH_MS_MAX, POLL_MS, () => operator.isDone)))
       throw new LivenessBroken(`the split has not finished\n  ${cluster.describe()}`)
-    return new Map([...probe.counts()].filter(([name]) => name.includes('stripe-split') || name.startsWith('run.')))
+    return new Map([...probe.counts()].filter(([name]) => name.includes('stripe-split') || /^(run|upgrade)\./.test(name)))
   }
 }

@@ -9,7 +9,7 @@ import type { SimNetwork } from '../port/network.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { type ActorOptions, ClientActor } from './client-actor.ts'
-import { drawFilter, MessageSource, WILL_FILTER } from './message-source.ts'
+import { drawFilter, MessageSource, rootOf, WILL_FILTER } from './message-source.ts'
 import { WorkerActor } from './worker-actor.ts'
 
 /** The dependencies that all clients share. */
@@ -30,6 +30,11 @@ export class ClientPool {
 
   constructor(dependencies: ClientPoolDependencies) {
     this.#dependencies = dependencies
+  }
+
+  /** Matches all topics but those of will messages. */
+  get filter(): string {
+    return `${rootOf(this.#dependencies.workload)}/#`
   }
 
   get clients(): readonly MqttClient[] {
@@ -63,7 +68,7 @@ export class ClientPool {
     // This client's session and subscriptions last for the whole run, so everything that is acknowledged must reach it.
     const everything = [
       { filter: WILL_FILTER, qos: 2 },
-      { filter: 't/#', qos: 2 },
+      { filter: this.filter, qos: 2 },
     ] as const
     const watching = { steady: everything, publishes: false, staysConnected: random.chance(0.5), keepsSession: true }
     this.#createClient('watcher', random.stream('watcher'), EXPIRY_NEVER_SECONDS, watching)

@@ -40,7 +40,7 @@ export class MessageSource {
     const { topics, retainRatio, delayedRatio } = this.#configuration
     const delayed = this.#delays.chance(delayedRatio)
     const retain = random.chance(retainRatio) && !delayed
-    const topic = topicOf(random.range(0, topics - 1))
+    const topic = topicOf(random.range(0, topics - 1), this.#configuration)
     const removes = retain && random.chance(0.15)
     const message = this.#message(this.#publisher, topic, removes ? 1 : random.pick(QOS), retain, removes)
     if (delayed) return { ...message, delaySeconds: this.#delays.pick(DELAYS_SECONDS) }
@@ -59,13 +59,21 @@ export class MessageSource {
   }
 }
 
-/** 't/<room>/<n>': two rooms, so that wildcards of every kind match some and not all. */
-export const topicOf = (index: number): string => `t/${index % 2}/${index}`
+type Naming = Pick<WorkloadConfiguration, 'usesSparkplug'>
+
+/** The first level of the workload's topics. */
+export const rootOf = ({ usesSparkplug }: Naming): string => (usesSparkplug === true ? 'spBv1.0' : 't')
+
+/** 't/<room>/<n>': two rooms, so that wildcards of every kind match some and not all. In Sparkplug a room is a group of three edge nodes. */
+export const topicOf = (index: number, naming: Naming = {}): string =>
+  `${rootOf(naming)}/${index % 2}/${naming.usesSparkplug === true ? `DDATA/edge-${index % 3}/` : ''}${index}`
 
 export const WILL_FILTER = `${WILL_PREFIX}#`
 
 /** Exact and wildcard filters that overlap. */
 export function drawFilter(random: SimRandom, configuration: WorkloadConfiguration): string {
   const index = random.range(0, configuration.topics - 1)
-  return random.pick([topicOf(index), topicOf(index), `t/${index % 2}/+`, `t/+/${index}`, `+/${index % 2}/#`, 't/#', '#'])
+  const [topic, root, room] = [topicOf(index, configuration), rootOf(configuration), index % 2]
+  const anyNode = configuration.usesSparkplug === true ? '+/+/' : ''
+  return random.pick([topic, topic, `${root}/${room}/${anyNode}+`, `${root}/+/${anyNode}${index}`, `+/${room}/#`, `${root}/#`, '#'])
 }

@@ -11,6 +11,7 @@ import type { ServerHistory } from '../../client/client-observer.ts'
 import type { LogCollector } from '../../port/logger.ts'
 import type { SimNetwork } from '../../port/network.ts'
 import type { SimProbe } from '../../port/probe.ts'
+import { storeBefore } from '../../upgrade/installation.ts'
 import { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
@@ -314,6 +315,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const node: BrokerNode = new ClusterNode(id, dependencies, time, configuration.machine, (_, ports, transport) =>
       compose(node, ports, transport),
     )
+    if (configuration.upgrade !== undefined) node.preload(storeBefore(configuration.upgrade, configuration.voters))
     return node
   }
 

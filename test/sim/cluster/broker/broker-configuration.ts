@@ -7,6 +7,7 @@ import type { ProtocolFactory } from '#broker'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
 import type { NetworkConditions } from '../../port/network.ts'
+import type { Upgrade } from '../../upgrade/installation.ts'
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import {
@@ -38,6 +39,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly protocols?: readonly ProtocolFactory[]
   /** Absent if the set of storage nodes stays fixed. */
   readonly scaling?: Scaling
+  /** Absent for a new installation. */
+  readonly upgrade?: Upgrade
   /** Absent where no topic has an archive. */
   readonly archivesOf?: (incarnation: Incarnation) => NodeArchives
   /** Changes a node's configuration after validation, for example to scale sizes below their minimum. */

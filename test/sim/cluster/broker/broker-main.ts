@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs seeds of the MQTT cluster simulation, and reports how to reproduce a failure.
-import { explain, failureOf, kindOf } from '../../failure.ts'
+import { explain, failureOf, installationFlag, kindOf } from '../../failure.ts'
 import { addReached, type Reached, reachedLine } from '../../reached.ts'
 import type { ClusterArguments, ScenarioArguments } from '../cluster-main.ts'
 import { kindsOf, minimized, type Reduction } from '../minimize.ts'
@@ -24,7 +24,7 @@ export async function runBrokerClusters(given: BrokerArguments, { scales = false
   const reached: Reached = new Map()
   const startedMs = Date.now()
   for (let seed = from; seed < from + count; seed++) {
-    const options = { seed, scales, splits, drawsRoles }
+    const options = { seed, scales, splits, drawsRoles, drawsInstallation: given.drawsInstallation }
     let result: BrokerResult
     try {
       result = await new BrokerSimulation(options).run()
@@ -97,7 +97,7 @@ const reportFailure = (options: BrokerOptions, tailLines: number, error: unknown
   explain(error, {
     again: new BrokerSimulation({ ...options, recording: true }),
     name: `cluster of brokers ${options.seed}`,
-    repeat: `${options.scales === true ? '--scaling' : options.splits === true ? '--splits' : '--brokers'}${options.drawsRoles === true ? '' : ' --fixed-roles'} --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
+    repeat: `${options.scales === true ? '--scaling' : options.splits === true ? '--splits' : '--brokers'}${options.drawsRoles === true ? '' : ' --fixed-roles'}${installationFlag(options)} --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
     tailLines,
     sameBy: kindOf,
   })

@@ -7,6 +7,9 @@ import { type OperationPlan, Operator, withPlan } from '../../operation/operator
 import { LogCollector } from '../../port/logger.ts'
 import { SimNetwork } from '../../port/network.ts'
 import { SimProbe } from '../../port/probe.ts'
+import type { SeedOptions } from '../../seed-runner.ts'
+import { withInstallation } from '../../upgrade/installation.ts'
+import { UpgradeOperator } from '../../upgrade/upgrade-operator.ts'
 import { ClientPool } from '../../workload/client-pool.ts'
 import { topicOf } from '../../workload/message-source.ts'
 import type { SimRandom } from '../../world/random.ts'
@@ -29,9 +32,7 @@ import { SplitOperator, type SplitPlan, withSplits } from './split-operator.ts'
 /** How long clients keep running with a minority down. */
 const MINORITY_MS = 4_000
 
-export interface BrokerOptions extends Partial<Reduction> {
-  readonly seed: number
-  readonly recording?: boolean
+export interface BrokerOptions extends SeedOptions, Partial<Reduction> {
   /** An operator changes the cluster meanwhile. */
   readonly scales?: boolean
   /** An operator splits groups meanwhile. */
@@ -77,6 +78,7 @@ export class BrokerSimulation {
     plan: operations,
     without = new Set(),
     faultsForMs = Number.POSITIVE_INFINITY,
+    ...options
   }: BrokerOptions) {
     const world = new World({ seed, recording })
     this.world = world
@@ -88,7 +90,7 @@ export class BrokerSimulation {
     const varied = hasLayout
       ? withQuorumPolicy(withRoleLayout(drawn, world.random.stream('role layout')), world.random.stream('quorum loss'))
       : drawn
-    this.configuration = reduced(withPlan(adapt(varied), operations), without)
+    this.configuration = reduced(withPlan(withInstallation(adapt(varied), world.random, options), operations), without)
     const { network, workload } = this.configuration
     this.#faultsForMs = Math.min(faultsForMs, workload.durationMs)
     this.log = new LogCollector(world)
@@ -107,7 +109,7 @@ export class BrokerSimulation {
     this.#operator =
       operations &&
       new Operator(this.#cluster, operations, {
-        topics: Array.from({ length: workload.topics }, (_, at) => topicOf(at)),
+        topics: Array.from({ length: workload.topics }, (_, at) => topicOf(at, workload)),
         onDeletion: (deletion) => {
           for (const client of this.#clientPool.clients) client.onDeletion(deletion.topic)
           this.#oracle.onDeletion(deletion)
@@ -133,6 +135,8 @@ export class BrokerSimulation {
     const { world, configuration } = this
     if (configuration.layout !== undefined) await assembleLayout(this.#cluster)
     await this.#allServe()
+    const upgrade = UpgradeOperator.of(this.#cluster)
+    if (upgrade !== undefined) await upgrade.prepare()
     if (this.#operator !== undefined) await this.#operator.prepare()
     this.#clientPool.createClients(world.random.stream('clients'))
     const { scaling, faults, workload } = configuration
@@ -142,6 +146,7 @@ export class BrokerSimulation {
     this.#cluster.disturb()
     if (this.#operator !== undefined) this.#cluster.beginFaultPhase()
     this.#operator?.start()
+    upgrade?.start(this.#faultsForMs)
     const injected = new ClusterFaults(this.#cluster, world.random.stream('faults'), faults)
     const operator = scaling
       ? new ScalingOperator(this.#cluster, world.random.stream('operator'), scaling)
@@ -156,6 +161,7 @@ export class BrokerSimulation {
         () => operator.left.length === 0,
         () => operator.left,
       )
+    if (upgrade !== undefined) await upgrade.finish()
     // A log with one replica waits for its node.
     const isReplicated = !configuration.settings.includes('engine.default_replicas=1')
     if ('frozen' in configuration.faults && isReplicated) await this.#checkQuorumServes(world.random.stream('frozen'))
@@ -168,7 +174,7 @@ export class BrokerSimulation {
     if (unready().length > 0) await this.#until('all brokers are ready', () => unready().length === 0, unready)
     const reader = world.random.stream('reader')
     const anyPort = (): number => portOf(reader.pick(this.#cluster.servers()).id)
-    await end.checkKept(anyPort(), anyPort())
+    await end.checkKept(this.#clientPool.filter, anyPort(), anyPort())
     const moves = (): readonly string[] => this.#cluster.placement?.unfinishedMoves() ?? []
     await this.#until('all moves are finished', () => moves().length === 0, moves)
     const replicas = this.#cluster

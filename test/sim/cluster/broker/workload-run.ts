@@ -3,6 +3,7 @@
 
 import { isPlatformError } from '#base/error'
 import type { Operator } from '../../operation/operator.ts'
+import { UpgradeOperator } from '../../upgrade/upgrade-operator.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import { ClusterFaults } from '../cluster-faults.ts'
@@ -60,6 +61,7 @@ export class WorkloadRun {
   readonly #random: SimRandom
   readonly #describe: () => string
   readonly #extraFaults: ExtraFaults | undefined
+  #upgrade: UpgradeOperator | undefined
 
   /** `describe` supplies the details of a liveness failure. */
   constructor(cluster: BrokerCluster, random: SimRandom, describe: () => string, extraFaults?: ExtraFaults) {
@@ -73,6 +75,8 @@ export class WorkloadRun {
   async start(): Promise<void> {
     if (this.#cluster.configuration.layout !== undefined) await assembleLayout(this.#cluster)
     await this.until('all nodes serve', () => this.#cluster.isServing)
+    this.#upgrade = UpgradeOperator.of(this.#cluster)
+    if (this.#upgrade !== undefined) await this.#upgrade.prepare()
   }
 
   /** Runs the clients under the drawn faults, calling `disturb` every few seconds. Then heals the cluster and lets the clients finish. */
@@ -85,6 +89,7 @@ export class WorkloadRun {
     const faults = new ClusterFaults(cluster, world.random.stream('faults'), cluster.configuration.faults)
     this.#extraFaults?.start()
     operator?.start()
+    this.#upgrade?.start(durationMs)
     for (const endMs = world.nowMs + durationMs; world.nowMs < endMs; ) {
       await world.runFor(2 * FAULT_MS * this.#random.fraction())
       cluster.thaw()
@@ -96,6 +101,7 @@ export class WorkloadRun {
     this.#extraFaults?.stop()
     cluster.heal()
     if (operator !== undefined) await operator.finish()
+    if (this.#upgrade !== undefined) await this.#upgrade.finish()
     clients.stop()
     if (this.#extraFaults !== undefined) await this.until('all faults are over', () => this.#extraFaults?.isOver === true)
     await this.finish('all clients are answered', finished)

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// The installation on which a run begins. An upgraded one starts with the rows that earlier releases leave in the root group, from which
+// the nodes derive the topic hashing, the former behaviours and the allowed features, as they do in production.
+import { versionAllows } from '#base/compatibility/compatibility'
+import { THIS_RELEASE } from '#base/compatibility/releases'
+import { type Feature, RELEASES } from '#base/compatibility/table'
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { encodeClusterVersion } from '../../../src/meta/codec/cluster-version-codec.ts'
+import { GroupKeys } from '../../../src/meta/codec/key.ts'
+import { encodeKvHead, encodePair } from '../../../src/meta/codec/kv-codec.ts'
+import { encodeNode } from '../../../src/meta/codec/node-codec.ts'
+import type { WorkloadConfiguration } from '../configuration.ts'
+import { EPOCH_MS } from '../port/clock.ts'
+import { SortedMap } from '../port/sorted-map.ts'
+import type { SimRandom } from '../world/random.ts'
+
+const NEW_RATIO = 0.25
+const SPARKPLUG_RATIO = { new: 0.3, upgraded: 0.6 } as const
+const CREATED_KEY = Buffer.from('created-at-version')
+const RECORDS_CREATOR_SINCE = 11
+const DAY_MS = 86_400_000
+
+/** Releases, by their versions. */
+interface History {
+  readonly createdAtVersion: number
+  readonly clusterVersion: number
+  /** What the nodes ran last. */
+  readonly previousVersion: number
+}
+
+export interface Upgrade extends History {
+  readonly finalizes: 'before the load' | 'under load' | 'never'
+}
+
+export interface InstallationOptions {
+  /** The seed also draws an installation, and whether MQTT clients use Sparkplug topics. Without it the installation is new. */
+  readonly drawsInstallation?: boolean
+}
+
+interface Installed {
+  /** Absent for a new installation. */
+  readonly upgrade?: Upgrade
+  readonly workload: WorkloadConfiguration
+}
+
+const earlierVersionsFrom = (first: number): readonly number[] =>
+  RELEASES.map(({ version }) => version).filter((version) => first <= version && version < THIS_RELEASE.version)
+
+/** Every combination of the creating release, the last one that was finalized, and the last one that ran. */
+const HISTORIES: readonly History[] = earlierVersionsFrom(0).flatMap((createdAtVersion) =>
+  earlierVersionsFrom(createdAtVersion).flatMap((clusterVersion) =>
+    earlierVersionsFrom(clusterVersion).map((previousVersion) => ({ createdAtVersion, clusterVersion, previousVersion })),
+  ),
+)
+
+/** Draws from a stream of its own, so a seed has the same faults and clients on any installation. */
+export function withInstallation<Drawn extends Installed>(drawn: Drawn, root: SimRandom, options: InstallationOptions): Drawn {
+  if (options.drawsInstallation !== true) return drawn
+  const random = root.stream('installation')
+  const isNew = random.chance(NEW_RATIO)
+  const workload = { ...drawn.workload, usesSparkplug: random.chance(isNew ? SPARKPLUG_RATIO.new : SPARKPLUG_RATIO.upgraded) }
+  if (isNew) return { ...drawn, workload }
+  // The oldest installation differs most from a new one.
+  const history = random.pick([...HISTORIES, ...HISTORIES.slice(0, 1)])
+  const finalizes = random.pick(['before the load', 'under load', 'under load', 'never'] as const)
+  return { ...drawn, workload, upgrade: { ...history, finalizes } }
+}
+
+export const needsFinalizing = (upgrade: Upgrade | undefined, features: readonly Feature[]): upgrade is Upgrade =>
+  upgrade !== undefined && !features.every((feature) => versionAllows(upgrade.clusterVersion, feature))
+
+/** The store of every node before its first start. Nodes that join later get it too, because they apply the root's log from its start. */
+export function storeBefore({ createdAtVersion, clusterVersion, previousVersion }: Upgrade, founders: number): SortedMap {
+  const keys = new GroupKeys(GROUP.metadata)
+  const store = new SortedMap()
+  const put = (key: Buffer, value: Buffer): void => store.set(key.toString('latin1'), value)
+  put(keys.clusterVersion, encodeClusterVersion(clusterVersion))
+  for (let node = 1; node <= founders; node++)
+    put(keys.node(node), encodeNode({ bootEpoch: 1, registeredAtMs: EPOCH_MS - DAY_MS, programVersion: previousVersion }))
+  if (createdAtVersion < RECORDS_CREATOR_SINCE) return store
+  put(keys.kvHead, encodeKvHead({ revision: 1, blockBytes: 0, blocks: [] }))
+  put(
+    keys.kvPair(CREATED_KEY),
+    encodePair({ createRevision: 1, modRevision: 1, version: 1, value: encodeClusterVersion(createdAtVersion) }),
+  )
+  return store
+}
