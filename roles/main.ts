@@ -117,6 +117,8 @@ async function run(command: ConfigOptions & StartOptions): Promise<void> {
       readAgain({ ...command, file: command.file ?? defaultConfigFile(process.env), runtime }, clock, running),
     say: printError,
     warnings: foreignCredentialWarnings(loaded, process.env),
+    onReady: undefined,
+    worker: undefined,
   })
 }
 
@@ -151,7 +153,9 @@ async function runEmbedded(): Promise<void> {
     crash,
     readAgain: (_clock, _running, runtime) => withConnectors(readEmbedded(runtime)),
     say: printError,
+    warnings: [],
     onReady: (addresses) => host.ready(portsOf(loaded, addresses)),
+    worker: undefined,
   })
 }
 

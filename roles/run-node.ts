@@ -75,11 +75,11 @@ export interface RunPorts {
   readonly readAgain: (clock: Clock, ...now: Parameters<RereadConfig>) => Promise<ConfigResult>
   readonly say: (line: string) => void
   /** Logged at the start. */
-  readonly warnings?: readonly string[]
+  readonly warnings: readonly string[]
   /** Called with the addresses of the ready line. */
-  readonly onReady?: (addresses: readonly string[]) => void
+  readonly onReady: ((addresses: readonly string[]) => void) | undefined
   /** Set if this process is a worker. */
-  readonly worker?: ParentNode
+  readonly worker: ParentNode | undefined
 }
 
 /** A worker's view of its parent node. */
@@ -160,7 +160,7 @@ export async function runNode(
       console: await openConsole(ports),
     }
     const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc({ ...ports, disk }, config, isStandalone)
-    const cluster = link && { ...link, ...(workers && { workers }), ...(worker && { worker }) }
+    const cluster = link && { ...link, workers, worker }
     const { sizeBytes } = await ports.disk.space()
     const dataDirectory = { disk: worker ? await NodeDisk.open(nodeDataPathOf(dataPath)) : historyDisk, isWorker: worker !== undefined }
     asStarted = (next) => fitToDisk(withIdentity(next, config), sizeBytes)
@@ -170,8 +170,7 @@ export async function runNode(
     const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...guarded])
     if (outcome === 'stopped') return
     reloader.open()
-    if (worker === undefined) warnOfIgnoredCodeCache(early.logger)
-    saveStartupCode(config)
+    saveStartupCode(early, config, worker !== undefined)
     // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.
     if (worker !== undefined || isStandalone) tuneCompiler()
     if (worker === undefined) process.stdout.write(`robustmq ${VERSION} ready: ${node.addresses().join(', ')}\n`)
@@ -182,8 +181,9 @@ export async function runNode(
   }
 }
 
-/** The cache is saved under the V8 flags with which the next process will read it. */
-function saveStartupCode({ metaAddrs, roles }: Config): void {
+/** The cache is saved under the V8 flags with which the next process will read it. A worker would repeat its node's warning. */
+function saveStartupCode({ logger }: EarlyPorts, { metaAddrs, roles }: Config, isWorker: boolean): void {
+  if (!isWorker) warnOfIgnoredCodeCache(logger)
   setPretenuring(true)
   saveCodeCache(metaAddrs.length === 0 ? 'standalone' : isBrokerOnly(roles) ? 'broker' : 'member')
   setPretenuring(false)
@@ -200,7 +200,7 @@ async function identify(ports: EarlyPorts & { readonly files: NodeFileReader }, 
 /** What a node has settled while joining is in no file, and must survive a reload: a broker would otherwise act as node 1. */
 const withIdentity = (config: Config, { nodeId, nodeIp, dataPath, join }: Config): Config => ({ ...config, nodeId, nodeIp, dataPath, join })
 
-function logStart({ logger }: EarlyPorts, { config, settings }: LoadedConfig, warnings: readonly string[] = []): void {
+function logStart({ logger }: EarlyPorts, { config, settings }: LoadedConfig, warnings: readonly string[]): void {
   const { nodeId, roles, dataPath } = config
   const hasOwnId = roles.includes('meta') || settings.get('node_id')?.source.kind !== 'default'
   logger.log('info', 'starting', { version: VERSION, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })

@@ -13,7 +13,7 @@ import { EXIT } from './exit.ts'
 import { type ParentNode, type RunPorts, runNode, type WorkerControl } from './run-node.ts'
 
 /** Resolves once the worker is serving or stopped. Returns false if the process was not started by a node. */
-export async function runWorker(ports: Omit<RunPorts, 'readAgain' | 'worker'>): Promise<boolean> {
+export async function runWorker(ports: Pick<RunPorts, 'crashPath' | 'crash' | 'say'>): Promise<boolean> {
   const parent = new ParentConnection()
   const link = PrimaryLink.open({
     onMessage: (message, socket) => parent.receive(message, socket),
@@ -22,7 +22,7 @@ export async function runWorker(ports: Omit<RunPorts, 'readAgain' | 'worker'>): 
   if (link === undefined) return false
   parent.link = link
   const loaded = await parent.configured
-  await runNode(loaded, { ...ports, readAgain: async () => parent.latest, worker: parent })
+  await runNode(loaded, { ...ports, readAgain: async () => parent.latest, warnings: [], onReady: undefined, worker: parent })
   return true
 }
 

@@ -24,7 +24,11 @@ const MESSAGE_OVERHEAD_BYTES = 1024 * 1024
  * Increments the boot epoch, so it must be called once per process. A standalone node's only peers are its workers. Rejects with
  * configInvalid for an unusable secret or certificate.
  */
-export async function openClusterGrpc(ports: RealPorts, config: Config, isStandalone: boolean): Promise<ClusterLinks> {
+export async function openClusterGrpc(
+  ports: RealPorts,
+  config: Config,
+  isStandalone: boolean,
+): Promise<Omit<ClusterLinks, 'workers' | 'worker'>> {
   const peerFile = await PeerFile.open(ports.disk, ports.clock, await firstLineage(ports.disk, ports.random))
   const isSoleFounder = !isStandalone && !config.join && config.metaAddrs.length === 1
   const guard = new DiskGuard(ports, config.nodeId, peerFile, isSoleFounder)

@@ -39,7 +39,7 @@ export async function restoreFromArchives(
   const disk = options.isCheck ? undefined : await NodeDisk.open(config.dataPath)
   if (disk !== undefined) await requireEmpty(disk)
   const outside = { hashing: new NodeHashing(1), files: new NodeFileReader(), backends: new NodeBackends(), environment }
-  const archives = new ConfiguredArchives({ clock, random, logger: SILENT, ...outside }, config)
+  const archives = new ConfiguredArchives({ clock, random, logger: SILENT, disk: undefined, ...outside }, config)
   try {
     const input = await archiveInput(archives.all(), options.cluster, (cluster) =>
       cluster.newest === undefined ? withoutSnapshot(cluster, loaded) : withBackupCounts(cluster.newest.head, loaded),

@@ -42,7 +42,7 @@ export interface BackupComponents {
 interface BackupCluster {
   readonly server: RpcServer
   readonly client: RpcClient
-  readonly guard?: DiskGuard
+  readonly guard: DiskGuard | undefined
   readonly groupRoutes: Pick<GroupRoutes, 'isPlaced'>
   readonly others: () => readonly number[]
   readonly barrier: TransactionBarrier | undefined
@@ -58,7 +58,7 @@ export function composeBackups(
   archives: NodeArchives,
   nodes: ClusterQueries,
   splits: SplitExclusion,
-  cluster?: BackupCluster,
+  cluster: BackupCluster | undefined,
 ): BackupComponents {
   const exporter = new GroupExporter(ports, config.nodeId, host, groupLayout(ports.kv, config.nodeId, engine))
   const exportPorts = { ...ports, random: ports.random.stream('exports') }

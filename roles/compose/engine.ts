@@ -29,8 +29,8 @@ export interface LogReplication {
   readonly routes: GroupRoutes
   readonly options: Omit<EngineClusterOptions, 'routes'>
   /** Fetches intact copies of corrupt entries from other nodes. */
-  readonly copies?: EntryCopies | undefined
-  readonly reserve?: DiskReserve | undefined
+  readonly copies: EntryCopies | undefined
+  readonly reserve: DiskReserve | undefined
 }
 
 /** Translates between Raft group ids and the engine's log ids. */
@@ -55,26 +55,24 @@ export function composeEngine(
   host: RaftHost,
   meta: EngineMeta,
   segments: LogStore,
-  shared?: LogReplication,
-  archives?: ArchiveOptions,
+  shared: LogReplication | undefined,
+  archives: ArchiveOptions | undefined,
 ): EngineService {
   const { stripes, memoryBytes, tailBytes, scrubRate, segmentBytes, independentLogsMax, retention } = config.engine
   const isEngine = config.roles.includes('engine')
   const keepsRecords = hasDurableLogs(config.roles)
   const scrubbed = scrubTargets(host, GROUP.log)
-  const room = keepsRecords && {
-    diskSpace: {
-      disk: ports.disk,
-      freeMinBytes: config.limits.diskFreeMin,
-      queueBytesMax: config.limits.diskQueueMax,
-      reclaimLog: () => host.reclaimDurable(),
-    },
+  const diskSpace = {
+    disk: ports.disk,
+    freeMinBytes: config.limits.diskFreeMin,
+    queueBytesMax: config.limits.diskQueueMax,
+    reclaimLog: () => host.reclaimDurable(),
   }
   const relocateLog = (log: number, isRead: boolean): Promise<void> => host.locations.move(GROUP.log + log, isRead ? 'retained' : 'durable')
   const options = {
-    ...room,
-    ...(isEngine && archives && { archives }),
-    ...(archives && { external: archives }),
+    diskSpace: keepsRecords ? diskSpace : undefined,
+    archives: isEngine ? archives : undefined,
+    external: archives,
     node: config.nodeId,
     reserve: shared?.reserve,
     keepsRecords,

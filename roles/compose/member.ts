@@ -69,20 +69,22 @@ export interface ClusterLinks {
   readonly server: Component & RpcServer
   readonly transport: PeerTransport
   readonly client: RpcClient
-  /** Redeems the join tokens of new nodes. Absent if tokens are not supported. */
-  readonly joins?: Pick<JoinService, 'open'>
+  /** Redeems the join tokens of new nodes. Undefined if tokens are not supported. */
+  readonly joins: Pick<JoinService, 'open'> | undefined
   /** The relay of each peer that is not reached directly. */
-  readonly relays?: () => ReadonlyMap<number, number>
+  readonly relays: (() => ReadonlyMap<number, number>) | undefined
   /** Increases with every start of this node. */
   readonly bootEpoch: number
   /** Persists the members' addresses. Without it, a starting node knows only the configured ones. */
-  readonly book?: AddressBook
-  /** Absent where peers connect without a handshake. */
-  readonly guard?: DiskGuard
+  readonly book: AddressBook | undefined
+  /** Undefined where peers connect without a handshake. */
+  readonly guard: DiskGuard | undefined
   /** Set if worker processes serve this node's clients. */
-  readonly workers?: { readonly isAlone: boolean; component(parent: number, removeDeadWorker: (node: number) => Promise<void>): Component }
+  readonly workers:
+    | { readonly isAlone: boolean; component(parent: number, removeDeadWorker: (node: number) => Promise<void>): Component }
+    | undefined
   /** Set if this process is a worker. `isAlone` means that the whole cluster is stopping, so clients cannot move to another node. */
-  readonly worker?: { readonly parent: number; readonly isAlone: boolean }
+  readonly worker: { readonly parent: number; readonly isAlone: boolean } | undefined
   /** Overrides Raft and WAL limits, so that short simulator runs can reach them. */
   readonly bounds?: {
     readonly host: Partial<RaftHostLimits>
@@ -413,7 +415,7 @@ function composeController(
 /** `early` starts before consensus, `late` needs the metadata. */
 function composeTrust(
   ports: Ports,
-  { server, joins, guard }: { readonly server: RpcServer; readonly joins?: Pick<JoinService, 'open'>; readonly guard?: DiskGuard },
+  { server, joins, guard }: ClusterLinks,
   { tables, members }: MetaService,
   metadata: RaftGroup,
   replicaModes: ReplicaModes,

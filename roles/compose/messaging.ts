@@ -52,7 +52,7 @@ export function composeMessaging(
   config: Config,
   engine: EngineService,
   { meta, tenants, archives, nodes, alarms, audit, protocols, facts }: NodeServices,
-  cluster?: ClusterDeps,
+  cluster: ClusterDeps | undefined,
 ): MessagingComponents {
   const common = { ports, meta, engine, nodes, audit, protocols, facts, cluster }
   const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)

@@ -106,24 +106,16 @@ function composeStandalone(
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const tenants = new TenantTable(clock, meta.tables)
   const audit = composeAudit(ports, config, view, meta, tenants)
-  const messaging = composeMessaging(ports, config, engine, {
-    meta,
-    tenants,
-    archives,
-    nodes,
-    alarms,
-    audit,
-    protocols,
-    facts: configFacts(view),
-  })
+  const services = { meta, tenants, archives, nodes, alarms, audit, protocols, facts: configFacts(view, () => true) }
+  const messaging = composeMessaging(ports, config, engine, services, undefined)
   const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }
   const splits = composeSplits(ports, meta, engine, nodes, tenants)
-  const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)
+  const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits, undefined)
   const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const upgrade = composeUpgrade(ports, config, view, meta, nodes, () => true)
   const routes = [...messaging.routes, ...splitRoutes(splits), ...upgradeRoutes(upgrade), ...backups.routes, ...health.routes]
-  const { server, access, management } = composeAdmin(ports, config, adminView, nodes, meta, routes, messaging)
+  const { server, access, management } = composeAdmin(ports, config, adminView, nodes, meta, routes, messaging, undefined)
   return [
     ...server,
     host,

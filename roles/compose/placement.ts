@@ -75,9 +75,9 @@ export interface PlacedGroups extends LocalReplicas, LogSettings {
 }
 
 interface PlacementLinks {
-  readonly guard?: { readonly peers: { readonly lineage: { readonly clusterId: string } } }
+  readonly guard: { readonly peers: { readonly lineage: { readonly clusterId: string } } } | undefined
   /** Set if this process is a worker. */
-  readonly worker?: object
+  readonly worker: object | undefined
 }
 
 export interface Placement {

@@ -25,7 +25,7 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
   readonly protocols: readonly ProtocolFactory[]
   readonly auditFeed: AuditFeed
   /** Only `default` has archives. */
-  readonly archives?: NodeArchives
+  readonly archives: NodeArchives | undefined
   readonly facts: ConfigFacts
 }
 

@@ -29,7 +29,9 @@ export async function stoppedTenantRisks(
       archives: undefined,
       partitionedTopics: () => kafka.partitioned,
       quota: () => storageQuotaOf(tenant),
+      views: () => [],
       orderKeys: () => 'none',
+      stripes: () => config.engine.stripes,
       apply: () => {},
     })
     await settings.load()
@@ -40,7 +42,7 @@ export async function stoppedTenantRisks(
     return await collectRisks(clock, [
       { name: 'topic settings', rollbackRisks: ofTopics },
       { name: 'handovers', rollbackRisks: () => storedHandoverRisks(meta.tables, hashing) },
-      { name: 'schemas', rollbackRisks: () => new SchemaRegistry(meta, clock, logger).storedRollbackRisks() },
+      { name: 'schemas', rollbackRisks: () => new SchemaRegistry(meta, clock, logger, undefined).storedRollbackRisks() },
       { name: 'connectors', rollbackRisks: () => storedConnectorRisks(meta.tables) },
       { name: 'held changes', rollbackRisks: async () => heldChangeRisks(await storedConnectorHolds(meta.tables)) },
     ])

@@ -57,7 +57,7 @@ export class Reloader {
   }
 
   /** Records the configuration as completed during startup, for example with an assigned id. */
-  complete(running: LoadedConfig, runtime = NO_RUNTIME_VALUES): void {
+  complete(running: LoadedConfig, runtime: RuntimeValues): void {
     this.#running = running
     this.#runtime = runtime
   }

@@ -144,8 +144,8 @@ export function composeAdmin(
   nodes: ClusterQueries,
   meta: { readonly tables: ClusterTables; readonly compatibility: Compatibility },
   routes: readonly ApiRoute[],
-  apis: OtherApis = {},
-  peers?: ForwardingPeers,
+  apis: OtherApis,
+  peers: ForwardingPeers | undefined,
 ): AdminComponents {
   const { roles } = config
   const { tables } = meta

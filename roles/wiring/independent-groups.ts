@@ -54,7 +54,7 @@ export interface IndependentGroupsOptions {
   readonly firstGroup: number
   readonly segmentBytes: number
   /** Fetches intact copies of corrupt entries from other nodes. */
-  readonly copies?: EntryCopies | undefined
+  readonly copies: EntryCopies | undefined
   /** False on a node without data. */
   readonly keepsRecords: boolean
 }

@@ -54,7 +54,7 @@ function confinedPorts({ sources, backends }: Ports, hosts: () => readonly strin
   return {
     allowedHosts,
     sources: confined,
-    ...(backends && { backends: confinedBackends(backends, must(confined.dialer, 'real sockets have a dialer')) }),
+    backends: backends && confinedBackends(backends, must(confined.dialer, 'real sockets have a dialer')),
   }
 }
 

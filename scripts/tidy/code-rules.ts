@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Code rules: side effects only where they are allowed, pure cores, no state in modules, no default exports.
+// Code rules: side effects only where they are allowed, pure cores, no state in modules, no optional dependencies or default exports.
 import ts from 'typescript'
 import { BANNED_GLOBALS, BANNED_IN_PROTOCOLS, BANNED_MEMBERS, DEFAULT_EXPORT_DEMANDED, EFFECTS_ALLOWED, PAGES } from './architecture.ts'
 import { isGlobalReference } from './global-reference.ts'
@@ -97,6 +97,23 @@ function isMutableCollection(declaration: ts.VariableDeclaration): boolean {
   const value = declaration.initializer
   if (value === undefined || !ts.isNewExpression(value)) return false
   return /^(Weak)?(Map|Set)$/.test(value.expression.getText()) && !/^Readonly(Map|Set)\b/.test(declaration.type?.getText() ?? '')
+}
+
+/** The compiler reports a required dependency that a composition forgets, but not an optional one (D-3310). */
+export function checkDependencies(tree: SourceTree): readonly Problem[] {
+  return tree.modules
+    .filter((module) => isProduct(module.path))
+    .flatMap((module) => collect(module, 'optional-dependency', dependencyObjection))
+}
+
+function dependencyObjection(node: ts.Node): string | undefined {
+  if (!ts.isTypeElement(node) || node.questionToken === undefined) return undefined
+  const owner = ts.isTypeLiteralNode(node.parent)
+    ? ts.findAncestor(node.parent.parent, (above) => !ts.isIntersectionTypeNode(above))
+    : node.parent
+  if (owner === undefined || !(ts.isInterfaceDeclaration(owner) || ts.isTypeAliasDeclaration(owner))) return undefined
+  if (!/(Deps|Ports)$/.test(owner.name.text)) return undefined
+  return `a composition can forget ${node.name?.getText()}; require it, as \`T | undefined\` if some nodes lack it`
 }
 
 /** Forbids default exports, so that each export has the same name everywhere. */

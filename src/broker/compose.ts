@@ -138,7 +138,7 @@ export interface SharedServices {
   readonly observers: Observers
   readonly moves: Moves
   /** The tenant's quotas on numbers of objects; undefined for `default`. Scopes apply those on clients and messages. */
-  readonly quota?: QuotaGuard | undefined
+  readonly quota: QuotaGuard | undefined
 }
 
 /** Protocols reach schemas only through their scopes. */

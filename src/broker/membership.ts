@@ -19,7 +19,7 @@ export interface ClusterDeps {
   /** The ids of the other nodes that currently take part in messaging. */
   readonly others: () => readonly number[]
   /** The node that started this process, if it is a worker. */
-  readonly parent?: number | undefined
+  readonly parent: number | undefined
   /** Whether the cluster is only one node and its workers, which all stop together. */
   readonly isAlone: () => boolean
 }

@@ -66,7 +66,7 @@ export class ProtocolConnections implements Component {
 
   #serveLink(channel: Channel, endpoint: Endpoint, traffic: Endpoint['traffic'], release: () => void): ChannelHandler {
     const { shared, linkServer, handOvers } = this.#services
-    const serve = linkServer?.()
+    const serve = linkServer()
     if (serve === undefined) {
       channel.destroy('tryLater')
       return { ...IGNORING_HANDLER, onClose: release }

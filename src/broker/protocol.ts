@@ -47,9 +47,9 @@ export interface BrokerServices extends BrokerDeps {
   /** RabbitMQ's permissions, by virtual host and user. */
   readonly permissions: PermissionService
   /** Serves the edges that connect to a WebSocket listener. Undefined on a node that is no hub. */
-  readonly linkServer?: () => LinkServer | undefined
+  readonly linkServer: () => LinkServer | undefined
   /** Passes on the connections of other tenants. Only the broker of `default` has it. */
-  readonly handOvers?: HandOvers | undefined
+  readonly handOvers: HandOvers | undefined
 }
 
 /** Runs on every node that has logs, even one without listeners: stored state needs its protocol for expiry, retention and reading. */

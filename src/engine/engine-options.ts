@@ -19,7 +19,7 @@ export interface EngineOptions {
   /** The initial number of stripes per storage type. */
   readonly stripes: number
   /** Enables stripe splits. */
-  readonly splits?: SplitOptions | undefined
+  readonly splits: SplitOptions | undefined
   /** Memory budget shared by all in-memory logs. */
   readonly memoryBytes: number
   /** Memory budget for recent records, applied separately to the rocksdb logs and the segment logs. */
@@ -34,24 +34,23 @@ export interface EngineOptions {
   /** The settings of the default tenant until the first `setTopics`. */
   readonly topics: TopicResolver
   readonly retentionIntervalMs: number
-  /** False on a node without data, which keeps the newest records in memory. True by default. */
-  readonly keepsRecords?: boolean
-  /** Scrub rate in bytes per second. The default, 0, disables scrubbing. */
-  readonly scrubRate?: number
+  /** False on a node without data, which keeps the newest records in memory. */
+  readonly keepsRecords: boolean
+  /** Scrub rate in bytes per second. 0 disables scrubbing. */
+  readonly scrubRate: number
   /** Maximum number of dedicated topic logs. */
   readonly independentLogsMax: number
   /** Enables purging when disk space is low. */
-  readonly diskSpace?: DiskSpaceOptions
+  readonly diskSpace: DiskSpaceOptions | undefined
   /** Disk admission, for an engine that stores records and accepts appends from peers. */
-  readonly reserve?: AppendReserve | undefined
-  /** Absent on a node without data. */
-  readonly archives?: ArchiveOptions
+  readonly reserve: AppendReserve | undefined
+  /** Undefined on a node without data. */
+  readonly archives: ArchiveOptions | undefined
   /** Archive access for external topics. Set on every node, because brokers write and read these payloads directly. */
-  readonly external?: ArchiveOptions
-  /** Absent on a standalone node. */
-  readonly relocateLog?: RelocateLog
+  readonly external: ArchiveOptions | undefined
+  readonly relocateLog: RelocateLog
   /** Additional files and key ranges to scrub. */
-  readonly scrubbed?: ScrubTargets
+  readonly scrubbed: ScrubTargets
 }
 
 export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe'>
@@ -64,6 +63,6 @@ export interface EngineMachine extends LogDescription {
   readonly machine: StateMachine
 }
 
-/** Without `tables`, the stripes cannot be split. */
+/** With undefined `tables`, the stripes cannot be split. */
 export type EngineMeta = Pick<MetaClient, 'retain'> &
-  LogCatalogueClient & { readonly compatibility: Pick<Compatibility, 'topicHashing'>; readonly tables?: SplitOptions['tables'] }
+  LogCatalogueClient & { readonly compatibility: Pick<Compatibility, 'topicHashing'>; readonly tables: SplitOptions['tables'] | undefined }

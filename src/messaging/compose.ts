@@ -66,12 +66,12 @@ export interface MessagingHost {
   readonly mayPublishDelayed: DelayedPermission
   readonly submitDelayed: SubmitMessage
   readonly guardOf: GuardOf
-  readonly onShareOpened?: () => void
-  readonly quota?: QuotaGuard | undefined
+  readonly onShareOpened: () => void
+  readonly quota: QuotaGuard | undefined
   /** Flushes buffered output to subscribers. */
   flush(): void
-  /** Cluster services for shared subscriptions. Absent on a single node. */
-  readonly shareDeps?: ClusterShareDeps | undefined
+  /** Cluster services for shared subscriptions. Undefined on a single node. */
+  readonly shareDeps: ClusterShareDeps | undefined
 }
 
 export function composeMessaging(

@@ -11,7 +11,7 @@ import type { DiskQuota } from './peer/disk-admission.ts'
 import type { StateMachine } from './state-machine.ts'
 
 export interface RaftHostPorts extends Pick<Ports, 'clock' | 'metrics' | 'logger' | 'crash' | 'probe' | 'random' | 'disk'> {
-  readonly memory?: Pick<Ports['memory'], 'noteBulk'>
+  readonly memory: Pick<Ports['memory'], 'noteBulk'> | undefined
 }
 
 /**

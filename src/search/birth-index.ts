@@ -40,7 +40,7 @@ export interface BirthIndexDeps {
   readonly store: Pick<EngineClient, 'logsOf' | 'confirm' | 'extent' | 'read'>
   readonly isBirthCovered: IsBirthCovered
   /** A covered birth stays covered, so its repeats need not be kept. */
-  readonly isCoverageLasting?: boolean
+  readonly isCoverageLasting: boolean
   readonly isStopped: () => boolean
 }
 
@@ -127,7 +127,7 @@ export class BirthIndex {
     const before = history[at]
     if (before?.definitions === definitions && log !== undefined && before.log === log) {
       const last = before.repeats?.at(-1) ?? before
-      if (position <= last.position || (this.#deps.isCoverageLasting === true && this.#deps.isBirthCovered(topic, last.timeMs))) return
+      if (position <= last.position || (this.#deps.isCoverageLasting && this.#deps.isBirthCovered(topic, last.timeMs))) return
       const repeats = [...(before.repeats ?? []), { position, timeMs, publisher }].slice(-REPEATS_MAX)
       this.#replace(topic, history.with(at, { ...before, repeats }))
     } else this.#replace(topic, history.toSpliced(at + 1, 0, birth).slice(-VERSIONS_MAX))

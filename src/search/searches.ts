@@ -46,8 +46,8 @@ const INVALID_TOKEN: InvalidQuery = { mistakeIn: 'after', message: 'expected the
 
 interface SearchDeps extends Pick<ScanDeps, 'schemas'> {
   readonly properties: (headers: Buffer) => MessageProperties
-  readonly isBirthCovered?: IsBirthCovered
-  readonly quota?: QuotaGuard | undefined
+  readonly isBirthCovered: IsBirthCovered
+  readonly quota: QuotaGuard | undefined
 }
 
 export class Searches implements SearchClient, Component {
@@ -65,7 +65,7 @@ export class Searches implements SearchClient, Component {
   constructor(
     { clock, threads }: Pick<Ports, 'clock' | 'threads'>,
     store: ScanDeps['store'],
-    { properties, schemas, quota, isBirthCovered = () => false }: SearchDeps,
+    { properties, schemas, quota, isBirthCovered }: SearchDeps,
     budgets = BUDGETS,
   ) {
     this.#thread = new SearchWorker(clock, threads)
@@ -108,7 +108,10 @@ export class Searches implements SearchClient, Component {
     const namespace = filter.replace(/(?<=(?:^|\/)spBv1\.0\/).*/, '#')
     const index =
       this.#births.get(namespace) ??
-      new BirthIndex({ ...this.#deps, isBirthCovered: this.#isBirthCovered, isStopped: () => this.#isStopped }, birthFiltersOf(namespace))
+      new BirthIndex(
+        { ...this.#deps, isBirthCovered: this.#isBirthCovered, isCoverageLasting: false, isStopped: () => this.#isStopped },
+        birthFiltersOf(namespace),
+      )
     this.#births.set(namespace, index)
     return index
   }

@@ -10,7 +10,7 @@ import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 
 export interface ArchivePorts extends Pick<Ports, 'clock' | 'random' | 'hashing' | 'files' | 'logger' | 'backends' | 'environment'> {
   /** The node's data directory. Absent for commands that only read an archive. */
-  readonly disk?: Disk
+  readonly disk: Disk | undefined
 }
 
 export interface Transfer {

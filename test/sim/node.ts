@@ -8,6 +8,7 @@ import type { Ports } from '#base/port/ports'
 import { NodeCompression } from '#runtime'
 import { Node } from '../../roles/node.ts'
 import type { ServerHistory } from './client/client-observer.ts'
+import { ABSENT_PORTS } from './port/absent-ports.ts'
 import { type ClockOptions, SimClock } from './port/clock.ts'
 import { type DiskOperation, SimDisk } from './port/disk.ts'
 import { SimHashing } from './port/hashing.ts'
@@ -226,6 +227,7 @@ export class SimNode implements ServerHistory {
     const random = this.#random.stream('process')
     this.#metrics = new SimMetrics()
     return {
+      ...ABSENT_PORTS,
       clock: new SimClock(world, incarnation, random.stream('turns'), this.#conditions.clock),
       random,
       hashing: new SimHashing(world, incarnation, random.stream('hashing')),

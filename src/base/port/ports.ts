@@ -27,28 +27,28 @@ export interface Ports {
   readonly compression: Compression
   readonly memory: Memory
   readonly disk: Disk
-  /** The node's data_path, with the users' secrets and exports. It differs from `disk` on a broker-only node and in a worker. */
-  readonly dataDirectory?: { readonly disk: Disk; readonly isWorker: boolean }
+  /** The node's data_path, with the users' secrets and exports. It replaces `disk` on a broker-only node and in a worker. */
+  readonly dataDirectory: { readonly disk: Disk; readonly isWorker: boolean } | undefined
   readonly files: FileReader
   readonly kv: Kv
   readonly network: Network
-  /** Absent in the simulator. */
-  readonly http?: HttpClient
-  /** Absent in the simulator. */
-  readonly loadGrpc?: () => Promise<ServeGrpc>
+  /** Undefined in the simulator. */
+  readonly http: HttpClient | undefined
+  /** Undefined in the simulator. */
+  readonly loadGrpc: (() => Promise<ServeGrpc>) | undefined
   readonly sources: SourceClients
   /** Replaces a tenant's confined `sources` for authentication, whose servers only the node's configuration can name. */
-  readonly authenticationSources?: SourceClients
+  readonly authenticationSources: SourceClients | undefined
   /** Present only for a tenant. The result is the same object until the tenant's list changes. */
-  readonly allowedHosts?: () => AllowedHosts
-  /** Absent in the simulator. */
-  readonly threads?: Threads
-  /** Absent in the simulator. */
-  readonly backends?: Backends
+  readonly allowedHosts: (() => AllowedHosts) | undefined
+  /** Undefined in the simulator. */
+  readonly threads: Threads | undefined
+  /** Undefined in the simulator. */
+  readonly backends: Backends | undefined
   /** Present only in an embedded node. */
-  readonly authorizer?: Authorizer | undefined
+  readonly authorizer: Authorizer | undefined
   /** The process environment. */
-  readonly environment?: Readonly<Record<string, string | undefined>>
+  readonly environment: Readonly<Record<string, string | undefined>>
   readonly logger: Logger
   readonly metrics: Metrics
   readonly probe: Probe

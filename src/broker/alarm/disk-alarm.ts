@@ -52,8 +52,8 @@ export class DiskAlarm {
     logger: Logger,
     alarms: Pick<Alarms, 'report'>,
     freeMinBytes: number,
-    hasReplicas = false,
-    tableBytes = (): number => 0,
+    hasReplicas: boolean,
+    tableBytes: () => number,
   ) {
     this.#tableBytes = tableBytes
     this.#hasReplicas = hasReplicas

@@ -21,7 +21,7 @@ export interface FlowDeps {
   readonly backpressure: Backpressure
   readonly limits: OperationMetrics['limits']
   /** Undefined for `default`. */
-  readonly quota?: TenantQuota | undefined
+  readonly quota: TenantQuota | undefined
 }
 
 /** What a protocol may add to the node's reasons for a pause. */

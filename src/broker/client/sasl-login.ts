@@ -3,7 +3,7 @@
 // its certificate, or not at all; one port serves all of these (D-852). The protocol only frames the messages.
 
 import { isLoopback } from '#base/address'
-import { allowsAuthenticator, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
+import { allowsAuthenticator, type ListenerAdmission } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
 import type { Credentials, Exchange } from '../security/authenticator.ts'
 import type { LoginClient } from '../security/login-queue.ts'
@@ -17,11 +17,11 @@ export interface SaslDeps {
   readonly scopes: ClientScopes
   readonly protocol: string
   /** The overrides of the client's listener. */
-  readonly admission?: ListenerAdmission
+  readonly admission: ListenerAdmission
   /** Whether remote clients may currently send passwords and tokens without TLS. */
   readonly allowsPlaintextSecrets: () => boolean
   /** The client logs in with every request, as over HTTP, so its logins do not count as flapping. */
-  readonly isPerRequest?: boolean
+  readonly isPerRequest: boolean
 }
 
 /** The connection that is being authenticated. */
@@ -91,7 +91,7 @@ export class SaslLogin implements LoginClient {
   /** Whether the client is admitted, or would be with its next request. */
   get isAdmissible(): boolean {
     if (this.#scope !== undefined) return true
-    return this.#choice === undefined && (this.#deps.scopes.security.allowsAnonymous(this.#admission) || this.#certified !== undefined)
+    return this.#choice === undefined && (this.#deps.scopes.security.allowsAnonymous(this.#deps.admission) || this.#certified !== undefined)
   }
 
   get hasLeft(): boolean {
@@ -115,10 +115,12 @@ export class SaslLogin implements LoginClient {
   /** The tenant is not known yet, so these include what only other tenants take. */
   get mechanisms(): readonly string[] {
     const { security } = this.#deps.scopes
-    const allowed = allowsAuthenticator(this.#admission, 'scram') ? SCRAM : []
-    const scram = allowed.filter((mechanism) => security.claims.hasOtherTenants || security.begin(mechanism, this.#admission) !== undefined)
+    const allowed = allowsAuthenticator(this.#deps.admission, 'scram') ? SCRAM : []
+    const scram = allowed.filter(
+      (mechanism) => security.claims.hasOtherTenants || security.begin(mechanism, this.#deps.admission) !== undefined,
+    )
     if (!this.#isPrivate || !this.#allowsPasswords) return scram
-    const takesTokens = security.takesTokens(this.#admission) || security.claims.othersTakeTokens(this.#admission)
+    const takesTokens = security.takesTokens(this.#deps.admission) || security.claims.othersTakeTokens(this.#deps.admission)
     return ['PLAIN', ...scram, ...(takesTokens ? ['OAUTHBEARER'] : [])]
   }
 
@@ -133,14 +135,14 @@ export class SaslLogin implements LoginClient {
   otherTenantOf(message: Buffer): string | undefined {
     const { claims } = this.#deps.scopes.security
     if (this.#choice === undefined || !this.mayNameTenant) return undefined
-    const tenant = claims.tenantOf(claimOfMessage(this.#choice.mechanism, message), this.#admission)
+    const tenant = claims.tenantOf(claimOfMessage(this.#choice.mechanism, message), this.#deps.admission)
     return tenant === claims.own ? undefined : tenant
   }
 
   /** Takes over the mechanism that the client selected before it was handed over to this tenant. */
   continueFrom(predecessor: SaslLogin): void {
     const choice = predecessor.#choice
-    this.#choice = choice && { ...choice, exchange: this.#deps.scopes.security.begin(choice.mechanism, this.#admission) }
+    this.#choice = choice && { ...choice, exchange: this.#deps.scopes.security.begin(choice.mechanism, this.#deps.admission) }
   }
 
   /** Called before each request that needs authentication. Returns undefined if the request may proceed. */
@@ -148,14 +150,14 @@ export class SaslLogin implements LoginClient {
     if (this.#choice !== undefined) return refused('its client has sent another request in the middle of SASL')
     if (this.#scope !== undefined) return undefined
     if (this.isAdmissible) return this.#grant(this.#certified, clientId)
-    const key = this.#admission.allowAnonymous === undefined ? 'security.allow_anonymous' : 'allow_anonymous of its listener'
+    const key = this.#deps.admission.allowAnonymous === undefined ? 'security.allow_anonymous' : 'allow_anonymous of its listener'
     return refused(`its client has not logged in by SASL, and others than users may not connect (${key})`)
   }
 
   /** Starts an exchange. An authenticated client may start another one, to reauthenticate before its token expires. */
   select(mechanism: string, clientId: string): 'selected' | 'needsTls' | 'unsupported' {
     if (this.mechanisms.includes(mechanism)) {
-      this.#choice = { mechanism, exchange: this.#deps.scopes.security.begin(mechanism, this.#admission), clientId }
+      this.#choice = { mechanism, exchange: this.#deps.scopes.security.begin(mechanism, this.#deps.admission), clientId }
       return 'selected'
     }
     return this.#allowsPasswords && !this.#isPrivate && (mechanism === 'PLAIN' || mechanism === 'OAUTHBEARER') ? 'needsTls' : 'unsupported'
@@ -191,12 +193,8 @@ export class SaslLogin implements LoginClient {
     this.#scope?.close()
   }
 
-  get #admission(): ListenerAdmission {
-    return this.#deps.admission ?? DEFAULT_ADMISSION
-  }
-
   get #allowsPasswords(): boolean {
-    return allowsAuthenticator(this.#admission, 'password')
+    return allowsAuthenticator(this.#deps.admission, 'password')
   }
 
   /** Only a connection's first login waits in the login queue. */
@@ -205,7 +203,7 @@ export class SaslLogin implements LoginClient {
   }
 
   get #certified(): Account | undefined {
-    return this.#deps.scopes.security.accountOf(this.#peer.certificate, this.#admission)
+    return this.#deps.scopes.security.accountOf(this.#peer.certificate, this.#deps.admission)
   }
 
   /** Whether the client may send a password or token. */
@@ -221,13 +219,13 @@ export class SaslLogin implements LoginClient {
     this.#claimedName = userName === '' ? undefined : userName
     // Blank credentials claim no name, and without any users a name cannot be verified.
     const isBlank = userName === '' && password.length === 0 && onBehalfOf === ''
-    const isAnonymous = (isBlank || !security.hasUsers(this.#admission)) && security.allowsAnonymous(this.#admission)
-    if (isAnonymous && !security.claims.needsVerification(claimOfSecret(secret), this.#admission))
+    const isAnonymous = (isBlank || !security.hasUsers(this.#deps.admission)) && security.allowsAnonymous(this.#deps.admission)
+    if (isAnonymous && !security.claims.needsVerification(claimOfSecret(secret), this.#deps.admission))
       return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
-    if (userName === '' && security.claims.isForeign(claimOfSecret(secret), this.#admission)) return refusalOf({ kind: 'refused' })
+    if (userName === '' && security.claims.isForeign(claimOfSecret(secret), this.#deps.admission)) return refusalOf({ kind: 'refused' })
     const verdict = await security.login(
       { userName, password, proves, clientId, address: this.#peer.address },
-      this.#admission,
+      this.#deps.admission,
       this.#queued,
     )
     if (verdict.kind === 'busy' && this.hasLeft) return LEFT
@@ -241,9 +239,9 @@ export class SaslLogin implements LoginClient {
     const { security } = this.#deps.scopes
     // The clients of a suspended tenant must not count as wrong passwords of this one.
     const isFirst = exchange.userName === undefined && security.claims.hasOtherTenants
-    if (isFirst && security.claims.isForeign(claimOfMessage(exchange.method, message), this.#admission))
+    if (isFirst && security.claims.isForeign(claimOfMessage(exchange.method, message), this.#deps.admission))
       return refusalOf({ kind: 'refused' })
-    const step = await security.step(exchange, message, this.#peer.address, this.#admission, this.#queued)
+    const step = await security.step(exchange, message, this.#peer.address, this.#deps.admission, this.#queued)
     if (step.kind === 'busy' && this.hasLeft) return LEFT
     this.#claimedName = exchange.userName
     if (step.kind === 'challenge') return { kind: 'challenge', data: step.data ?? NOTHING }
@@ -252,15 +250,15 @@ export class SaslLogin implements LoginClient {
   }
 
   #grant(account: Account | undefined, clientId: string): LoginRefusal | undefined {
-    const { scopes, protocol, isPerRequest = false } = this.#deps
+    const { scopes, protocol, isPerRequest } = this.#deps
     const principal = {
       clientId,
       isIdLabel: true,
       userName: account?.userName,
       address: this.#peer.address,
-      listener: this.#admission.name,
+      listener: this.#deps.admission.name,
     }
-    const access = scopes.security.accessOf(principal, account, this.#admission)
+    const access = scopes.security.accessOf(principal, account, this.#deps.admission)
     if (this.#scope !== undefined) {
       if (principal.userName !== this.account?.userName) return refused('its client has logged in again as another user')
       this.#scope.renew(access)

@@ -41,7 +41,7 @@ export class ListenerSet<L extends ListenerSettings> {
     settings: readonly L[],
     packetBytesMax: number,
     needsPassword: (settings: ListenerSettings) => boolean,
-    hasLoginBacklog: () => boolean = () => false,
+    hasLoginBacklog: () => boolean,
   ) {
     this.#hasLoginBacklog = hasLoginBacklog
     this.#ports = { network, files, clock }

@@ -73,7 +73,7 @@ export class SchemaRegistry {
   })
   #isStarted = false
 
-  constructor(meta: Pick<TenantMeta, 'tables' | 'compatibility'>, clock: Clock, logger: Logger, quota?: QuotaGuard) {
+  constructor(meta: Pick<TenantMeta, 'tables' | 'compatibility'>, clock: Clock, logger: Logger, quota: QuotaGuard | undefined) {
     const { tables } = meta
     this.#installation = meta.compatibility
     this.#logger = logger

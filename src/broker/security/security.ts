@@ -76,7 +76,10 @@ export interface DeferredPublish {
 /** The status of a logged-in client's account. 'expired': the client must reauthenticate. */
 export type AccountStatus = 'good' | 'removed' | 'changed' | 'expired' | 'banned'
 
-export type SecurityPorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources' | 'authorizer'>
+export type SecurityPorts = Pick<
+  Ports,
+  'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources' | 'authenticationSources' | 'authorizer'
+>
 
 const SECRET_BYTES = 32
 const ANONYMOUS_AUTHOR: WillAuthor = Object.freeze({ userName: undefined, source: 'users', address: '' })
@@ -104,13 +107,7 @@ export class Security {
   #users: UserTable
   #bans = new BanList([])
 
-  constructor(
-    ports: SecurityPorts,
-    metrics: SecurityMetrics,
-    settings: SecuritySettings,
-    claims = new TenantClaims(),
-    logins = new LoginQueue(ports.clock),
-  ) {
+  constructor(ports: SecurityPorts, metrics: SecurityMetrics, settings: SecuritySettings, claims: TenantClaims, logins: LoginQueue) {
     this.#logins = logins
     this.claims = claims
     this.metrics = metrics

@@ -42,7 +42,7 @@ export interface ConnectorState extends Totals {
 
 export interface ConnectorServiceDeps extends Pick<PreviewDeps, 'schemas' | 'searches'> {
   readonly compatibility: Compatibility
-  readonly quota?: QuotaGuard | undefined
+  readonly quota: QuotaGuard | undefined
   /** Names the consumers that one would expect to get a local topic, and that do not. */
   readonly publishAdviceOf: (topic: string) => readonly string[]
 }

@@ -17,7 +17,11 @@ import { type SettingError, settingErrorsIn } from './setting-error.ts'
 export async function checkTable(table: ConnectorTable, environment: SecretStores['environment']): Promise<readonly SettingError[]> {
   const schema = schemaOf(table)
   if (schema === undefined) return [{ key: 'type', problem: table['type'] === undefined ? ' is missing' : `: expected one of ${TYPES}` }]
-  const places = { environment, disk: { open: () => Promise.reject(new PlatformError(ERROR_CODES.notFound, 'the data is not open yet')) } }
+  const places = {
+    allowedHosts: undefined,
+    environment,
+    disk: { open: () => Promise.reject(new PlatformError(ERROR_CODES.notFound, 'the data is not open yet')) },
+  }
   const mistakes: SettingError[] = []
   const unknown = new Set<string>()
   const resolved: Record<string, unknown> = {}

@@ -29,7 +29,7 @@ export interface SecretStores {
   readonly disk: Pick<Disk, 'open'>
   readonly environment: Environment
   /** Set for a tenant, whose connectors are confined. */
-  readonly allowedHosts?: (() => AllowedHosts) | undefined
+  readonly allowedHosts: (() => AllowedHosts) | undefined
 }
 
 /** A value of a definition with its references resolved. Rejects with configInvalid when a secret is missing. */

@@ -130,7 +130,7 @@ export class SharedScan {
   #follow({ id: log, topic: logTopic }: LogDescription): ScannedLog {
     const { end } = this.#store.extent(log)
     let filters: readonly string[] = []
-    const follower = new LogFollower({ clock: this.#clock, store: this.#store }, log, end, {
+    const follower = new LogFollower({ clock: this.#clock, store: this.#store, reads: undefined }, log, end, {
       pauseMs: PAUSE_MS,
       hasCredit: () => true,
       request: () => {

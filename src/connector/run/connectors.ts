@@ -84,7 +84,7 @@ export interface ConnectorHost {
   watchConnections(listener: ((event: ConnectionEvent) => void) | undefined): void
   readonly compatibility: Compatibility
   readonly scopes: RunServices['scopes']
-  readonly quota?: RunServices['quota']
+  readonly quota: RunServices['quota']
   readonly schemas: RunServices['schemas']
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
@@ -176,7 +176,7 @@ export class Connectors implements Component {
     metrics.gauge('robustmq_connector_lag_seconds', 'Age of the oldest message that a connector on this node has yet to forward.', () =>
       this.#lagSeconds(),
     )
-    this.secrets = { disk: this.#ports.disk, environment: ports.environment ?? {}, allowedHosts: ports.allowedHosts }
+    this.secrets = { disk: this.#ports.disk, environment: ports.environment, allowedHosts: ports.allowedHosts }
   }
 
   /** Starts before clients are served: from then on messages of QoS 0 have to be stored for connectors. */

@@ -40,7 +40,7 @@ export interface DeadLetterDeps {
   readonly storage: StorageType
   readonly frame: { readonly encode: (properties: MessageProperties) => Buffer }
   readonly counters: { readonly deadLetters: Counter }
-  readonly quota?: QuotaGuard | undefined
+  readonly quota: QuotaGuard | undefined
 }
 
 export class DeadLetters {

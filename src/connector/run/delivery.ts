@@ -46,7 +46,7 @@ export interface DeliveryDeps {
   /** Records in a second; Infinity for no limit. */
   readonly rate: number
   /** Applies the tenant's delivery rate. */
-  readonly scope?: Pick<MarkedScope, 'sent' | 'deliveryWaitMs'> | undefined
+  readonly scope: Pick<MarkedScope, 'sent' | 'deliveryWaitMs'> | undefined
   /** Called once the records are written or dead-lettered. */
   readonly finished: (records: readonly StoredRecord[]) => void
 }

@@ -104,10 +104,10 @@ export interface RunServices {
   readonly bufferBytes: () => number
   readonly fileAppends: Semaphore
   readonly scopes: Readonly<Record<'http' | 'connector', SourceScope>>
-  readonly quota?: DeadLetterDeps['quota']
+  readonly quota: DeadLetterDeps['quota']
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
-  readonly amqp?: AmqpGateway | undefined
+  readonly amqp: AmqpGateway | undefined
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }

@@ -164,7 +164,7 @@ export interface SinkServices {
   /** Clients of object storage. The simulator has none. */
   readonly backends: Backends | undefined
   /** Set for a tenant. A sink whose client library opens its own sockets must connect through it. */
-  readonly dialer?: Dialer | undefined
+  readonly dialer: Dialer | undefined
   readonly local: LocalTopics
   readonly sql: SourceClients['sqlWriter']
   /** Creates an HTTP client with its own connection pool. */

@@ -92,13 +92,13 @@ export interface SourceServices {
   readonly hashing: Pick<Hashing, 'hmac' | 'isEqual'>
   readonly socket: SourceClients['socket']
   /** Set for a tenant. A source whose client library opens its own sockets must connect through it. */
-  readonly dialer?: Dialer | undefined
+  readonly dialer: Dialer | undefined
   /** The records of a Kafka batch, by the number of its codec. Throws invalid and tooLarge. */
   readonly decompress: (codec: number, bytes: Buffer) => Buffer | Promise<Buffer>
   /** The ids of this tenant's connections with a client id, on all nodes. A source finds its own there if its url leads back here. */
   readonly connectionsOf: (protocol: 'mqtt' | 'amqp', clientId: string) => Promise<readonly string[]>
   /** Absent on a node that runs without AMQP. */
-  readonly drain?: DrainServices | undefined
+  readonly drain: DrainServices | undefined
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }

@@ -52,7 +52,7 @@ export interface EngineClusterOptions {
   /** The other nodes of the cluster, as of now. */
   readonly others: () => readonly NodeId[]
   /** A meta-only node refuses every stream and call of the engine. */
-  readonly isMetaOnly?: (node: NodeId) => boolean
+  readonly isMetaOnly: (node: NodeId) => boolean
   /** Membership of the meta service. */
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
   /** Whether a node has reported a nearly full disk. */
@@ -60,9 +60,9 @@ export interface EngineClusterOptions {
   /** As last reported. Undefined until every member's version reports it. */
   readonly diskPressureOf: (node: NodeId) => DiskPressure | undefined
   /** Whether a node with storage is in this node's zone. Undefined if this node has no zone. */
-  readonly isInZone?: ((node: NodeId) => boolean) | undefined
+  readonly isInZone: ((node: NodeId) => boolean) | undefined
   /** The bytes per second at which this node may backfill now. */
-  readonly backfillRate?: (() => number) | undefined
+  readonly backfillRate: () => number
   /** Chooses the founders of a new log. */
   readonly placeLog: (log: NewLog) => LogReplication
   /** The routes by log id, instead of Raft group id. */
@@ -534,7 +534,7 @@ export class EngineCluster {
 
   #peers(): readonly NodeId[] {
     const { others, isMetaOnly } = this.#options
-    return others().filter((node) => isMetaOnly?.(node) !== true)
+    return others().filter((node) => !isMetaOnly(node))
   }
 
   readonly #poll = (): void => {

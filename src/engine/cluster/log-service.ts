@@ -23,7 +23,7 @@ export interface LedLogs {
   retainedUpTo(log: LogId, position: Position): Promise<void>
   /** Undefined on a node that keeps no records. */
   readonly reads: LogReads | undefined
-  readonly searches?: LogSearches
+  readonly searches: LogSearches
 }
 
 /** The handlers that other components contribute. */
@@ -36,7 +36,7 @@ export const createLogService = (logs: LedLogs, others: OtherHandlers): RpcServi
   unary: new Map<string, UnaryHandler>([
     ...others.unary,
     ...(logs.reads === undefined ? [] : serveReads(logs.reads)),
-    ...(logs.searches === undefined ? [] : serveSearches(logs.searches)),
+    ...serveSearches(logs.searches),
     [
       RETAINED_CALL,
       async (request) => {

@@ -39,7 +39,6 @@ import { defineHandoverQueries } from '../handover/handover-queries.ts'
 import { LogPlacement } from '../hosting/log-placement.ts'
 import { QueueLogs } from '../hosting/queue-logs.ts'
 import type { Proposer } from '../log/append/append.ts'
-import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { Unpacker } from '../log/read/unpacker.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
@@ -139,7 +138,7 @@ export class EngineService implements Component {
     meta: EngineMeta,
     segments: SegmentStore,
     groups: LogGroups,
-    cluster?: EngineClusterOptions,
+    cluster: EngineClusterOptions | undefined,
   ) {
     this.#ports = ports
     this.#options = options
@@ -178,8 +177,8 @@ export class EngineService implements Component {
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches, listeners.remote)
-    if (this.#cluster !== undefined && options.keepsRecords !== false)
-      this.#replicas = this.#createReconciler(logger, this.#cluster, cluster?.backfillRate)
+    if (cluster !== undefined && this.#cluster !== undefined && options.keepsRecords)
+      this.#replicas = this.#createReconciler(logger, this.#cluster, cluster.backfillRate)
     this.queueLogs = this.#createQueueLogs()
     this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create)
     this.#intake = this.#createIntake(logger)
@@ -232,7 +231,7 @@ export class EngineService implements Component {
     await this.archives?.start()
     this.#replicas?.start()
     this.#scheduleRetention()
-    this.#maintenance.scrubber.start(this.#options.scrubRate ?? 0, this.#cluster?.reads)
+    this.#maintenance.scrubber.start(this.#options.scrubRate, this.#cluster?.reads)
   }
 
   async stop(): Promise<void> {
@@ -490,7 +489,7 @@ export class EngineService implements Component {
   }
 
   #createMaintenance(logger: Logger): Maintenance {
-    const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = this.#options
+    const { scrubbed, topicCacheBytes } = this.#options
     const maintenance = new Maintenance(this.#retention, { ...this.#ports, logger }, this.#metricsOf, scrubbed, topicCacheBytes)
     for (const { machine } of this.#table.all) {
       this.#retention.of(DEFAULT_TENANT).addStripe(machine)
@@ -554,10 +553,9 @@ export class EngineService implements Component {
       table: this.#table,
       replicaOf: (log) => this.#table.get(log),
       retainedUpTo: (log, position) => awaitRetainedForPeer(this.#table.get(log), position),
-      reads:
-        this.#options.keepsRecords === false
-          ? undefined
-          : readsForPeers(this.#table, new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, false)),
+      reads: !this.#options.keepsRecords
+        ? undefined
+        : readsForPeers(this.#table, new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, false)),
       inMemory: memoryLogsOf(this.#table),
     })
   }
@@ -689,5 +687,3 @@ export class EngineService implements Component {
     })
   }
 }
-
-const NO_SCRUB_TARGETS: ScrubTargets = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }

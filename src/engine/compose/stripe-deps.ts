@@ -7,6 +7,7 @@ import type { TenantId } from '#contract/record/tenant'
 import { createEvictionCounter, createStripeMetrics } from '../engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from '../engine-options.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
+import { TABLE_TYPES } from '../log/state/table-set.ts'
 import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
 import { EntryCache } from '../log/store/entry-cache.ts'
 import { InlineChunkBuilder } from '../log/store/inline-chunk-builder.ts'
@@ -26,7 +27,7 @@ export type StripeDepsByType = Readonly<Record<StorageType, StripeDeps>>
 /** `node` is undefined on a standalone node. */
 export function createStripeDeps(
   ports: EnginePorts,
-  { tailBytes, memoryBytes, topicCacheBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
+  { tailBytes, memoryBytes, topicCacheBytes, keepsRecords, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
   meta: EngineMeta,
   listener: CommitListener,
   unpacker: Unpacker,
@@ -51,6 +52,7 @@ export function createStripeDeps(
     keepsRecords,
     node,
     reserve,
+    tableTypes: TABLE_TYPES,
   })
   return {
     rocksdb: depsOf('rocksdb', tailBytes, new ChunkBuilder()),

@@ -5,7 +5,7 @@
 import { PeriodicTask } from '#base/async/periodic-task'
 import { isPlatformError, messageOf } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
-import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import { type TenantId } from '#contract/record/tenant'
 import type { DynamicLogs } from '../catalogue/dynamic-logs.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import type { BlockingVoters } from '../cluster/blocking-voters.ts'
@@ -73,7 +73,7 @@ export class QueueLogs {
   }
 
   /** Chooses the log of a new queue, and creates it if necessary. Errors are retriable. */
-  async place(uid: number, tenant = DEFAULT_TENANT): Promise<LogId> {
+  async place(uid: number, tenant: TenantId): Promise<LogId> {
     const { table, logs } = this.#deps
     const name = table.queueLogOf(tenant, uid)
     let creation = this.#creations.get(name)

@@ -87,10 +87,9 @@ export interface StripeDeps extends ChunkBuilders {
   /** False on a broker-only node, which caches recent records and reads older ones remotely. */
   readonly keepsRecords: boolean
   /** Undefined on a standalone node. */
-  readonly node?: NodeId | undefined
-  readonly reserve?: AppendReserve | undefined
-  /** Defaults to `TABLE_TYPES`. */
-  readonly tableTypes?: TableTypes | undefined
+  readonly node: NodeId | undefined
+  readonly reserve: AppendReserve | undefined
+  readonly tableTypes: TableTypes
 }
 
 /** The components of a replica that writes to the store. */

@@ -13,8 +13,6 @@ import type { PartialReplica } from '../log/state/replica-mode-table.ts'
 import type { Stripe } from '../log/stripe.ts'
 
 const ROUND_MS = 1_000
-/** The default backfill rate. */
-const BYTES_PER_SECOND = 32 * 1024 * 1024
 /** How often a partial replica refreshes the log's start position. */
 const START_REFRESH_MS = 60_000
 
@@ -38,8 +36,8 @@ export class ReplicaReconciler {
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
     logs: { readonly all: readonly Stripe[] },
     source: FullReplica,
-    relocate: RelocateLog = async () => {},
-    bytesPerSecond = (): number => BYTES_PER_SECOND,
+    relocate: RelocateLog,
+    bytesPerSecond: () => number,
   ) {
     this.#clock = clock
     this.#logger = logger

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compacts partitions one at a time, so that only one key map is in memory. It works in steps, so a long pass blocks neither retention
 // nor purging (D-807).
+
 import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'
 import type { EnginePorts } from '../engine-options.ts'
+import { KEYS_MAX } from '../log/compaction/latest-positions.ts'
 import { LogCompaction } from '../log/compaction/log-compaction.ts'
 import type { WalResidence } from '../log/maintenance/segment-retention.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
@@ -51,7 +53,7 @@ export class Compactor {
       if (rules === undefined) continue
       const onErased = (): void => void (files.wal && this.#erased.add(files.wal))
       const deps = { kv, clock, files, onErased }
-      const compaction = this.#compactions.get(machine) ?? new LogCompaction(machine, deps)
+      const compaction = this.#compactions.get(machine) ?? new LogCompaction(machine, { ...deps, keysMax: KEYS_MAX })
       this.#compactions.set(machine, compaction)
       try {
         // Recheck the policy at each step, so that an operator can undo a mistake at once.

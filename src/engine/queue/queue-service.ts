@@ -19,7 +19,7 @@ import type {
   QueueStats,
   WaitingLetter,
 } from '#contract/client/queue-client'
-import { DEFAULT_TENANT } from '#contract/record/tenant'
+import type { TenantId } from '#contract/record/tenant'
 import { ClientHolder, saturate } from './client/lease-holder.ts'
 import { LogSession, type SessionDeps, type SessionHost, timeoutLog } from './client/log-session.ts'
 import type { Call } from './client/outbox.ts'
@@ -45,7 +45,7 @@ export class QueueService implements QueueClient {
   #lastHolder = 0
   #isStopped = false
 
-  constructor(deps: QueueServiceDeps, server: QueueServer, tenant = DEFAULT_TENANT) {
+  constructor(deps: QueueServiceDeps, server: QueueServer, tenant: TenantId) {
     this.#leaders = server.open(tenant)
     this.#deps = {
       ...deps,

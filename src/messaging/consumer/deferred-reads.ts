@@ -27,7 +27,7 @@ export class DeferredReads implements DeferredReader {
   readonly #paused = new Set<LogId>()
 
   constructor(ports: Pick<Ports, 'clock' | 'logger'>, store: FollowerDeps['store']) {
-    this.#deps = { clock: ports.clock, store }
+    this.#deps = { clock: ports.clock, store, reads: undefined }
     this.#missed = new RateLimitedLog(ports, 'warn', 'QoS 0 subscribers miss messages of a partition', WARNING_INTERVAL_MS)
   }
 

@@ -16,7 +16,7 @@ export interface FollowerDeps {
   readonly clock: Pick<Clock, 'after'>
   readonly store: Pick<EngineClient, 'read' | 'extent'>
   /** Limits the pages that several followers read and take at a time. */
-  readonly reads?: Semaphore
+  readonly reads: Semaphore | undefined
 }
 
 /** Where to continue, or a function that finds out after the page has released its slot in `reads`. */

@@ -88,7 +88,7 @@ export class DelayedMessages {
     logger: Logger,
     limits: DelayedLimits,
     mayPublish: DelayedPermission,
-    quota?: QuotaGuard,
+    quota: QuotaGuard | undefined,
   ) {
     this.#quota = quota
     quota?.countStored('delayed', () => this.count)

@@ -9,7 +9,7 @@ export class LagTracker {
   /** Other nodes have clients too, whose lag is unknown here. */
   readonly isClustered: boolean
 
-  constructor(isClustered = false) {
+  constructor(isClustered: boolean) {
     this.isClustered = isClustered
   }
 

@@ -106,8 +106,8 @@ export class Publisher {
     store: PublisherStore,
     clock: Clock,
     invalidate: () => void,
-    quota?: RetainedQuota,
-    lagTracker: LagTracker = new LagTracker(),
+    quota: RetainedQuota | undefined,
+    lagTracker: LagTracker,
     ackLatency?: AckLatencyMeter,
     memory?: Pick<Memory, 'noteBulk'>,
   ) {

@@ -44,7 +44,7 @@ export class RetainedQuota {
     limits: () => RetainedLimits,
     counters: () => RetainedQuotaCounters,
     nowMs: () => number,
-    tenant?: QuotaGuard,
+    tenant: QuotaGuard | undefined,
   ) {
     this.#tenant = tenant
     tenant?.countStored('retained', () => meta.retainedCount())

@@ -52,11 +52,11 @@ export interface TopicSettingsDeps extends ConfigFacts {
   /** Undefined for a tenant, which has none. */
   readonly archives: Pick<Archives, 'all'> | undefined
   readonly partitionedTopics: () => readonly PartitionedTopic[]
-  readonly views?: () => readonly View[]
-  readonly quota?: () => StorageQuota | undefined
+  readonly views: () => readonly View[]
+  readonly quota: () => StorageQuota | undefined
   readonly orderKeys: () => OrderKeys
   /** The number of stripes in each set. */
-  readonly stripes?: () => number
+  readonly stripes: () => number
   readonly apply: (resolver: TopicResolver) => void
 }
 
@@ -128,7 +128,7 @@ export class TopicSettings implements Component {
   }
 
   onTenantChanged(): void {
-    if (!isSame(this.#deps.quota?.(), this.#file.quota)) this.reload(this.#config)
+    if (!isSame(this.#deps.quota(), this.#file.quota)) this.reload(this.#config)
   }
 
   onOrderKeysChanged(): void {
@@ -188,11 +188,11 @@ export class TopicSettings implements Component {
     const heldUntil = formatRfc3339(this.#deps.ports.clock.realtime() + engine.retention.changeHold)
     const held = options.isHeld ? sideEffects({ id: PENDING, policy: previous }, policy) : []
     const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, options))
-    const ofViews = moveEffects(this.#deps.views?.() ?? [], placementsOf(previous), placementsOf(policy), this.#deps.meta.compatibility)
+    const ofViews = moveEffects(this.#deps.views(), placementsOf(previous), placementsOf(policy), this.#deps.meta.compatibility)
     return [
       ...held.map((effect) => ({ ...effect, heldUntil })),
       ...immediateEffects(new TopicResolver(previous, holds), policy, options, this.#deps.partitionedTopics()),
-      ...orderEffects(previous, policy, placementsOf, this.#deps.stripes?.() === 1),
+      ...orderEffects(previous, policy, placementsOf, this.#deps.stripes() === 1),
       ...ofViews.map((effect) => ({ ...effect, filters: [] })),
     ]
   }
@@ -230,7 +230,7 @@ export class TopicSettings implements Component {
   }
 
   #inputsOf(config: Config): PolicyInputs {
-    const quota = this.#deps.quota?.()
+    const quota = this.#deps.quota()
     return { ...inputsOf(config, this.#deps.archives?.all(), this.#deps.isSet), ...(quota && { quota }) }
   }
 

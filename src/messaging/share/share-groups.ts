@@ -102,7 +102,7 @@ export class ShareGroups implements ShareRegistry {
     random: Random,
     settings: () => ShareSettings,
     emptyMsMax: () => number,
-    recordsAll = false,
+    recordsAll: boolean,
   ) {
     this.#recordsAll = recordsAll
     this.#store = store

@@ -34,7 +34,7 @@ export interface Registration {
 export interface ControllerOptions {
   readonly disconnectWithoutQuorum: boolean
   /** On other nodes the broker calls `renew` after a fence, once it has disconnected its clients. */
-  readonly isMetaOnly?: boolean
+  readonly isMetaOnly: boolean
 }
 
 export class Controller implements Component, ClusterLiveness {
@@ -63,7 +63,7 @@ export class Controller implements Component, ClusterLiveness {
     rpc: { readonly server: RpcServer; readonly client: Pick<RpcClient, 'unary'> },
     view: MetadataView & ContactView & QuorumView,
     registration: Registration,
-    { disconnectWithoutQuorum, isMetaOnly = false }: ControllerOptions,
+    { disconnectWithoutQuorum, isMetaOnly }: ControllerOptions,
   ) {
     const { clock } = ports
     this.#ports = ports

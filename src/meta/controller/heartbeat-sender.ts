@@ -21,7 +21,7 @@ export interface ContactView {
   leader(): NodeId
   others(): readonly NodeId[]
   /** Whether this node's disk hangs while others work. It then sends no heartbeats, so that its clients and duties fail over. */
-  isHung?(): boolean
+  isHung(): boolean
 }
 
 export class HeartbeatSender {
@@ -95,7 +95,7 @@ export class HeartbeatSender {
   }
 
   async #send(incarnation: BrokerIdentity): Promise<void> {
-    if (this.#view.isHung?.() === true) throw new PlatformError(ERROR_CODES.notReady, 'the disk of this node hangs or is full')
+    if (this.#view.isHung()) throw new PlatformError(ERROR_CODES.notReady, 'the disk of this node hangs or is full')
     const leader = this.#view.leader()
     if (leader === 0) throw new PlatformError(ERROR_CODES.notLeader, 'the metadata leader is unknown')
     if (leader === this.#view.self) return await this.#detector.onHeartbeat(incarnation)

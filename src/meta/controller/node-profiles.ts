@@ -52,13 +52,13 @@ export interface MemberRoles {
 export interface NodeProfilesDeps {
   readonly self: NodeId
   readonly roles: readonly string[]
-  readonly commit?: string | undefined
+  readonly commit: string | undefined
   readonly isFull: () => boolean
   /** Undefined if there is nothing to report. */
-  readonly diskPressure?: () => DiskPressure | undefined
+  readonly diskPressure: () => DiskPressure | undefined
   readonly keepsAll: boolean
   readonly machine: string
-  readonly zone?: string | undefined
+  readonly zone: string | undefined
   readonly metaReplicas: number
   /** The membership of the root metadata group. */
   readonly conf: () => ConfState
@@ -272,7 +272,7 @@ export class NodeProfiles implements Component {
   async #reportProfile(): Promise<void> {
     const { self, roles, isFull, keepsAll, machine, zone, metaReplicas, commit } = this.#view
     if (isBrokerNode(self)) return
-    const { isShort, blocksQueues } = this.#view.diskPressure?.() ?? {}
+    const { isShort, blocksQueues } = this.#view.diskPressure() ?? {}
     const own = {
       roles,
       ...(isFull() && { isFull: true }),

@@ -216,6 +216,7 @@ function createFrontend(
     scopes,
     handOvers,
     protocol: NAME,
+    isPerRequest: false,
     security,
     resourceKinds: resourceKindsOf(security),
     refusals,

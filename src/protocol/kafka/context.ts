@@ -26,13 +26,13 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   readonly compatibility: Compatibility
   readonly nodes: ClusterQueries
   /** Set in a tenant other than `default`, whose clients must not see or change the nodes. */
-  readonly isConfined?: boolean
+  readonly isConfined: boolean
   /** The node that started this process, if it is a worker. */
-  readonly parent?: number | undefined
+  readonly parent: number | undefined
   /** Undefined on a standalone node. */
   readonly liveness: ClusterLiveness | undefined
   /** Undefined on a standalone node. */
-  readonly roster?: ClusterRoster | undefined
+  readonly roster: ClusterRoster | undefined
   /** Undefined on a standalone node. */
-  readonly placement?: (() => PlacementAdmin) | undefined
+  readonly placement: (() => PlacementAdmin) | undefined
 }

@@ -38,11 +38,11 @@ export interface MqttContext
     Omit<NetworkServices, 'allClients' | 'memoryBudget'>,
     Omit<Observers, 'allTraffic'> {
   /** Undefined for `default`. */
-  readonly quota?: QuotaGuard | undefined
+  readonly quota: QuotaGuard | undefined
   readonly scopes: ClientScopes
   readonly security: Security
   /** Undefined in a tenant other than `default`. */
-  readonly handOvers?: HandOvers | undefined
+  readonly handOvers: HandOvers | undefined
   readonly meta: MetaClient & { readonly compatibility: Compatibility }
   readonly clock: Clock
   readonly logger: Logger

@@ -64,7 +64,7 @@ export class DiskMonitor implements Component, DiskHealth {
   #armedAtMs = 0
   #isStopped = false
 
-  constructor(clock: Pick<Clock, 'after' | 'monotonic'>, alarms: Pick<Alarms, 'report'>, isFull = (): boolean => false) {
+  constructor(clock: Pick<Clock, 'after' | 'monotonic'>, alarms: Pick<Alarms, 'report'>, isFull: () => boolean) {
     this.#clock = clock
     this.#alarms = alarms
     this.#isFull = isFull

@@ -47,8 +47,8 @@ export interface PeerHubPorts {
   readonly electionTicks: number
   readonly isInitial: (id: GroupId) => boolean
   /** Without a quota, all replicated entries are accepted. */
-  readonly diskQuota?: DiskQuota | undefined
-  readonly diskHealth?: DiskHealth | undefined
+  readonly diskQuota: DiskQuota | undefined
+  readonly diskHealth: DiskHealth | undefined
 }
 
 /** Maximum groups in `#early`. */

@@ -30,7 +30,7 @@ export interface ApiOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Records refusals. The routes record what they do (`withAudit`). */
-  readonly audit?: AuditRecorder
+  readonly audit: AuditRecorder
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
   readonly identify: (authorization: string, address: string, use?: CredentialUse) => Promise<Caller | undefined>
   /** Reports changes of operators and API keys until the returned function is called. */
@@ -100,7 +100,7 @@ class ApiRoutes {
       caller ??= { name: '', role: 'viewer', address, login: 'none' }
       if (refusal === undefined) return await this.#respond(route, context, caller)
       if (context.req.header('authorization') !== undefined)
-        this.#options.audit?.record(requestEntry(route, context.req.param(), caller), refusal.code)
+        this.#options.audit.record(requestEntry(route, context.req.param(), caller), refusal.code)
       return problemResponse(refusal, refusal.status === 401 ? { 'www-authenticate': 'Bearer' } : {})
     }
   }

@@ -22,7 +22,7 @@ export interface WebhookPorts {
   readonly logger: Logger
   readonly metrics: Metrics
   /** Absent in the simulator: nothing is sent. */
-  readonly http?: HttpClient
+  readonly http: HttpClient | undefined
 }
 
 export class AlarmWebhook implements Component {

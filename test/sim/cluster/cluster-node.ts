@@ -11,6 +11,7 @@ import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { NodeCompression } from '#runtime'
 import { Node } from '../../../roles/node.ts'
+import { ABSENT_PORTS } from '../port/absent-ports.ts'
 import { type DiskOperation, SimDisk } from '../port/disk.ts'
 import { SimHashing } from '../port/hashing.ts'
 import { type KvConditions, SimKvStore } from '../port/kv.ts'
@@ -366,6 +367,7 @@ export class ClusterNode<P extends Program> {
     const random = this.#random.stream('process')
     const clock: Clock = this.time.clock(world, incarnation, random.stream('turns'))
     return {
+      ...ABSENT_PORTS,
       clock,
       random,
       hashing: new SimHashing(world, incarnation, random.stream('hashing')),

@@ -31,7 +31,7 @@ export function composeEngineProgram(given: Ports, settings: EngineSettings, met
     uncommittedBytesMax,
     windowBytesMax: 2 * uncommittedBytesMax,
   })
-  const engine = composeEngine(ports, configOf(settings), host, meta.forProcess(ports.clock), segments)
+  const engine = composeEngine(ports, configOf(settings), host, meta.forProcess(ports.clock), segments, undefined, undefined)
   engine.useFormat(NESTED_FORMAT)
   return { components: [host, engine], engine }
 }

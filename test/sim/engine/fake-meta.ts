@@ -54,6 +54,7 @@ export class FakeMeta {
   forProcess(clock: Clock): EngineMeta {
     return {
       compatibility: NEW_INSTALLATION,
+      tables: undefined,
       retain: (writes) => this.#call(clock, () => this.#write(writes)),
       createLog: (log) => this.#call(clock, () => this.#create(log)),
       removeLog: (log) => this.#call(clock, () => this.#remove(log)),

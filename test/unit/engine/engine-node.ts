@@ -62,6 +62,7 @@ export class ManualClock implements Clock {
 }
 
 export class FakeMeta {
+  readonly tables = undefined
   readonly compatibility = NEW_INSTALLATION
   readonly catalogue = new FakeCatalogue()
   readonly calls: (readonly RetainedWrite[])[] = []
@@ -177,9 +178,14 @@ export class EngineNode {
         topics: resolverOf(rows, { maxAge: maxAgeMs, maxBytes }),
         retentionIntervalMs: intervalMs,
         scrubRate: options.scrubRate ?? 0,
-        ...(options.scrubbed && { scrubbed: options.scrubbed }),
-        ...(options.diskSpace && { diskSpace: options.diskSpace }),
-        ...(options.archives && { archives: options.archives, external: options.archives }),
+        scrubbed: options.scrubbed ?? { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] },
+        diskSpace: options.diskSpace,
+        archives: options.archives,
+        external: options.archives,
+        keepsRecords: true,
+        relocateLog: async () => {},
+        splits: undefined,
+        reserve: undefined,
         independentLogsMax: options.independentLogsMax ?? 100,
       },
       this.meta,

@@ -250,6 +250,7 @@ export function fakePorts(): FakePorts {
   const unused = (): never => assert.fail('groups of one voter draw no random numbers')
   const random: RaftHostPorts['random'] = { uint32: unused, range: unused, chance: unused, bytes: unused, stream: () => random }
   const ports: RaftHostPorts = {
+    memory: undefined,
     clock: {
       monotonic: () => 0,
       realtime: () => 0,

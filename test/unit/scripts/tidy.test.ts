@@ -3,7 +3,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_NAMES, LAYERS } from '../../../scripts/tidy/architecture.ts'
-import { checkCores, checkDataPath, checkDefaultExports, checkEffects, checkModuleState } from '../../../scripts/tidy/code-rules.ts'
+import {
+  checkCores,
+  checkDataPath,
+  checkDefaultExports,
+  checkDependencies,
+  checkEffects,
+  checkModuleState,
+} from '../../../scripts/tidy/code-rules.ts'
 import { checkCycles, checkUnused } from '../../../scripts/tidy/graph-rules.ts'
 import { checkImports } from '../../../scripts/tidy/import-rules.ts'
 import { checkFileLengths, checkFunctionLengths } from '../../../scripts/tidy/size-rules.ts'
@@ -334,4 +341,14 @@ test('a protocol may not apply alarms, schemas or rate limits itself', () => {
     assert.ok(objects(checkDataPath, 'src/protocol/nats/a.ts', form), form)
     assert.equal(objects(checkDataPath, 'src/broker/client/a.ts', form), false, form)
   }
+})
+
+test('a member of a Deps or Ports type is never optional', () => {
+  const refuses = (text: string, path = 'src/engine/a.ts'): boolean => objects(checkDependencies, path, text)
+  assert.ok(refuses('interface LogDeps { readonly isUpgraded?: boolean }'))
+  assert.ok(refuses('interface Ports { noteBulk?(): void }'))
+  assert.ok(refuses('type LogDeps = Base & { readonly quota?: Quota }'))
+  assert.ok(!refuses('interface LogDeps { readonly quota: Quota | undefined; read(range: { limit?: number }, signal?: Signal): void }'))
+  assert.ok(!refuses('interface LogOptions { readonly bytesMax?: number }'))
+  assert.ok(!refuses('interface RigDeps { readonly clock?: Clock }', 'test/unit/a.ts'))
 })

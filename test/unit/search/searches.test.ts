@@ -43,7 +43,7 @@ function open(bytes = Number.POSITIVE_INFINITY) {
   const searches = new Searches(
     { clock, threads },
     logs,
-    { properties: () => ({}), schemas: () => assert.fail('nothing is decoded') },
+    { properties: () => ({}), schemas: () => assert.fail('nothing is decoded'), isBirthCovered: () => false, quota: undefined },
     {
       part: { ...budget, allowsPartial: true },
       whole: { ...budget, allowsPartial: false },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin API: authorization, error responses and route documentation.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Context } from 'hono'
@@ -13,6 +14,7 @@ import { type Caller, eventRoute, fileRoute, JSON_VALUE, PAGE_QUERY, pageOf, ROL
 import { NodeClock } from '#runtime'
 import { createApi } from '#server'
 import { HandClock } from '../hand-clock.ts'
+import { NO_AUDIT } from './no-audit.ts'
 
 const CALLERS: ReadonlyMap<string, Caller> = new Map(
   ROLES.map((role) => [`Bearer ${role}`, { name: role, role, address: '192.0.2.1', login: 'password' }]),
@@ -58,6 +60,7 @@ function setUp() {
   const lines: string[] = []
   const logger: Logger = { log: (_level, message, fields) => void lines.push(`${message} ${JSON.stringify(fields)}`), scope: () => logger }
   const api = createApi([...ROUTES, eventRoute({ ...SPY, reply: THING }, async () => NOTHING_SEEN)], {
+    audit: NO_AUDIT,
     clock: new NodeClock(),
     watchCallers: () => () => undefined,
     logger,
@@ -95,6 +98,7 @@ describe('the admin API', () => {
     }
     const download = fileRoute({ ...SPY, worksWhileStarting: true }, async () => ({ name: 'file', bytes: 11, chunks: chunks() }))
     const api = createApi([download], {
+      audit: NO_AUDIT,
       clock: new HandClock(),
       watchCallers: () => () => undefined,
       logger: SILENT,
@@ -117,6 +121,7 @@ describe('the admin API', () => {
     feed.push('first')
     const words = { method: 'get', path: '/words', tag: 'T', summary: 'Words', role: 'operator', reply: THING } as const
     const api = createApi([eventRoute(words, async () => feed)], {
+      audit: NO_AUDIT,
       clock,
       logger: SILENT,
       watchCallers: () => () => undefined,

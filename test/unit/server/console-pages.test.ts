@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The pages of the console as the admin port serves them.
+
 import assert from 'node:assert/strict'
 import { before, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -8,6 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import { NodeFileReader, NodeHashing } from '#runtime'
 import { createAdminApp, createApi, readConsole } from '#server'
+import { NO_AUDIT } from './no-audit.ts'
 
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
 const PORTS = { files: new NodeFileReader(), hashing: new NodeHashing(1) }
@@ -17,6 +19,7 @@ let app: ReturnType<typeof createAdminApp>
 before(async () => {
   const console = await readConsole(PORTS, fileURLToPath(new URL('../../../console', import.meta.url)))
   const api = createApi([], {
+    audit: NO_AUDIT,
     watchCallers: () => () => undefined,
     clock: { realtime: () => 0 } as never,
     logger: SILENT,

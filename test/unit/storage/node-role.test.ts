@@ -120,7 +120,11 @@ test('the role is used only on request', async (context) => {
 test("a connector gets the role only below a granted URL, and a tenant's never", async () => {
   const stores = { disk: { open: () => assert.fail() }, environment: { CONNECTOR_ROLE_URLS: `${url}/other/, ${url}/plant` } }
   const define = (path: string, more = {}) =>
-    readDefinition('c', { type: 's3', filter: '#', url: url + path, node_role: 'instance' }, { ...stores, ...more })
+    readDefinition(
+      'c',
+      { type: 's3', filter: '#', url: url + path, node_role: 'instance' },
+      { ...stores, allowedHosts: undefined, ...more },
+    )
   for (const path of ['/plant', '/plant/a/', '/other']) await define(path)
   for (const path of ['/plants', '/plant/../cold', '/plant/..%2Fcold']) await assert.rejects(define(path), /CONNECTOR_ROLE_URLS/)
   await assert.rejects(define('/plant', { environment: {} }), /lists no URL/)

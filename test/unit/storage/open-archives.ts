@@ -23,7 +23,10 @@ export function configOf(tables: readonly Table[], ...settings: readonly string[
 export function openArchives(context: TestScope, table: Table, ports: Partial<ArchivePorts> = {}): ConfiguredArchives {
   const logger: Logger = { log: () => {}, scope: () => logger }
   const real = { clock: new NodeClock(), random: new CryptoRandom(), hashing: new NodeHashing(1), files: new NodeFileReader() }
-  const archives = new ConfiguredArchives({ ...real, logger, backends: new NodeBackends(), ...ports }, configOf([table]))
+  const archives = new ConfiguredArchives(
+    { ...real, logger, backends: new NodeBackends(), disk: undefined, environment: {}, ...ports },
+    configOf([table]),
+  )
   context.after(() => archives.stop())
   return archives
 }

@@ -28,7 +28,7 @@ export interface ScramDeps {
   /** The key that derives a stable, unpredictable salt from a user name. */
   readonly secret: Buffer
   /** Removes the tenant from a user name. The proof still covers the name as it was sent. */
-  readonly localName?: (userName: string) => string
+  readonly localName: (userName: string) => string
 }
 
 /** Undefined if the method is not a SCRAM mechanism. */
@@ -74,7 +74,7 @@ export class ScramExchange implements Exchange {
   #begin(data: Buffer): ExchangeStep {
     const first = parseClientFirst(data)
     if ('flaw' in first) return { kind: 'invalid', why: first.flaw }
-    const userName = saslprep(this.#deps.localName?.(first.userName) ?? first.userName)
+    const userName = saslprep(this.#deps.localName(first.userName))
     if (userName === undefined) return { kind: 'invalid', why: 'the user name has characters that may not be in it' }
     this.#userName = userName
     const account = this.#deps.users.find(userName)

@@ -15,7 +15,7 @@ import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import { ChunkCompactor } from './chunk-compactor.ts'
 import { type CompactionState, decodeCompactionState, encodeCompactionState, NEVER_COMPACTED } from './compaction-state.ts'
 import { DirtyRange } from './dirty-range.ts'
-import { KEYS_MAX, LatestPositions } from './latest-positions.ts'
+import { LatestPositions } from './latest-positions.ts'
 import { Survivors } from './survivors.ts'
 
 const CHUNKS_STEP = 1000
@@ -28,9 +28,9 @@ export interface CompactionDeps {
   /** The files that belong to this log alone. */
   readonly files: SegmentStore
   /** Called when a pass has removed values that must not remain anywhere on the disk. */
-  readonly onErased?: () => void
+  readonly onErased: () => void
   /** The maximum number of keys per pass. */
-  readonly keysMax?: number
+  readonly keysMax: number
 }
 
 /** Runs one step of a pass, exclusive of other maintenance. Resolves with undefined when the pass must abort. */
@@ -155,7 +155,7 @@ export class LogCompaction {
       // The store keeps overwritten values in its files. They are purged at once if the topic has a deadline, else when their tombstones expire.
       const mustPurge = (sum.leftStore > 0 && lagMaxMs < Number.MAX_SAFE_INTEGER) || tombstones.some(({ sinceMs }) => sinceMs <= expiredMs)
       if (mustPurge || sum.leftStore >= RECLAIM_BYTES) await this.#deps.kv.compact?.(keysOfLog(this.#machine.log))
-      if (mustPurge) this.#deps.onErased?.()
+      if (mustPurge) this.#deps.onErased()
       return Math.max(0, sum.before - sum.kept)
     })
   }
@@ -166,7 +166,7 @@ export class LogCompaction {
     compactor: ChunkCompactor,
     step: Step,
   ): Promise<{ latest: LatestPositions; to: Position } | undefined> {
-    const { clock, keysMax = KEYS_MAX } = this.#deps
+    const { clock, keysMax } = this.#deps
     const base = Math.min(Math.max(this.#state.cleanTo, this.#machine.start), dirtyTo)
     const latest = new LatestPositions(base, Math.min(keysMax, dirtyTo - base), clock.monotonic() * 1000)
     let to = dirtyTo

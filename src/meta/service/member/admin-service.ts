@@ -148,7 +148,7 @@ export class AdminService implements MetaAdminClient {
   }
 
   /** `audit` gets a log line and an entry for each change that `ctl cluster` or another node's admin API requests. */
-  rpcService(audit?: CommandAudit): RpcService {
+  rpcService(audit: CommandAudit): RpcService {
     const method = wire.ADMIN_METHOD
     const change = <Request extends object>(
       command: string,
@@ -196,7 +196,7 @@ interface CommandAudit {
 
 /** Callers retry every 200 ms, so an attempt that certainly had no effect leaves no trace. */
 function audited<Request extends object>(
-  audit: CommandAudit | undefined,
+  audit: CommandAudit,
   command: string,
   decode: (message: Buffer) => Request,
   run: (request: Request) => Promise<void>,
@@ -204,10 +204,10 @@ function audited<Request extends object>(
   return async (message, { nodeId }) => {
     const request = decode(message)
     const fields: LogFields = Object.fromEntries(Object.entries(request).map(([name, value]) => [name, String(value)]))
-    const log = (outcome: string): void => audit?.logger.log('info', 'cluster command', { command, ...fields, caller: nodeId, outcome })
+    const log = (outcome: string): void => audit.logger.log('info', 'cluster command', { command, ...fields, caller: nodeId, outcome })
     const target = Object.entries(fields).map((field) => field.join('='))
     const caller = { api: 'cluster', actor: nodeId === 0 ? '' : `node ${nodeId}`, login: 'cluster', address: '' } as const
-    const change = await audit?.recorder.begin({ ...caller, action: command, target: target.join(' '), isRepair: true })
+    const change = await audit.recorder.begin({ ...caller, action: command, target: target.join(' '), isRepair: true })
     try {
       await run(request)
     } catch (error) {

@@ -26,7 +26,16 @@ export class Login implements SaslPeer {
     this.certificate = socket.certificate
     this.#security = scopes.security
     this.#client = client
-    this.sasl = new SaslLogin({ scopes, protocol: PROTOCOL_NAME, allowsPlaintextSecrets: () => config().amqp.plainWithoutTls }, this)
+    this.sasl = new SaslLogin(
+      {
+        scopes,
+        protocol: PROTOCOL_NAME,
+        admission: DEFAULT_ADMISSION,
+        allowsPlaintextSecrets: () => config().amqp.plainWithoutTls,
+        isPerRequest: false,
+      },
+      this,
+    )
   }
 
   get mechanisms(): readonly string[] {

@@ -33,7 +33,13 @@ export class RequestLogin {
     this.#address = address
     this.#isPrivate = peer.isTls || isLoopback(address) || context.config().amqp.plainWithoutTls
     this.#sasl = new SaslLogin(
-      { scopes: context.shared.scopes, protocol: PROTOCOL_NAME, allowsPlaintextSecrets: () => this.#isPrivate, isPerRequest: true },
+      {
+        scopes: context.shared.scopes,
+        protocol: PROTOCOL_NAME,
+        admission: DEFAULT_ADMISSION,
+        allowsPlaintextSecrets: () => this.#isPrivate,
+        isPerRequest: true,
+      },
       { address, isTls: peer.isTls, certificate: undefined, reauthorize: () => {} },
     )
   }

@@ -42,7 +42,7 @@ export class StreamConsumer implements QueueConsumer {
     const { log, topic } = subscription
     const request = { filters: [topic], bytesMax: PAGE_BYTES, reader: 'an AMQP stream consumer' }
     this.#subscription = subscription
-    this.#follower = new LogFollower({ clock: ports.clock, store: engine }, log, subscription.from, {
+    this.#follower = new LogFollower({ clock: ports.clock, store: engine, reads: undefined }, log, subscription.from, {
       hasCredit: () => this.#canDeliver,
       request: () => request,
       prepare: async () => share.enter(),

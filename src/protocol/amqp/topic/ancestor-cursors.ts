@@ -20,7 +20,7 @@ const SHARED_POLLS_MAX = 50
 
 export interface AncestorDeps {
   readonly clock: Pick<Clock, 'after'>
-  readonly lineage?: ReadOrder | undefined
+  readonly lineage: ReadOrder | undefined
   readonly topics: Pick<ForwardedTopics, 'all' | 'coverOf'>
   readonly cursors: Pick<CursorStore, 'load'>
   /** Whether the log has a forwarder on some node. */

@@ -35,7 +35,7 @@ export interface KafkaConnectionDeps extends SaslDeps, PermissionDeps, RequestRe
   readonly listener: string
   readonly dispatcher: () => Dispatcher
   /** Undefined in a tenant other than `default`. */
-  readonly handOvers?: HandOvers | undefined
+  readonly handOvers: HandOvers | undefined
   readonly trace: (channel: Channel, ...packet: Parameters<TracedCaller['trace']>) => void
   readonly refusals: RefusalLog
   readonly deadlines: DeadlineWheel

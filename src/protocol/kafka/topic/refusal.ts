@@ -33,9 +33,7 @@ export function authorizeCluster({ permissions }: Caller, operation: Operation):
 
 /** The nodes serve all tenants, so no permission within a tenant covers their placement, disks, quorum or settings. */
 export const authorizeNodes = ({ isConfined }: Pick<KafkaContext, 'isConfined'>): Refusal | undefined =>
-  isConfined === true
-    ? new Refusal(KAFKA_ERROR.clusterAuthorizationFailed, 'This concerns the whole cluster, and is denied to tenants.')
-    : undefined
+  isConfined ? new Refusal(KAFKA_ERROR.clusterAuthorizationFailed, 'This concerns the whole cluster, and is denied to tenants.') : undefined
 
 /** Maps platform failures to REQUEST_TIMED_OUT, which clients treat as an unknown outcome. */
 export async function orTimeout<T>(work: Promise<T>): Promise<T | Refusal> {

@@ -44,7 +44,7 @@ export interface ChangeOptions {
 }
 
 export interface ChangesHost {
-  readonly quota?: QuotaGuard | undefined
+  readonly quota: QuotaGuard | undefined
   isView(name: string): boolean
   /** Whether the topic's [[topic]] table has `storage = "external"`. */
   isExternal(name: string): boolean

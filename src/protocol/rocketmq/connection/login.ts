@@ -82,7 +82,10 @@ export class Login implements SaslPeer {
     this.#context = context
     this.#credentials = credentials
     const allowsPlaintextSecrets = (): boolean => context.config().rocketmq.plainWithoutTls
-    this.sasl = new SaslLogin({ scopes: context.shared.scopes, protocol: PROTOCOL_NAME, allowsPlaintextSecrets }, this)
+    this.sasl = new SaslLogin(
+      { scopes: context.shared.scopes, protocol: PROTOCOL_NAME, admission: DEFAULT_ADMISSION, allowsPlaintextSecrets, isPerRequest: false },
+      this,
+    )
     this.verified = this.#verify(credentials)
   }
 

@@ -74,7 +74,7 @@ export interface AccessOptions {
   readonly adminPassword: string
   /** Authenticates a JWT. Absent without single sign-on. */
   readonly byAccessToken?: ((token: string, address: string, use: CredentialUse) => Promise<Caller | undefined>) | undefined
-  readonly audit?: AuditRecorder
+  readonly audit: AuditRecorder
   readonly ofTenants: TenantAccounts
 }
 
@@ -181,7 +181,7 @@ export class OperatorAccess implements Component {
 
   /** Adds a login to the audit log. A refused one has the login method 'none'. */
   recordLogin(actor: AuditActor, outcome: string, parameters?: object): void {
-    this.#options.audit?.record({ ...actor, api: 'admin', action: 'login', target: '', parameters }, outcome)
+    this.#options.audit.record({ ...actor, api: 'admin', action: 'login', target: '', parameters }, outcome)
   }
 
   async #attempt(userName: string, password: string, address: string): Promise<Login> {

@@ -47,6 +47,7 @@ export class Pipeline {
     this.#batchMax = batchMax
     this.#standing = new ConnectorStatus('contract', clock, LOGGER)
     this.#delivery = new Delivery({
+      scope: undefined,
       clock,
       random: { range: (min) => min },
       sink,

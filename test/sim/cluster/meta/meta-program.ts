@@ -56,7 +56,8 @@ export function clusterParts(incarnation: Incarnation, settings: HostSettings, {
   const { segmentBytes, tickMs, timing, ...host } = settings
   const bounds = { host: { ...host, windowBytesMax: host.uncommittedBytesMax * 2 }, wal: { segmentBytes } }
   const client = rpc.clientFor({ nodeId: incarnation.node, bootEpoch: incarnation.number }, incarnation)
-  return { server: rpc.serverFor(incarnation), transport, client, book, bootEpoch: incarnation.number, bounds }
+  const absent = { joins: undefined, relays: undefined, guard: undefined, workers: undefined, worker: undefined }
+  return { ...absent, server: rpc.serverFor(incarnation), transport, client, book, bootEpoch: incarnation.number, bounds }
 }
 
 export function composeMetaNode(

@@ -14,7 +14,7 @@ class Fixture {
   readonly clock = new HandClock()
   free: number | Error = 1000
   readonly #disk = { space: async () => ({ freeBytes: this.#measure(), sizeBytes: 10_000 }) }
-  readonly alarm = new DiskAlarm(this.clock, this.#disk, SILENT, { report: () => undefined }, 100)
+  readonly alarm = new DiskAlarm(this.clock, this.#disk, SILENT, { report: () => undefined }, 100, false, () => 0)
 
   async setFree(free: number | Error): Promise<void> {
     this.free = free

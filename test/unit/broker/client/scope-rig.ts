@@ -17,6 +17,10 @@ import { ProtocolTraffic } from '../../../../src/broker/metric/protocol-traffic.
 import { createSecurityMetrics } from '../../../../src/broker/metric/security-metrics.ts'
 import { Backpressure } from '../../../../src/broker/network/backpressure.ts'
 import { Flapping } from '../../../../src/broker/security/flapping.ts'
+import { LoginQueue } from '../../../../src/broker/security/login-queue.ts'
+import { TenantClaims } from '../../../../src/broker/security/tenant-claims.ts'
+import { LagTracker } from '../../../../src/messaging/producer/lag-tracker.ts'
+import { ABSENT_PORTS } from '../../../sim/port/absent-ports.ts'
 import { SimMetrics } from '../../../sim/port/metrics.ts'
 import { NO_FILES } from '../../../sim/port/no-files.ts'
 import { resolverOf } from '../../contract/topic/resolvers.ts'
@@ -39,8 +43,22 @@ export function scopeRig(
   const metrics = new SimMetrics()
   const logger = { log: (_level: string, line: string) => void lines.push(line), scope: () => logger }
   const refusals = new RefusalLog(clock, logger)
-  const ports = { clock, logger, random: new CryptoRandom(), hashing: new NodeHashing(16), files: NO_FILES, sources: new NodeSources() }
-  const security = new Security(ports, createSecurityMetrics(metrics), securitySettings(config, 'default', NEW_INSTALLATION))
+  const ports = {
+    ...ABSENT_PORTS,
+    clock,
+    logger,
+    random: new CryptoRandom(),
+    hashing: new NodeHashing(16),
+    files: NO_FILES,
+    sources: new NodeSources(),
+  }
+  const security = new Security(
+    ports,
+    createSecurityMetrics(metrics),
+    securitySettings(config, 'default', NEW_INSTALLATION),
+    new TenantClaims(),
+    new LoginQueue(clock),
+  )
   const guardOf: GuardOf = (schema, onInvalid) => ({
     onInvalid,
     validate: (_topic, _retain, bytes, start, end) => (bytes.toString('utf8', start, end).startsWith('bad') ? 'it is bad' : undefined),
@@ -54,7 +72,8 @@ export function scopeRig(
     refusals,
     security,
     router,
-    publisher: new Publisher(store, clock, () => {}),
+    publisher: new Publisher(store, clock, () => {}, undefined, new LagTracker(false)),
+    quota: undefined,
     retainedQuota: { admits: () => true },
     alarms: { disk: new PublisherHold(), memory: new PublisherHold() },
     backpressure: new Backpressure(clock, none, { isPaused: () => false }),

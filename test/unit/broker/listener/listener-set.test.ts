@@ -100,7 +100,13 @@ class Fixture {
 
   set(...settings: readonly Partial<ListenerSettings>[]): ListenerSet<ListenerSettings> {
     const all = settings.map((each): ListenerSettings => ({ ...PLAIN, ...each }))
-    return new ListenerSet(this, all, 32 * 1024 * 1024, () => false)
+    return new ListenerSet(
+      this,
+      all,
+      32 * 1024 * 1024,
+      () => false,
+      () => false,
+    )
   }
 
   write(path: string, content: string | undefined): void {

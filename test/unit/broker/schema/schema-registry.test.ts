@@ -26,7 +26,7 @@ async function open(
   const warnings: string[] = []
   const logger = { log: (_: string, message: string) => void warnings.push(message) } as unknown as Logger
   const meta = { tables: tablesWith(new Map<string, unknown>(entries)), compatibility: installation.compatibility }
-  const registry = new SchemaRegistry(meta, clock, logger)
+  const registry = new SchemaRegistry(meta, clock, logger, undefined)
   registry.setInUse(inUse)
   await registry.start()
   const check = (text: string, name = 's') => {

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The login queue in virtual time.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { sleep } from '#base/async/sleep'
+import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { SaslLogin } from '#broker'
 import { type LoginClient, LoginQueue } from '../../../../src/broker/security/login-queue.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
@@ -98,7 +100,10 @@ test('the password of a SASL client that has left is not checked', async () => {
   const { scopes } = scopeRig(new ManualClock(), { security: { users: [{ user_name: 'ann', password: 'a' }] } })
   for (const hasLeft of [false, true]) {
     const peer = { address: '127.0.0.1', isTls: false, certificate: undefined, reauthorize: () => {}, hasLeft }
-    const login = new SaslLogin({ scopes, protocol: 'kafka', allowsPlaintextSecrets: () => true }, peer)
+    const login = new SaslLogin(
+      { scopes, protocol: 'kafka', admission: DEFAULT_ADMISSION, allowsPlaintextSecrets: () => true, isPerRequest: false },
+      peer,
+    )
     const { kind } = await login.check({ userName: 'ann', password: Buffer.from('a'), onBehalfOf: '' }, 'c')
     assert.equal(kind, hasLeft ? 'refused' : 'accepted')
   }

@@ -16,7 +16,9 @@ import type { Authenticator } from '../../../../src/broker/security/authenticato
 import { AuthenticatorChain } from '../../../../src/broker/security/authenticator-chain.ts'
 import { DeferredPermissions } from '../../../../src/broker/security/deferred-permissions.ts'
 import { FailureLog } from '../../../../src/broker/security/failure-log.ts'
+import { LoginQueue } from '../../../../src/broker/security/login-queue.ts'
 import { Security, type SecuritySettings, securitySettings } from '../../../../src/broker/security/security.ts'
+import { TenantClaims } from '../../../../src/broker/security/tenant-claims.ts'
 import { NO_FILES } from '../../../sim/port/no-files.ts'
 import { NO_SOURCES } from '../../../sim/port/no-sources.ts'
 
@@ -68,9 +70,20 @@ function newSecurity(given: Readonly<Record<string, unknown>>, hashing: Hashing 
     endOfJob: () => undefined,
   }
   const security = new Security(
-    { clock, random: new CryptoRandom(), hashing, logger, files: NO_FILES, sources: NO_SOURCES },
+    {
+      clock,
+      random: new CryptoRandom(),
+      hashing,
+      logger,
+      files: NO_FILES,
+      sources: NO_SOURCES,
+      authenticationSources: undefined,
+      authorizer: undefined,
+    },
     metrics,
     settingsOf(given),
+    new TenantClaims(),
+    new LoginQueue(clock),
   )
   const login = async (userName: string, password: string): Promise<string> =>
     (await security.login(credentialsOf(userName, password), DEFAULT_ADMISSION)).kind

@@ -9,7 +9,9 @@ import { loadConfig } from '#base/config/load'
 import type { LogFields } from '#base/port/logger'
 import { CryptoRandom, NodeClock, NodeFileReader, NodeHashing, NodeSources, PrometheusMetrics } from '#runtime'
 import { createSecurityMetrics } from '../../../../src/broker/metric/security-metrics.ts'
+import { LoginQueue } from '../../../../src/broker/security/login-queue.ts'
 import { Security, securitySettings } from '../../../../src/broker/security/security.ts'
+import { TenantClaims } from '../../../../src/broker/security/tenant-claims.ts'
 
 export type Json = Readonly<Record<string, unknown>>
 
@@ -41,9 +43,11 @@ export function newSecurity(context: TestContext, authentication: Json, security
     logger,
     files: new NodeFileReader(),
     sources: new NodeSources(),
+    authenticationSources: undefined,
+    authorizer: undefined,
   }
   const metrics = createSecurityMetrics(new PrometheusMetrics())
-  const guard = new Security(ports, metrics, settingsOf({ authentication, security }))
+  const guard = new Security(ports, metrics, settingsOf({ authentication, security }), new TenantClaims(), new LoginQueue(ports.clock))
   context.after(() => guard.close())
   const login = (password: string, userName = 'ann') =>
     guard.login({ userName, password: Buffer.from(password), clientId: 'c', address: '192.0.2.1' }, DEFAULT_ADMISSION)

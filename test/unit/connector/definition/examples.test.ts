@@ -9,6 +9,7 @@ import { recordOf } from '../sink-record.ts'
 const places = {
   disk: { open: () => Promise.reject(new Error('no example has a file')) },
   environment: { CONNECTOR_PASSWORD: 'secret', CONNECTOR_S3_KEY: 'key' },
+  allowedHosts: undefined,
 }
 
 it('the sink examples are valid, and show how a message is transformed', async () => {

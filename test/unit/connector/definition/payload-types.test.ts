@@ -8,7 +8,7 @@ import { definitionHints } from '../../../../src/connector/admin/rule-hints.ts'
 import { type ConnectorTable, needsAuthor, readDefinition } from '../../../../src/connector/definition/definition.ts'
 import { HandClock } from '../../hand-clock.ts'
 
-const SECRETS = { disk: { open: () => Promise.reject(new Error('no rule has a file')) }, environment: {} }
+const SECRETS = { disk: { open: () => Promise.reject(new Error('no rule has a file')) }, environment: {}, allowedHosts: undefined }
 const RULE = { type: 'republish', topic: 'out' }
 const HOOK = { type: 'http', url: 'http://sink.invalid' }
 

@@ -34,6 +34,7 @@ function setUp(recordMs: number, deduplicatesBatches = false) {
   const type: Partial<SinkType> = { open, deduplicatesBatches }
   const services: Partial<SinkServices> = { name: 'test', clock, logger: LOGGER }
   const delivery = new Delivery({
+    scope: undefined,
     clock,
     random: { range: (min) => min },
     sink: openAdaptive(type as SinkType, { timeout: 10_000 }, services as SinkServices),

@@ -41,6 +41,7 @@ function setUp(answer: (records: readonly SinkRecord[]) => WriteOutcome | Error,
     ...(reach && { reach }),
   }
   const delivery = new Delivery({
+    scope: undefined,
     clock,
     random: { range: (_min, max) => max },
     sink,

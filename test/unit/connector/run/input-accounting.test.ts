@@ -12,7 +12,7 @@ import { type RunServices, SinkRun } from '../../../../src/connector/run/sink-ru
 import type { Sink } from '../../../../src/connector/sink/sink.ts'
 import { HandClock } from '../../hand-clock.ts'
 
-const SECRETS = { disk: { open: () => Promise.reject(new Error('no rule has a file')) }, environment: {} }
+const SECRETS = { disk: { open: () => Promise.reject(new Error('no rule has a file')) }, environment: {}, allowedHosts: undefined }
 const NOTHING = Buffer.alloc(0)
 const READINGS = { match: '{"t":41}', low: '{"t":2}', absent: '{}', null: '{"t":null}', error: '{"t":"hot"}', refused: '{"t":99}' }
 

@@ -12,7 +12,7 @@ import { createLogService } from '../../../../src/engine/cluster/log-service.ts'
 test('a node that does not know a log yet redirects the writer instead of reporting the log as removed', async () => {
   const answers: Buffer[] = []
   const service = createLogService(
-    { replicaOf: () => undefined, retainedUpTo: async () => {}, reads: undefined },
+    { replicaOf: () => undefined, retainedUpTo: async () => {}, reads: undefined, searches: {} as never },
     { unary: [], duplex: [] },
   )
   const open = must(service.duplex?.get(WRITE_STREAM), 'other nodes write here')

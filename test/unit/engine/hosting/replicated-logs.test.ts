@@ -9,6 +9,7 @@ import { INTERNAL_TOPIC_PREFIX } from '#base/topic-filter'
 import type { CataloguedLog, CatalogueListener, LogCatalogue, LogDirectory, LogEntry } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { ReplicaCounts } from '#engine'
 import { StripeMachine } from '../../../../src/engine/log/stripe-machine.ts'
 import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
@@ -59,6 +60,9 @@ const startNode = (
     cluster: {
       node: 1,
       boot: 1,
+      isMetaOnly: () => false,
+      isInZone: undefined,
+      backfillRate: () => 32 * 1024 * 1024,
       incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },
       server: { register: () => undefined },
       client: {} as RpcClient,
@@ -285,7 +289,7 @@ test('a node that cannot load the log catalogue reports that within seconds', as
 test('a queue log gets the default replica count', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory, {}, new ReplicaCounts(resolverOf([{ filter: '#', replicas: 1 }], { replicas: 3 })))
-  const [log] = await Promise.all([node.engine.queueLogs.place(1), completeCreation(node)])
+  const [log] = await Promise.all([node.engine.queueLogs.place(1, DEFAULT_TENANT), completeCreation(node)])
   assert.deepEqual(
     directory.logs.map(({ id, replication }) => [id, replication?.replicas]),
     [[log, 3]],
@@ -323,7 +327,7 @@ test('one copy applies to stripes, dedicated logs and partitions with one replic
   await node.engine.defaultTenant.partitions.create(partitionOf('orders', 0), undefined)
   await node.engine.defaultTenant.partitions.create(partitionOf('orders', 1), 3)
   await node.engine.defaultTenant.partitions.create(partitionOf(`${INTERNAL_TOPIC_PREFIX}amqp-stream/s`, 0), 1)
-  await Promise.all([node.engine.queueLogs.place(1), completeCreation(node)])
+  await Promise.all([node.engine.queueLogs.place(1, DEFAULT_TENANT), completeCreation(node)])
   assert.deepEqual(
     directory.logs.map(({ replication }) => `${replication?.replicas}/${replication?.copies ?? 3}`),
     ['1/1', '1/3', '1/1', '1/1', '3/3', '1/3', '1/3'],

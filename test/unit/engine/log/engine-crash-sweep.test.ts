@@ -89,7 +89,7 @@ class Incarnation {
     const { config } = outcome
     const retention = { ...config.engine.retention, maxAge: ROUND_MS - HOUR_MS, maxBytes: 0, checkInterval: ROUND_MS }
     const engine = { ...config.engine, stripes: 1, tailBytes: 0, scrubRate: 0, retention }
-    this.engine = composeEngine(ports, { ...config, engine }, this.#host, new FakeMeta(), segments)
+    this.engine = composeEngine(ports, { ...config, engine }, this.#host, new FakeMeta(), segments, undefined, undefined)
   }
 
   async start(): Promise<void> {

@@ -4,6 +4,7 @@
 import type { StorageType } from '#contract/client/engine-client'
 import type { EpochPins } from '../../../../src/engine/log/append/pin-gate.ts'
 import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
+import { TABLE_TYPES } from '../../../../src/engine/log/state/table-set.ts'
 import { ChunkBuilder } from '../../../../src/engine/log/store/chunk-builder.ts'
 import { EntryCache } from '../../../../src/engine/log/store/entry-cache.ts'
 import { InlineChunkBuilder } from '../../../../src/engine/log/store/inline-chunk-builder.ts'
@@ -77,7 +78,8 @@ export function standaloneStripe({ storage, ...options }: StandaloneStripeOption
     backlog: { bytesMax: 1 << 24, lingerMs: 20 },
     keepsRecords: true,
     node: options.node,
-    tableTypes: options.tableTypes,
+    tableTypes: options.tableTypes ?? TABLE_TYPES,
+    reserve: undefined,
   }
   return new Stripe(0, storage, deps, options.pins)
 }

@@ -25,6 +25,7 @@ import type {
   Settlement,
 } from '#contract/client/queue-client'
 import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { decodeControl } from '../../../../src/engine/log/state/control-record.ts'
 import { QueueTable } from '../../../../src/engine/log/state/queue-table.ts'
 import { type QueueRecord, queueRecordsOf } from '../../../../src/engine/queue/core/entry-builder.ts'
@@ -180,7 +181,7 @@ export class QueueCluster {
       connect: (leader, client) => connectToLeader({ duplex }, leader, client),
     }
     const server = new QueueServer(deps)
-    const service = new QueueService(deps, server)
+    const service = new QueueService(deps, server, DEFAULT_TENANT)
     this.#servers.set(node, server)
     const connect = multiplexedConnector({ duplex })
     this.#rangeServices.set(

@@ -42,7 +42,16 @@ async function setUp(meta?: MetaNode, limits = LIMITS, mayPublish: DelayedPermis
   const store = new SequencedStore()
   const service = node.another(() => true, clock)
   await service.defaultTenant.duties.start()
-  const delayed = new DelayedMessages(service.defaultTenant, submitOf(clock, store), store, { clock, probe }, SILENT, limits, mayPublish)
+  const delayed = new DelayedMessages(
+    service.defaultTenant,
+    submitOf(clock, store),
+    store,
+    { clock, probe },
+    SILENT,
+    limits,
+    mayPublish,
+    undefined,
+  )
   const outcomes: string[] = []
   const accept = async (text: string, delaySeconds: number, changes: Partial<DelayedPublish> = {}): Promise<void> => {
     const message = { topic: 't', qos: 1, retain: false, publisher: 7, clientId: 'c', messageExpirySeconds: undefined, headers: NONE }
@@ -343,7 +352,7 @@ async function setUpCluster() {
     const meta = node.another(() => state.leader === id, clock)
     const ports = { clock, probe: { reached: () => undefined, fault: () => false } }
     await meta.defaultTenant.duties.start()
-    const delayed = new DelayedMessages(meta.defaultTenant, submitOf(clock, store), store, ports, SILENT, LIMITS, () => true)
+    const delayed = new DelayedMessages(meta.defaultTenant, submitOf(clock, store), store, ports, SILENT, LIMITS, () => true, undefined)
     await delayed.start()
     return { delayed, broker, meta }
   }

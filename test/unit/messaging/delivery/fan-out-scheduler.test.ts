@@ -21,7 +21,7 @@ function setUp(manySubscribers = 10, waitingBytesMax = Number.POSITIVE_INFINITY)
   const clock = new HandClock()
   const store = new FakeShardStore()
   const table = new SubscriptionTable()
-  const lagTracker = new LagTracker()
+  const lagTracker = new LagTracker(false)
   let writes = 0
   const late = new FanOutScheduler(
     clock,

@@ -13,7 +13,7 @@ import { DURABLE, FakeShardStore, IN_MEMORY, payloadOf } from '../shard-store-fa
 
 const EMPTY = Buffer.alloc(0)
 
-function setUp(laggards = new LagTracker()) {
+function setUp(laggards = new LagTracker(false)) {
   const store = new FakeShardStore()
   const turns: (() => void)[] = []
   const timers: (() => void)[] = []

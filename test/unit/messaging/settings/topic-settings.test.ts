@@ -40,6 +40,9 @@ async function setUp(context: TestContext, first: Config, isFinal = true) {
     const ports = { clock, logger, hashing: new NodeHashing(1) }
     const facts = { isSet: () => false, isAgreed: () => true }
     const settings = new TopicSettings(config, {
+      views: () => [],
+      quota: () => undefined,
+      stripes: () => 2,
       ...facts,
       ports,
       meta,

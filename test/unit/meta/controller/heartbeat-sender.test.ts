@@ -19,7 +19,12 @@ for (const replyMs of [1_200, 3_500]) {
         leader.lastHeardMs = clock.monotonic()
         clock.after(replyMs, () => resolve(request))
       })
-    const sender = new HeartbeatSender(clock, { unary }, { self: 2, leader: () => 1, others: () => [1] }, { onHeartbeat: async () => {} })
+    const sender = new HeartbeatSender(
+      clock,
+      { unary },
+      { self: 2, leader: () => 1, others: () => [1], isHung: () => false },
+      { onHeartbeat: async () => {} },
+    )
     const passSecond = async (check = () => {}) => {
       void sender.beat({ node: 2, bootEpoch: 1 })
       for (let step = 0; step < 10; step++) {

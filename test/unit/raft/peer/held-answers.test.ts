@@ -25,6 +25,8 @@ async function replicaOn(node: number) {
     frames.push(names.join(' '))
   }
   const hub = new PeerHub({
+    diskQuota: undefined,
+    diskHealth: undefined,
     ...fakePorts().ports,
     clock,
     electionTicks: 10,

@@ -106,12 +106,13 @@ export class Process {
     )
     const meta: EngineMeta = {
       compatibility: NEW_INSTALLATION,
+      tables: undefined,
       retain: async () => {},
       createLog: (log) => machine.catalogue.create(log),
       removeLog: (log) => machine.catalogue.remove(log),
       logs: () => machine.catalogue.list(),
     }
-    this.engine = composeEngine(ports, config, this.host, meta, segments)
+    this.engine = composeEngine(ports, config, this.host, meta, segments, undefined, undefined)
   }
 
   async start(): Promise<void> {

@@ -42,7 +42,7 @@ function namesOf({ context, topics, brokers, groupSettings }: TopicDeps, permiss
       return groupSettings.groupIds().filter((groupId) => seesAll || permissions.can('describe', 'group', groupId))
     case RESOURCE.broker:
     case RESOURCE.brokerLogger:
-      return context.isConfined === true ? [] : brokers.live.map(String)
+      return context.isConfined ? [] : brokers.live.map(String)
     default:
       return []
   }

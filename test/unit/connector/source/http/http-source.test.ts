@@ -30,6 +30,8 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
     name: 'hooks',
     cluster: 'c1',
     filtersBefore: [],
+    dialer: undefined,
+    drain: undefined,
     clock,
     hashing,
     socket,

@@ -34,6 +34,8 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     name: 'in',
     cluster: 'c1',
     filtersBefore,
+    dialer: undefined,
+    drain: undefined,
     clock,
     hashing: { hmac: () => Buffer.alloc(0), isEqual: () => false },
     connectionsOf: async () => [],

@@ -81,6 +81,9 @@ async function setUp(tailBytes = 1 << 20) {
   const clusterOf = (node: number): EngineClusterOptions => ({
     node,
     boot: 1,
+    isMetaOnly: () => false,
+    isInZone: undefined,
+    backfillRate: () => 32 * 1024 * 1024,
     incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },
     server: { register: (name, service) => void (name === 'Log' && services.set(node, service)) },
     client: connectTo(() => must(services.get(HOST), 'the host has started'), feed),

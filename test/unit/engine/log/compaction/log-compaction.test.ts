@@ -61,7 +61,7 @@ class Partition {
   /** Compacts as after a restart: earlier passes are known only from the store. */
   compact(replica: Replica, rules: Partial<Compaction> = {}, keysMax = KEYS_MAX, step: Step = (work) => work()): Promise<number> {
     const files = { pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }), reclaim: () => replica.reclaim() }
-    const deps = { kv: replica.kv, clock: replica.clock, files, keysMax }
+    const deps = { kv: replica.kv, clock: replica.clock, files, keysMax, onErased: () => {} }
     const compaction = new LogCompaction(replica.stripe.machine, deps)
     return runUntilDone(this.cluster, compaction.run({ ...EAGER, ...rules }, new JsonFormat(), step))
   }

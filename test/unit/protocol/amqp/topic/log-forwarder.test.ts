@@ -37,6 +37,7 @@ class World {
   readonly deps: LogForwarderDeps = {
     clock: this.clock,
     share: new LoopShare(this.clock),
+    lineage: undefined,
     reads: new Semaphore(2),
     isForwarded: () => true,
     topology: { upToDate: async () => {} },

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { LoopShare } from '#base/async/loop-share'
 import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
+import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { lazy } from '#base/lazy'
 import type { Metrics } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
@@ -77,6 +78,9 @@ export class ConnectionRig {
     ]
     const serialTable = <Entry>() => fixedTable(quotas.map((quota) => [keyOf(quota.entity), quota as Entry]))
     this.deps = {
+      admission: DEFAULT_ADMISSION,
+      isPerRequest: false,
+      handOvers: undefined,
       clock,
       security,
       refusals,

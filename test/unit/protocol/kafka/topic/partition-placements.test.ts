@@ -21,7 +21,7 @@ const TOPIC = {
 /** The last live broker is the one that is picked. */
 const placeOf = (live: readonly number[], log: LogReplicaSet | undefined, roster?: ClusterRoster) =>
   new PartitionPlacements(
-    { config: () => CONFIG, roster, partitions: { replicaSetOf: () => log as LogReplicaSet } },
+    { config: () => CONFIG, roster, placement: undefined, partitions: { replicaSetOf: () => log as LogReplicaSet } },
     { logOf: () => (log === undefined ? undefined : 20) },
     { live, workers: new Map(), pick: () => live.at(-1) ?? 0 },
   ).of(TOPIC, 0)
@@ -49,7 +49,7 @@ describe('partition metadata', () => {
     const partitions = { replicaSetOf: (log: number) => ({ leader: 1 + (log % 3), replicas: [1, 2, 3] }) }
     for (const isWritten of [true, false]) {
       const places = new PartitionPlacements(
-        { config: () => CONFIG, partitions },
+        { config: () => CONFIG, roster: undefined, placement: undefined, partitions },
         { logOf: (_, index) => (isWritten ? index : undefined) },
         brokers,
       )

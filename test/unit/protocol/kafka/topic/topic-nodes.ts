@@ -27,6 +27,7 @@ export async function topicNodes(config = configOf(), factorChangeBlocker?: stri
     const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
     await table.watch(() => {})
     const host = {
+      quota: undefined,
       isView: (name: string) => name === 'a-view',
       isExternal: (name: string) => name.startsWith('external'),
       unsharedFeatureOf: (name: string) => (name.startsWith('external') ? 'external storage' : undefined),

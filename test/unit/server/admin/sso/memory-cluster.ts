@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes with single sign-on that share their tables in memory, and whose requests to the issuer a test answers.
+
 import assert from 'node:assert/strict'
 import { loadConfig } from '#base/config/load'
 import type { HttpClient, HttpOutcome } from '#base/port/http'
@@ -10,6 +11,7 @@ import type { Tenant } from '#contract/client/tenant-directory'
 import { CryptoRandom, NodeHashing } from '#runtime'
 import { OperatorAccess, SingleSignOn, TenantAccounts } from '#server'
 import { HandClock } from '../../../hand-clock.ts'
+import { NO_AUDIT } from '../../no-audit.ts'
 
 export const ISSUER = 'https://login.example'
 export const OIDC = { issuer: ISSUER, client_id: 'mq', public_url: 'https://mq.example/under/', roles: [{ group: 'ops', role: 'admin' }] }
@@ -82,7 +84,7 @@ export function newCluster() {
       adminPassword: '',
       ofTenants: new TenantAccounts({ table } as unknown as ClusterTables, tenants),
     }
-    const access = new OperatorAccess(ports, { table } as unknown as ClusterTables, guard, () => {}, options)
+    const access = new OperatorAccess(ports, { table } as unknown as ClusterTables, guard, () => {}, { ...options, audit: NO_AUDIT })
     await access.start()
     const sso = new SingleSignOn(configOf(oidc).admin.oidc, { ...ports, access, logRefusal })
     await sso.start()
