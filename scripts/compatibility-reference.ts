@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Renders the compatibility table as a page of the manual.
+import { LISTED_BEHAVIOURS, listingOf } from '#base/compatibility/listed-behaviours'
 import { releaseOf } from '#base/compatibility/releases'
-import { type Change, CORRECTIONS, FEATURES, FORMER_BEHAVIOURS, RELEASES } from '#base/compatibility/table'
+import { type Change, CORRECTIONS, FEATURES, type ListedChange, RELEASES } from '#base/compatibility/table'
 
 export const COMPATIBILITY_PAGE = 'docs/reference/compatibility.md'
 
@@ -13,6 +14,16 @@ const changeTable = (headings: readonly string[], changes: Readonly<Record<strin
     headings,
     Object.values(changes).map(({ since, text }) => [text, releaseOf(since).name]),
   )
+
+const BY_COMMAND = { installation: 'By command, for the whole installation', objects: 'By command, for each object' }
+
+const behaviourRow = ({ name, text, current, adoption, since }: ListedChange): readonly string[] => [
+  `\`${name}\``,
+  text,
+  current,
+  typeof adoption === 'string' ? BY_COMMAND[adoption] : adoption.step,
+  releaseOf(since).name,
+]
 
 export const renderCompatibilityReference = (): string => `# Compatibility between releases
 
@@ -39,7 +50,7 @@ ${changeTable(['Correction', 'Release'], CORRECTIONS)}
 
 ## Former behaviours
 
-An installation keeps a behaviour if it was created before the release that changed it.
+An installation keeps a behaviour if it was created before the release that changed it, and so do its tenants, connectors and users from that time. \`robustmq ctl cluster defaults\` lists those that still apply, and [adopts the current defaults](../operate/upgrading.md#opting-in).
 
-${changeTable(['Behaviour', 'Changed in'], FORMER_BEHAVIOURS)}
+${table(['Name', 'What is kept', 'Current default', 'To adopt it', 'Changed in'], LISTED_BEHAVIOURS.map(listingOf).map(behaviourRow))}
 `

@@ -7,6 +7,20 @@ export class TestInstallation {
   readonly compatibility = new Compatibility(this)
   readonly createdAtVersion: number
   clusterVersion = THIS_RELEASE.version
+  readonly #adopted = new Set<string>()
+  readonly #listeners = new Set<() => void>()
+  readonly adoptions = {
+    has: (name: string) => this.#adopted.has(name),
+    watch: (listener: () => void) => {
+      this.#listeners.add(listener)
+      return () => void this.#listeners.delete(listener)
+    },
+    upToDate: async () => {},
+    add: async (name: string) => {
+      this.#adopted.add(name)
+      for (const listener of this.#listeners) listener()
+    },
+  }
 
   /** New by default. */
   constructor(createdAtVersion = THIS_RELEASE.version) {

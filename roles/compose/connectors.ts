@@ -9,6 +9,7 @@ import {
   type ConnectorHost,
   ConnectorService,
   Connectors,
+  connectorBehaviours,
   connectorChanges,
   connectorReaders,
   connectorRoutes,
@@ -72,5 +73,12 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
   const changes = connectorChanges(connectors, (name, table) => service.set(name, table))
-  return { connectors, sites, changes, routes: [() => connectorRoutes(service), connectorTypeRoutes, () => linkRoutes(links)] }
+  const keptBehaviours = () => connectorBehaviours({ connectors, service, compatibility: meta.compatibility })
+  return {
+    connectors,
+    sites,
+    changes,
+    keptBehaviours,
+    routes: [() => connectorRoutes(service), connectorTypeRoutes, () => linkRoutes(links)],
+  }
 }

@@ -12,13 +12,14 @@ import { type ApiRoute, buildRoutes } from '#contract/http/route'
 import { type EngineService, storageRoutes } from '#engine'
 import type { ConfigFacts } from '#messaging'
 import { configEffects } from '#messaging'
-import type { MetaService } from '#meta'
+import { defaultsRoutes, type MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import type { AuditLog } from '#server'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
+import { composeFormerBehaviours } from './former-behaviours.ts'
 import { composeStack } from './stack.ts'
 import type { RunningTenant } from './tenant.ts'
 import { barrierOfAll, composeTenants } from './tenants.ts'
@@ -69,10 +70,11 @@ export function composeMessaging(
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
   const others = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
+  const behaviours = composeFormerBehaviours(config, { clock: ports.clock, meta, engine: engine.defaultTenant, tenants, stack, others })
   return {
     ...stack,
     components: [...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
-    routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes],
+    routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes, ...defaultsRoutes(behaviours)],
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
       ...broker.shared.observers.systemValues.stats,

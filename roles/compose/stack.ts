@@ -4,6 +4,7 @@
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
+import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { AuditFeed } from '#contract/client/audit'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { Ingest } from '#contract/http/ingest'
@@ -36,6 +37,7 @@ export interface Stack {
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
   readonly routes: readonly RouteSource[]
+  readonly keptBehaviours: () => Promise<readonly KeptBehaviour[]>
   readonly ingest: Ingest
   readonly registry: readonly RegistryRoute[]
   readonly management: ManagementApi | undefined
@@ -62,7 +64,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
   })
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
-  const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
+  const { connectors, sites, changes, routes, keptBehaviours } = composeConnectors(ports, config, services, cluster)
   const topics = composeTopics(config, { ports, meta, engine, broker, nodes, archives, cluster, facts, tenancy: deps.tenancy }, [changes])
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
@@ -73,6 +75,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
     routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,
+    keptBehaviours: async () => [...broker.keptBehaviours(), ...topics.keptBehaviours(), ...(await keptBehaviours())],
     ingest: connectors.ingest,
     registry: registryRoutes(broker.schemas, broker.guards),
   }

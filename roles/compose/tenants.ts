@@ -15,10 +15,12 @@ import {
   TenantRisks,
   type TenantTable,
   tableEffects,
+  tenantBehaviours,
   tenantRoutes,
   tenantUsage,
 } from '#broker'
 import type { ConfigPreview } from '#contract/change/config-change'
+import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
@@ -46,6 +48,8 @@ export interface ComposedTenants {
   readonly routes: readonly ApiRoute[]
   readonly eraser: TenantEraser
   readonly previewConfig: ConfigPreview
+  /** Those of the tenants' own settings. */
+  readonly keptBehaviours: () => readonly KeptBehaviour[]
 }
 
 export function composeTenants(config: Config, { nodes, cluster, broker, topics, ...deps }: TenantsDeps): ComposedTenants {
@@ -103,6 +107,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     routes: [...routes, usage.route],
     components,
     previewConfig: (change) => tableEffects(tenants, change, previewQuota),
+    keptBehaviours: () => tenantBehaviours({ table: tenants, isInFile: (name) => file.has(name), previewQuota }),
   }
 }
 

@@ -24,6 +24,7 @@ import {
   TopicEditor,
   TopicHolds,
   TopicSettings,
+  topicBehaviours,
   topicSettingsRoutes,
 } from '#messaging'
 import type { TenantMeta } from '#meta'
@@ -62,7 +63,7 @@ export function composeTopics(
     nodes,
     views: broker.shared.messaging.views,
     isEngine: config.roles.includes('engine'),
-    onChange: () => settings.onOrderKeysChanged(),
+    onChange: () => settings.resolveAgain(),
   })
   const order = { orderKeys: () => rollout.keys, stripes: () => engine.lineage.count }
   const views = () => [...broker.shared.messaging.views.all(), ...broker.protocols.flatMap((protocol) => protocol.implicitViews?.() ?? [])]
@@ -101,6 +102,16 @@ export function composeTopics(
     settings,
     handovers,
     changes,
+    keptBehaviours: () =>
+      topicBehaviours({
+        resolver: settings.resolver,
+        partitioned: partitionedTopics(),
+        views: broker.shared.messaging.views.all(),
+        rollout,
+        compatibility: meta.compatibility,
+        isCluster: config.metaAddrs.length > 0,
+        estimator,
+      }),
     routes: [
       () => topicSettingsRoutes(editor, estimator),
       () => handoverRoutes(handovers),

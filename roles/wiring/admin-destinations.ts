@@ -11,6 +11,7 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'bans',
   'changes',
   'clients',
+  'cluster/defaults',
   'connections',
   'connector-preview',
   'connector-types',
@@ -46,7 +47,8 @@ const SHARED_RESOURCES: ReadonlySet<string> = new Set(['logs', 'messages', 'regi
 
 /** Undefined when a node with these roles serves the request itself. */
 export function destinationOf(roles: readonly string[], method: string, { pathname, searchParams }: URL): Destination | undefined {
-  const [, resource = ''] = /^\/api\/v1\/([^/]+)/.exec(pathname) ?? /^\/(registry|ingest|api\/openapi\.json)(?:\/|$)/.exec(pathname) ?? []
+  const [, resource = ''] =
+    /^\/api\/v1\/(cluster\/defaults|[^/]+)/.exec(pathname) ?? /^\/(registry|ingest|api\/openapi\.json)(?:\/|$)/.exec(pathname) ?? []
   if (resource === 'backup') return roles.includes('engine') ? undefined : { roles: ['engine'], hasLocalFallback: false }
   if (roles.includes('broker')) return undefined
   if (resource === 'ingest') return { roles: ['broker'], hasLocalFallback: false }

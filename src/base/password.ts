@@ -53,6 +53,8 @@ const BASE64 = '((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?)
 const SCRYPT = new RegExp(String.raw`^scrypt\$(\d{1,7})\$(\d{1,2})\$(\d{1,2})\$${BASE64}\$${BASE64}$`)
 const SCRAM = new RegExp(String.raw`^SCRAM-SHA-(256|512)\$(\d{1,8}):${BASE64}\$${BASE64}:${BASE64}$`)
 
+export const isScryptHash = (hash: string): boolean => hash.startsWith('scrypt$')
+
 const HASH_LINE = /^(?:password_hash ?= ?)?(["']?)(.*)\1$/
 
 /** `robustmq --hash-password` prints a line of TOML, which people store whole, or with its quotes or its line end. */

@@ -10,6 +10,7 @@ import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { defaultTenantConfig } from '#base/config/tenant-config'
 import type { TopicRow } from '#base/config/topic-table'
+import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { RouteSource } from '#contract/http/route'
@@ -25,12 +26,14 @@ import { NodeResources } from './node-resources.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolConnections } from './protocol-connections.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
+import { schemaBehaviours } from './schema/schema-behaviours.ts'
 import { StoredSchemaCatalog } from './schema/schema-catalog.ts'
 import { AccessWarnings } from './security/access-warnings.ts'
 import { BanList } from './security/ban-list.ts'
 import { ManagedSecurity } from './security/managed-security.ts'
 import { PermissionService } from './security/permission-service.ts'
-import { securitySettings } from './security/security.ts'
+import { type SecuritySettings, securitySettings } from './security/security.ts'
+import { securityBehaviours } from './security/security-behaviours.ts'
 import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
 import { ExpiringBacklogs } from './service/expiring-backlogs.ts'
@@ -66,6 +69,7 @@ export class Broker implements Component {
   /** Undefined unless this broker starts and stops the node's resources. */
   readonly #ownNode: NodeResources | undefined
   #config: Config
+  #stopWatchingAdoptions: (() => void) | undefined
 
   constructor(deps: BrokerDeps, config: Config, factories: readonly ProtocolFactory[]) {
     const { ports, meta, engine, cluster, tenancy } = deps
@@ -140,6 +144,7 @@ export class Broker implements Component {
     // Delayed messages that are already due are authorized against these users and rules.
     await this.#managedSecurity.start()
     if (this.#ownNode === undefined) this.node.security.watchers.add(this.#managedSecurity.scheduleApply)
+    this.#stopWatchingAdoptions = meta.compatibility.watchAdoptions(this.#managedSecurity.scheduleApply)
     await this.#managedSecurity.applyNow()
     this.shared.scopes.deferredPermissions.start()
     await meta.duties.start()
@@ -170,6 +175,7 @@ export class Broker implements Component {
     this.shared.observers.sharedBacklogs.stop()
     this.shared.observers.backlogs.stop()
     this.node.security.watchers.delete(this.#managedSecurity.scheduleApply)
+    this.#stopWatchingAdoptions?.()
     this.#managedSecurity.stop()
     deadlines.stop()
     await publisher.stopLingering()
@@ -205,6 +211,13 @@ export class Broker implements Component {
     const opens = refusesAnonymousPermanently && users.entries.size === 0 && this.#config.security.allowAnonymous
     const text = 'anonymous clients would be admitted, because no user is stored; set security.allow_anonymous = false'
     return [...(opens ? [riskWithout('anonymousRefusal', text)] : []), ...this.schemas.rollbackRisks()]
+  }
+
+  keptBehaviours(): readonly KeptBehaviour[] {
+    const { security } = this.shared.scopes
+    const state = { clock: this.#deps.ports.clock, config: this.#config, effective: this.#securitySettings(), security }
+    const apply = (): Promise<void> => this.#managedSecurity.applyNow()
+    return [...securityBehaviours({ ...state, tenant: security.claims.own, apply }), ...schemaBehaviours(this.schemas)]
   }
 
   /** Applies topic settings to everything that is published from now on. */
@@ -267,6 +280,11 @@ export class Broker implements Component {
     return { name: 'broker configuration', start: async () => {}, stop: async () => {}, reload }
   }
 
+  #securitySettings(): SecuritySettings {
+    const tenant = this.shared.scopes.security.claims.own
+    return this.#managedSecurity.mergeInto(securitySettings(this.#config, tenant, this.#deps.meta.compatibility))
+  }
+
   /** Applies the users, ACL rules and bans of the configuration file together with those stored in the cluster. */
   async #applySecurity(): Promise<void> {
     const { security } = this.shared.scopes
@@ -275,7 +293,7 @@ export class Broker implements Component {
     this.#ownNode?.security.setBans(own)
     const bans = this.#ownNode === undefined ? [...own, ...this.node.security.addressBans] : own
     security.setBans(new BanList(bans))
-    const settings = this.#managedSecurity.mergeInto(securitySettings(this.#config, security.claims.own, this.#deps.meta.compatibility))
+    const settings = this.#securitySettings()
     this.#accessWarnings.update(this.#config, settings, this.#managedSecurity.users.entries)
     const hasChanged = await security.reload(settings)
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()

@@ -11,7 +11,16 @@ export interface MemberVersions {
   readonly unregistered: readonly number[]
 }
 
+/** The stored names of the former behaviours that have ended. */
+export interface AdoptionStore {
+  /** Resolves when this node knows every adoption from before the call. */
+  upToDate(): Promise<void>
+  /** Idempotent. Resolves when this node knows the adoption. */
+  add(name: string): Promise<void>
+}
+
 export interface ClusterVersions {
+  readonly adoptions: AdoptionStore
   readonly clusterVersion: number
   /** The release that the installation ran before this one. Undefined once the upgrade is finalized, and in a new installation. */
   readonly rollbackTarget: Release | undefined

@@ -3,6 +3,7 @@
 // cluster version reads, so that the upgrade can be rolled back (D-2601).
 import { PlatformError } from '../error.ts'
 import { ERROR_CODES } from '../error-code.ts'
+import { isListed, listingOf } from './listed-behaviours.ts'
 import { THIS_RELEASE } from './releases.ts'
 import { FEATURES, type Feature, FORMER_BEHAVIOURS, type FormerBehaviour, type TopicHashing } from './table.ts'
 
@@ -12,7 +13,17 @@ export interface InstallationVersions {
   /** The version of the release that created the installation, or 0 up to 0.2.0. */
   readonly createdAtVersion: number
   readonly topicHashing: TopicHashing
+  readonly adoptions: Adoptions
 }
+
+/** The names of the former behaviours that an operator has ended for the whole installation. None is ever removed. */
+export interface Adoptions {
+  has(name: string): boolean
+  /** Calls `listener` after this node has learnt of an adoption. Returns a function that unsubscribes. */
+  watch(listener: () => void): () => void
+}
+
+export const NO_ADOPTIONS: Adoptions = { has: () => false, watch: () => () => {} }
 
 export class Compatibility {
   readonly #versions: InstallationVersions
@@ -44,8 +55,15 @@ export class Compatibility {
     if (!this.allows(feature)) throw notFinalized(subject)
   }
 
+  /** For a behaviour that is kept per object, this only says whether the installation can have such objects. */
   keeps(behaviour: FormerBehaviour): boolean {
-    return this.#versions.createdAtVersion < FORMER_BEHAVIOURS[behaviour].since
+    const { createdAtVersion, adoptions } = this.#versions
+    return createdAtVersion < FORMER_BEHAVIOURS[behaviour].since && !(isListed(behaviour) && adoptions.has(listingOf(behaviour).name))
+  }
+
+  /** Calls `listener` whenever `keeps` may have changed. Returns a function that unsubscribes. */
+  watchAdoptions(listener: () => void): () => void {
+    return this.#versions.adoptions.watch(listener)
   }
 
   /** Those that are kept now, for an immutable value that depends on them. */
@@ -58,10 +76,16 @@ export const NEW_INSTALLATION = new Compatibility({
   clusterVersion: THIS_RELEASE.version,
   createdAtVersion: THIS_RELEASE.version,
   topicHashing: 'key',
+  adoptions: NO_ADOPTIONS,
 })
 
 /** Has no feature and every former behaviour. It stands in until the metadata is loaded, because it deletes the least. */
-export const OLDEST_INSTALLATION = new Compatibility({ clusterVersion: 0, createdAtVersion: 0, topicHashing: 'name' })
+export const OLDEST_INSTALLATION = new Compatibility({
+  clusterVersion: 0,
+  createdAtVersion: 0,
+  topicHashing: 'name',
+  adoptions: NO_ADOPTIONS,
+})
 
 /** For code that knows the cluster version without the metadata. */
 export const versionAllows = (clusterVersion: number, feature: Feature): boolean => clusterVersion >= FEATURES[feature].since

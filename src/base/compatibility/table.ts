@@ -81,6 +81,7 @@ export const FEATURES = {
   },
   addedSchemaSyntax: { since: 11, text: 'Schemas that import a standard file such as `google/type/date.proto` without a reference' },
   addedSinkSettings: { since: 11, text: "A link's `proxy`, and an S3 sink's `node_role`, `encryption`, `kms_key_id` and `bucket_key`" },
+  adoptedDefaults: { since: 12, text: 'Adopting a [current default](#former-behaviours) for the whole installation' },
   cancelRunningSplit: { since: 11, text: 'Cancelling a running split' },
   changeReplicationFactor: { since: 11, text: "Changing a Kafka topic's replication factor" },
   connectorHostPorts: { since: 11, text: "A port or brackets in a tenant's `connector_hosts`" },
@@ -120,19 +121,127 @@ export const CORRECTIONS = {
   unreadWithinQuota: { since: 11, text: "A tenant's unread messages stay within its `stored_bytes`" },
 } as const satisfies Readonly<Record<string, Change>>
 
-/** What an installation keeps if a release before `since` has created it, because the correction could lock out working clients. */
+/** A former behaviour that operators are told of. Its `text` says what is kept. All texts are Markdown. */
+export interface ListedChange extends Change {
+  /** Operators type it, and an adoption is stored under it. */
+  readonly name: string
+  /** What a new installation does. */
+  readonly current: string
+  /** A command adopts it for the whole installation, or changes each object that has it. Otherwise it takes a manual step. */
+  readonly adoption: 'installation' | 'objects' | { readonly step: string }
+}
+
+/** What is kept of a release before `since` that has created the installation, because the change could break working clients (D-3310). */
 export const FORMER_BEHAVIOURS = {
+  kafkaAclsOnlyInKafka: {
+    since: 11,
+    name: 'kafka-acl-scope',
+    text: 'Kafka ACLs close a topic only to Kafka clients, and other protocols obey only those that deny',
+    current: 'Kafka ACLs close a topic in every protocol',
+    adoption: 'installation',
+  },
   anyLinkAuthenticator: {
     since: 11,
+    name: 'link-authenticators',
     text: "A link may log in with a password on every listener, whatever the listener's `authenticators`",
+    current: "A listener's `authenticators` apply to links too",
+    adoption: 'installation',
   },
-  kafkaAclsOnlyInKafka: { since: 11, text: 'Kafka ACLs close a topic only to Kafka clients' },
-  kafkaIgnoresShortMaxAge: { since: 11, text: "A `max_age` does not shorten a Kafka topic's local retention" },
-  lenientJsonSchemas: { since: 11, text: 'The schema registry accepts a new property in an open JSON Schema' },
-  packedRecordsOutliveTopic: { since: 11, text: 'The packed messages of a topic that has left its archive stay as long as their pack' },
-  sparkplugInSharedStripes: { since: 11, text: 'Sparkplug topics have no ordering key until they have moved to stripes of their own' },
+  kafkaIgnoresShortMaxAge: {
+    since: 11,
+    name: 'kafka-max-age',
+    text: "A `max_age` does not shorten a Kafka topic's local retention",
+    current: 'The lower of `max_age` and `retention.ms` applies to a Kafka topic',
+    adoption: 'installation',
+  },
+  packedRecordsOutliveTopic: {
+    since: 11,
+    name: 'archive-max-age',
+    text: 'The packed messages of a topic that has left its archive stay as long as their pack',
+    current: "The packed messages of a topic that has left its archive are erased at the archive's `max_age`",
+    adoption: 'installation',
+  },
+  lenientJsonSchemas: {
+    since: 11,
+    name: 'json-schema-policy',
+    text: 'The schema registry accepts a new property in an open JSON Schema',
+    current: 'The schema registry refuses a new property in an open JSON Schema, as Confluent does',
+    adoption: 'installation',
+  },
+  tenantsLoseUnread: {
+    since: 11,
+    name: 'tenant-keep-unread',
+    text: "`engine.retention.max_bytes` deletes a tenant's unread messages, even within its `stored_bytes`",
+    current: 'Unread messages stay, and new ones are refused at `stored_bytes` (`keep_unread = true`)',
+    adoption: 'objects',
+  },
+  tenantsCountSomeBytes: {
+    since: 11,
+    name: 'tenant-count-all-bytes',
+    text: "A tenant's byte quotas ignore retained, delayed, half and will messages, subscriptions, copies in queues and HTTP reads",
+    current: 'Byte quotas count all stored and transferred bytes (`count_all_bytes = true`)',
+    adoption: 'objects',
+  },
+  tenantsDeleteWholeFiles: {
+    since: 11,
+    name: 'tenant-exact-max-bytes',
+    text: 'The `max_bytes` of an independent topic deletes only whole files, so its tenant can stay full',
+    current: 'From 90 % of `stored_bytes`, `max_bytes` deletes single messages (`exact_max_bytes = true`)',
+    adoption: 'objects',
+  },
+  unescapedCsvFormulas: {
+    since: 11,
+    name: 'csv-formulas',
+    text: 'An HTTP sink writes CSV cells that a spreadsheet would run as formulas',
+    current: 'An HTTP sink escapes formulas in CSV (`escape_formulas = true`)',
+    adoption: 'objects',
+  },
+  payloadIsElement: {
+    since: 11,
+    name: 'each-payload',
+    text: 'In a connector with `each`, `${payload}` is the element',
+    current: 'With `each`, `${payload}` is the whole message',
+    adoption: { step: "Write `${item}` instead of `${payload}` in the connector's templates" },
+  },
+  machineTimeZone: {
+    since: 11,
+    name: 'connector-time-zone',
+    text: '`timestamp()` reads a time without an offset in the zone of the machine that runs the connector',
+    current: "`timestamp()` reads a time without an offset in the connector's `time_zone`, or refuses it",
+    adoption: { step: "After finalizing, set the connector's `time_zone` to the zone that its publishers mean" },
+  },
+  passwordsWithoutScram: {
+    since: 11,
+    name: 'scram-passwords',
+    text: 'Users from `ctl` or the API have scrypt hashes, and cannot log in by SCRAM',
+    current: 'Passwords are stored with PBKDF2, which SCRAM needs',
+    adoption: { step: 'Set the passwords again, or keep the stronger hash with `security.password_storage = "scrypt"`' },
+  },
+  sparkplugInSharedStripes: {
+    since: 11,
+    name: 'sparkplug-order',
+    text: 'Sparkplug topics that a view has covered since the upgrade are ordered only per topic',
+    current: "An edge node's Sparkplug messages are ordered across its topics",
+    adoption: {
+      step: 'After finalizing, set `order_by = [2, 4]` for `spBv1.0/#`, which moves those topics to other partitions of the view',
+    },
+  },
+  uncoordinatedStorageChanges: {
+    since: 11,
+    name: 'storage-changes',
+    text: "A change of a topic's storage can reorder its messages in a cluster, and a Kafka view omits topics with other storage",
+    current: 'All brokers move a topic together, and a view has all its topics',
+    adoption: { step: "Run `robustmq ctl cluster finalize`. A view's groups then get the omitted topics from their start" },
+  },
+  unstoredTopicsSpread: {
+    since: 11,
+    name: 'memory-logs',
+    text: "A cluster spreads its topics over several memory logs, so a publisher's unstored messages are ordered only per topic",
+    current: 'All unstored messages pass through one memory log',
+    adoption: { step: 'The cluster keeps its memory logs. After finalizing, set `order_by` where the order across topics matters' },
+  },
   viewIdsFromSettings: { since: 11, text: 'A Kafka view in the configuration file has the topic id that 0.2.0 gave it' },
-} as const satisfies Readonly<Record<string, Change>>
+} as const satisfies Readonly<Record<string, Change | ListedChange>>
 
 export type Feature = keyof typeof FEATURES
 export type Correction = keyof typeof CORRECTIONS

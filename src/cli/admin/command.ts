@@ -32,7 +32,7 @@ export interface Column {
 }
 
 export interface Command {
-  /** The command's name, such as 'clients list' or 'publish'. */
+  /** The command's name, such as 'clients list', 'publish' or 'cluster defaults adopt'. */
   readonly words: string
   /** Method and path relative to /api/v1, such as 'GET /clients/{clientId}'; '' for a local command. */
   readonly call: string
@@ -54,6 +54,7 @@ export interface Command {
    * - 'erasure': the progress of a tenant's deletion, until it ends; a dry run shows the tenant's usage
    * - 'explanation': the settings and the limits of a topic
    * - 'changes': held changes with their effects
+   * - 'defaults': the former behaviours that apply; 'adoption': those that were adopted, and those that remain
    * - 'undo': the `done` message, or the lines that the operator has to restore
    * - 'bundle': the responses of several routes, as one JSON document
    * - 'nothing': the `done` message
@@ -75,6 +76,8 @@ export interface Command {
     | 'erasure'
     | 'explanation'
     | 'changes'
+    | 'defaults'
+    | 'adoption'
     | 'undo'
     | 'bundle'
     | 'nothing'

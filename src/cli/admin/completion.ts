@@ -8,6 +8,7 @@ import { CLUSTER_OPTIONS, CLUSTER_VERB_NAMES } from '../cluster/arguments.ts'
 import { IMPORTERS } from '../import/import-command.ts'
 import { optionsOf as messageOptions } from '../message/message-options.ts'
 import { longNames, type Option } from '../options.ts'
+import type { Command } from './command.ts'
 import { COMMON_OPTIONS, optionsOf } from './command-line.ts'
 import { COMMANDS, SPELLINGS } from './commands.ts'
 import { NOUNS } from './nouns.ts'
@@ -28,10 +29,13 @@ const entriesOf = (prefix: string, words: readonly string[], options: readonly O
     .flatMap(({ names, type }) => names.map((name): Entry => [`${prefix} ${name}`, choicesOf(type).join(' ')])),
 ]
 
+/** The words that continue `prefix` in the names of the commands. */
+const wordsAfter = (prefix: string, commands: readonly Command[]): readonly string[] =>
+  commands.flatMap(({ words }) => (words.startsWith(`${prefix} `) ? words.slice(prefix.length + 1).split(' ', 1) : []))
+
 /** A former verb is offered only after a former noun. */
 function nounEntries(noun: string): readonly Entry[] {
-  const commands = (NOUNS.includes(noun) ? COMMANDS : SPELLINGS).filter(({ words }) => words.startsWith(`${noun} `))
-  const verbs = commands.map(({ words }) => words.slice(noun.length + 1))
+  const verbs = wordsAfter(noun, NOUNS.includes(noun) ? COMMANDS : SPELLINGS)
   if (noun === 'cluster')
     return [
       ...entriesOf('ctl cluster', [...CLUSTER_VERB_NAMES, ...verbs], CLUSTER_OPTIONS),
@@ -53,7 +57,13 @@ const allEntries = (): readonly Entry[] => [
   ...entriesOf('ctl', [...NOUNS, 'help'], COMMON_OPTIONS),
   ...entriesOf('ctl help', [...NOUNS, 'verbs'], []),
   ...[...new Set(SPELLINGS.map(({ words }) => words.replace(/ .*/, '')))].flatMap(nounEntries),
-  ...SPELLINGS.flatMap((command) => entriesOf(`ctl ${command.words}`, choicesOf(command.operands[0]?.type), optionsOf(command))),
+  ...SPELLINGS.flatMap((command) =>
+    entriesOf(
+      `ctl ${command.words}`,
+      [...wordsAfter(command.words, COMMANDS), ...choicesOf(command.operands[0]?.type)],
+      optionsOf(command),
+    ),
+  ),
 ]
 
 export function completionOf(shell: string): string {

@@ -161,6 +161,10 @@ export const fileConnectors = ({ connector, link }: Pick<Config, 'connector' | '
 export const lacksTimeZone = (table: ConnectorTable): boolean =>
   table['time_zone'] === undefined && expressionsIn(table).some((text) => /\btimestamp\s*\(/.test(text))
 
+/** Whether a connector has `each`, and a template with `${payload}`, which release 0.2.0 read as the element. */
+export const insertsPayloadForEach = (table: ConnectorTable): boolean =>
+  table['each'] !== undefined && stringsIn(table).some(hasPayloadPlaceholder)
+
 const expressionsIn = ({ each, where, set }: ConnectorTable): readonly string[] => stringsIn({ each, where, set })
 
 /** All keys that a connector of the type has; undefined when there is no such type. */
@@ -216,7 +220,7 @@ export async function readDefinition(
   ]
   if (source !== undefined && (stringsIn(table).some(hasAuthorPlaceholder) || readsAuthor(compiled)))
     defects.push('${clientid} and ${username} are only available in sinks')
-  const repeatsMessage = each !== undefined && stringsIn(table).some(hasPayloadPlaceholder)
+  const repeatsMessage = insertsPayloadForEach(table)
   const common = { ...compiled, name, filters: [filter].flat(), decode, repeatsMessage, settings, redact, defects }
   const definition =
     sink !== undefined

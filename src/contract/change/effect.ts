@@ -10,6 +10,8 @@ export const EFFECT_KINDS = [
   /** A reader loses messages that it has not consumed, although they stay stored. */
   'backlog-loss',
   'access-widens',
+  /** Clients that work now will be refused. */
+  'access-narrows',
   /** A setting is accepted, but another one decides. */
   'no-effect',
   /** Messages that arrived in order may overtake each other. */

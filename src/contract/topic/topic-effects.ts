@@ -18,6 +18,7 @@ const EFFECTS_MAX = 50
 /** Between them, these show every limit of a Kafka topic. Shared partitions have no archive. */
 const PARTITION_KINDS = [false, true].flatMap((isShared) => [{ isShared }, { isShared, retentionMs: Number.POSITIVE_INFINITY }])
 const WHOLE_PARTITIONS = { logs: 'partitions', includes: () => true } as const
+const SHORTENING = 'set retention.ms, or run robustmq ctl cluster defaults adopt kafka-max-age'
 const TOO_MANY = 'the change affects too many overlapping filters to list its effects; robustmq ctl topics explain shows them for a topic'
 
 /** The stored messages that a shorter retention deletes. */
@@ -65,9 +66,7 @@ export function immediateEffects(
     ]),
     ...[...edited].flatMap((row) => hiddenKeysOf(row, policy)),
     ...partitioned.flatMap((topic) => [
-      ...(topic.expires
-        ? shorterAge(topic.name, 'Kafka topic', before.age(topic.name, topic), after.age(topic.name, topic), WHOLE_PARTITIONS)
-        : []),
+      ...partitionLosses(topic, before, after),
       ...overruledInPartitions(topic, after.resolve(topic.name), edited),
     ]),
   ])
@@ -96,6 +95,9 @@ const shorterAge = (filter: string, subject: string, was: Limit, is: Limit, scop
     ...finding,
     loss: scope && { ...scope, olderThanMs: is.value },
   }))
+
+export const partitionLosses = (topic: PartitionedTopic, a: TopicResolver, b: TopicResolver): readonly Finding[] =>
+  topic.expires ? shorterAge(topic.name, 'Kafka topic', a.age(topic.name, topic), b.age(topic.name, topic), WHOLE_PARTITIONS) : []
 
 function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
   const offline = (what: string, unit: Unit, key: 'offlineAge' | 'offlineMessages') =>
@@ -213,7 +215,7 @@ function overruledInPartitions(topic: PartitionedTopic, settings: ResolvedTopic,
   if (maxAge !== undefined && !topic.expires) texts.push(`${describeSource(maxAge.source)} does not apply with cleanup.policy=compact`)
   else if (maxAge !== undefined && age.value < maxAge.value) texts.push(actsFirst(age, maxAge, 'ms'))
   else if (maxAge !== undefined && age.value > maxAge.value)
-    texts.push(`${describeSource(maxAge.source)} does not shorten retention in an installation upgraded from 0.2.0; set retention.ms`)
+    texts.push(`${describeSource(maxAge.source)} does not shorten retention in an installation upgraded from 0.2.0; ${SHORTENING}`)
   return texts.map((text) => ({ kind: 'no-effect', filter: topic.name, subject: 'Kafka topic', text }))
 }
 

@@ -4,6 +4,7 @@
 // While a change is held, the policy from before it stays beside the current one, and each limit is the higher of the two unless the
 // operator asked for the lower. Settings that delete nothing always come from the current policy.
 import { OLDEST_INSTALLATION } from '#base/compatibility/compatibility'
+import type { FormerBehaviour } from '#base/compatibility/table'
 import type { Config } from '#base/config/schema'
 import type { StorageModel } from '../client/engine-client.ts'
 import { higher, type Limit, lower, NO_LIMIT } from './limit.ts'
@@ -182,6 +183,21 @@ export class TopicResolver {
       rows.map(({ filter, inherit, maxAge, storage, archive }) => [filter, inherit, maxAge, storage, archive]),
       archives.map(({ name, maxAge = 0 }) => `${name} ${maxAge}`).sort(),
     ])
+  }
+
+  /** As `archivedAgeInputs`, for `packedRecordAge`. */
+  packedRecordAgeInputs(): unknown {
+    return this.policy.formerBehaviours.has('packedRecordsOutliveTopic')
+      ? ['whole packs', this.archivedAgeInputs()]
+      : this.archivedAgeInputs()
+  }
+
+  /** The resolver that an adoption would give. It is asked for, and so also applies to the held policies. */
+  without(behaviour: FormerBehaviour): TopicResolver {
+    const kept = new Set([...this.policy.formerBehaviours].filter((other) => other !== behaviour))
+    const adopt = ({ inputs, orderKeys }: TopicPolicy): TopicPolicy => new TopicPolicy(inputs, kept, orderKeys)
+    const holds = this.holds.map(({ id, policy }) => ({ id, policy: adopt(policy) }))
+    return new TopicResolver(adopt(this.policy), holds, this.formerOneCopy)
   }
 
   /** For a tenant that is stopped, and so cannot record the change. Its side effects wait until the tenant runs again. */

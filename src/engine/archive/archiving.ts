@@ -193,7 +193,7 @@ export class Archiving {
   /** Takes effect at once: records that these settings select are held until they are archived. */
   setTopics(topics: TopicResolver): void {
     this.#plan = new ArchivePlan(topics)
-    this.#eraser.setAgeRules(topics.archivedAgeInputs())
+    this.#eraser.setAgeRules(topics.packedRecordAgeInputs())
     this.#holdAll()
     this.#schedule(0)
   }

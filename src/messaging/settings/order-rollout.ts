@@ -47,6 +47,11 @@ export class OrderRollout implements Component {
     return compatibility.allows('orderingKeys') || decision === false ? 'explicit' : 'none'
   }
 
+  /** Whether a view has kept the default for Sparkplug from applying. */
+  get isDeclined(): boolean {
+    return this.#table.entries.get(DECISION) === false
+  }
+
   async start(): Promise<void> {
     if (!this.#deps.meta.compatibility.keeps('sparkplugInSharedStripes')) return
     await this.#table.watch(() => this.#report())

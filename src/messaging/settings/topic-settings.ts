@@ -78,6 +78,7 @@ export class TopicSettings implements Component {
   #resolverId = ''
   #isRunning = false
   #timer: Timer | undefined
+  #stopWatchingAdoptions: (() => void) | undefined
 
   constructor(config: Config, deps: TopicSettingsDeps) {
     this.#deps = deps
@@ -105,6 +106,7 @@ export class TopicSettings implements Component {
   async start(): Promise<void> {
     await this.#history.watch(() => this.#update())
     await this.#deps.meta.topicSettings.watch((entries) => this.#onEntries(entries))
+    this.#stopWatchingAdoptions = this.#deps.meta.compatibility.watchAdoptions(() => this.resolveAgain())
     this.#isRunning = true
     this.reload(this.#config)
   }
@@ -118,6 +120,7 @@ export class TopicSettings implements Component {
 
   async stop(): Promise<void> {
     this.#isRunning = false
+    this.#stopWatchingAdoptions?.()
     this.#timer?.cancel()
   }
 
@@ -131,7 +134,8 @@ export class TopicSettings implements Component {
     if (!isSame(this.#deps.quota(), this.#file.quota)) this.reload(this.#config)
   }
 
-  onOrderKeysChanged(): void {
+  /** For a change outside the settings: the ordering keys, or the former behaviours. */
+  resolveAgain(): void {
     this.#resolverId = ''
     this.#update()
   }

@@ -31,6 +31,7 @@ import { createKvShards } from './kv/kv-shards.ts'
 import { KvTables } from './kv/kv-table.ts'
 import { LogCatalogueService } from './log-catalogue-service.ts'
 import { LogDirectoryService } from './log-directory-service.ts'
+import { AdoptionTable } from './member/adoption-table.ts'
 import { MemberService } from './member/member-service.ts'
 import { NodeService, type RootMembership } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
@@ -314,7 +315,7 @@ function createServices(ports: MetaPorts, groups: MetaGroups, program: ProgramVe
     indexes,
     sessions,
     kvShards: createKvShards(offset.initial, clock),
-    nodes: new NodeService(root, gate, root.signal, groups, ports.crash),
+    nodes: new NodeService(root, gate, new AdoptionTable(tables), groups, ports.crash),
     catalogue: new LogCatalogueService(root, groups.metadata.kv),
     exclusive: new ExclusiveService(data.initial, (keys) => sessions.liveUids(keys)),
     retained: new RetainedWriter(data),

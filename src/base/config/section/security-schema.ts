@@ -189,13 +189,13 @@ export const SECURITY = section('Client authentication and authorization.', {
     default: 'auto',
     values: ['auto', 'all', 'kafka'],
     reload: true,
-    text: 'The protocols in which a topic with Kafka ACLs is closed to the clients that they do not allow. "auto" is "kafka" on an installation created by 0.2.0 or earlier, otherwise "all".',
+    text: 'The protocols in which a topic with Kafka ACLs is closed to the clients that they do not allow. "auto" is "all", but "kafka" on an installation created by 0.2.0 or earlier until it adopts kafka-acl-scope.',
   }),
   linkAuthenticators: choice({
     default: 'auto',
     values: ['auto', 'listener', 'any'],
     reload: true,
-    text: 'With "listener", the authenticators of a [[listener]] apply to links too. With "any", a link may use a password on every listener. "auto" is "any" on an installation created by 0.2.0 or earlier, otherwise "listener".',
+    text: 'With "listener", the authenticators of a [[listener]] apply to links too. With "any", a link may use a password on every listener. "auto" is "listener", but "any" on an installation created by 0.2.0 or earlier until it adopts link-authenticators.',
   }),
   protectKafkaTopics: boolean({
     default: false,

@@ -127,8 +127,10 @@ export const HTTP_SINK = sinkType({
   schema: SCHEMA,
   secrets: ['headers'],
   formerDefaults: { escape_formulas: false },
-  formerDefaultsRisk: ({ escape_formulas: isEscaped, headers }) =>
-    isEscaped === undefined && Object.values(headers ?? {}).some((value) => CSV_TYPE.test(String(value)))
+  formerDefaultsRisk: ({ escape_formulas: isEscaped, headers, body }) =>
+    isEscaped === undefined &&
+    body !== undefined &&
+    Object.entries(headers ?? {}).some(([name, value]) => name.toLowerCase() === 'content-type' && CSV_TYPE.test(String(value)))
       ? 'a spreadsheet would run formulas that publishers put into these CSV bodies: set escape_formulas to true, or false'
       : undefined,
   batch: (settings) => (settings.array && !variesPerMessage(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for history, logs and archives.
 
+import { useState } from 'preact/hooks'
 import { type ClusterView, type GroupView, type Replica, useCluster, warningsOf } from '../../api/cluster.ts'
 import type { ClusterMember } from '../../api/types.ts'
 import { Failure } from '../../component/failure.tsx'
@@ -10,6 +11,7 @@ import { useActionRunner } from '../../component/use-action-runner.ts'
 import { NodeCards } from '../overview/nodes.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { Archives } from './archives.tsx'
+import { FormerBehaviours } from './former-behaviours.tsx'
 import { Logs } from './logs.tsx'
 import { Moves } from './moves.tsx'
 import { NodeActions } from './node-actions.tsx'
@@ -32,6 +34,8 @@ export function ClusterPage(props: PageProps) {
   const { query } = props.route
   const tab = tabIn(query, TABS)
   const actions = useActionRunner(() => undefined)
+  // Finalizing changes what can be adopted.
+  const [isFinalized, setFinalized] = useState(false)
   const backUp = (): Promise<void> =>
     actions.run(() => props.api.download('/backup'), 'The backup was downloaded. Use robustmq restore to restore it.')
   return (
@@ -44,7 +48,8 @@ export function ClusterPage(props: PageProps) {
         )}
       </Title>
       <Outcome of={actions} />
-      <UpgradeNotice api={props.api} role={props.role} />
+      <UpgradeNotice api={props.api} role={props.role} onFinalized={() => setFinalized(true)} />
+      {hasRole(props.role, 'admin') && <FormerBehaviours key={String(isFinalized)} api={props.api} />}
       <Tabs path={['cluster']} params={query} tabs={TABS} />
       {tab === 'groups' && <Groups {...props} />}
       {tab === 'placement' && <Placement {...props} />}

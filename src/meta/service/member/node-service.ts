@@ -8,12 +8,12 @@ import type { Release, TopicHashing } from '#base/compatibility/table'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerIdentity } from '#contract/record/session'
-import type { AppliedSignal } from '../../applied-signal.ts'
 import type { ClusterVersions, MemberVersions } from '../../cluster-versions.ts'
 import { decodeClusterVersion } from '../../codec/cluster-version-codec.ts'
 import { decodeNode } from '../../codec/node-codec.ts'
 import { type RegisterReply, raiseClusterVersion, registerNode } from '../../command/node-command.ts'
 import type { GroupClient } from '../group-client.ts'
+import type { AdoptionTable } from './adoption-table.ts'
 import { Installation, readRegistrations } from './installation.ts'
 import { UpgradeTimer } from './upgrade-timer.ts'
 import type { VersionGate } from './version-gate.ts'
@@ -28,6 +28,7 @@ export interface RootMembership {
 export class NodeService implements ClusterVersions, InstallationVersions {
   readonly compatibility = new Compatibility(this)
   readonly upgradeTimer: UpgradeTimer
+  readonly adoptions: AdoptionTable
   readonly #group: GroupClient
   readonly #gate: VersionGate
   readonly #installation: Installation
@@ -38,14 +39,15 @@ export class NodeService implements ClusterVersions, InstallationVersions {
   #reading = false
   #isDirty = false
 
-  constructor(group: GroupClient, gate: VersionGate, signal: AppliedSignal, membership: RootMembership, crash: (reason: Error) => void) {
+  constructor(group: GroupClient, gate: VersionGate, adoptions: AdoptionTable, membership: RootMembership, crash: (reason: Error) => void) {
+    this.adoptions = adoptions
     this.#group = group
     this.#gate = gate
     this.#installation = new Installation(group, gate.programVersion, () => membership.members?.())
     this.upgradeTimer = new UpgradeTimer(group)
     this.#membership = membership
     this.#crash = crash
-    this.#stopListening = signal.listen(() => this.#onApplied())
+    this.#stopListening = group.signal.listen(() => this.#onApplied())
   }
 
   get clusterVersion(): number {
@@ -72,6 +74,7 @@ export class NodeService implements ClusterVersions, InstallationVersions {
   async load(): Promise<void> {
     await this.#installation.load()
     await this.#readClusterVersion()
+    if (this.compatibility.formerBehaviours().size > 0) await this.adoptions.load()
   }
 
   stop(): void {

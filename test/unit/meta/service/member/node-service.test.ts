@@ -90,6 +90,19 @@ describe('an installation', () => {
     const tenant = (await restarted(kv)).service.openTenant(1)
     assert.deepEqual(stateOf(tenant), [true, true])
   })
+
+  it('tells every tenant of an adoption, and keeps it across a restart', async (context) => {
+    const old = await createMetaNode()
+    await old.metadata.commit(encodeEntry([registerNode(1, NOW_MS, 10), raiseClusterVersion(10, [1])]))
+    const { service, kv } = await restarted(old.kv)
+    const { compatibility } = service.openTenant(1)
+    const listener = context.mock.fn(() => assert.equal(compatibility.keeps('lenientJsonSchemas'), false))
+    compatibility.watchAdoptions(listener)
+    await service.versions.adoptions.add('json-schema-policy')
+    assert.equal(listener.mock.callCount(), 1)
+    const again = (await restarted(kv)).service.compatibility
+    assert.deepEqual([again.keeps('lenientJsonSchemas'), again.keeps('kafkaAclsOnlyInKafka')], [false, true])
+  })
 })
 
 describe('R55: the cluster version', () => {
