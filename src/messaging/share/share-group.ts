@@ -518,6 +518,11 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#checkpointed = sum
   }
 
+  /** Schedules the first save, which covers all logs, without waiting for a dispatch or a checkpoint. */
+  saveSoon(): void {
+    if (this.stored) this.#services.saver.mark(this)
+  }
+
   #advanced(log: LogId): void {
     if (this.#record === undefined) return
     this.#dirty.mark(log)

@@ -10,10 +10,12 @@ import { ERROR_CODES } from '#base/error-code'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Random } from '#base/port/random'
+import { hasWildcard } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { ShareClient, ShareProgress } from '#contract/client/share-client'
 import { type BrokerIdentity, type Cursor, EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
+import { isSparkplug } from '#contract/topic/order-key'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { type HeldRecord, type Holdings, NO_HOLDINGS } from './held-record.ts'
 import { MemberParking, type OfflineSession, type ParkingMeta } from './member-parking.ts'
@@ -69,13 +71,16 @@ interface OfflineMember extends OfflineSession {
 
 const CHECKPOINT_INTERVAL_MS = 5 * 60_000
 
+/** For such a filter, 0.2.0 saved a cursor only in the stripe of the topic's name, but 0.3.0 writes to that of its ordering key. */
+const hasTwoHashes = (filter: string): boolean => isSparkplug(filter) && !hasWildcard(filter)
+
 const isUnused = ({ pins, group }: Entry): boolean => pins === 0 && group.memberCount === 0
 
 const takenOver = ({ shared }: ShareGroup): PlatformError =>
   new PlatformError(ERROR_CODES.notReady, `another broker has taken over '${shared.name}'; try again`)
 
 export class ShareGroups implements ShareRegistry {
-  readonly #store: ShareClient & Pick<ShardStore, 'logs'>
+  readonly #store: ShareClient & Pick<ShardStore, 'logs' | 'logsOf'>
   readonly #meta: ShareMeta
   readonly #services: ShareServices & Pick<RegistryServices, 'metrics' | 'onOpened'>
   readonly #random: Random
@@ -96,7 +101,7 @@ export class ShareGroups implements ShareRegistry {
   #lastNumber = 0
 
   constructor(
-    store: ShareClient & Pick<ShardStore, 'logs'>,
+    store: ShareClient & Pick<ShardStore, 'logs' | 'logsOf'>,
     meta: ShareMeta,
     services: RegistryServices,
     random: Random,
@@ -204,7 +209,8 @@ export class ShareGroups implements ShareRegistry {
 
   /** Converts a group's stored cursors to consumer progress. */
   progressOf({ filter }: SharedFilter, cursors: readonly Cursor[]): readonly ShareProgress[] {
-    return progressOf(cursors, filter, this.#store.logs())
+    const rehashed = hasTwoHashes(filter) ? this.#store.logsOf(filter).map(({ id }) => id) : []
+    return progressOf(cursors, filter, this.#store.logs(), rehashed)
   }
 
   /** The owned group with this name. */
@@ -474,6 +480,8 @@ export class ShareGroups implements ShareRegistry {
     const held = offline.flatMap(({ uid }) => group.held(uid))
     group.abandon(unheld(progress, [...held, ...elsewhere.held, ...elsewhere.done]))
     for (const { log, position } of elsewhere.done) group.finish(log, position)
+    // After a rollback, 0.3.0 would start at the end of a stripe that has no cursor.
+    if (hasTwoHashes(shared.filter) && progress.length > cursors.length) group.saveSoon()
     for (const { uid, clientId } of members) this.leftGroup(group, uid, clientId)
     return group
   }

@@ -73,13 +73,23 @@ export const heldOf = ({ cursors }: StoredMember, share: number): readonly HeldR
     inFlight.filter((entry) => entry.share === share).map(({ position, qos }): HeldRecord => ({ log, position, qos })),
   )
 
-/** A group's saved progress. A log missing from its cursors is newer than the save and is read from the start. */
-export function progressOf(cursors: readonly Cursor[], filter: string, logs: readonly LogDescription[]): readonly ShareProgress[] {
+/**
+ * A group's saved progress. A log missing from its cursors is newer than the save and is read from the start. So is one of `rehashed`,
+ * the stripes that the filter's topic may have moved to since the save (D-3301).
+ */
+export function progressOf(
+  cursors: readonly Cursor[],
+  filter: string,
+  logs: readonly LogDescription[],
+  rehashed: readonly LogId[] = [],
+): readonly ShareProgress[] {
   const progress = cursors.map(({ log, next, inFlight }) => ({ log, next, open: inFlight.map(({ position }) => position) }))
   // The first save covers all logs; without it, the group never had a member.
   if (progress.length === 0) return progress
   const known = new Set(progress.map(({ log }) => log))
-  const later = logs.filter((log) => log.storage !== 'memory' && !known.has(log.id) && isDynamicMatch(log, filter))
+  const later = logs.filter(
+    (log) => log.storage !== 'memory' && !known.has(log.id) && (isDynamicMatch(log, filter) || rehashed.includes(log.id)),
+  )
   return [...progress, ...later.map(({ id }) => ({ log: id, next: 0, open: [] }))]
 }
 

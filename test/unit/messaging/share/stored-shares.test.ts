@@ -101,3 +101,11 @@ test("a log missing from a group's record is newer than the group, and is read f
   ])
   assert.deepEqual(progressOf([], 'a/+', logs), [], 'a record that was never saved had no member yet')
 })
+
+test('an initial stripe without a cursor is read from the start if the topic may have moved there', () => {
+  const logs = [0, 1, 2].map((id) => ({ id, storage: 'segment', model: 'shared' }) as const)
+  assert.deepEqual(progressOf([cursor(0, 10)], 'spBv1.0/g/NCMD/n', logs, [0, 2]), [
+    { log: 0, next: 10, open: [] },
+    { log: 2, next: 0, open: [] },
+  ])
+})

@@ -272,8 +272,9 @@ export class ShareNode {
     this.identity = { node: id, bootEpoch: 1 }
     const { clock, log } = cluster
     const meta = cluster.meta.another(() => id === 1, clock)
-    const store: ShareClient & { logs(): readonly [] } = {
+    const store: ShareClient & { logs(): readonly []; logsOf(): readonly [] } = {
       logs: () => [],
+      logsOf: () => [],
       openShare: async (filter, sink, progress) => {
         const source = {
           log: LOG,
