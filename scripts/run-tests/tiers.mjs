@@ -36,6 +36,7 @@ export const CORE = [
   'cluster/released/released-versions',
   'cluster/released/version-floor',
   'cluster/released/rollback',
+  'cluster/released/upgrade-history',
   'cluster/released/topic-rules',
   'cluster/nodes/rolling-upgrade',
   'cluster/nodes/all-protocols-failover',
