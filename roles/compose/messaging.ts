@@ -67,7 +67,7 @@ export function composeMessaging(
     tenancy: { kind: 'default', tenants, destinations, engine },
   })
   const { broker, transactionBarrier } = stack
-  for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
+  for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat(engine.placement))
   const others = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   const behaviours = composeFormerBehaviours(config, { clock: ports.clock, meta, engine: engine.defaultTenant, tenants, stack, others })

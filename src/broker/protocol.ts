@@ -9,6 +9,7 @@ import type { Channel, ChannelHandler } from '#base/port/network'
 import type { ChangeHolder } from '#contract/change/held-change'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { Locator } from '#contract/client/cluster/replica-directory'
+import type { EngineClient } from '#contract/client/engine-client'
 import type { WithRecords } from '#contract/client/message-client'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -78,8 +79,8 @@ export interface Protocol {
   readonly locate?: Locator
   /** Says how far the protocol's groups or queues are with a message. Sessions are covered by `sessionAdmin`. */
   readonly readers?: ReaderSource
-  /** Decodes the batches that the protocol stores in its own wire format. */
-  readonly recordFormat?: PackedFormat
+  /** Decodes the batches that the protocol stores in its own wire format. A node has one decoder, for the `logs` of all tenants. */
+  readonly recordFormat?: (logs: Pick<EngineClient, 'describe'>) => PackedFormat
   /** Shows operators the fields that `recordFormat` leaves out. */
   readonly withRecords?: WithRecords
   /** Lets source connectors consume another AMQP server and store into the local queues. */

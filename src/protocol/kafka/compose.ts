@@ -136,7 +136,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     readers: clusterReaders(nodes, 'kafkaReaders', 'kafka-group', async (...query) =>
       groups.deps === undefined ? { readers: [], next: undefined } : await groupReaders(groups.deps, shares, ...query),
     ),
-    recordFormat: new KafkaFormat(context.ports, engine),
+    recordFormat: (logs) => new KafkaFormat(context.ports, logs),
     withRecords: recordLookup(ports, engine),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),
