@@ -61,6 +61,7 @@ export const CORE = [
   'sim/group/group-smoke',
   'sim/link/link-smoke',
   'sim/operation/operation-smoke',
+  'sim/upgrade/',
   'sim/settings/settings-smoke',
   'sim/retention/',
 ]

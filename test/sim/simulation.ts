@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // One run of a single node and its clients: under faults, then healed until every delivery guarantee is met (T9).
+import type { Component } from '#base/component'
 import type { ApiRoute } from '#contract/http/route'
+import { EngineService } from '#engine'
 import { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { drawConfiguration, type SimConfiguration } from './configuration.ts'
 import { FinalChecks } from './final-checks.ts'
 import { type Compose, SimNode } from './node.ts'
+import type { AdminNode } from './operation/admin-client.ts'
 import { LogCollector } from './port/logger.ts'
 import { SimNetwork } from './port/network.ts'
 import { SimProbe } from './port/probe.ts'
@@ -52,8 +55,9 @@ export class Simulation {
   readonly #oracle: DeliveryOracle
   readonly #shares: boolean
   readonly #clientPool: ClientPool
-  readonly #upgrade: UpgradeOperator | undefined
+  readonly #upgrade: UpgradeOperator<AdminNode> | undefined
   #routes: readonly ApiRoute[] = []
+  #components: readonly Component[] = []
   #faults: FaultSchedule | undefined
 
   constructor({ seed, compose, recording = false, shares = false, ...options }: SimulationOptions) {
@@ -68,7 +72,11 @@ export class Simulation {
     const onRoutes = (routes: readonly ApiRoute[]): void => {
       this.#routes = routes
     }
-    this.#node = new SimNode(1, dependencies, this.configuration.node, compose(this.configuration, onRoutes))
+    const composeNode = compose(this.configuration, onRoutes)
+    this.#node = new SimNode(1, dependencies, this.configuration.node, (ports, unready) => {
+      this.#components = composeNode(ports, unready)
+      return this.#components
+    })
     this.#oracle = new DeliveryOracle(this.#node, () => world.nowMs)
     const { workload, upgrade } = this.configuration
     if (upgrade !== undefined) this.#node.preload(storeBefore(upgrade, 1))
@@ -113,7 +121,7 @@ export class Simulation {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
   }
 
-  #upgradeTarget(): UpgradeTarget {
+  #upgradeTarget(): UpgradeTarget<AdminNode> {
     const node = this.#node
     const routes = (): readonly ApiRoute[] => this.#routes
     const engine = {
@@ -128,8 +136,17 @@ export class Simulation {
       },
       note: (text: string) => node.note(text),
     }
+    const viewOf = () => this.#components.find((component) => component instanceof EngineService)?.defaultTenant
     const describe = (): string => `the node is ${node.serving ? 'serving' : 'not serving'}`
-    return { world: this.world, network: this.#network, probe: this.#probe, withRole: () => [engine], describe }
+    return {
+      world: this.world,
+      network: this.#network,
+      probe: this.#probe,
+      withRole: () => [engine],
+      servers: () => [engine],
+      viewOf,
+      describe,
+    }
   }
 
   async #heal(): Promise<void> {

@@ -20,6 +20,8 @@ async function brokerRunner(variant?: { splits?: boolean; scales?: boolean }): P
   return (given) => runBrokerClusters(given, variant)
 }
 
+const operated = () => import('./operation/operation-simulation.ts')
+
 export const SIMULATIONS = {
   single: { share: 1, load: async () => (await import('./single-main.ts')).runSingle },
   engine: { share: 3, load: async () => (await import('./engine/engine-main.ts')).runEngines },
@@ -48,9 +50,12 @@ export const SIMULATIONS = {
     share: 12,
     load: async () => seedRunner((await import('./stripe-split/stripe-split-simulation.ts')).StripeSplitSimulation),
   },
-  restores: { share: 5, load: async () => seedRunner((await import('./operation/operation-simulation.ts')).RestoreSimulation) },
-  handovers: { share: 12, load: async () => seedRunner((await import('./operation/operation-simulation.ts')).HandoverSimulation) },
-  operations: { share: 3, load: async () => seedRunner((await import('./operation/operation-simulation.ts')).OperationSimulation) },
+  restores: { share: 5, load: async () => seedRunner((await operated()).RestoreSimulation) },
+  handovers: { share: 12, load: async () => seedRunner((await operated()).HandoverSimulation) },
+  operations: { share: 3, load: async () => seedRunner((await operated()).OperationSimulation) },
+  'kafka-operations': { share: 12, load: async () => seedRunner((await operated()).KafkaOperationSimulation) },
+  'group-operations': { share: 12, load: async () => seedRunner((await operated()).GroupOperationSimulation) },
+  'external-operations': { share: 12, load: async () => seedRunner((await operated()).ExternalOperationSimulation) },
 } satisfies Record<string, Entry>
 
 export type SimulationName = keyof typeof SIMULATIONS

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Full nodes that share simulated archives, with accessors for the checkers.
+
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import type { Archive } from '#contract/client/pack-store'
 import type { TopicSettingsClient, TopicTable } from '#contract/client/topic-settings-client'
+import { parseIntakeName } from '#contract/record/external-record'
 import { MetaService } from '#meta'
 import type { NodeArchives } from '../../../roles/compose/archives.ts'
+import { parsePackName } from '../../../src/engine/archive/pack-name.ts'
 import { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import { BrokerCluster, type BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
@@ -21,6 +24,7 @@ import type { ArchiveConfiguration, ArchiveSetup } from './archive-configuration
 import { type BackendObserver, calmBackend, SimBackend } from './backend.ts'
 import { PackChecker } from './pack-checker.ts'
 import { ARCHIVE_NAMES } from './topics.ts'
+import { ArchiveViolation } from './violation.ts'
 
 const RETENTION_ROUND_MS = 500
 const MEASURE_MS = 500
@@ -54,6 +58,9 @@ export class ArchiveCluster<Configuration extends ArchiveSetup = ArchiveConfigur
   /** The peak disk usage of any node, the key-value store included. Measured only where the disk is small. */
   usedBytesMax = 0
   #diskBytes: number | undefined
+  /** The owners in the names of all objects so far, and those of them from before a restore. */
+  readonly #owners = new Set<string | undefined>()
+  #lostOwners: ReadonlySet<string | undefined> = new Set()
 
   constructor(world: World, configuration: Configuration) {
     this.world = world
@@ -64,9 +71,13 @@ export class ArchiveCluster<Configuration extends ArchiveSetup = ArchiveConfigur
     const observer: BackendObserver = {
       onCall: (call, incarnation, name) => {
         if (call === 'put') this.packs.noteLogs()
+        if (call === 'put') this.#owners.add(ownerOf(name))
         return this.onCall(call, incarnation, name)
       },
       onRemove: (names) => {
+        const inherited = names.find((name) => this.isInherited(name))
+        if (inherited !== undefined)
+          world.fail(new ArchiveViolation('objects', `the restored cluster deletes ${inherited} of the original`))
         this.packs.checkRemoval(names)
         this.onRemove(names)
       },
@@ -92,6 +103,16 @@ export class ArchiveCluster<Configuration extends ArchiveSetup = ArchiveConfigur
   /** The nodes that are serving, including broker-only ones. */
   serving(): readonly BrokerNode[] {
     return this.nodes.servers().filter(({ serving }) => serving)
+  }
+
+  /** Whether the object belongs to the cluster that a restore has replaced. */
+  isInherited(name: string): boolean {
+    return this.#lostOwners.has(ownerOf(name))
+  }
+
+  onRestore(): void {
+    this.#lostOwners = new Set([...this.#owners].filter((owner) => owner !== undefined))
+    this.packs.onRestore((name) => this.isInherited(name))
   }
 
   disturb(): void {
@@ -157,6 +178,8 @@ export class ArchiveCluster<Configuration extends ArchiveSetup = ArchiveConfigur
     return this.configuration.cluster.adjust?.(adjusted) ?? adjusted
   }
 }
+
+const ownerOf = (name: string): string | undefined => (parsePackName(name) ?? parseIntakeName(name))?.owner
 
 export function rowOf(table: TopicTable): TopicRow {
   const reading = readTopicTable('drawn', table)

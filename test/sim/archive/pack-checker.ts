@@ -32,6 +32,7 @@ export class PackChecker {
   readonly #topics = new Map<LogId, string>()
   /** Ranges at which more than one object starts. */
   readonly #contested = new Set<string>()
+  #isInherited: (name: string) => boolean = () => false
 
   constructor(world: World, nodes: () => readonly BrokerNode[], backends: readonly SimBackend[], probe: Probe) {
     this.#world = world
@@ -43,6 +44,12 @@ export class PackChecker {
 
   markForDeletion(topic: string): void {
     this.#pendingDeletion.add(topic)
+  }
+
+  /** The restored logs list what the backup did. The original cluster's other packs stay, and those of a topic that it has deleted do not. */
+  onRestore(isInherited: (name: string) => boolean): void {
+    this.#listings.clear()
+    this.#isInherited = isInherited
   }
 
   /** A node is about to put a pack of one of its logs. */
@@ -66,12 +73,13 @@ export class PackChecker {
     return this.#objects()
       .filter(({ name, log }) => !logs.includes(log) || !this.#latest(log).names.has(name))
       .map(({ name }) => name)
+      .filter((name) => !this.#isInherited(name))
   }
 
   /** Throws when a log lists what no backend has. */
   checkListed(log: LogId): void {
     for (const name of this.#latest(log).names)
-      if (!this.#backends.some(({ objects }) => objects.has(name)))
+      if (!this.#backends.some(({ objects }) => objects.has(name)) && !(this.#isInherited(name) && this.#pendingDeletion.size > 0))
         throw new ArchiveViolation('objects', `log ${log} lists ${name}, and there is no such object`)
   }
 

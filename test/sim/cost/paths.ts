@@ -83,7 +83,7 @@ const shortConnections = logins(async (cluster, index) => {
 })
 
 const kafkaRecords: Path = async (cluster) => {
-  const client = new KafkaConnection(cluster.world, cluster.nodes.network, 'client', portOf(1) + PORT_OFFSETS.kafka)
+  const client = new KafkaConnection(cluster.nodes, 'client', portOf(1) + PORT_OFFSETS.kafka)
   await client.send({ api: CREATE_TOPICS, version: 5, body: { topics: [{ name: 'orders', partitionCount: 1 }] } })
   const records = sentBatch([{ value: Buffer.alloc(1024) }])
   const only = <Partition>(partition: Partition) => [{ name: 'orders', partitions: [{ index: 0, ...partition }] }]

@@ -47,15 +47,15 @@ function subscribe(cluster: Cluster, oracle: DeliveryOracle, id: string, filter:
 }
 
 /** Subscribes to the workload's topics, and stays offline until `returnsAtMs`. */
-export function createOfflineSubscriber(cluster: Cluster, oracle: DeliveryOracle, filter: string, returnsAtMs: number): void {
-  subscribe(cluster, oracle, 'offline', filter, () => cluster.world.nowMs < returnsAtMs)
+export function createOfflineSubscriber(cluster: Cluster, oracle: DeliveryOracle, filter: string, returnsAtMs: number): MqttClient {
+  return subscribe(cluster, oracle, 'offline', filter, () => cluster.world.nowMs < returnsAtMs)
 }
 
 /** Publishes to a local topic, and expects its messages back in time whenever the nodes are healthy. */
 export class LocalClient {
   readonly #cluster: Cluster
   readonly #oracle: DeliveryOracle
-  readonly #client: MqttClient
+  readonly client: MqttClient
   readonly #filter: string
   #sequence = 0
   #isStopped = false
@@ -65,12 +65,12 @@ export class LocalClient {
     this.#cluster = cluster
     this.#oracle = oracle
     this.#filter = filter
-    this.#client = subscribe(cluster, oracle, 'local', filter)
+    this.client = subscribe(cluster, oracle, 'local', filter)
     this.#publishLater()
   }
 
   get backlog(): number {
-    return this.#client.backlog
+    return this.client.backlog
   }
 
   stop(): void {
@@ -88,7 +88,7 @@ export class LocalClient {
       if (this.#isStopped) return
       // The topic's log is not created before the cluster is assembled.
       const hasBegun = this.#sequence > 0 || this.#cluster.nodes.isInFaultPhase
-      if (this.#isOnlyStoreDown || (hasBegun && this.#client.isSubscribed(this.#filter))) this.#publish()
+      if (this.#isOnlyStoreDown || (hasBegun && this.client.isSubscribed(this.#filter))) this.#publish()
       this.#publishLater()
     })
   }
@@ -97,7 +97,7 @@ export class LocalClient {
     const { world, probe } = this.#cluster
     const sequence = this.#sequence++
     const payload = `local:${sequence};`
-    this.#client.publish({ publisher: 'local', sequence, topic: LOCAL_TOPIC, qos: 1, retain: false, payload })
+    this.client.publish({ publisher: 'local', sequence, topic: LOCAL_TOPIC, qos: 1, retain: false, payload })
     if (!this.#isOnlyStoreDown) return
     world.schedule('check', undefined, ROUND_TRIP_MS_MAX, () => {
       if (this.#oracle.hasArrived('local', payload)) probe.reached('local.delivered-in-outage')

@@ -10,6 +10,7 @@ import { withRoleLayout } from '../cluster/broker/role-layout.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS } from '../cluster/broker/workload-run.ts'
 import type { WorkloadConfiguration } from '../configuration.ts'
 import { drawKafkaConfiguration, type KafkaConfiguration } from '../kafka/kafka-configuration.ts'
+import { type OperationPlan, withPlan } from '../operation/operator.ts'
 import { rootOf } from '../workload/message-source.ts'
 import type { SimRandom } from '../world/random.ts'
 
@@ -32,6 +33,8 @@ export interface ExternalConfiguration extends ArchiveSetup {
   readonly epochMs: number
   readonly durationMs: number
   readonly externalFaults: ExternalFaultRates
+  /** Storage changes may also make external topics local. Otherwise they only move them between archives. */
+  readonly mayLeaveStores: boolean
 }
 
 const KIB = 1024
@@ -59,6 +62,7 @@ export function drawExternalConfiguration(
     kafka: kafka && { ...kafka, durationMs, readsPacks: true },
     epochMs,
     durationMs,
+    mayLeaveStores: false,
     cluster: {
       ...drawn,
       // A long stall of a client's connection would look like a local topic that waits.
@@ -79,6 +83,12 @@ export function drawExternalConfiguration(
       slowReadRatio: ratio(0, 0.3),
     },
   }
+}
+
+export function withExternalPlan(drawn: ExternalConfiguration, plan: OperationPlan | undefined, random: SimRandom): ExternalConfiguration {
+  if (plan === undefined) return drawn
+  const mayLeaveStores = plan.operations.includes('changeStorage') && random.chance(0.5)
+  return { ...drawn, cluster: withPlan(drawn.cluster, plan), mayLeaveStores }
 }
 
 /** The cost of a run grows with its nodes and logs. The usual node faults are rarer, because the run adds its own. */

@@ -2,10 +2,13 @@
 // One run of nodes with external topics. MQTT or Kafka clients work under faults, with the checkers that they have in any other run.
 // Then all intake objects and orphan packs must disappear, and the packs alone must hold the whole history.
 
+import { matches } from '#base/topic-filter'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { ArchiveCluster } from '../archive/archive-cluster.ts'
+import { ARCHIVE_NAMES } from '../archive/topics.ts'
 import { DeliveryOracle } from '../checker/delivery-oracle.ts'
 import type { TestMessage } from '../client/client-observer.ts'
+import type { MqttClient } from '../client/mqtt-client.ts'
 import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { portOf } from '../cluster/broker/broker-program.ts'
 import { compareReplicas } from '../cluster/broker/replica-checker.ts'
@@ -15,14 +18,16 @@ import type { KafkaConfiguration } from '../kafka/kafka-configuration.ts'
 import { KafkaLedger, type Partition, type SentRecord } from '../kafka/kafka-ledger.ts'
 import { KafkaRun } from '../kafka/kafka-run.ts'
 import { KafkaWorkload } from '../kafka/kafka-workload.ts'
+import type { OperatedWorkload } from '../operation/operation.ts'
+import { type OperatedOptions, type OperationPlan, Operator } from '../operation/operator.ts'
 import type { LogCollector } from '../port/logger.ts'
-import type { SeedOptions } from '../seed-runner.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import { ClientPool } from '../workload/client-pool.ts'
+import { topicOf } from '../workload/message-source.ts'
 import { World } from '../world/world.ts'
 import { createOfflineSubscriber, externalTopicsOf, LOCAL_TOPIC, LocalClient } from './bystanders.ts'
 import { DiskChecker } from './disk-checker.ts'
-import { drawExternalConfiguration, type ExternalConfiguration } from './external-configuration.ts'
+import { drawExternalConfiguration, type ExternalConfiguration, withExternalPlan } from './external-configuration.ts'
 import { ExternalFaults } from './external-faults.ts'
 import { IntakeChecker } from './intake-checker.ts'
 
@@ -36,23 +41,26 @@ export class ExternalSimulation {
   readonly log: LogCollector
   readonly configuration: ExternalConfiguration
   readonly #cluster: ArchiveCluster<ExternalConfiguration>
-  readonly #faults: ExtraFaults
+  readonly #plan: OperationPlan | undefined
+  readonly #faults: ExtraFaults | undefined
   readonly #intake: IntakeChecker
-  readonly #disks: DiskChecker
+  readonly #disks: DiskChecker | undefined
   readonly #run: WorkloadRun
 
-  constructor({ seed, recording = false, ...options }: SeedOptions) {
+  constructor({ seed, recording = false, plan, ...options }: OperatedOptions) {
     const world = new World({ seed, recording })
     this.world = world
-    this.configuration = drawExternalConfiguration(world.random.stream('external configuration'), (drawn) =>
+    const installed = drawExternalConfiguration(world.random.stream('external configuration'), (drawn) =>
       withInstallation(drawn, world.random, options),
     )
+    this.configuration = withExternalPlan(installed, plan, world.random.stream('external plan'))
+    this.#plan = plan
     const cluster = new ArchiveCluster(world, this.configuration)
     this.#cluster = cluster
     this.log = cluster.log
-    this.#faults = new ExternalFaults(cluster, world.random.stream('external faults'))
+    this.#faults = plan?.backup === undefined ? new ExternalFaults(cluster, world.random.stream('external faults')) : undefined
     this.#intake = new IntakeChecker(cluster)
-    this.#disks = new DiskChecker(cluster)
+    this.#disks = this.configuration.mayLeaveStores ? undefined : new DiskChecker(cluster)
     this.#run = new WorkloadRun(cluster.nodes, world.random.stream('run'), () => cluster.nodes.describe(), this.#faults)
   }
 
@@ -90,14 +98,16 @@ export class ExternalSimulation {
     await this.#run.start()
     clientPool.createClients(world.random.stream('clients'))
     clientPool.createWorkers(world.random.stream('workers'), false)
-    createOfflineSubscriber(cluster, oracle, clientPool.filter, world.nowMs + 2 * workload.durationMs * random.fraction())
+    const offline = createOfflineSubscriber(cluster, oracle, clientPool.filter, world.nowMs + 2 * workload.durationMs * random.fraction())
     const local = new LocalClient(cluster, oracle, random.pick([LOCAL_TOPIC, '#']))
+    const topics = Array.from({ length: workload.topics }, (_, at) => topicOf(at, workload))
+    const operator = this.#plan && this.#operate(this.#plan, { topics }, oracle, [...clientPool.clients, offline, local.client])
     const disturb = (): void => {
       const logs = this.#logs()
       if (logs.length > 0 && random.chance(0.3)) this.#run.disturbGroup(GROUP.log + random.pick(logs))
     }
     await world.runFor(WARM_UP_MS)
-    await this.#run.underFaults({ run: async () => {}, stop: () => clientPool.settle() }, workload.durationMs, disturb)
+    await this.#run.underFaults({ run: async () => {}, stop: () => clientPool.settle() }, workload.durationMs, disturb, operator)
     local.stop()
     await cluster.allServe()
     await cluster.until('the local topic is acknowledged', () => (local.backlog === 0 ? [] : [`${local.backlog} are not`]))
@@ -112,17 +122,49 @@ export class ExternalSimulation {
     const { world } = this
     const cluster = this.#cluster
     const { nodes, network, probe } = cluster
-    const ledger = new TaggingLedger()
+    const ledger = new TaggingLedger(() => world.nowMs)
     ledger.disks = this.#disks
     const context = { world, network, probe, cluster: nodes, configuration, random: world.random.stream('clients'), ledger }
     const oracle = new DeliveryOracle(nodes, () => world.nowMs)
     const local = new LocalClient(cluster, oracle, LOCAL_TOPIC)
     probe.reached('run.kafka')
-    await new KafkaRun(context, this.#faults).run()
+    const plan = this.#plan
+    const createOperator = plan && ((workload: OperatedWorkload) => this.#operate(plan, workload, oracle, [local.client]))
+    await new KafkaRun(context, { extraFaults: this.#faults, createOperator }).run()
     local.stop()
     await cluster.until('the local topic is delivered', () => oracle.missing(10))
     await this.#awaitSweep()
     ledger.verify(await this.#run.finish('the packs are read', new KafkaWorkload(context).readAll()))
+  }
+
+  /** The operations concern the topics of the first table, which are external in every run. */
+  #operate(
+    plan: OperationPlan,
+    workload: Pick<OperatedWorkload, 'topics'> & Partial<OperatedWorkload>,
+    oracle: DeliveryOracle,
+    clients: readonly MqttClient[],
+  ): Operator {
+    const cluster = this.#cluster
+    const { tables, mayLeaveStores } = this.configuration
+    const filter = String(tables[0]?.['filter'])
+    return new Operator(cluster.nodes, plan, {
+      topics: workload.topics.filter((topic) => matches(filter, topic)),
+      storageChanges: {
+        filter,
+        draw: (random) => (mayLeaveStores && random.chance(0.6) ? {} : { storage: 'external', archive: random.pick(ARCHIVE_NAMES) }),
+      },
+      onDeletion: (deletion) => {
+        // Kafka's partitions are not deleted.
+        if (workload.onDeletion !== undefined) return workload.onDeletion(deletion)
+        for (const client of clients) client.onDeletion(deletion.topic)
+        for (const checker of [oracle, this.#intake]) checker.onDeletion(deletion)
+        cluster.packs.markForDeletion(deletion.topic)
+      },
+      onRestore: (point) => {
+        for (const observer of [...clients, oracle, cluster, this.#intake]) observer.onRestore(point)
+        workload.onRestore?.(point)
+      },
+    })
   }
 
   async #awaitSweep(): Promise<void> {

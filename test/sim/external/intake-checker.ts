@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks the deletion rule at the moment of each commit and each removal. It sees every pointer that any replica has applied, and
 // knows nothing of epochs and pins, which are what it tests (D-2060).
+
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -10,17 +11,19 @@ import { parsePackName } from '../../../src/engine/archive/pack-name.ts'
 import type { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import { type ArchiveCluster, machinesOf } from '../archive/archive-cluster.ts'
 import type { ArchiveSetup } from '../archive/archive-configuration.ts'
-import type { SimBackend } from '../archive/backend.ts'
 import { within } from '../checker/subscription-model.ts'
+import type { TopicDeletion } from '../operation/operation.ts'
 import { ExternalViolation } from './violation.ts'
 
 interface CommittedPointer {
   readonly log: LogId
   readonly position: Position
-  readonly backend: SimBackend
   /** 0 for never. */
   readonly expiryMs: number
+  /** Its transaction is aborted. */
   isAborted: boolean
+  readonly topic: string | undefined
+  readonly committedMs: number
 }
 
 interface ObservedLog {
@@ -39,6 +42,8 @@ export class IntakeChecker {
   /** The objects whose removal has been requested. A request may take effect at any later time. */
   readonly #removed = new Set<string>()
   #observedEvent = 0
+  #deletion: Readonly<TopicDeletion> | undefined
+  #isRestored = false
 
   constructor(cluster: ArchiveCluster<ArchiveSetup>) {
     this.#cluster = cluster
@@ -56,9 +61,20 @@ export class IntakeChecker {
     return [...this.#pointers.values()].reduce((sum, { length }) => sum + length, 0)
   }
 
-  /** The intake objects that the stores hold. */
+  onDeletion(deletion: Readonly<TopicDeletion>): void {
+    this.#deletion = deletion
+  }
+
+  /** The restored logs continue from the backup, with objects of their own. */
+  onRestore(): void {
+    this.#logs.clear()
+    this.#isRestored = true
+  }
+
+  /** The present cluster's intake objects in the stores. */
   objects(): readonly string[] {
-    return [...this.#cluster.backends.values()].flatMap(({ objects }) => [...objects.keys()].filter((name) => parseIntakeName(name)))
+    const names = [...this.#cluster.backends.values()].flatMap(({ objects }) => [...objects.keys()])
+    return names.filter((name) => parseIntakeName(name) !== undefined && !this.#cluster.isInherited(name))
   }
 
   /** Runs before each write to a key-value store. A full replica keeps a batch in its tail until it is written, so none is missed. */
@@ -76,6 +92,7 @@ export class IntakeChecker {
   #observeLog({ log, tail, end, archive }: StripeMachine): void {
     const observed = within(this.#logs, log, () => ({ end: 0, packedTo: 0, transactions: new Map() }))
     for (const { progress } of archive.series) observed.packedTo = Math.max(observed.packedTo, progress.end)
+    if (this.#isRestored) observed.end = Math.max(observed.end, tail.first)
     while (observed.end < end) {
       const entry = must(tail.entry(tail.locate(observed.end)), 'a batch that was just applied is in the tail')
       this.#onCommitted(log, observed, entry.batch)
@@ -89,7 +106,16 @@ export class IntakeChecker {
       const { position, expiryMs, packed } = record
       const pointer = pointerAt(batch, record)
       if (pointer !== undefined) {
-        const committed = { log, position, expiryMs, backend: this.#checkPointer(pointer, log, position), isAborted: false }
+        if (this.#cluster.isInherited(intakeNameOf(pointer.object))) continue
+        this.#checkPointer(pointer, log, position)
+        const committed = {
+          log,
+          position,
+          expiryMs,
+          isAborted: false,
+          topic: batch.topics[record.topic],
+          committedMs: this.#cluster.world.nowMs,
+        }
         within(this.#pointers, intakeNameOf(pointer.object), () => []).push(committed)
         if (packed?.transaction === 'data') within(transactions, packed.producer, () => []).push(committed)
       } else if (packed?.transaction === 'commit' || packed?.transaction === 'abort') {
@@ -99,8 +125,7 @@ export class IntakeChecker {
     }
   }
 
-  /** Returns the store that has the payload. */
-  #checkPointer({ object, offset, length, crc }: Pointer, log: LogId, position: Position): SimBackend {
+  #checkPointer({ object, offset, length, crc }: Pointer, log: LogId, position: Position): void {
     const name = intakeNameOf(object)
     const backend = [...this.#cluster.backends].find(([archive]) => archiveIdOf(archive) === object.archive)?.[1]
     const payload = backend?.objects.get(name)?.subarray(offset, offset + length)
@@ -108,7 +133,6 @@ export class IntakeChecker {
     if (this.#removed.has(name)) throw new ExternalViolation('pointer', `${what}, after the removal of that object has begun`)
     if (backend === undefined || payload === undefined) throw new ExternalViolation('pointer', `${what}, and there is no such object`)
     if (crc32c(payload) !== crc) throw new ExternalViolation('pointer', `${what}, and the object has other bytes there`)
-    return backend
   }
 
   #checkRemoval(name: string): void {
@@ -122,13 +146,18 @@ export class IntakeChecker {
   }
 
   /** Why the pointer still needs its object. `PackChecker` ensures that a committed pack stays in the store. */
-  #needOf({ log, position, backend, expiryMs, isAborted }: CommittedPointer): string | undefined {
+  #needOf({ log, position, expiryMs, isAborted, topic, committedMs }: CommittedPointer): string | undefined {
+    if (this.#deletion !== undefined && topic === this.#deletion.topic && committedMs <= this.#deletion.keptAfterMs) return undefined
     if (isAborted || (expiryMs !== 0 && expiryMs <= this.#cluster.realtimeMs)) return undefined
-    const packs = [...backend.objects.keys()].filter((name) => {
-      const pack = parsePackName(name)
-      return pack?.log === log && pack.from <= position && position < pack.to
-    })
+    // After a storage change, the pack is in the topic's new archive.
+    const backends = [...this.#cluster.backends.values()]
+    const packs = backends
+      .flatMap(({ objects }) => [...objects.keys()])
+      .filter((name) => {
+        const pack = parsePackName(name)
+        return pack?.log === log && pack.from <= position && position < pack.to
+      })
     if (packs.length === 0 || position >= (this.#logs.get(log)?.packedTo ?? 0)) return 'is in no committed pack'
-    return packs.some((name) => backend.read.has(name)) ? undefined : 'is in a pack that no node has read back'
+    return packs.some((name) => backends.some(({ read }) => read.has(name))) ? undefined : 'is in a pack that no node has read back'
   }
 }

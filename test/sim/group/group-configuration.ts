@@ -5,7 +5,9 @@ import type { ProtocolFactory } from '#broker'
 import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
 // A node imports this module when it starts. Reading it from disk then would take real time.
 import '../../../src/protocol/rocketmq/server.ts'
+import { withSettings } from '../cluster/broker/broker-configuration.ts'
 import { drawKafkaConfiguration, type KafkaConfiguration } from '../kafka/kafka-configuration.ts'
+import { type OperationPlan, withPlan } from '../operation/operator.ts'
 import { serveSimulatedGrpc } from '../port/grpc.ts'
 import type { SimRandom } from '../world/random.ts'
 
@@ -24,6 +26,8 @@ export interface GroupConfiguration extends KafkaConfiguration {
   readonly brokersPerConsumer: number
   /** The messages that one message group gets at once. From 155 on, the queue parks the group. */
   readonly burst: number
+  /** Operations move the RocketMQ topic to other logs, between which its message groups have no order. */
+  readonly movesTopics?: boolean
 }
 
 const withGrpc =
@@ -35,6 +39,13 @@ const withRocketmq = (config: Config): Config =>
   config.roles.includes('broker')
     ? { ...config, rocketmq: { ...config.rocketmq, port: config.mqtt.tcpPort + ROCKETMQ_PORT_OFFSET } }
     : config
+
+export function withGroupPlan(drawn: GroupConfiguration, plan: OperationPlan | undefined): GroupConfiguration {
+  if (plan === undefined) return drawn
+  const settings = withSettings(drawn.cluster.settings, ['rocketmq.plain_without_tls=true'])
+  const movesTopics = plan.operations.some((name) => name === 'split' || name === 'changeStorage')
+  return { ...drawn, cluster: withPlan({ ...drawn.cluster, settings }, plan), movesTopics }
+}
 
 export function drawGroupConfiguration(random: SimRandom): GroupConfiguration {
   const kafka = drawKafkaConfiguration(random.stream('kafka'))

@@ -8,14 +8,14 @@ import { machinesOf } from '../archive/archive-cluster.ts'
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { WorkloadRun } from '../cluster/broker/workload-run.ts'
 import { KafkaLedger } from '../kafka/kafka-ledger.ts'
+import { type OperatedOptions, Operator } from '../operation/operator.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
-import type { SeedOptions } from '../seed-runner.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
-import { drawGroupConfiguration, type GroupConfiguration } from './group-configuration.ts'
+import { drawGroupConfiguration, type GroupConfiguration, withGroupPlan } from './group-configuration.ts'
 import type { GroupContext } from './group-ledger.ts'
 import { GroupWorkload } from './group-workload.ts'
 
@@ -30,11 +30,13 @@ export class GroupSimulation {
   readonly #random: SimRandom
   readonly #context: GroupContext
   readonly #run: WorkloadRun
+  readonly #workload: GroupWorkload
+  readonly #operator: Operator | undefined
 
-  constructor({ seed, recording = false, ...options }: SeedOptions) {
+  constructor({ seed, recording = false, plan, ...options }: OperatedOptions) {
     const world = new World({ seed, recording })
     const drawn = drawGroupConfiguration(world.random.stream('group configuration'))
-    const configuration = { ...drawn, cluster: withInstallation(drawn.cluster, world.random, options) }
+    const configuration = withGroupPlan({ ...drawn, cluster: withInstallation(drawn.cluster, world.random, options) }, plan)
     this.world = world
     this.log = new LogCollector(world)
     this.configuration = configuration
@@ -43,20 +45,27 @@ export class GroupSimulation {
     const cluster = new BrokerCluster(world, configuration.cluster, network, this.log, probe)
     const random = world.random.stream('clients')
     this.#random = world.random.stream('group faults')
-    this.#context = { world, network, probe, cluster, configuration, random, ledger: new KafkaLedger(), jobs: new Map() }
+    this.#context = { world, network, probe, cluster, configuration, random, ledger: new KafkaLedger(() => world.nowMs), jobs: new Map() }
     this.#run = new WorkloadRun(cluster, this.#random, () => cluster.describe())
+    this.#workload = new GroupWorkload(this.#context)
+    this.#operator = plan && new Operator(cluster, plan, this.#workload)
+  }
+
+  get cluster(): BrokerCluster {
+    return this.#context.cluster
   }
 
   /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     const run = this.#run
-    const workload = new GroupWorkload(this.#context)
+    const workload = this.#workload
     await run.start()
-    await run.finish('the groups are set up', workload.prepare())
+    if (this.#operator !== undefined) await this.#operator.prepare()
+    await run.finish('the groups are set up', workload.prepare(this.#operator?.admin))
     const consumers = workload.consume().catch((error: unknown) => this.world.fail(error))
     await run.finish('the first jobs are stored', workload.calmRound())
     await this.#drain(workload, WAIT_MS_MAX.calm)
-    await run.underFaults(workload, this.configuration.durationMs, () => this.#disturb())
+    await run.underFaults(workload, this.configuration.durationMs, () => this.#disturb(), this.#operator)
     await this.#drain(workload, WAIT_MS_MAX.afterFaults)
     if (this.configuration.burst > 0) await this.#crashWhileParked(workload)
     workload.stopConsumers()

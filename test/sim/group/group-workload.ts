@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The clients of a run. Two share groups and a RocketMQ group consume a Kafka topic that gains partitions, and another RocketMQ group
 // consumes normal and FIFO messages. Some jobs are poison: a consumer fails whenever it meets one.
+
 import { must } from '#base/assert'
 import { ignoreFailure } from '#base/error'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
@@ -8,9 +9,12 @@ import { ALTER_SHARE_GROUP_OFFSETS } from '../../../src/protocol/kafka/share/sha
 import { INCREMENTAL_ALTER_CONFIGS } from '../../../src/protocol/kafka/topic/request/alter-configs.ts'
 import { CREATE_PARTITIONS, CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { GroupStore } from '../../../src/protocol/rocketmq/group/group-store.ts'
+import { Applications } from '../kafka/applications.ts'
 import { KafkaClient, onlyPartition, pause } from '../kafka/kafka-client.ts'
+import type { AdminClient } from '../operation/admin-client.ts'
+import type { OperatedWorkload, RestorePoint, TopicDeletion } from '../operation/operation.ts'
 import { LEASE_MS } from './group-configuration.ts'
-import { type GroupContext, GroupLedger, type GroupViolation } from './group-ledger.ts'
+import { type GroupContext, GroupLedger, type GroupViolation, rewindJobs } from './group-ledger.ts'
 import { type JobKind, KAFKA_TOPIC, produceBatch, produceTransaction, ROCKETMQ_TOPIC, sendMessages } from './job-producers.ts'
 import { type Consumer, deadLetterReader, pushConsumer, simpleConsumer } from './rocketmq-consumers.ts'
 import { ShareConsumer } from './share-consumer.ts'
@@ -20,6 +24,7 @@ const RESTART_MS = 100
 const PRODUCE_MS = 700
 /** The time for a changed setting to reach every broker. */
 const PROPAGATION_MS = 1_000
+const CALM_PARTITIONS = 3
 const POISON_RATIO = 0.04
 /** The first stands for normal messages. */
 const MESSAGE_GROUPS = ['', 'a', 'b']
@@ -28,11 +33,13 @@ const shareConsumer: Consumer = (context, group, name, isStopped) => new ShareCo
 
 const only = <Result>(results: readonly Result[]): Result => must(results[0], 'a response has the requested item')
 
-export class GroupWorkload {
-  readonly #context: GroupContext
-  readonly #admin: KafkaClient
+export class GroupWorkload implements OperatedWorkload {
+  /** The admin route deletes no message of a partition. */
+  readonly topics = [ROCKETMQ_TOPIC]
+  readonly #applications: Applications<GroupContext>
   readonly #shareGroups: readonly GroupLedger[]
   readonly #rocketmqGroups: readonly GroupLedger[]
+  #admin: KafkaClient
   #partitionCount = 1
   #clients = 0
   #isProducing = true
@@ -40,8 +47,8 @@ export class GroupWorkload {
 
   constructor(context: GroupContext) {
     const { attemptsMax } = context.configuration
-    this.#context = context
-    this.#admin = new KafkaClient(context, 'admin')
+    this.#applications = new Applications(context)
+    this.#admin = new KafkaClient(this.#context, 'admin')
     this.#shareGroups = [
       new GroupLedger(context, { name: 'limited', topic: KAFKA_TOPIC, attemptsMax, limit: 'discards' }),
       new GroupLedger(context, { name: 'unlimited', topic: KAFKA_TOPIC, attemptsMax: 1000, limit: 'unreachable' }),
@@ -52,6 +59,10 @@ export class GroupWorkload {
     ]
   }
 
+  get #context(): GroupContext {
+    return this.#applications.context
+  }
+
   /** The first job that any group has yet to settle. */
   get outstanding(): GroupViolation | undefined {
     for (const { outstanding } of [...this.#shareGroups, ...this.#rocketmqGroups]) if (outstanding !== undefined) return outstanding
@@ -59,7 +70,7 @@ export class GroupWorkload {
   }
 
   /** The share groups keep the default of `share.auto.offset.reset`, and get offsets in the first partition only. */
-  async prepare(): Promise<void> {
+  async prepare(operator: AdminClient | undefined): Promise<void> {
     await this.#admin.call({
       api: CREATE_TOPICS,
       version: 5,
@@ -79,12 +90,28 @@ export class GroupWorkload {
         result: (response) => (response.error === KAFKA_ERROR.none ? onlyPartition(response) : response),
       })
     }
-    for (const { options } of this.#rocketmqGroups) await this.#configureRocketmq(options.name, options.attemptsMax)
+    for (const { options } of this.#rocketmqGroups) await this.#configureRocketmq(options.name, options.attemptsMax, operator)
     await this.#switchIsolation()
   }
 
   /** Resolves after `stopConsumers`. */
-  async consume(): Promise<void> {
+  consume(): Promise<void> {
+    return this.#applications.run(() => this.#runConsumers())
+  }
+
+  onDeletion(deletion: Readonly<TopicDeletion>): void {
+    for (const group of this.#rocketmqGroups) group.onDeletion(deletion)
+  }
+
+  onRestore(point: RestorePoint): void {
+    rewindJobs(this.#context, point)
+    for (const group of [...this.#shareGroups, ...this.#rocketmqGroups]) group.onRestore(point)
+    this.#partitionCount = CALM_PARTITIONS
+    this.#applications.restart(point)
+    this.#admin = new KafkaClient(this.#context, 'admin')
+  }
+
+  async #runConsumers(): Promise<void> {
     const { random } = this.#context
     await Promise.all([
       ...this.#shareGroups.flatMap((group) => [this.#supervise(group, shareConsumer), this.#supervise(group, shareConsumer)]),
@@ -108,7 +135,7 @@ export class GroupWorkload {
       const poisonAt = random.pick([0, random.range(0, length - 1)])
       return Array.from({ length }, (_, at) => ({ isCalm: true, isPoison: hasPoison && at === poisonAt }))
     }
-    await this.#addPartitions(2)
+    await this.#addPartitions(CALM_PARTITIONS - 1)
     const [partition, messageGroup] = [random.range(0, this.#partitionCount - 1), random.pick(MESSAGE_GROUPS)]
     await Promise.all([
       ...Array.from({ length: this.#partitionCount }, (_, index) =>
@@ -119,7 +146,11 @@ export class GroupWorkload {
   }
 
   /** Produces until `stop`. */
-  async run(): Promise<void> {
+  run(): Promise<void> {
+    return this.#applications.run(() => this.#runProducers())
+  }
+
+  async #runProducers(): Promise<void> {
     const context = this.#context
     const { random, configuration } = context
     const anyPartition = (): number => random.pick([this.#partitionCount - 1, random.range(0, this.#partitionCount - 1)])
@@ -181,9 +212,16 @@ export class GroupWorkload {
     await this.#admin.call({ api: INCREMENTAL_ALTER_CONFIGS, version: 1, to: 'any', body, result: ({ resources }) => only(resources) })
   }
 
-  /** Calls the store behind the admin API, which is not simulated. */
-  async #configureRocketmq(name: string, attemptsMax: number): Promise<void> {
+  /** Without an operator, calls the store behind the admin API. */
+  async #configureRocketmq(name: string, attemptsMax: number, operator: AdminClient | undefined): Promise<void> {
     const settings = { attemptsMax, retryDelayMs: 100, retryDelayMsMax: 500, consumeTimeoutMs: LEASE_MS }
+    const body = {
+      attemptsMax,
+      retryDelay: `${settings.retryDelayMs}ms`,
+      retryDelayMax: `${settings.retryDelayMsMax}ms`,
+      consumeTimeout: `${LEASE_MS}ms`,
+    }
+    if (operator !== undefined) return await operator.request('PATCH /rocketmq/groups/{name}', { params: { name }, body, role: 'broker' })
     for (; ; await pause(this.#context, RESTART_MS)) {
       const components = this.#context.cluster.servers().flatMap(({ program }) => program?.components ?? [])
       const store = only(components.filter((component) => component instanceof GroupStore))
@@ -193,8 +231,9 @@ export class GroupWorkload {
 
   /** Runs a consumer and its successors. */
   async #supervise(group: GroupLedger, consumer: Consumer): Promise<void> {
-    for (; this.#isConsuming; await pause(this.#context, RESTART_MS))
-      await consumer(this.#context, group, this.#nameOf(group.options.name), () => !this.#isConsuming)
+    const context = this.#context
+    for (; this.#isConsuming; await pause(context, RESTART_MS))
+      await consumer(context, group, this.#nameOf(group.options.name), () => !this.#isConsuming)
   }
 
   #nameOf(role: string): string {

@@ -4,7 +4,7 @@ import { INIT_PRODUCER_ID } from '../../../src/protocol/kafka/produce/produce-ap
 import { KafkaClient, pause } from '../kafka/kafka-client.ts'
 import type { Partition, SentRecord } from '../kafka/kafka-ledger.ts'
 import { InstanceEnded, produceCall, TransactionalProducer } from '../kafka/producer.ts'
-import type { GroupContext, Job } from './group-ledger.ts'
+import { type GroupContext, type Job, markStored } from './group-ledger.ts'
 import { RocketmqClient } from './rocketmq-client.ts'
 
 export const KAFKA_TOPIC = 'input'
@@ -13,7 +13,8 @@ const RETRY_MS = 200
 
 export type JobKind = Pick<Job, 'isPoison' | 'isCalm'>
 
-function addJob({ jobs }: GroupContext, job: Job): Job {
+function addJob({ jobs, world }: GroupContext, fields: Omit<Job, 'sentMs'>): Job {
+  const job = { ...fields, sentMs: world.nowMs }
   jobs.set(job.value, job)
   return job
 }
@@ -25,7 +26,7 @@ function createBatch(context: GroupContext, producer: string, index: number, kin
   )
   const jobs = kinds.map((kind, at) => addJob(context, { ...kind, topic: KAFKA_TOPIC, value: (records[at] as SentRecord).value, status }))
   const acknowledge = (): void => {
-    for (const [at, job] of jobs.entries()) Object.assign(job, { status: 'stored', offset: records[at]?.offset })
+    for (const [at, job] of jobs.entries()) markStored(context, job, records[at]?.offset)
   }
   return { partition, records, jobs, acknowledge }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A simulated RocketMQ client on one connection at a time. It does not retry.
+
 import {
   AckMessageRequest,
   ChangeInvisibleDurationRequest,
@@ -15,10 +16,11 @@ import {
 import { CODE } from '../../../src/protocol/rocketmq/status.ts'
 import { CLIENT_TYPE, timeOf } from '../../../src/protocol/rocketmq/wire.ts'
 import { pause } from '../kafka/kafka-client.ts'
+import { never } from '../kafka/kafka-connection.ts'
 import type { Endpoint } from '../port/connection.ts'
 import { frameOf, frameReader, GRPC_REQUEST, GRPC_RESPONSE } from '../port/grpc.ts'
 import { LEASE_MS, ROCKETMQ_PORT_OFFSET } from './group-configuration.ts'
-import { type GroupContext, GroupViolation, type Job } from './group-ledger.ts'
+import { type GroupContext, GroupViolation, type Job, markStored } from './group-ledger.ts'
 
 const POLL_MS = 2_000
 const REQUEST_TIMEOUT_MS = 6_000
@@ -69,7 +71,7 @@ export class RocketmqClient {
       refused: () => this.close(),
       opened: (endpoint) => {
         this.#endpoint = endpoint
-        if (!this.#isOpen) endpoint.destroy()
+        if (!this.#isOpen || context.isKilled?.()) endpoint.destroy()
         for (const { frame } of this.#calls.values()) endpoint.write(frame)
         return { onData, onDrain: () => {}, onEnd: () => {}, onClose: () => this.close() }
       },
@@ -97,7 +99,7 @@ export class RocketmqClient {
     }))
     const [response] = await this.#call('SendMessage', SendMessageRequest.encode({ messages }))
     for (const [at, { status, offset }] of (response ? SendMessageResponse.decode(response).entries : []).entries())
-      if (this.#isOk(status)) Object.assign(jobs[at] as Job, { status: 'stored', offset })
+      if (this.#isOk(status)) markStored(this.#context, jobs[at] as Job, offset)
   }
 
   /** Opens the telemetry stream that a push consumer's leases depend on. */
@@ -136,7 +138,11 @@ export class RocketmqClient {
   }
 
   #isOk(status: Status | undefined): boolean {
-    if (status !== undefined && !EXPECTED_CODES.includes(status.code))
+    const { login } = this.#context.network
+    // A tenant starts after its node, and stops before it.
+    const isTenantAbsent = status?.code === CODE.TOO_MANY_REQUESTS && login !== undefined
+    if (isTenantAbsent || (status?.code === CODE.UNAUTHORIZED && login?.mayBeRefused === true)) this.close()
+    else if (status !== undefined && !EXPECTED_CODES.includes(status.code))
       throw new GroupViolation('protocol', `${this.#name} got status ${status.code}: ${status.message}`)
     return status?.code === CODE.OK
   }
@@ -144,15 +150,20 @@ export class RocketmqClient {
   /** Resolves without responses if the connection ends first. A call that times out ends it. */
   async #call(method: string, request: Buffer): Promise<readonly Buffer[]> {
     if (!this.#isOpen) return []
-    const { world } = this.#context
+    const { world, network, isKilled } = this.#context
     const id = ++this.#lastId
-    const frame = frameOf(GRPC_REQUEST, { kind: 'call', id, method, clientId: this.#name, request })
+    const call = { id, method, clientId: this.#name, request }
+    const frame = frameOf(
+      GRPC_REQUEST,
+      network.login === undefined ? { kind: 'call', ...call } : { kind: 'callWithLogin', ...call, ...network.login },
+    )
     this.#endpoint?.write(frame)
     const timeout = world.schedule('client', undefined, REQUEST_TIMEOUT_MS, () => this.close())
     const responses = await new Promise<readonly Buffer[]>((resolve) =>
       this.#calls.set(id, { frame, responses: [], isStream: method === 'Telemetry', resolve }),
     )
     timeout.run = undefined
+    if (isKilled?.()) return await never()
     if (world.trace.recording)
       world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} ${this.#name} ${method}: ${responses.length} responses`)
     return responses

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Simulated RocketMQ consumers. Each runs until its connection ends, it crashes, or it is stopped.
+
 import type { Message } from '#contract/proto/generated/rocketmq'
+import { parseHandle } from '../../../src/protocol/rocketmq/consume/receipt-handle.ts'
 import { pause } from '../kafka/kafka-client.ts'
 import type { Delivery, GroupContext, GroupLedger } from './group-ledger.ts'
 import { RocketmqClient } from './rocketmq-client.ts'
@@ -18,8 +20,8 @@ interface Received extends Delivery {
 async function receive({ world }: GroupContext, client: RocketmqClient, group: GroupLedger, isPush: boolean): Promise<readonly Received[]> {
   const requestedAtMs = world.nowMs
   const received = (await client.receive(group.options, isPush)).map((message) => {
-    const { queueOffset: offset = -1, deliveryAttempt: attempt = 0 } = message.systemProperties
-    return { message, job: group.jobOf(String(message.body)), offset, attempt }
+    const { queueOffset: offset = -1, deliveryAttempt: attempt = 0, receiptHandle = '' } = message.systemProperties
+    return { message, job: group.jobOf(String(message.body)), offset, attempt, log: parseHandle(receiptHandle).log }
   })
   group.receive(received, requestedAtMs)
   return received

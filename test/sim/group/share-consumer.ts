@@ -116,11 +116,11 @@ export class ShareConsumer {
 
   /** Undefined if the chosen broker already has a session of this member. */
   #sessionOf(lane: number): Session | undefined {
-    const { world, network, cluster } = this.#context
+    const { cluster } = this.#context
     if (this.#sessions[lane]?.connection.isOpen) return this.#sessions[lane]
     const port = cluster.portFor(`${this.#client.name}/${lane}`) + KAFKA_PORT_OFFSET
     if (this.#sessions.some((other) => other.port === port && other.connection.isOpen)) return undefined
-    const session = { port, connection: new KafkaConnection(world, network, this.#client.name, port), epoch: 0 }
+    const session = { port, connection: new KafkaConnection(this.#context, this.#client.name, port), epoch: 0 }
     this.#sessions[lane] = session
     return session
   }

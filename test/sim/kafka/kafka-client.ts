@@ -6,12 +6,10 @@ import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { FIND_COORDINATOR } from '../../../src/protocol/kafka/group/message/member-messages.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
 import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
-import type { SimNetwork } from '../port/network.ts'
 import type { SimProbe } from '../port/probe.ts'
 import type { SimRandom } from '../world/random.ts'
-import type { World } from '../world/world.ts'
 import { KAFKA_PORT_OFFSET, type KafkaConfiguration } from './kafka-configuration.ts'
-import { KafkaConnection, type Message } from './kafka-connection.ts'
+import { type ClientProcess, KafkaConnection, type Message } from './kafka-connection.ts'
 import { type KafkaLedger, KafkaViolation, type Partition } from './kafka-ledger.ts'
 
 const BACKOFF_MS = 200
@@ -30,9 +28,7 @@ const RETRIABLE: readonly number[] = [
   KAFKA_ERROR.unstableOffsetCommit,
 ]
 
-export interface ClientContext {
-  readonly world: World
-  readonly network: SimNetwork
+export interface ClientContext extends ClientProcess {
   readonly random: SimRandom
   readonly probe: SimProbe
   readonly cluster: BrokerCluster
@@ -56,8 +52,8 @@ export interface Call<Request extends Shape, Response extends Shape, Result> ext
   readonly onStray?: () => void
 }
 
-export const pause = ({ world, random }: ClientContext, meanMs: number): Promise<void> =>
-  new Promise((resolve) => world.schedule('client', undefined, 2 * meanMs * random.fraction(), resolve))
+export const pause = ({ world, random, isKilled }: ClientContext, meanMs: number): Promise<void> =>
+  new Promise((resolve) => world.schedule('client', undefined, 2 * meanMs * random.fraction(), () => isKilled?.() || resolve()))
 
 export const onlyPartition = <Result>({ topics }: { readonly topics: readonly { readonly partitions: readonly Result[] }[] }): Result =>
   must(topics[0]?.partitions[0], 'a response has the requested partition')
@@ -98,12 +94,12 @@ export class KafkaClient {
 
   /** Delivers a request later, as if on a connection that the client has abandoned. */
   sendLate<Request extends Shape, Response extends Shape>(call: Call<Request, Response, unknown>): void {
-    const { world, network, random, probe } = this.context
+    const { world, random, probe } = this.context
     const port = (random.chance(0.8) ? this.#ports.get(JSON.stringify(call.to)) : undefined) ?? this.#anyPort()
     call.onStray?.()
     probe.reached('kafka.late-request')
     world.schedule('client', undefined, random.delayMs(random.pick(COPY_DELAYS_MS)), () => {
-      const connection = new KafkaConnection(world, network, `${this.name}(late)`, port)
+      const connection = new KafkaConnection(this.context, `${this.name}(late)`, port)
       void connection.send(call).then(() => connection.close())
     })
   }
@@ -133,7 +129,7 @@ export class KafkaClient {
 
   #connectionTo(port: number): KafkaConnection {
     const known = this.#connections.get(port)
-    const connection = known?.isOpen ? known : new KafkaConnection(this.context.world, this.context.network, this.name, port)
+    const connection = known?.isOpen ? known : new KafkaConnection(this.context, this.name, port)
     this.#connections.set(port, connection)
     return connection
   }

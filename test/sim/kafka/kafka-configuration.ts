@@ -60,6 +60,7 @@ function drawCluster(random: SimRandom): BrokerConfiguration {
     // A transaction takes many round trips, so slower clients would finish too few.
     network: { ...drawn.network, delayMs: Math.min(drawn.network.delayMs, 5) },
     settings: withSettings(drawn.settings, ['engine.stripes=1', 'engine.default_replicas=3']),
+    kafkaPortOffset: KAFKA_PORT_OFFSET,
     adjust: (config): Config => ({
       ...config,
       engine: { ...config.engine, ...sizes },

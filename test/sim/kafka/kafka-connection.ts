@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A simulated Kafka connection, with pipelined requests.
+
 import type { Api } from '../../../src/protocol/kafka/codec/api.ts'
 import type { ReadShape, Shape, WrittenShape } from '../../../src/protocol/kafka/codec/field.ts'
 import { FrameDecoder } from '../../../src/protocol/kafka/connection/frame-decoder.ts'
+import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from '../../../src/protocol/kafka/security/sasl.ts'
 import { readResponse, requestFrame } from '../../cluster/kafka/wire-client.ts'
 import type { Endpoint } from '../port/connection.ts'
 import type { SimNetwork } from '../port/network.ts'
@@ -17,6 +19,15 @@ export interface Message<Request extends Shape, Response extends Shape> {
   readonly body: NoInfer<WrittenShape<Request>>
 }
 
+export interface ClientProcess {
+  readonly world: World
+  readonly network: SimNetwork
+  /** The clients of a killed process send nothing, and their waits never end. */
+  readonly isKilled?: () => boolean
+}
+
+export const never = (): Promise<never> => new Promise(() => {})
+
 interface InFlight {
   readonly correlationId: number
   readonly frame: Buffer
@@ -24,7 +35,7 @@ interface InFlight {
 }
 
 export class KafkaConnection {
-  readonly #world: World
+  readonly #process: ClientProcess
   readonly #name: string
   readonly #decoder = new FrameDecoder()
   readonly #inFlight: InFlight[] = []
@@ -32,18 +43,24 @@ export class KafkaConnection {
   #requests = 0
   #isOpen = true
 
-  constructor(world: World, network: SimNetwork, client: string, port: number) {
-    this.#world = world
+  /** Logs in if the run's clients do. A refusal ends the connection. */
+  constructor(process: ClientProcess, client: string, port: number) {
+    const { network } = process
+    this.#process = process
     this.#name = `${client}:${port}`
     network.connect(port, {
       refused: () => this.close(),
       opened: (endpoint) => {
         this.#endpoint = endpoint
-        if (!this.#isOpen) endpoint.destroy()
+        if (!this.#isOpen || process.isKilled?.()) endpoint.destroy()
         for (const { frame } of this.#inFlight) endpoint.write(frame)
         return { onData: (chunk) => this.#onData(chunk), onDrain: () => {}, onEnd: () => {}, onClose: () => this.close() }
       },
     })
+    if (network.login === undefined) return
+    const message = Buffer.from(`\0${network.login.username}\0${network.login.password}`)
+    void this.send({ api: SASL_HANDSHAKE, version: 1, body: { mechanism: 'PLAIN' } })
+    void this.send({ api: SASL_AUTHENTICATE, version: 1, body: { message } })
   }
 
   get isOpen(): boolean {
@@ -56,13 +73,15 @@ export class KafkaConnection {
     version,
     body,
   }: Message<Request, Response>): Promise<ReadShape<Response> | undefined> {
+    if (this.#process.isKilled?.()) return await never()
     const correlationId = ++this.#requests
     const frame = requestFrame(api, body, { version, correlationId })
     this.#note(`> ${api.name} v${version}`, body)
     this.#endpoint?.write(frame)
-    const timeout = this.#world.schedule('client', undefined, REQUEST_TIMEOUT_MS, () => this.close())
+    const timeout = this.#process.world.schedule('client', undefined, REQUEST_TIMEOUT_MS, () => this.close())
     const received = await new Promise<Buffer | undefined>((resolve) => this.#inFlight.push({ correlationId, frame, resolve }))
     timeout.run = undefined
+    if (this.#process.isKilled?.()) return await never()
     const response = received && readResponse(api, version, received)
     this.#note(`< ${api.name}`, response ?? 'disconnected')
     return response
@@ -84,7 +103,7 @@ export class KafkaConnection {
   }
 
   #note(what: string, fields: unknown): void {
-    const { trace, nowMs } = this.#world
+    const { trace, nowMs } = this.#process.world
     if (!trace.recording) return
     const text = JSON.stringify(fields, (key, value: unknown) => (key === 'records' || value === null ? undefined : value))
     trace.line(`${nowMs.toFixed(3).padStart(12)} ${this.#name} ${what} ${text.replaceAll('"', '')}`)

@@ -1,14 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka clients on whole nodes under faults. Afterwards every input must be in the output exactly once, every reader must have seen
 // only committed records, and no transaction may stay open.
+
 import assert from 'node:assert/strict'
 import type { OpenTransaction } from '#contract/client/partition-client'
 import { RecordCursor } from '#contract/record/record-batch'
+import type { MessagingEngine } from '#engine'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { FilterSet } from '../../../src/engine/log/read/filter-set.ts'
 import { machinesOf } from '../archive/archive-cluster.ts'
+import { within } from '../checker/subscription-model.ts'
+import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
 import { type ExtraFaults, WorkloadRun } from '../cluster/broker/workload-run.ts'
+import type { OperatedWorkload } from '../operation/operation.ts'
+import type { Operator } from '../operation/operator.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { ClientContext } from './kafka-client.ts'
 import { KafkaViolation } from './kafka-ledger.ts'
@@ -16,19 +22,41 @@ import { KafkaWorkload } from './kafka-workload.ts'
 import { MqttSubscriber } from './mqtt-subscriber.ts'
 import type { SharedChurn } from './shared-churn.ts'
 
+interface KafkaRunOptions {
+  readonly extraFaults?: ExtraFaults | undefined
+  readonly createOperator?: ((workload: OperatedWorkload) => Operator) | undefined
+}
+
 export class KafkaRun {
   readonly #random: SimRandom
   readonly #context: ClientContext
   readonly #subscriber: MqttSubscriber
   readonly #run: WorkloadRun
+  readonly #workload: KafkaWorkload
+  readonly #operator: Operator | undefined
 
-  constructor(context: ClientContext, extraFaults?: ExtraFaults) {
+  constructor(context: ClientContext, { extraFaults, createOperator }: KafkaRunOptions) {
     const { world, cluster } = context
     const describe = (): string => `open: ${JSON.stringify(this.#openTransactions())}\n  ${cluster.describe()}`
     this.#random = world.random.stream('kafka faults')
     this.#context = context
     this.#subscriber = new MqttSubscriber(context)
     this.#run = new WorkloadRun(cluster, this.#random, describe, extraFaults)
+    this.#workload = new KafkaWorkload(context)
+    this.#operator = createOperator?.({
+      topics: ['input', 'output'],
+      // The admin route deletes no message of a partition.
+      onDeletion: () => {},
+      onRestore: (point) => {
+        context.ledger.onRestore(point)
+        this.#subscriber.onRestore()
+        this.#workload.onRestore(point)
+      },
+    })
+  }
+
+  get cluster(): BrokerCluster {
+    return this.#context.cluster
   }
 
   /** Resolves with the probes reached, and throws on a violation. */
@@ -36,12 +64,13 @@ export class KafkaRun {
     const { cluster, ledger, probe } = this.#context
     const run = this.#run
     const subscriber = this.#subscriber
-    const workload = new KafkaWorkload(this.#context)
+    const workload = this.#workload
     await run.start()
+    if (this.#operator !== undefined) await this.#operator.prepare()
     await run.finish('the topics are created', workload.createTopics())
     subscriber.connect()
     await run.until('the MQTT client is subscribed', () => subscriber.isSubscribed)
-    await run.underFaults(workload, this.#context.configuration.durationMs, () => this.#disturb())
+    await run.underFaults(workload, this.#context.configuration.durationMs, () => this.#disturb(), this.#operator)
     // Afterwards nothing comes from memory.
     if (this.#random.chance(0.3)) {
       for (const node of new Set([...cluster.running(), ...cluster.servers()])) node.crash()
@@ -67,7 +96,7 @@ export class KafkaRun {
   /** Runs `script` without faults. It resolves with the values that a read_committed consumer must then find. */
   async runScript(script: (context: ClientContext) => Promise<readonly string[]>): Promise<ReadonlyMap<string, number>> {
     const run = this.#run
-    const workload = new KafkaWorkload(this.#context)
+    const workload = this.#workload
     await run.start()
     await run.finish('the topics are created', workload.createTopics())
     const expected = await run.finish('the script ends', script(this.#context))
@@ -84,7 +113,7 @@ export class KafkaRun {
   async #untilCleaned(churn: SharedChurn): Promise<void> {
     const replicas = () =>
       this.#engines().flatMap((one) =>
-        machinesOf(one).filter(({ log, isPartial }) => !isPartial && one.engine.defaultTenant.describe(log)?.holdsPartitions),
+        machinesOf(one).filter(({ log, isPartial }) => !isPartial && this.#viewOf(one)?.describe(log)?.holdsPartitions),
       )
     await this.#run.until('deleted records are removed', () =>
       replicas().every(
@@ -92,19 +121,26 @@ export class KafkaRun {
           table.trimmed.size === 0 && [...table.topics.values()].every(({ name }) => name === churn.name || name === 'input'),
       ),
     )
-    for (const machine of replicas()) {
+    const counts = new Map<number, number>()
+    const machines = replicas()
+    for (const machine of machines) {
       const reading = machine.stored?.writer.flush().then(() => machine.catchUp.readMatching(new FilterSet('all'), 0, 2 ** 30))
       const { batches = [], atEnd } = (await this.#run.finish('a replica is read', Promise.resolve(reading))) ?? {}
       const cursor = new RecordCursor()
       let messages = 0
       for (const batch of batches)
         for (cursor.reset(batch); cursor.next(); ) if (batch.topics[cursor.topic] !== 'input') messages += cursor.count
-      if (atEnd === true && !machine.isAbandoned && messages !== churn.messages)
-        throw new KafkaViolation(
-          'content',
-          `a replica stores ${messages} messages of trimmed and deleted topics, of which ${churn.messages} are left`,
-        )
+      if (atEnd !== true || machine.isAbandoned) continue
+      if (within(counts, machine.log, () => messages) !== messages)
+        throw new KafkaViolation('content', `replicas of log ${machine.log} store ${messages} and ${counts.get(machine.log)} messages`)
     }
+    // A split spreads later topics over several logs.
+    const total = [...counts.values()].reduce((sum, count) => sum + count, 0)
+    if (machines.every(({ log }) => counts.has(log)) && machines.length > 0 && total !== churn.messages)
+      throw new KafkaViolation(
+        'content',
+        `the replicas store ${total} messages of trimmed and deleted topics, of which ${churn.messages} are left`,
+      )
   }
 
   /** Crashes a broker, and with it some coordinators, or disturbs a partition. */
@@ -112,9 +148,7 @@ export class KafkaRun {
     const random = this.#random
     const brokers = this.#context.cluster.servers()
     const partitions = this.#engines().flatMap((one) =>
-      machinesOf(one).filter(
-        ({ log }) => one.engine.defaultTenant.describe(log)?.partition ?? one.engine.defaultTenant.describe(log)?.holdsPartitions,
-      ),
+      machinesOf(one).filter(({ log }) => this.#viewOf(one)?.describe(log)?.partition ?? this.#viewOf(one)?.describe(log)?.holdsPartitions),
     )
     if (random.chance(0.3)) this.#subscriber.connect()
     if (brokers.length > 0 && random.chance(0.2)) random.pick(brokers).crash()
@@ -122,7 +156,11 @@ export class KafkaRun {
   }
 
   #openTransactions(): readonly OpenTransaction[] {
-    return this.#engines().flatMap(({ engine }) => [...engine.defaultTenant.partitions.openTransactions()])
+    return this.#engines().flatMap((one) => [...(this.#viewOf(one)?.partitions.openTransactions() ?? [])])
+  }
+
+  #viewOf(program: BrokerProgram): MessagingEngine | undefined {
+    return this.#context.cluster.viewOf(program)
   }
 
   #engines(): readonly BrokerProgram[] {

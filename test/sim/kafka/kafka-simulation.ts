@@ -2,10 +2,10 @@
 // One seed's cluster with Kafka clients.
 
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
+import { type OperatedOptions, Operator, withPlan } from '../operation/operator.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
-import type { SeedOptions } from '../seed-runner.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import { World } from '../world/world.ts'
 import { drawKafkaConfiguration, type KafkaConfiguration, withSharedPartitions } from './kafka-configuration.ts'
@@ -17,16 +17,25 @@ export class KafkaSimulation extends KafkaRun {
   readonly log: LogCollector
   readonly configuration: KafkaConfiguration
 
-  constructor({ seed, recording = false, ...options }: SeedOptions, hasSharedPartitions = false) {
+  constructor({ seed, recording = false, plan, ...options }: OperatedOptions, hasSharedPartitions = false) {
     const world = new World({ seed, recording })
     const drawn = drawKafkaConfiguration(world.random.stream('kafka configuration'))
-    const installed = { ...drawn, cluster: withInstallation(drawn.cluster, world.random, options) }
+    const installed = { ...drawn, cluster: withPlan(withInstallation(drawn.cluster, world.random, options), plan) }
     const configuration = hasSharedPartitions ? withSharedPartitions(installed) : installed
     const log = new LogCollector(world)
     const network = new SimNetwork(world, world.random.stream('network'), configuration.cluster.network)
     const probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     const cluster = new BrokerCluster(world, configuration.cluster, network, log, probe)
-    super({ world, network, probe, cluster, configuration, random: world.random.stream('clients'), ledger: new KafkaLedger() })
+    const context = {
+      world,
+      network,
+      probe,
+      cluster,
+      configuration,
+      random: world.random.stream('clients'),
+      ledger: new KafkaLedger(() => world.nowMs),
+    }
+    super(context, { createOperator: plan && ((workload) => new Operator(cluster, plan, workload)) })
     this.world = world
     this.log = log
     this.configuration = configuration

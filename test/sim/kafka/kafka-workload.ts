@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Kafka clients of a run. Idempotent producers fill the input topic, transformers copy it to the output topic in transactions, and
 // consumers follow the output and commit their offsets.
+
 import { must } from '#base/assert'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { OFFSET_COMMIT } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
-import { committedOffset, fetchCommitted } from './consumer.ts'
-import { type ClientContext, KafkaClient, onlyPartition, pause } from './kafka-client.ts'
+import { within } from '../checker/subscription-model.ts'
+import type { RestorePoint } from '../operation/operation.ts'
+import { Applications } from './applications.ts'
+import { committedOffset, fetchCommitted, MEMBERSHIP_ERRORS } from './consumer.ts'
+import { type ClientContext, KafkaClient, type Outcome, onlyPartition, pause } from './kafka-client.ts'
 import { PARTITIONS } from './kafka-configuration.ts'
 import { KafkaViolation, nameOf, type Partition, type SentRecord } from './kafka-ledger.ts'
 import { produceIdempotently } from './producer.ts'
@@ -18,9 +22,18 @@ const OUTPUTS = PARTITIONS.map((index): Partition => ({ topic: 'output', index }
 const RESTART_MS = 50
 const POLL_MS = 200
 
+interface ConsumerGroup {
+  readonly groupId: string
+  readonly commits: { readonly offset: number; readonly sentMs: number; acknowledgedMs: number }[]
+  /** The offsets whose commit may arrive late. */
+  readonly strays: Set<number>
+}
+
 export class KafkaWorkload {
   readonly churn: SharedChurn | undefined
-  readonly #context: ClientContext
+  readonly #applications: Applications<ClientContext>
+  /** Each consumer's group, and the offsets that it has committed, by output partition. */
+  readonly #groups = new Map<number, ConsumerGroup>()
   /** The highest offset that the transformers are known to have committed, by input partition. */
   readonly #processed = new Map<number, number>()
   #clients = 0
@@ -28,8 +41,12 @@ export class KafkaWorkload {
   #isInputComplete = false
 
   constructor(context: ClientContext) {
-    this.#context = context
+    this.#applications = new Applications(context)
     this.churn = context.configuration.hasSharedPartitions === true ? new SharedChurn(new KafkaClient(context, 'churn')) : undefined
+  }
+
+  get #context(): ClientContext {
+    return this.#applications.context
   }
 
   async createTopics(): Promise<void> {
@@ -51,11 +68,21 @@ export class KafkaWorkload {
   }
 
   /** Resolves when all input has been processed after `stop`. */
-  async run(): Promise<void> {
+  run(): Promise<void> {
+    return this.#applications.run((restored) => this.#runClients(restored))
+  }
+
+  onRestore(point: RestorePoint): void {
+    this.#processed.clear()
+    this.#applications.restart(point)
+  }
+
+  async #runClients(restored: RestorePoint | undefined): Promise<void> {
+    if (restored?.kind === 'survivor') await this.#resetTransformers()
     await Promise.all([
       this.#produce(),
       ...PARTITIONS.map((slot) => this.#transform(slot)),
-      ...OUTPUTS.map((one) => this.#consume(one)),
+      ...OUTPUTS.map((one) => this.#consume(one, restored)),
       this.churn?.run(() => this.#isStopped),
     ])
   }
@@ -99,6 +126,17 @@ export class KafkaWorkload {
     this.#isInputComplete = true
   }
 
+  /** A survivor's offsets may be newer than its output, so the manual has the group reset. That waits until its members have expired. */
+  async #resetTransformers(): Promise<void> {
+    const client = this.#client('admin')
+    for (const input of INPUTS) {
+      await committedOffset(client, TRANSFORMER_GROUP, input)
+      while ((await commit(client, TRANSFORMER_GROUP, input, 0, { handles: MEMBERSHIP_ERRORS })).error !== KAFKA_ERROR.none)
+        await pause(client.context, POLL_MS)
+    }
+    client.close()
+  }
+
   /** Runs an instance and its successors. */
   async #transform(slot: number): Promise<void> {
     let successor: Promise<void> | undefined
@@ -115,22 +153,20 @@ export class KafkaWorkload {
   }
 
   /** After a restart, the consumer must get its last acknowledged offset, or one whose commit may have arrived late. */
-  async #consume(partition: Partition): Promise<void> {
+  async #consume(partition: Partition, restored: RestorePoint | undefined): Promise<void> {
     const client = this.#client('consumer')
-    const groupId = client.name
-    const strays = new Set<number>()
-    for (let position = 0; !this.#isDone(); await pause(this.#context, POLL_MS)) {
+    const { world } = client.context
+    const group = within(this.#groups, partition.index, () => ({ groupId: client.name, commits: [], strays: new Set<number>() }))
+    const { groupId, commits, strays } = group
+    let position = restored === undefined ? 0 : await restoredPosition(client, group, partition, restored)
+    for (; !this.#isDone(); await pause(client.context, POLL_MS)) {
       const { to: offset } = await fetchCommitted(client, partition, position)
-      const topics = [{ name: partition.topic, partitions: [{ index: partition.index, offset, metadata: '' }] }]
-      if (offset > position)
-        await client.call({
-          api: OFFSET_COMMIT,
-          version: 8,
-          to: { groupId },
-          body: { groupId, generation: -1, memberId: '', topics },
-          result: (response) => onlyPartition(response),
-          onStray: () => strays.add(offset),
-        })
+      if (offset > position) {
+        const sent = { offset, sentMs: world.nowMs, acknowledgedMs: Number.POSITIVE_INFINITY }
+        commits.push(sent)
+        await commit(client, groupId, partition, offset, { onStray: () => strays.add(offset) })
+        sent.acknowledgedMs = world.nowMs
+      }
       position = offset
       if (this.#context.random.chance(0.7)) continue
       client.close()
@@ -143,4 +179,29 @@ export class KafkaWorkload {
   #client(role: string): KafkaClient {
     return new KafkaClient(this.#context, `${role}#${++this.#clients}`)
   }
+}
+
+/** Commits as a consumer that is no member of the group. */
+function commit(
+  client: KafkaClient,
+  groupId: string,
+  { topic, index }: Partition,
+  offset: number,
+  options: { readonly handles?: readonly number[]; readonly onStray?: () => void },
+): Promise<Outcome> {
+  const body = { groupId, generation: -1, memberId: '', topics: [{ name: topic, partitions: [{ index, offset, metadata: '' }] }] }
+  return client.call({ api: OFFSET_COMMIT, version: 8, to: { groupId }, body, result: (response) => onlyPartition(response), ...options })
+}
+
+/** The group must have the last offset from before the backup, or one of those during it. That of a survivor may be past the end. */
+async function restoredPosition(client: KafkaClient, group: ConsumerGroup, partition: Partition, point: RestorePoint): Promise<number> {
+  const { groupId, commits, strays } = group
+  const position = await committedOffset(client, groupId, partition)
+  const lowest = commits.findLast(({ acknowledgedMs }) => acknowledgedMs < point.fromMs)?.offset ?? 0
+  const highest = commits.findLast(({ sentMs }) => sentMs <= point.toMs)?.offset ?? 0
+  if (position > highest || (position < lowest && !strays.has(position)))
+    throw new KafkaViolation('offsets', `${groupId} had committed ${lowest} to ${highest} during the backup, and got ${position}`)
+  if (point.kind !== 'survivor') return position
+  await commit(client, groupId, partition, 0, {})
+  return 0
 }

@@ -38,6 +38,12 @@ export class MqttSubscriber {
     this.#connection = connection
   }
 
+  /** The offsets after the backup are used again. */
+  onRestore(): void {
+    this.#highest.clear()
+    this.connect()
+  }
+
   #onPacket(connection: ClientConnection, packet: Packet): void {
     const topics = this.#context.configuration.hasSharedPartitions === true ? ['output', 'input'] : ['output']
     if (packet.cmd === 'connack' && !this.#isSubscribed)

@@ -76,7 +76,7 @@ export class Transformer {
 
   /** Resolves with whether the transaction was committed. */
   async #transform({ partition, to, records }: Page): Promise<boolean> {
-    const { random, ledger, cluster } = this.#client.context
+    const { world, random, ledger, cluster } = this.#client.context
     const producer = this.#producer
     const isCommit = !(cluster.isInFaultPhase && random.chance(ABORT_RATIO))
     const transaction: Transaction = { status: 'uncommitted' }
@@ -92,11 +92,11 @@ export class Transformer {
     await this.#injectFault()
     // The group reassigns the partition while its offset is staged, and the evicted member then commits.
     if (this.#joinsGroup && this.#isFaultDue()) await pause(this.#client.context, 2 * SESSION_TIMEOUT_MS)
-    if (isCommit) transaction.status = 'in doubt'
+    if (isCommit) Object.assign(transaction, { status: 'in doubt', requestedMs: world.nowMs })
     // The successor starts while the request is in flight.
     if (this.#isFaultDue()) this.#supervisor.replace()
     await producer.end(isCommit)
-    if (isCommit) transaction.status = 'committed'
+    if (isCommit) Object.assign(transaction, { status: 'committed', committedMs: world.nowMs })
     else await pause(this.#client.context, ABORT_BACKOFF_MS)
     return isCommit
   }

@@ -1,15 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bugs that change nothing in a new installation, and reorder the Sparkplug topics of an upgraded one.
+// Bugs that change nothing in a new installation, and move the Sparkplug topics of an upgraded one.
 import type { Mutant } from './mutant.ts'
 
-const COMMON = { hunt: 'single', drawsInstallation: true, rule: 'Q18', seedsMax: 300, expected: [' got client-n', 'replay of'] } as const
+const COMMON = {
+  hunt: 'single',
+  drawsInstallation: true,
+  rule: 'Q18',
+  seedsMax: 300,
+  file: 'src/meta/service/member/node-service.js',
+  from: 'return this.#installation.origin.topicHashing;',
+} as const
 
 export const UPGRADE_MUTANTS: readonly Mutant[] = [
+  { ...COMMON, name: 'upgrade-ignores-the-recorded-topic-hashing', to: "return 'key';", expected: ['stripe'] },
   {
     ...COMMON,
     name: 'finalizing-changes-the-topic-hashing',
-    file: 'src/meta/service/member/node-service.js',
-    from: 'return this.#installation.origin.topicHashing;',
     to: "return this.#isFinal ? 'key' : this.#installation.origin.topicHashing;",
+    expected: ['stripe', ' got client-n', 'replay of'],
   },
 ]

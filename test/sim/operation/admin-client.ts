@@ -14,6 +14,8 @@ const POLL_MS = 50
 const RETRY_MS = 500
 const USER = { username: 'client', password: 'password' }
 
+type Role = 'engine' | 'broker'
+
 export interface AdminNode {
   readonly serving: boolean
   readonly incarnation: Incarnation
@@ -25,6 +27,8 @@ export interface AdminTarget<Node extends AdminNode> {
   readonly world: World
   readonly network: SimNetwork
   withRole(role: 'engine'): readonly Node[]
+  /** The running brokers. */
+  servers(): readonly Node[]
 }
 
 interface HandoverList {
@@ -35,6 +39,8 @@ export interface AdminRequest {
   readonly params?: object
   readonly query?: object
   readonly body?: object
+  /** The role of the node that is asked. Defaults to 'engine'. */
+  readonly role?: Role
 }
 
 /** A failure has no error if the node has died. */
@@ -94,13 +100,14 @@ export class AdminClient<Node extends AdminNode = BrokerNode> {
   }
 
   async attempt<Reply = unknown>(name: string, request: AdminRequest): Promise<Attempt<Reply>> {
-    const node = await this.anyEngine()
+    const node = await this.anyNode(request.role ?? 'engine')
     node.note(`operator: ${name} ${JSON.stringify(request)}`)
     return await this.on(node, () => callRoute<Reply>(node, name, request, this.tenant))
   }
 
-  async anyEngine(): Promise<Node> {
-    const serving = (): readonly Node[] => this.#cluster.withRole('engine').filter((node) => node.serving)
+  async anyNode(role: Role): Promise<Node> {
+    const serving = (): readonly Node[] =>
+      (role === 'broker' ? this.#cluster.servers() : this.#cluster.withRole(role)).filter((node) => node.serving)
     await this.until(() => serving().length > 0)
     return this.#random.pick(serving())
   }

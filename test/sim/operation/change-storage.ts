@@ -45,11 +45,12 @@ async function change({ admin, random, workload }: OperationContext, isUndo: boo
   const params = { name: isForAll ? 'all' : 'one' }
   const mayBeIndependent = !isForAll || workload.topics.length <= INDEPENDENT_TOPICS_MAX
   const settings = {
-    filter: isForAll ? '#' : random.pick(workload.topics),
+    filter: isForAll ? (workload.storageChanges?.filter ?? '#') : random.pick(workload.topics),
     inherit: true,
     storage: random.pick(['rocksdb', 'segment']),
     model: mayBeIndependent && random.chance(0.25) ? 'independent' : 'shared',
     ...(random.chance(0.15) && { model: 'shared', order_by: [] }),
+    ...workload.storageChanges?.draw(random),
   }
   const attempt = isUndo
     ? await admin.attempt('DELETE /topic-settings/{name}', { params })

@@ -2,7 +2,6 @@
 // What a Kafka client remembers of a lost cluster. The restored one must not assign its producer id again, and must begin a leader epoch.
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { INIT_PRODUCER_ID } from '../../../src/protocol/kafka/produce/produce-api.ts'
-import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from '../../../src/protocol/kafka/security/sasl.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
 import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
@@ -20,13 +19,17 @@ interface Observation {
   readonly epoch: number | undefined
 }
 
-export const withKafka = (drawn: BrokerConfiguration): BrokerConfiguration => ({
-  ...drawn,
-  adjust: (plain) => {
-    const config = drawn.adjust?.(plain) ?? plain
-    return config.roles.includes('broker') ? { ...config, kafka: { ...config.kafka, port: config.mqtt.tcpPort + PORT_OFFSET } } : config
-  },
-})
+export function withKafka(drawn: BrokerConfiguration): BrokerConfiguration {
+  if (drawn.kafkaPortOffset !== undefined) return drawn
+  return {
+    ...drawn,
+    kafkaPortOffset: PORT_OFFSET,
+    adjust: (plain) => {
+      const config = drawn.adjust?.(plain) ?? plain
+      return config.roles.includes('broker') ? { ...config, kafka: { ...config.kafka, port: config.mqtt.tcpPort + PORT_OFFSET } } : config
+    },
+  }
+}
 
 /** Tries each request once, so a run in which one fails checks less. The probes count the comparisons. */
 export class KafkaWitness {
@@ -81,12 +84,7 @@ export class KafkaWitness {
   }
 
   #connect(): KafkaConnection {
-    const { world, network } = this.#cluster
-    const connection = new KafkaConnection(world, network, TOPIC, this.#cluster.portFor(TOPIC) + PORT_OFFSET)
-    if (network.login === undefined) return connection
-    const message = Buffer.from(`\0${network.login.username}\0${network.login.password}`)
-    void connection.send({ api: SASL_HANDSHAKE, version: 1, body: { mechanism: 'PLAIN' } })
-    void connection.send({ api: SASL_AUTHENTICATE, version: 1, body: { message } })
-    return connection
+    const cluster = this.#cluster
+    return new KafkaConnection(cluster, TOPIC, cluster.portFor(TOPIC) + (cluster.configuration.kafkaPortOffset ?? PORT_OFFSET))
   }
 }

@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Another simulation's run, with its faults and checkers, under operations. The seed chooses the workload.
+
 import { must } from '#base/assert'
 import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { BrokerSimulation } from '../cluster/broker/broker-simulation.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS } from '../cluster/broker/workload-run.ts'
+import { ExternalSimulation } from '../external/external-simulation.ts'
 import type { InspectableRun } from '../failure.ts'
+import { GroupSimulation } from '../group/group-simulation.ts'
+import { KafkaSimulation } from '../kafka/kafka-simulation.ts'
 import { LinkSimulation } from '../link/link-simulation.ts'
 import { QueueSimulation } from '../queue/queue-simulation.ts'
 import { SimRandom } from '../world/random.ts'
 import { SPREAD_MS } from './operation.ts'
+import { OPERATIONS } from './operations.ts'
 import { drawPlan, type OperatedOptions, type OperationPlan } from './operator.ts'
 
 interface HostRun extends InspectableRun {
@@ -38,7 +43,10 @@ function withBusyWindows(drawn: BrokerConfiguration): BrokerConfiguration {
   return { ...drawn, workload, settings, network: { ...drawn.network, delayMs: 200 } }
 }
 
-const WORKLOADS: readonly (readonly [name: string, create: (options: OperatedOptions) => HostRun])[] = [
+type Workload = readonly [name: string, create: (options: OperatedOptions) => HostRun]
+
+/** The seed chooses among these, so another one would change the meaning of every pinned seed. */
+const WORKLOADS: readonly Workload[] = [
   ['mqtt', (options) => new BrokerSimulation({ ...options, adapt: () => drawMqttCluster(options) })],
   ['queues', (options) => new QueueSimulation(options)],
   ['links', (options) => new LinkSimulation(options)],
@@ -50,8 +58,7 @@ export class OperationSimulation implements InspectableRun {
   readonly configuration: OperationPlan & { readonly workload: string; readonly host: unknown }
   readonly #run: HostRun
 
-  constructor(options: OperatedOptions) {
-    const [workload, create] = must(WORKLOADS[options.seed % WORKLOADS.length], 'the index is in range')
+  constructor(options: OperatedOptions, [workload, create] = must(WORKLOADS[options.seed % WORKLOADS.length], 'the index is in range')) {
     const plan = options.plan ?? drawPlan(options.seed)
     this.#run = create({ ...options, plan })
     this.world = this.#run.world
@@ -83,5 +90,36 @@ export class HandoverSimulation extends OperationSimulation {
   constructor(options: OperatedOptions) {
     const backup = (['image', 'survivor', undefined] as const)[Math.floor(options.seed / WORKLOADS.length) % 3]
     super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['changeStorage'], ...(backup && { backup }) } })
+  }
+}
+
+/** Every fourth seed has only a restore, without random faults, and takes the kinds of backup in turn. */
+function drawMixedPlan(seed: number): OperationPlan {
+  const plan = drawPlan(seed)
+  if (seed % 4 !== 0) return plan
+  return { tenant: plan.tenant, operations: ['restore'], backup: must(BACKUPS[(seed / 4) % BACKUPS.length], 'the index is in range') }
+}
+
+export class KafkaOperationSimulation extends OperationSimulation {
+  constructor(options: OperatedOptions) {
+    const plan = drawMixedPlan(options.seed)
+    // The client that trims and deletes shared partitions must know every offset.
+    const hasSharedPartitions = !plan.operations.includes('restore') && new SimRandom(options.seed, 'shared partitions').chance(0.4)
+    super({ ...options, plan }, ['kafka', (planned) => new KafkaSimulation(planned, hasSharedPartitions)])
+  }
+}
+
+export class GroupOperationSimulation extends OperationSimulation {
+  constructor(options: OperatedOptions) {
+    super({ ...options, plan: drawMixedPlan(options.seed) }, ['groups', (planned) => new GroupSimulation(planned)])
+  }
+}
+
+/** A tenant has no external topics, so its operations give way to the deletion of a topic. */
+export class ExternalOperationSimulation extends OperationSimulation {
+  constructor(options: OperatedOptions) {
+    const drawn = drawMixedPlan(options.seed)
+    const operations = [...new Set(drawn.operations.map((name) => (OPERATIONS[name].needsTenant ? 'deleteTopic' : name)))]
+    super({ ...options, plan: { ...drawn, operations, tenant: undefined } }, ['external', (planned) => new ExternalSimulation(planned)])
   }
 }

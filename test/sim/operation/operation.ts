@@ -25,6 +25,8 @@ export interface TopicDeletion {
 export interface OperatedWorkload {
   /** The topics that may be deleted. */
   readonly topics: readonly string[]
+  /** Replaces storage changes of all topics to any local storage. */
+  readonly storageChanges?: { readonly filter: string; draw(random: SimRandom): object }
   /** How long it may take until a reader's progress is in the metadata, if that is more than a moment. */
   readonly checkpointMs?: number
   /** Called before the first request. The operation then keeps `deletion` up to date. */

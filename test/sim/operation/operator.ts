@@ -65,7 +65,14 @@ const calmCluster = (drawn: BrokerConfiguration, backup: RestorePoint['kind']): 
   machine: { kv: { delayMs: 0.1, syncDelayMs: 2 }, disk: { delayMs: 0.1, syncDelayMs: 2 } },
   peers: { ...calm(drawn.peers), delayMsMean: 1 },
   rpc: calmRpc(drawn.rpc),
-  network: { ...drawn.network, delayMs: Math.max(drawn.network.delayMs, 50), stallRatio: 0, splitRatio: 0 },
+  network: {
+    ...drawn.network,
+    delayMs: Math.max(drawn.network.delayMs, 50),
+    stallRatio: 0,
+    splitRatio: 0,
+    // With that latency, a large fetch would not pass a small window before the Kafka client times out.
+    ...(drawn.kafkaPortOffset !== undefined && { windowBytes: 65_536 }),
+  },
   settings: withSettings(drawn.settings, ['engine.stripes=2', 'engine.default_model=shared']),
 })
 

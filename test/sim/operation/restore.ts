@@ -2,7 +2,7 @@
 // Takes a backup under load and faults, loses every node some time later, and restores the backup to a standalone node. The clients
 // keep their state, so they are ahead of the restored data.
 
-import { headOf } from '#backup'
+import { headOf, readBackup } from '#backup'
 import { ignoreFailure } from '#base/error'
 import type { FileReply } from '#contract/http/route'
 import { restoreBackup } from '../../../roles/restore/backup-input.ts'
@@ -61,7 +61,7 @@ export const restore: Operation = {
 async function takeBackup(context: OperationContext): Promise<Backup> {
   const { cluster, admin, random } = context
   for (; ; await admin.sleep(RETRY_MS)) {
-    const backup = await download(context, await admin.anyEngine(), false)
+    const backup = await download(context, await admin.anyNode('engine'), false)
     // With more engines, a replica could leave the survivor.
     const maySurvive = backup?.kind === 'image' && cluster.withRole('engine').length === 3
     const taken = maySurvive && (context.backup === 'survivor' || random.chance(0.6)) ? await downloadLagging(context, backup) : backup
@@ -103,6 +103,8 @@ async function download({ cluster: { world }, admin, random }: OperationContext,
       chunks.push(Buffer.from(chunk))
       await new Promise<void>((resolve) => world.schedule('client', node.incarnation, pauseMs, resolve))
     }
+    // A backup that fails after its first bytes ends with the error, which `--check` reports.
+    for await (const _ of readBackup(streamOf(chunks)));
     if ((await headOf(streamOf(chunks))).isCollected) return { node, chunks, fromMs, toMs: world.nowMs, kind: 'collected' }
     return { node, chunks, fromMs, toMs: capturedMs, kind: isAsItIs ? 'survivor' : 'image' }
   })

@@ -6,8 +6,9 @@ import { ERROR_CODES } from '#base/error-code'
 import type { GrpcCall, ServeGrpc } from '#base/port/grpc'
 import type { Channel } from '#base/port/network'
 
+const CALL = { id: uint, method: text, clientId: text, request: bytes }
 /** A stream has only its first request, and stays open until the connection ends. */
-export const GRPC_REQUEST = union({ call: { id: uint, method: text, clientId: text, request: bytes } })
+export const GRPC_REQUEST = union({ call: CALL, callWithLogin: { ...CALL, username: text, password: text } })
 export const GRPC_RESPONSE = union({ message: { id: uint, response: bytes }, end: { id: uint } })
 
 const LENGTH_BYTES = 4
@@ -35,7 +36,7 @@ export function frameReader<Frame>(codec: Codec<Frame>, onFrame: (frame: Frame) 
 export const serveSimulatedGrpc: ServeGrpc = (channel, service, handler) => {
   const calls = new Set<ServerCall>()
   const onRequest = (frame: ValueOf<typeof GRPC_REQUEST>): void => {
-    const call = new ServerCall(channel, frame.id, frame.clientId)
+    const call = new ServerCall(channel, frame.id, headersOf(frame))
     calls.add(call)
     call.onClose(() => calls.delete(call))
     if (service.bidirectionalMethods.includes(frame.method)) handler.onStream(frame.method, call, requestsOf(call, frame.request))
@@ -53,6 +54,16 @@ export const serveSimulatedGrpc: ServeGrpc = (channel, service, handler) => {
   }
 }
 
+type Headers = Readonly<Record<string, string>>
+
+/** The password travels as RocketMQ's security token, which takes the place of the signature. */
+function headersOf(frame: ValueOf<typeof GRPC_REQUEST>): Headers {
+  const anonymous = { 'x-mq-client-id': frame.clientId }
+  if (frame.kind === 'call') return anonymous
+  const authorization = `MQv2-HMAC-SHA1 Credential=${frame.username}, SignedHeaders=x-mq-date-time, Signature=${'0'.repeat(40)}`
+  return { ...anonymous, authorization, 'x-mq-session-token': frame.password }
+}
+
 async function* requestsOf(call: GrpcCall, first: Buffer): AsyncIterable<Buffer> {
   const closed = new Promise<void>((resolve) => call.onClose(resolve))
   yield first
@@ -65,18 +76,18 @@ class ServerCall implements GrpcCall {
   readonly headerBytes = 0
   readonly #channel: Channel
   readonly #id: number
-  readonly #clientId: string
+  readonly #headers: Headers
   /** Undefined once the call has ended. */
   #listeners: (() => void)[] | undefined = []
 
-  constructor(channel: Channel, id: number, clientId: string) {
+  constructor(channel: Channel, id: number, headers: Headers) {
     this.#channel = channel
     this.#id = id
-    this.#clientId = clientId
+    this.#headers = headers
   }
 
   header(name: string): string | undefined {
-    return name === 'x-mq-client-id' ? this.#clientId : undefined
+    return this.#headers[name]
   }
 
   onClose(listener: () => void): void {

@@ -9,7 +9,6 @@ import { encodeClusterVersion } from '../../../src/meta/codec/cluster-version-co
 import { GroupKeys } from '../../../src/meta/codec/key.ts'
 import { encodeKvHead, encodePair } from '../../../src/meta/codec/kv-codec.ts'
 import { encodeNode } from '../../../src/meta/codec/node-codec.ts'
-import type { WorkloadConfiguration } from '../configuration.ts'
 import { EPOCH_MS } from '../port/clock.ts'
 import { SortedMap } from '../port/sorted-map.ts'
 import type { SimRandom } from '../world/random.ts'
@@ -40,7 +39,7 @@ export interface InstallationOptions {
 interface Installed {
   /** Absent for a new installation. */
   readonly upgrade?: Upgrade
-  readonly workload: WorkloadConfiguration
+  readonly workload: { readonly usesSparkplug?: boolean }
 }
 
 const earlierVersionsFrom = (first: number): readonly number[] =>

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finalizes a run's upgrade through the admin API, or checks that it can still be rolled back. Finalizing may lose, repeat and reorder
 // nothing, although it hands Sparkplug topics over to other logs.
+
 import { releaseOf } from '#base/compatibility/releases'
+import type { EngineClient } from '#contract/client/engine-client'
 import type { UpgradeStatus } from '../../../src/meta/controller/upgrade/upgrade-status.ts'
-import type { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
+import type { BrokerCluster, BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { LivenessBroken } from '../cluster/liveness.ts'
 import { AdminClient, type AdminNode, type AdminTarget } from '../operation/admin-client.ts'
 import type { SimProbe } from '../port/probe.ts'
@@ -11,28 +13,32 @@ import { HANDOVER_STEP, StepFaults } from '../stripe-split/step-faults.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure } from '../world/world.ts'
 import type { Upgrade } from './installation.ts'
+import { checkStripes } from './stripe-checker.ts'
 
 const WAIT_MS_MAX = 180_000
 const POLL_MS = 50
+const RETRY_MS = 500
 const REPEAT_MS = 5_000
 /** The time in which healthy nodes decide to move the Sparkplug topics. */
 const ROLLOUT_MS = 2_500
 /** Leaves the rest of the load for the time afterwards. */
 const LOAD_SHARE_MAX = 0.6
 
-export interface UpgradeTarget extends AdminTarget<AdminNode> {
+export interface UpgradeTarget<Node extends AdminNode> extends AdminTarget<Node> {
   readonly probe: SimProbe
+  /** The engine as the tenant of the clients sees it. */
+  viewOf(program: Node['program']): EngineClient | undefined
   describe(): string
 }
 
-export class UpgradeOperator {
-  readonly #target: UpgradeTarget
+export class UpgradeOperator<Node extends AdminNode = BrokerNode> {
+  readonly #target: UpgradeTarget<Node>
   readonly #upgrade: Upgrade
   readonly #random: SimRandom
-  readonly #admin: AdminClient<AdminNode>
+  readonly #admin: AdminClient<Node>
   #isFinishing = false
 
-  constructor(target: UpgradeTarget, upgrade: Upgrade) {
+  constructor(target: UpgradeTarget<Node>, upgrade: Upgrade) {
     this.#target = target
     this.#upgrade = upgrade
     this.#random = target.world.random.stream('upgrade')
@@ -45,7 +51,7 @@ export class UpgradeOperator {
     if (upgrade === undefined) return undefined
     const random = cluster.world.random.stream('upgrade faults')
     if (upgrade.finalizes === 'under load') new StepFaults(cluster, random, random.pick([0, 0.1, 0.3]), HANDOVER_STEP)
-    return new UpgradeOperator(cluster, upgrade)
+    return new UpgradeOperator<BrokerNode>(cluster, upgrade)
   }
 
   /** Called when the nodes serve, before any client connects. */
@@ -68,6 +74,7 @@ export class UpgradeOperator {
     this.#isFinishing = true
     if (finalizes === 'under load') await this.#complete('the upgrade is finalized', this.#finalizeAndSettle())
     if (finalizes === 'never') await this.#complete('the status is known', this.#checkRollbackTarget())
+    await this.#complete('the stripes are read', this.#checkStripes())
     this.#target.probe.reached(`upgrade.finalizes-${finalizes.replaceAll(' ', '-')}`)
   }
 
@@ -88,6 +95,14 @@ export class UpgradeOperator {
     const { name } = releaseOf(this.#upgrade.previousVersion)
     const { message } = await this.#admin.request<UpgradeStatus>('GET /cluster/upgrade', {})
     if (!message.includes(`a rollback to ${name} is possible`)) throw new SimFailure(`no rollback to ${name} is offered: ${message}`)
+  }
+
+  async #checkStripes(): Promise<void> {
+    for (; ; await this.#admin.sleep(RETRY_MS)) {
+      const node = await this.#admin.anyNode('engine')
+      const engine = this.#target.viewOf(node.program)
+      if (engine !== undefined && (await this.#admin.on(node, () => checkStripes(engine, this.#upgrade))).kind === 'done') return
+    }
   }
 
   async #complete(what: string, work: Promise<void>): Promise<void> {

@@ -37,6 +37,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly moves: boolean
   /** The enabled protocols. Defaults to all. */
   readonly protocols?: readonly ProtocolFactory[]
+  /** How far a broker's Kafka port is above its MQTT port, if `adjust` opens one. */
+  readonly kafkaPortOffset?: number
   /** Absent if the set of storage nodes stays fixed. */
   readonly scaling?: Scaling
   /** Absent for a new installation. */
