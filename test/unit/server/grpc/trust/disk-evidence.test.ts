@@ -77,7 +77,7 @@ describe('evidence about disks', () => {
     const { evidence: _, ...released } = hello(await restart(two), one)
     await assert.rejects(
       one.registry.admit({ ...released, programVersion: 0 }, true),
-      /node 2 runs a release before 0\.2\.0.*upgrade all nodes to 0\.2\.0 \(58700186\) first/,
+      /node 2 runs a release before 0\.2\.0.*upgrade all nodes to 0\.2\.0 first/,
     )
     await assert.rejects(one.registry.admit({ ...released, isOperator: true }, true), /from a release before 0\.2\.0/)
     assert.deepEqual(one.file.get(2), before)
