@@ -5,7 +5,7 @@
 import { PeriodicTask } from '#base/async/periodic-task'
 import { isPlatformError, messageOf } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
-import { type TenantId } from '#contract/record/tenant'
+import type { TenantId } from '#contract/record/tenant'
 import type { DynamicLogs } from '../catalogue/dynamic-logs.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import type { BlockingVoters } from '../cluster/blocking-voters.ts'
