@@ -11,8 +11,7 @@ import { listLevel, listTopics } from './replica-topics.ts'
 const SCANNED_MAX = 10_000
 
 const HIDDEN_SPARKPLUG = `stored messages under ${SPARKPLUG.filter} would be reordered, and hidden from subscriptions without a wildcard`
-const MISSED_UNSTORED =
-  'until the last node is rolled back, subscribers on the others miss unstored messages, such as QoS 0, that it receives'
+const MISSED_UNSTORED = 'during the rollback, subscribers on the older nodes miss unstored messages, such as QoS 0, from the others'
 
 /** Examines the local replicas of all tenants. */
 export async function hashingRisks(table: LogTable, { compatibility, isCluster }: HashingFacts): Promise<readonly RollbackRisk[]> {
