@@ -5,10 +5,11 @@ import { GroupSplits } from '#meta'
 import type { BrokerCluster, BrokerNode } from '../cluster/broker/broker-cluster.ts'
 
 /** The request may be refused or lost. */
-export function requestSplit(cluster: BrokerCluster, { program, serving }: BrokerNode, to: number): void {
+export function requestSplit(cluster: BrokerCluster, { program, serving }: BrokerNode, to: number, onRefused?: () => void): void {
   const splits = serving ? program?.components.find((component) => component instanceof GroupSplits) : undefined
   splits?.request({ kind: 'stripes', to, force: true }).catch((error: unknown) => {
-    if (!isPlatformError(error)) cluster.world.fail(error)
+    if (isPlatformError(error)) onRefused?.()
+    else cluster.world.fail(error)
   })
 }
 

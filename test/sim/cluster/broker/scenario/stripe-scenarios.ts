@@ -35,10 +35,13 @@ async function startTraffic(stage: Stage): Promise<void> {
   await stage.runFor(500)
 }
 
-async function split(stage: Stage): Promise<void> {
-  const { cluster, random } = stage
+async function split(stage: Stage, { repeatsRefused = false } = {}): Promise<void> {
+  const { cluster, random, world } = stage
   await stage.until('a node serves', () => cluster.running().some(({ serving }) => serving))
-  requestSplit(cluster, random.pick(cluster.running().filter(({ serving }) => serving)), STRIPES)
+  const repeat = (): void => void world.schedule('fault', undefined, 1_000, request)
+  const request = (): void =>
+    requestSplit(cluster, random.pick(cluster.running().filter(({ serving }) => serving)), STRIPES, repeatsRefused ? repeat : undefined)
+  request()
   await stage.until('all nodes have the new stripes', () => cluster.isServing && stripeCounts(cluster).every((count) => count === STRIPES))
   await stage.runFor(1_000)
 }
@@ -108,7 +111,8 @@ export const STRIPE_SCENARIOS: readonly BrokerScenario[] = [
       const from = random.pick(cluster.nodes())
       const to = random.pick(cluster.servers().filter((node) => node !== from))
       await stage.act(() => cluster.peers.slow(from.id, to.id, random.pick([200, 600])))
-      await split(stage)
+      // The lagging node may time out or refuse, and an operator would then ask again.
+      await split(stage, { repeatsRefused: true })
     },
   },
 ]
