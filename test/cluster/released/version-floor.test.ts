@@ -48,9 +48,9 @@ test('a cluster below the floor refuses a rolling upgrade, and is upgraded all a
   const advice = 'upgrade all nodes to 0.2.0'
   const { executable } = buildReleased(BELOW_FLOOR)
   const { settingsOf, brokerOf } = await threeBrokers()
-  let isUpgraded = false
+  let runsThisRelease = false
   const cluster = await MetaCluster.start(context, {
-    settingsOf: (node) => (isUpgraded ? [...settingsOf(node), 'cluster.finalize_after=0s'] : ['roles=meta,broker,engine']),
+    settingsOf: (node) => (runsThisRelease ? [...settingsOf(node), 'cluster.finalize_after=0s'] : ['roles=meta,broker,engine']),
     executable,
   })
   await subscribeAndLeave(cluster.process(1).port, 'reader', 2)
@@ -68,17 +68,17 @@ test('a cluster below the floor refuses a rolling upgrade, and is upgraded all a
   await broker.kill()
 
   await Promise.all([1, 2].map((node) => cluster.process(node).kill()))
-  isUpgraded = true
+  runsThisRelease = true
   await startNodes(cluster, [1, 2])
   await untilClusterVersion(cluster, VERSION_FLOOR)
   const traffic = new ProtocolTraffic(context, 'upgraded', () => [brokerOf(cluster.process(1), 1)])
   await traffic.progress()
 
   // The refused start has left the data of node 3 fit for its old release, which now cannot keep a member from restarting.
-  isUpgraded = false
+  runsThisRelease = false
   const older = await cluster.spawn(3, undefined, executable)
   for (const process of [older, cluster.process(1)]) await process.untilWritten(advice)
-  isUpgraded = true
+  runsThisRelease = true
   await cluster.process(2).kill()
   await startNodes(cluster, [2])
   await older.kill()

@@ -345,7 +345,7 @@ test('a protocol may not apply alarms, schemas or rate limits itself', () => {
 
 test('a member of a Deps or Ports type is never optional', () => {
   const refuses = (text: string, path = 'src/engine/a.ts'): boolean => objects(checkDependencies, path, text)
-  assert.ok(refuses('interface LogDeps { readonly isUpgraded?: boolean }'))
+  assert.ok(refuses('interface LogDeps { readonly isFull?: boolean }'))
   assert.ok(refuses('interface Ports { noteBulk?(): void }'))
   assert.ok(refuses('type LogDeps = Base & { readonly quota?: Quota }'))
   assert.ok(!refuses('interface LogDeps { readonly quota: Quota | undefined; read(range: { limit?: number }, signal?: Signal): void }'))

@@ -35,7 +35,7 @@ export function ClusterPage(props: PageProps) {
   const tab = tabIn(query, TABS)
   const actions = useActionRunner(() => undefined)
   // Finalizing changes what can be adopted.
-  const [isFinalized, setFinalized] = useState(false)
+  const [isFinal, setFinalized] = useState(false)
   const backUp = (): Promise<void> =>
     actions.run(() => props.api.download('/backup'), 'The backup was downloaded. Use robustmq restore to restore it.')
   return (
@@ -49,7 +49,7 @@ export function ClusterPage(props: PageProps) {
       </Title>
       <Outcome of={actions} />
       <UpgradeNotice api={props.api} role={props.role} onFinalized={() => setFinalized(true)} />
-      {hasRole(props.role, 'admin') && <FormerBehaviours key={String(isFinalized)} api={props.api} />}
+      {hasRole(props.role, 'admin') && <FormerBehaviours key={String(isFinal)} api={props.api} />}
       <Tabs path={['cluster']} params={query} tabs={TABS} />
       {tab === 'groups' && <Groups {...props} />}
       {tab === 'placement' && <Placement {...props} />}
