@@ -43,6 +43,7 @@ export class CopyLedger {
   readonly #inputs: Input[] = []
   #deletion: Readonly<TopicDeletion> | undefined
   #survivor: RestorePoint | undefined
+  #followsHandover = false
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs
@@ -71,7 +72,8 @@ export class CopyLedger {
     this.#deletion = deletion
   }
 
-  onRestore(point: RestorePoint): void {
+  onRestore(point: RestorePoint, followsHandover: boolean): void {
+    this.#followsHandover = followsHandover
     if (point.kind === 'survivor') this.#survivor = point
     for (const input of this.#inputs)
       if (input.acknowledgedMs >= point.fromMs) input.fate = input.sentMs > point.toMs ? 'erased' : 'unknown'
@@ -105,9 +107,17 @@ export class CopyLedger {
     // An output may outlive its input.
     const found = [...outputs].filter((payload) => all.has(payload) || !this.#mayBeGone(this.#inputOf(payload)))
     const expected = [...all].filter((payload) => outputs.has(payload) || copy !== 'each' || !this.#ruleMaySkip(this.#inputOf(payload)))
-    const at = found.findIndex((payload, index) => payload !== expected[index])
-    if (at >= 0) throw new CopyViolation('exact', `message ${at} of ${topic} is ${found[at]}, but should be ${expected[at]}`)
-    return found.length < expected.length ? `${topic} lacks ${expected[found.length]}` : undefined
+    const isOrdered = (payload: string): boolean => !this.#mayBeOvertaken(this.#inputOf(payload))
+    const [ordered, right] = [found.filter(isOrdered), expected.filter(isOrdered)]
+    const at = ordered.findIndex((payload, index) => payload !== right[index])
+    if (at >= 0) throw new CopyViolation('exact', `message ${at} of ${topic} is ${ordered[at]}, but should be ${right[at]}`)
+    const lacking = expected.find((payload) => !outputs.has(payload))
+    return lacking && `${topic} lacks ${lacking}`
+  }
+
+  /** A survivor may lag in the log that a topic has left, and not in the next. Copies that are made again then follow newer ones (D-2854). */
+  #mayBeOvertaken({ fate }: Input): boolean {
+    return this.#survivor !== undefined && this.#followsHandover && fate === 'unknown'
   }
 
   /** The inputs that a survivor had not applied get new ids, and may be copied once more. */

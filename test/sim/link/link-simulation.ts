@@ -112,7 +112,7 @@ export class LinkSimulation {
         onRestore: (point) => {
           this.#publisher?.drop('reset')
           this.#onLost()
-          this.#ledger.onRestore(point)
+          this.#ledger.onRestore(point, this.#probe.counts().has('handover.completed'))
         },
       })
   }
