@@ -16,7 +16,7 @@ import type { TenantMeta } from '#contract/client/tenant-meta'
 import { FRAME_BYTES, frameIdOf, PAYLOAD_BYTES_MAX, type ParsedSchema, Payload, type PayloadError, payloadError } from '#schema'
 import { CompiledSchemas } from './compiled-schemas.ts'
 import { ParsedSchemas } from './parsed-schemas.ts'
-import { excessOf } from './previous-release.ts'
+import { excessOf, isTooLong, TEXT_KIB_MAX } from './previous-release.ts'
 import { demandReadable, identityOf, type SchemaSource, spellingOf } from './schema-identity.ts'
 import {
   ALL_SUBJECTS,
@@ -107,9 +107,10 @@ export class SchemaRegistry {
 
   rollbackRisks(): readonly RollbackRisk[] {
     const large = [...this.versions.bySubject.values()].flat().flatMap((one) => {
-      const excess = one.isDeleted ? undefined : excessOf(one, this.versions)
-      const text = `version ${one.version} of the schema '${one.subject}' is rejected, because it has ${excess}`
-      return excess === undefined ? [] : riskWithout('largeSchemas', text)
+      if (one.isDeleted) return []
+      const [name, excess] = [`version ${one.version} of the schema '${one.subject}'`, excessOf(one, this.versions)]
+      if (excess !== undefined) return riskWithout('largeSchemas', `${name} is rejected, because it has ${excess}`)
+      return isTooLong(one) ? riskWithout('longSchemas', `producers cannot look up ${name}, because it exceeds ${TEXT_KIB_MAX} KiB`) : []
     })
     const options = [
       ...(this.policy.isUsed('strict') ? ['compatibilityPolicy STRICT'] : []),

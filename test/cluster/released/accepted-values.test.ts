@@ -8,7 +8,7 @@ import * as z from 'zod'
 import { FEATURES, type Feature } from '#base/compatibility/table'
 import type { Column, Kind } from '#base/config/key'
 import * as config from '#base/config/schema'
-import { excessOf } from '../../../src/broker/schema/previous-release.ts'
+import { isTooLong } from '../../../src/broker/schema/previous-release.ts'
 import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
 import * as schemaSetting from '../../../src/broker/schema/schema-setting.ts'
 import * as connectors from '../../../src/connector/definition/definition.ts'
@@ -82,7 +82,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
       assert.deepEqual([schemaSetting.COMPATIBILITIES, schemaSetting.MODES], [COMPATIBILITIES, MODES])
       const { SCHEMA_BYTES_MAX } = await released<typeof schemaIdentity>('broker/schema/schema-identity')
       const larger = { type: 'json', schema: ' '.repeat(SCHEMA_BYTES_MAX + 1), references: [] } as const
-      if (lacks('largeSchemas')) assert.notEqual(excessOf(larger, { find: () => undefined }), undefined)
+      if (lacks('largeSchemas')) assert.ok(isTooLong(larger))
       else assert.equal(schemaIdentity.SCHEMA_BYTES_MAX, SCHEMA_BYTES_MAX)
     })
   })

@@ -164,7 +164,6 @@ test('schemas that the previous release cannot compile wait for finalizing', asy
     ['protobuf', importing('protobuf/timestamp'), importing('type/date')],
     ['avro', defaulting(null), defaulting(1)],
     ['json', '{}', 'true'],
-    ['json', described(60_000), described(70_000)],
     ['json', '{}', '{"$schema": "urn:custom"}'],
   ] as const) {
     const { installation, register } = await open([], [], { type })
@@ -174,6 +173,16 @@ test('schemas that the previous release cannot compile wait for finalizing', asy
     installation.setFinalized(true)
     assert.equal(await register('added', added), 2)
   }
+})
+
+test('a text beyond the limit of the previous release is accepted before finalizing, and is a risk', async () => {
+  const { installation, registry, register } = await open([], [])
+  installation.setFinalized(false)
+  assert.deepEqual([await register('short', described(60_000)), await register('long', described(70_000))], [1, 2])
+  assert.deepEqual(
+    registry.rollbackRisks().map(({ text }) => text),
+    ["producers cannot look up version 1 of the schema 'long', because it exceeds 64 KiB"],
+  )
 })
 
 test('references beyond the limit of the previous release wait for finalizing, and are a risk once stored', async () => {
