@@ -90,7 +90,9 @@ export class MessageModel {
       guarantee.hold ??= { untilMs: startedMs + HOLD_MS, id: newId, namedMs: [] }
       const { hold } = guarantee
       hold.namedMs.push(...namedMs)
-      guarantee.ageMs = Math.min(guarantee.ageMs, ...hold.namedMs.filter((ageMs) => ageMs >= saidMs))
+      // A named age below the explained one concerns other messages, unless a hold keeps these for longer.
+      const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting)
+      guarantee.ageMs = Math.min(guarantee.ageMs, ...applying.map((ageMs) => Math.max(ageMs, saidMs)))
       const isConfirmed = operation?.confirmed !== undefined && (hold.id ?? operation.confirmed) === operation.confirmed
       return !isConfirmed && nowMs < hold.untilMs && !(isLasting && saidMs >= guarantee.ageMs)
     })
