@@ -48,7 +48,7 @@ export interface ComposedTenants {
   readonly routes: readonly ApiRoute[]
   readonly eraser: TenantEraser
   readonly previewConfig: ConfigPreview
-  /** Those of the tenants' own settings. */
+  /** The former behaviours that the tenants' own settings keep. */
   readonly keptBehaviours: () => readonly KeptBehaviour[]
 }
 

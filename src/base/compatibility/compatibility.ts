@@ -23,7 +23,7 @@ export interface Adoptions {
   watch(listener: () => void): () => void
 }
 
-export const NO_ADOPTIONS: Adoptions = { has: () => false, watch: () => () => {} }
+const NO_ADOPTIONS: Adoptions = { has: () => false, watch: () => () => {} }
 
 export class Compatibility {
   readonly #versions: InstallationVersions
@@ -66,7 +66,7 @@ export class Compatibility {
     return this.#versions.adoptions.watch(listener)
   }
 
-  /** Those that are kept now, for an immutable value that depends on them. */
+  /** A snapshot of the former behaviours that apply now, for immutable values such as a topic policy. */
   formerBehaviours(): ReadonlySet<FormerBehaviour> {
     return new Set((Object.keys(FORMER_BEHAVIOURS) as FormerBehaviour[]).filter((behaviour) => this.keeps(behaviour)))
   }

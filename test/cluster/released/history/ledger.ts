@@ -13,7 +13,7 @@ export interface Message {
   readonly payload: Buffer
   /** Messages with the same value arrive in the order of their ids. */
   readonly sequence?: string | undefined
-  /** The same across topics, for the readers that keep the order of an ordering key. */
+  /** Messages with the same value share an ordering key, and arrive in id order across topics for readers that keep that order. */
   readonly keySequence?: string | undefined
   /** Only connected MQTT subscribers are sure to get it. */
   readonly isVolatile?: boolean
