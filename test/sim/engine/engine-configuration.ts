@@ -73,15 +73,25 @@ export interface EngineSimConfiguration {
 }
 
 const KIB = 1024
+const SLOW_SYNC_MS = 80
 
 export function drawEngineConfiguration(random: SimRandom): EngineSimConfiguration {
   const faulty = random.chance(0.8)
   const workload = drawWorkload(random.stream('workload'))
+  const node = drawNode(random.stream('node'), faulty)
+  const faults = drawFaults(random.stream('faults'), faulty)
+  const settings = drawSettings(random.stream('settings'))
+  // A graceful stop commits the whole backlog, which in production takes a few windows. In tiny ones on a slow disk it exceeds the deadline.
+  const windowBytesMin = node.disk.syncDelayMs === SLOW_SYNC_MS && faults.stopMs !== undefined ? 256 * KIB : 0
   return {
-    node: drawNode(random.stream('node'), faulty),
-    engine: { ...drawSettings(random.stream('settings')), topics: drawTopicLimits(random.stream('topics')) },
+    node,
+    engine: {
+      ...settings,
+      uncommittedBytesMax: Math.max(settings.uncommittedBytesMax, windowBytesMin),
+      topics: drawTopicLimits(random.stream('topics')),
+    },
     retain: drawRetain(random.stream('retain'), faulty),
-    faults: drawFaults(random.stream('faults'), faulty),
+    faults,
     indexDamageRatio: faulty ? random.stream('damage').pick([0, 0.3, 1]) : 0,
     workload,
   }
@@ -92,7 +102,7 @@ function drawNode(random: SimRandom, faulty: boolean): NodeConditions {
   return {
     clock: { realtimeOffsetMs: random.range(-3_600_000, 3_600_000), turnMsMax: random.pick([0, 0.2, 1, 5]) },
     kv: { delayMs: random.pick([0.02, 0.1, 0.5]), syncDelayMs: slow ? 50 : random.pick([0.5, 2, 5]) },
-    disk: { delayMs: random.pick([0.02, 0.1, 0.5]), syncDelayMs: slow ? 80 : random.pick([0.5, 2, 5]) },
+    disk: { delayMs: random.pick([0.02, 0.1, 0.5]), syncDelayMs: slow ? SLOW_SYNC_MS : random.pick([0.5, 2, 5]) },
   }
 }
 
