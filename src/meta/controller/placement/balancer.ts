@@ -58,6 +58,8 @@ const MOVES_MIN = 2
 const GROUPS_PER_MOVE = 32
 /** Nodes may differ by this fraction of the mean load, so that creating or deleting a few of many logs moves nothing. */
 const TOLERANCE = 0.05
+/** Up to this size, all logs are equally cheap to move. */
+const SMALL_LOG_BYTES = 1024 * 1024
 /** More than a group has replicas, so that one shared zone outweighs any number of shared machines. */
 const ZONE_WEIGHT = 1_024
 
@@ -88,8 +90,16 @@ export function budgetOf(usage: DiskUsage | undefined, logs: readonly PlacedGrou
   )
 }
 
-/** The next changes for a pool: groups of similar size that share `hosts`. Empty once the pool is balanced, or while it must wait. */
-export function planPool(groups: readonly PlacedGroup[], hosts: readonly Host[], budget = new DiskBudget()): ReadonlyMap<number, Change> {
+/**
+ * The next changes for a pool: groups of one kind that share `hosts`. Empty once the pool is balanced, or while it must wait. Any group
+ * evens out the counts equally well, so those in `justMoved` are spared if possible, and then the larger ones.
+ */
+export function planPool(
+  groups: readonly PlacedGroup[],
+  hosts: readonly Host[],
+  budget = new DiskBudget(),
+  justMoved: Pick<ReadonlySet<number>, 'has'> = new Set(),
+): ReadonlyMap<number, Change> {
   const repairs = repairPool(groups, hosts, budget)
   const active = hosts.filter(isActive)
   // Moves would stall during an outage, and be reversed after it.
@@ -98,10 +108,14 @@ export function planPool(groups: readonly PlacedGroup[], hosts: readonly Host[],
   const movesMax = concurrentMovesMax(groups) - moving
   // The partitions of a topic have consecutive ids, and must not all move to the same node.
   const scattered = groups.toSorted((a, b) => scatter(a.id) - scatter(b.id))
-  let moves = moveReplicas(scattered, active, movesMax, 'crowded', budget)
+  const sizeClassOf = ({ id }: PlacedGroup): number => Math.max(0, Math.ceil(Math.log2(budget.bytesOf(id) / SMALL_LOG_BYTES)))
+  const cheapest = scattered.toSorted(
+    (a, b) => Number(justMoved.has(a.id)) - Number(justMoved.has(b.id)) || sizeClassOf(a) - sizeClassOf(b),
+  )
+  let moves = moveReplicas(cheapest, active, movesMax, 'crowded', budget)
   if (moves.size === 0) moves = moveVotes(scattered, active, movesMax)
-  if (moves.size === 0) moves = moveReplicas(scattered, active, movesMax, 'aboveMean', budget)
-  if (moves.size === 0 && moving === 0) moves = moveReplicas(scattered, active, movesMax, 'any', budget)
+  if (moves.size === 0) moves = moveReplicas(cheapest, active, movesMax, 'aboveMean', budget)
+  if (moves.size === 0 && moving === 0) moves = moveReplicas(cheapest, active, movesMax, 'any', budget)
   if (moves.size === 0 && moving === 0) moves = moveLeaders(scattered, active, movesMax)
   return changesOf(moves, hosts)
 }

@@ -23,6 +23,8 @@ const ROUND_MS = 500
 const SURVEY_MS = 10_000
 /** The oldest disk figures on which a replica is added. */
 const FRESH_MS = 1_000
+/** For this long after it got a new replica, a group is the last choice for balancing. */
+const SPARED_MS = 3_600_000
 
 export interface PlacementPlannerOptions {
   readonly self: NodeId
@@ -39,6 +41,7 @@ interface Pool {
 
 export class PlacementPlanner implements Component {
   readonly name = 'placement'
+  readonly #clock: Ports['clock']
   readonly #logger: Ports['logger']
   readonly #table: PlacementTable
   readonly #nodes: NodeProfiles
@@ -49,6 +52,8 @@ export class PlacementPlanner implements Component {
   /** As of the last plan: how often to survey the disks, and the groups that wait for space. */
   #surveyMs = Number.POSITIVE_INFINITY
   #blocked: readonly number[] = []
+  /** By group, when this node last gave it a new replica. */
+  readonly #movedAtMs = new Map<number, number>()
   /** Whether the current round has surveyed the disks. */
   #hasSurveyed = false
   /** The logs that this node has placed on the current engines. Many can be in flight before the catalogue shows any. */
@@ -60,6 +65,7 @@ export class PlacementPlanner implements Component {
     nodes: NodeProfiles,
     options: PlacementPlannerOptions,
   ) {
+    this.#clock = clock
     this.#logger = logger.scope('controller')
     this.#table = table
     this.#nodes = nodes
@@ -140,13 +146,16 @@ export class PlacementPlanner implements Component {
     if (!table.state.isAdopted) return await table.commitState(true)
     const changed = this.#plan().slice(0, ROWS_PER_COMMIT)
     if (changed.length === 0) this.#settledInputs = this.#inputs()
-    if (!this.#hasSurveyed && changed.some((row) => this.#addsLogReplica(row)) && (await this.#survey(FRESH_MS))) return true
-    if (changed.length > 0 && (await table.commit(changed.map((row) => [row.id, row]))))
-      this.#logger.log('info', 'reassigned replicas or leaders', { groups: changed.map(({ id }) => id).join(' ') })
+    const moved = changed.filter((row) => this.#addsLogReplica(row))
+    if (!this.#hasSurveyed && moved.length > 0 && (await this.#survey(FRESH_MS))) return true
+    if (changed.length === 0 || !(await table.commit(changed.map((row) => [row.id, row])))) return false
+    this.#logger.log('info', 'reassigned replicas or leaders', { groups: changed.map(({ id }) => id).join(' ') })
+    for (const { id } of moved) this.#movedAtMs.set(id, this.#clock.monotonic())
     return false
   }
 
   #plan(): readonly Assignment[] {
+    for (const [group, atMs] of this.#movedAtMs) if (this.#clock.monotonic() - atMs > SPARED_MS) this.#movedAtMs.delete(group)
     const pools = this.#pools(() => undefined)
     const logs = logsIn(pools)
     const engines = this.#nodes.hostsFor('log')
@@ -154,7 +163,7 @@ export class PlacementPlanner implements Component {
     const abandoned = abandonedMoves(logs, engines, budget)
     if (abandoned.length > 0) return abandoned
     const byCount = pools.flatMap(({ groups, hosts, kind }) =>
-      applied(groups, planPool(groups, hosts, kind === 'log' ? budget : undefined)),
+      applied(groups, planPool(groups, hosts, kind === 'log' ? budget : undefined, this.#movedAtMs)),
     )
     this.#blocked = [...budget.blocked]
     // Sizes do not matter while every engine has every log.

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { roundRobin } from '#raft'
-import { type Host, type PlacedGroup, planPool } from '../../../../../src/meta/controller/placement/balancer.ts'
+import { budgetOf, type Host, type PlacedGroup, planPool } from '../../../../../src/meta/controller/placement/balancer.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 
 const SEEDS = 60
@@ -181,4 +181,15 @@ test('the only host of a log is replaced by a drain, but not while it is down or
   assert.deepEqual(hostAfter({ isDrained: true, isDown: true }), [1])
   assert.deepEqual(hostAfter({ isDrained: true, isAway: true }), [1])
   assert.deepEqual(hostAfter({ isDrained: true, isDown: true }, { ...soleOn(1), leaving: [2] }), [2], 'a move to a lost node is undone')
+})
+
+test('a new node gets the small logs first, and those that have just moved last', () => {
+  const [groups, hosts] = [rotated(12, 4), engines(5)]
+  const disks = new Map(hosts.map(({ id }) => [id, { freeBytes: 2 ** 44, reclaimableBytes: 0, replicas: new Map() }]))
+  const sizes = new Map(groups.map(({ id }) => [id, { bytes: 2 ** (21 + Math.floor(id / 2)), peakBytes: 2 ** 28 }]))
+  const moved = (...justMoved: number[]): number[] =>
+    [...planPool(groups, hosts, budgetOf({ disks, sizes }, groups, hosts), new Set(justMoved)).keys()].sort()
+  assert.deepEqual(moved(), [0, 1])
+  assert.deepEqual(moved(0, 1), [2, 3])
+  assert.equal(moved(...sizes.keys()).length, 2)
 })
