@@ -8,7 +8,7 @@ import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/clus
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
-import { decodeForwarderFrame, encodeChange, encodeProbing, type FilterChange } from './forwarding-wire.ts'
+import { confirmedChange, decodeForwarderFrame, encodeChange, encodeProbing, type FilterChange } from './forwarding-wire.ts'
 
 export const FORWARDING_STREAM = 'pass'
 
@@ -113,7 +113,7 @@ export class ForwardingSource implements DuplexListener {
   onMessage(frame: Buffer): void {
     const message = decodeForwarderFrame(frame)
     if (message.kind === 'batch') this.#sink.take(this, message.log, message.batch)
-    else if (message.kind === 'wanted') this.#onConfirmed(message.change)
+    else if (message.kind === 'wanted') this.#onConfirmed(confirmedChange(message.change, this.#change))
     else if (message.kind === 'probe') this.#echo(message.number)
     else this.#forgetOvertaken(message.number)
   }

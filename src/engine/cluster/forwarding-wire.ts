@@ -11,7 +11,7 @@
 //             | kind u8 (6 echo) | number u48                                                  answers the probes up to this one
 //
 // The forwarding node queues its probes and echoes behind earlier batches. The subscribing node echoes a probe after committing those
-// batches. Integers are big-endian.
+// batches. A change number wraps around, and its confirmation repeats it. Integers are big-endian.
 
 import { type Gathered, withHeaderSpace } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
@@ -48,7 +48,7 @@ export function encodeChange({ kind, change, filters }: FilterChange): Buffer {
   const sizeOf = ({ tenant, name }: (typeof named)[number]): number =>
     (tenant === DEFAULT_TENANT ? 0 : TENANT_BYTES) + 2 + Buffer.byteLength(name)
   const bytes = Buffer.allocUnsafe(named.reduce((sum, filter) => sum + sizeOf(filter), HEADER_BYTES))
-  let at = writeHeader(bytes, KIND[kind], change)
+  let at = writeHeader(bytes, KIND[kind], change >>> 0)
   for (const { tenant, name: filter } of named) {
     if (tenant !== DEFAULT_TENANT) at = bytes.writeUInt32BE(tenant, bytes.writeUInt16BE(0, at))
     const length = bytes.write(filter, at + 2)
@@ -82,6 +82,9 @@ export function encodeConfirmation(change: number): Buffer {
   writeHeader(bytes, KIND.wanted, change)
   return bytes
 }
+
+/** The full number of a confirmed change, which is at most `lastSent`. */
+export const confirmedChange = (wrapped: number, lastSent: number): number => lastSent - ((lastSent - wrapped) >>> 0)
 
 export function encodeProbing(kind: Probing['kind'], number: number): Buffer {
   const bytes = Buffer.allocUnsafe(1 + PROBE_NUMBER_BYTES)
