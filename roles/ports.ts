@@ -11,7 +11,8 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
-import { isRunKey } from '#engine'
+import { describeLogKey, isRunKey } from '#engine'
+import { META_RANGE } from '#meta'
 import {
   budgetDescriptors,
   CryptoRandom,
@@ -30,6 +31,7 @@ import {
   nodeThreads,
   PrometheusMetrics,
   RocksdbKv,
+  type RocksdbOptions,
 } from '#runtime'
 import { loadGrpc } from '#server'
 import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
@@ -89,16 +91,19 @@ export function openEarlyPorts(config: Config, write: (line: string) => void, sc
 
 /** Creates the store when there is none. Rejects with dataLocked, dataDamaged, dataVersion, diskFull or diskFailed. */
 export async function openStore(
-  { clock, disk, crash }: Pick<Ports, 'clock' | 'disk' | 'crash'>,
+  { clock, disk, logger, crash }: Pick<Ports, 'clock' | 'disk' | 'logger' | 'crash'>,
   dataPath: string,
-  options: { readonly tablesOpenMax: number; readonly space?: ReturnType<typeof storeSpace> } = {
-    tablesOpenMax: budgetDescriptors(descriptorLimit()).tables,
-  },
+  options: Pick<RocksdbOptions, 'space' | 'toleratesCorruption'> = {},
 ): Promise<RocksdbKv> {
   await disk.makeDirectory(KV_DIRECTORY)
   const bufferBytes = storeBufferBytes((await disk.space()).sizeBytes)
-  return RocksdbKv.open(join(dataPath, KV_DIRECTORY), { clock, crash, isolates: isRunKey, bufferBytes, ...options })
+  const sizes = { bufferBytes, tablesOpenMax: budgetDescriptors(descriptorLimit()).tables }
+  return RocksdbKv.open(join(dataPath, KV_DIRECTORY), { clock, logger, crash, isolates: isRunKey, describeKey, ...sizes, ...options })
 }
+
+const describeKey = (key: Buffer): string =>
+  describeLogKey(key) ??
+  (key[0] === META_RANGE.gte[0] ? 'the metadata' : `the ${key.compare(META_RANGE.gte) < 0 ? 'last log' : 'end of the store'}`)
 
 /** Resource sharing between a node and its worker processes. */
 export interface SharedProcess {
@@ -119,7 +124,7 @@ export async function openPorts(
 ): Promise<RealPorts> {
   const { dataPath } = config
   refuseLegacyTildePath(dataPath, process.env['HOME'] ?? '')
-  const { tables: tablesOpenMax, sockets } = budgetDescriptors(descriptorLimit())
+  const { sockets } = budgetDescriptors(descriptorLimit())
   const random = new CryptoRandom()
   // A cluster member must stay responsive while its disk hangs, so it never writes on the event loop. Beside workers, a standalone node
   // writes there but does not sync, which would delay its heartbeats.
@@ -129,7 +134,7 @@ export async function openPorts(
   const readIdentity = (): Promise<Identity> =>
     openIdentity(disk, random, config, { dataPath, dataDirectories: [KV_DIRECTORY, WAL_DIRECTORY] })
   await readIdentity()
-  const kv = await openStore({ clock, disk, crash }, dataPath, { tablesOpenMax, space: storeSpace(disk, clock, logger) })
+  const kv = await openStore({ clock, disk, logger, crash }, dataPath, { space: storeSpace(disk, clock, logger) })
   await recordRoles(disk, config)
   return {
     clock,

@@ -16,6 +16,7 @@ import type { RestoredPart, RestorePorts } from '../restore/input.ts'
 import type { Survivor } from '../restore/load/surviving-replicas.ts'
 import { survivorText } from '../restore/load/survivor-report.ts'
 import { outcomeOf, partOf } from '../restore/part.ts'
+import { SILENT } from '../wiring/silent-logger.ts'
 
 export async function checkBackup(file: string): Promise<string> {
   const contents = await verifyBackup(readChunks(file))
@@ -60,7 +61,7 @@ export function restorePorts(disk: NodeDisk, crash: (reason: Error) => void): Re
     clock,
     random: new CryptoRandom(),
     hashing: new NodeHashing(1),
-    openKv: () => openStore({ clock, disk, crash }, disk.fullPath('')),
+    openKv: () => openStore({ clock, disk, logger: SILENT, crash }, disk.fullPath('')),
   }
 }
 

@@ -6,8 +6,8 @@ import type { RaftHost } from '#raft'
 
 /** `firstGroup` is the Raft group id of log 0. */
 export const scrubTargets = (host: RaftHost, firstGroup: number): ScrubTargets => ({
-  files: async (pace) => {
-    const { damaged, verified } = await host.scrub(pace)
+  files: async (cursorOf) => {
+    const { damaged, verified } = await host.scrub(cursorOf)
     return {
       damaged: damaged.map(({ path, offset, text, entries }) => {
         const logs = entries
@@ -18,5 +18,6 @@ export const scrubTargets = (host: RaftHost, firstGroup: number): ScrubTargets =
       verified: new Map(verified.map(({ group, before }) => [group - firstGroup, before])),
     }
   },
+  hasPeers: () => host.groups().some(({ conf }) => conf.voters.length > 1),
   ranges: [{ name: 'metadata', range: META_RANGE }],
 })

@@ -7,8 +7,9 @@ import { notFinalized, versionAllows } from '#base/compatibility/compatibility'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { Kv, KvIterator } from '#base/port/kv'
+import { isCorruptTable, type Kv, type KvIterator, type SalvageIterator } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
+import { unpacedCursor } from '#base/port/scrub'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { SplitExclusion, SplitHold } from '#contract/client/cluster/split-exclusion'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
@@ -51,12 +52,14 @@ export interface Backup {
 }
 
 type AppliedEnds = NonNullable<BackupHead['appliedEnds']>
-type ImageCopy = NodeCopy<{ readonly pairs: KvIterator; readonly appliedEnds: AppliedEnds }>
+type ImageCopy = NodeCopy<{ readonly pairs: KvIterator & Partial<SalvageIterator>; readonly appliedEnds: AppliedEnds }>
 type HeadFlags = Pick<BackupHead, 'isAsItIs' | 'clusterId' | 'isCollected' | 'skippedGroups' | 'appliedEnds'>
 type BackupPorts = { readonly clock: Clock; readonly kv: Kv; readonly logger: Logger }
 
 /** Covers every key, because keys start with the letter of their layer. */
 const ALL = { gte: Buffer.of(0), lt: Buffer.of(0xff) }
+
+const SALVAGE_ADVICE = 'To save everything else now, back up another node, or this one with asItIs=true (--as-it-is)'
 
 export class Backups {
   readonly #ports: BackupPorts
@@ -72,8 +75,8 @@ export class Backups {
   }
 
   /**
-   * Starts a backup of everything acknowledged before the call, or with `isAsItIs` of the local data without a quorum check. Rejects
-   * with quotaExceeded during another backup, notReady without a quorum, and conflict during a split or if this node lacks data and cannot
+   * Starts a backup of everything acknowledged before the call, or with `isAsItIs` of the local data without a quorum check, and
+   * without its corrupt parts. Rejects with quotaExceeded during another backup, notReady without a quorum, and conflict during a split or if this node lacks data and cannot
    * collect it. With `skipsUnavailable`, only the metadata needs a quorum.
    */
   async start(isAsItIs: boolean, skipsUnavailable = false): Promise<Backup> {
@@ -83,7 +86,8 @@ export class Backups {
     this.#isBusy = true
     try {
       if (!isAsItIs) return await this.#current(skipsUnavailable)
-      return this.#image(await this.#copy(), { isAsItIs })
+      const corruption = (await this.#ports.kv.scrub?.(unpacedCursor())) ?? []
+      return this.#image(await this.#copy(corruption.length > 0), { isAsItIs })
     } catch (error) {
       this.#release()
       throw error
@@ -136,8 +140,12 @@ export class Backups {
     return (await captureBetweenTransactions(this.#ports.clock, barrier, open, closeCopy)).capture
   }
 
-  #copy(): Promise<ImageCopy> {
-    return this.#source.copy(() => ({ pairs: this.#ports.kv.iterate(ALL), appliedEnds: this.#source.appliedEnds?.() ?? [] }))
+  #copy(isSalvage = false): Promise<ImageCopy> {
+    const { kv } = this.#ports
+    return this.#source.copy(() => ({
+      pairs: (isSalvage && kv.salvage?.(ALL)) || kv.iterate(ALL),
+      appliedEnds: this.#source.appliedEnds?.() ?? [],
+    }))
   }
 
   /** Checks again after the copy, because a replica may have moved away in between. */
@@ -161,7 +169,8 @@ export class Backups {
     const clusterId = this.#source.clusterId?.()
     const head = this.#head({ ...flags, ...(clusterId && { clusterId }), appliedEnds: copy.view.appliedEnds })
     const check = new LogFileCheck()
-    const chunks = this.#encode(head, checkedImage(copy, check), () => check.finish(head))
+    const lost = (): readonly string[] => (copy.view.pairs.losses ?? []).map((loss) => `left out a corrupt part of the store: ${loss}`)
+    const chunks = this.#encode(head, checkedImage(copy, check), () => [...lost(), ...check.finish(head)])
     return { createdAt: head.createdAt, bytes, chunks: this.#stream(throttled(clock, chunks), copy) }
   }
 
@@ -206,8 +215,9 @@ export class Backups {
       yield writer.json('contents', withWarnings({ ...about, createdAt: head.createdAt, ...inventory.result() }, warnings))
       yield writer.end()
     } catch (error) {
-      this.#ports.logger.log('error', 'backup failed', { reason: messageOf(error) })
-      yield Buffer.concat(writer.record('failure', Buffer.from(messageOf(error))))
+      const reason = messageOf(error) + (isCorruptTable(error) ? `. ${SALVAGE_ADVICE}` : '')
+      this.#ports.logger.log('error', 'backup failed', { reason })
+      yield Buffer.concat(writer.record('failure', Buffer.from(reason)))
     }
   }
 }

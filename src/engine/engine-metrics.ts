@@ -63,7 +63,7 @@ export function createEvictionCounter(metrics: Metrics, storage: StorageType): (
 
 export const createScrubberMetrics = (metrics: Metrics): ScrubberMetrics => ({
   bytes: metrics.counter('robustmq_engine_scrubbed_bytes_total', 'Bytes of stored records verified in the background.'),
-  rounds: metrics.counter('robustmq_engine_scrub_rounds_total', 'Completed scrubs of all stored records.'),
+  rounds: metrics.counter('robustmq_engine_scrub_rounds_total', 'Times that the scrubber has caught up with all stored data.'),
 })
 
 export interface CorruptionGauges {

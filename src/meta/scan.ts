@@ -1,22 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Paged range scans, which neither block the event loop nor load a whole range into memory.
+import { scanPages } from '#base/collection/kv-pages'
 import type { Kv, KvPair } from '#base/port/kv'
-import { compareSuffix, type KeyRange, keyAfter } from './codec/key.ts'
-
-const PAGE_PAIRS = 500
-
-/** Yields non-empty pages in key order. Not a consistent view: writes may occur between pages. */
-export async function* scanPages(kv: Pick<Kv, 'scan'>, range: KeyRange): AsyncGenerator<readonly KvPair[], void> {
-  let gte = range.gte
-  for (;;) {
-    const page = await kv.scan({ gte, lt: range.lt, limit: PAGE_PAIRS })
-    const last = page.at(-1)
-    if (last === undefined) return
-    yield page
-    if (page.length < PAGE_PAIRS) return
-    gte = keyAfter(last.key)
-  }
-}
+import { compareSuffix, type KeyRange } from './codec/key.ts'
 
 /** Visits the pairs of `scanPages` until `visit` returns false. */
 export async function scanRange(kv: Pick<Kv, 'scan'>, range: KeyRange, visit: (pair: KvPair) => boolean): Promise<void> {

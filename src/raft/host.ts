@@ -32,7 +32,7 @@ import { Lane } from './lane.ts'
 import { LogLocation } from './location/log-location.ts'
 import { LogLocations } from './location/log-locations.ts'
 import { registerLogGauges } from './log-gauges.ts'
-import type { GroupWrite, LogCorruption, LogScrub, LogStore, RecoveredGroup, Throttle } from './log-store.ts'
+import type { GroupWrite, LogCorruption, LogScrub, LogStore, RecoveredGroup, ScrubCursors } from './log-store.ts'
 import { isLoss, recordLoss } from './member/lost-log-marker.ts'
 import type { CatchUpLimit } from './peer/catch-up-throttle.ts'
 import { PeerHub } from './peer/peer-hub.ts'
@@ -330,11 +330,11 @@ export class RaftHost implements Component {
   }
 
   /** Verifies the files of all logs in turn; see `LogStore.scrub`. */
-  async scrub(throttle: Throttle): Promise<LogScrub> {
+  async scrub(cursorOf: ScrubCursors): Promise<LogScrub> {
     const corrupt: LogCorruption[] = []
     const verified: LogScrub['verified'][number][] = []
     for (const lane of [...this.#lanes]) {
-      const found = await lane.scrub(throttle)
+      const found = await lane.scrub(cursorOf)
       corrupt.push(...found.damaged)
       verified.push(...found.verified)
     }

@@ -35,7 +35,7 @@ export type {
   LogScrub,
   LogStore,
   RecoveredGroup,
-  Throttle,
+  ScrubCursors,
 } from './log-store.ts'
 export { LeaderBalancer, type LeaderPolicy, roundRobin } from './member/leader-balancer.ts'
 export { type GroupPlacement, type MembershipPolicy, MembershipReconciler } from './member/membership-reconciler.ts'

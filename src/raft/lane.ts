@@ -4,7 +4,7 @@ import type { Ports } from '#base/port/ports'
 import type { GroupId } from './core/message.ts'
 import type { GroupDriver } from './group/driver.ts'
 import { LogReclaimer } from './log-reclaimer.ts'
-import type { GroupWrite, LogScrub, LogStore, LogUsage, RecoveredGroup, Throttle } from './log-store.ts'
+import type { GroupWrite, LogScrub, LogStore, LogUsage, RecoveredGroup, ScrubCursors } from './log-store.ts'
 import { WritePipeline } from './write-pipeline.ts'
 
 export interface LaneOptions {
@@ -81,9 +81,9 @@ export class Lane {
     return this.#isOpen ? this.store.usage?.() : undefined
   }
 
-  /** Verifies the closed segments. */
-  async scrub(throttle: Throttle): Promise<LogScrub> {
-    return (this.#isOpen ? await this.store.scrub?.(throttle) : undefined) ?? { damaged: [], verified: [] }
+  /** Verifies the files. */
+  async scrub(cursorOf: ScrubCursors): Promise<LogScrub> {
+    return (this.#isOpen ? await this.store.scrub?.(cursorOf) : undefined) ?? { damaged: [], verified: [] }
   }
 
   /** Takes the recovered state of a group that is about to run. Undefined for a new group. */

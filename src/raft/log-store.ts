@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The storage interface for Raft logs. One store serves many groups, so that they share each write and fsync (D7).
+import type { ScrubCursor } from '#base/port/scrub'
 import type { Entry, GroupId, HardState, LogIndex, LogStart, Term } from './core/message.ts'
 
 /** One group's part of a write. Writing entry i discards the group's stored entries at or above i. */
@@ -79,10 +80,10 @@ export interface LogStore {
   /** Starts a new segment, so that the current one can be freed whatever its size. */
   rollSegment?(): Promise<void>
   /**
-   * Verifies all closed segments, and reports corruption that could not be repaired. Rejects if `throttle` does. May run concurrently
-   * with anything.
+   * Verifies the files from the store's cursor to their current end, and reports corruption that could not be repaired. Rejects if the
+   * cursor does. May run concurrently with anything.
    */
-  scrub?(throttle: Throttle): Promise<LogScrub>
+  scrub?(cursorOf: ScrubCursors): Promise<LogScrub>
   /** Blocks all file changes, so that several stores can be copied at one point in time. */
   hold?(): Promise<HeldLog>
   /** Writes a clean-shutdown marker. */
@@ -129,8 +130,8 @@ export interface LogUsage {
   readonly pageMisses: number
 }
 
-/** Called with the bytes read since the last call. Reading continues when it resolves. */
-export type Throttle = (bytes: number) => Promise<void>
+/** The cursor of a store, by the name of its directory. */
+export type ScrubCursors = (directory: string) => ScrubCursor
 
 export interface LogScrub {
   readonly damaged: readonly LogCorruption[]

@@ -6,6 +6,7 @@
 //   end    := 0-u32 8-u32 pairs-u64             required, so that truncation is detected
 
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
+import { deleteRange } from '#base/collection/kv-pages'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvOperation, KvPair, KvRange } from '#base/port/kv'
@@ -93,18 +94,8 @@ export async function installPairs(
 
 /** Deletes the record first, which invalidates the rest. Does not sync. */
 export async function clearPairs(kv: Kv, { range, record }: Pick<StoredPairs, 'range' | 'record'>): Promise<void> {
-  const { gte: from, lt } = range
   await kv.write([{ key: record, value: undefined }], { sync: false })
-  for (let gte = from; ; ) {
-    const page = await kv.scan({ gte, lt, limit: BATCH_PAIRS })
-    const last = page.at(-1)
-    if (last === undefined) return
-    await kv.write(
-      page.map(({ key }) => ({ key, value: undefined })),
-      { sync: false },
-    )
-    gte = Buffer.concat([last.key, Buffer.alloc(1)])
-  }
+  await deleteRange(kv, range)
 }
 
 /** Keys must not be empty. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the backups of other surviving engines, which the operator has put into `data_path/survivors`. A directory is used instead of
 // arguments, because a starting node may have to finish the recovery.
+
 import { headOf, readBackup, removeRestored, unpackBackup } from '#backup'
 import { findCountMismatch, groupCountsOf } from '#base/config/group-counts'
 import type { Config } from '#base/config/schema'
@@ -12,6 +13,7 @@ import { PeerFile } from '#server'
 import { openStore } from '../../ports.ts'
 import type { Survivor } from '../../restore/load/surviving-replicas.ts'
 import { droppedDirectoryOf } from '../../restore/log-directory.ts'
+import { SILENT } from '../../wiring/silent-logger.ts'
 
 export const SURVIVORS_DIRECTORY = 'survivors'
 
@@ -49,7 +51,7 @@ export async function* unpackSurvivors(
   for (const { file, node } of backups) {
     const disk = await NodeDisk.open(path)
     await removeRestored(disk)
-    const kv = await openStore({ clock, disk, crash }, path)
+    const kv = await openStore({ clock, disk, logger: SILENT, crash }, path)
     try {
       const options = { nodeId: node, keeps: () => true, droppedDirectoryOf }
       await namingFile(file, unpackBackup({ disk, clock, kv }, options, readBackup(readChunks(file))))

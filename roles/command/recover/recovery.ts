@@ -164,7 +164,7 @@ export class Recovery {
     const clock = this.#clock
     for (const endMs = clock.monotonic() + waitMs; ; ) {
       try {
-        return await openStore({ clock, disk, crash: this.#crash }, disk.fullPath(''))
+        return await openStore({ clock, disk, logger: SILENT, crash: this.#crash }, disk.fullPath(''), { toleratesCorruption: true })
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.dataLocked)) throw error
         if (clock.monotonic() >= endMs) throw new PlatformError(ERROR_CODES.dataLocked, refusal)

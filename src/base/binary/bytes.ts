@@ -51,6 +51,9 @@ export function uint64Bytes(value: number): Buffer {
   return bytes
 }
 
+/** The smallest key greater than `key`. */
+export const keyAfter = (key: Buffer): Buffer => Buffer.concat([key, Buffer.of(0)])
+
 /** The smallest key greater than every key that starts with `prefix`. */
 export function prefixEnd(prefix: Buffer): Buffer {
   const end = Buffer.from(prefix)

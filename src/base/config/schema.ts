@@ -222,7 +222,7 @@ export const SCHEMA = section('', {
       min: '0B',
       max: '1GiB',
       reload: true,
-      text: 'Bytes per second of messages, logs and metadata verified in the background to detect corruption early; 0 turns it off.',
+      text: 'Bytes per second of messages, logs and metadata verified in the background to detect corruption early. A small message counts as up to 2 KiB, which bounds the CPU time. 0 turns it off.',
     }),
     retention: section(
       'Retention of stored messages; the first limit reached applies. When disk space runs low (limits.disk_free_min), fully consumed messages are deleted first, then the oldest. The broker logs each session that loses unread messages.',

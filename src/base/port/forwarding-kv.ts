@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The base of a `Kv` that wraps another one and overrides only some calls.
-import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from './kv.ts'
+import { must } from '../assert.ts'
+import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification, SalvageIterator } from './kv.ts'
+import type { ScrubCursor } from './scrub.ts'
 
 export abstract class ForwardingKv implements Kv {
   readonly #kv: Kv
@@ -31,6 +33,14 @@ export abstract class ForwardingKv implements Kv {
 
   iterate(range: KvRange): KvIterator {
     return this.#kv.iterate(range)
+  }
+
+  async scrub(cursor: ScrubCursor): Promise<readonly string[]> {
+    return (await this.#kv.scrub?.(cursor)) ?? []
+  }
+
+  salvage(range: KvRange): SalvageIterator {
+    return must(this.#kv.salvage?.(range), 'only a store with corrupt files is salvaged')
   }
 
   async compact(range: KvRange): Promise<void> {

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ordered key-value store that holds state. RocksDB in production, a model with the same crash semantics in the simulator.
+import { isPlatformError } from '../error.ts'
+import { ERROR_CODES } from '../error-code.ts'
+import type { ScrubCursor } from './scrub.ts'
+
+/** Keys with this prefix describe one copy of the store. No backup or snapshot has them, and every release ignores those it does not know. */
+export const LOCAL_PREFIX = Buffer.from('ffffffff', 'hex')
 
 export interface KvRange {
   /** First key, inclusive. */
@@ -31,7 +37,7 @@ export interface KvVerification {
   readonly damaged: readonly Buffer[]
 }
 
-/** Rejects with PlatformError diskFull, diskFailed or dataDamaged. */
+/** Rejects with PlatformError diskFull, diskFailed or dataDamaged. A read never omits a pair because of corruption: it rejects. */
 export interface Kv {
   get(key: Buffer): Promise<Buffer | undefined>
   /** Values in the order of `keys`, read from one snapshot. */
@@ -44,6 +50,10 @@ export interface Kv {
   verify(range: KvRange): Promise<KvVerification>
   /** Iterates over a snapshot. Must be closed. */
   iterate(range: KvRange): KvIterator
+  /** Verifies the store's files from the cursor on, and describes each corrupt part. Absent if the store has no files. */
+  scrub?(cursor: ScrubCursor): Promise<readonly string[]>
+  /** Like `iterate`, but leaves out the corrupt parts of the files. Needs disk space for a copy of each corrupt file. */
+  salvage?(range: KvRange): SalvageIterator
   /** Reclaims the space of deleted keys. May be slow, and needs space for the surviving data. Absent if the store needs no compaction. */
   compact?(range: KvRange): Promise<void>
   /** Approximate size on disk. */
@@ -56,3 +66,12 @@ export interface KvIterator {
   next(count: number): Promise<readonly KvPair[]>
   close(): Promise<void>
 }
+
+export interface SalvageIterator extends KvIterator {
+  /** Describes what is left out. Complete after the first `next`. */
+  readonly losses: readonly string[]
+}
+
+/** Whether a scan passed a corrupt block of a table file. Lookups by key still find every pair that lies outside the block. */
+export const isCorruptTable = (error: unknown): boolean =>
+  isPlatformError(error, ERROR_CODES.dataDamaged) && error.detail['isTable'] === true

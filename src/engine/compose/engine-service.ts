@@ -320,7 +320,7 @@ export class EngineService implements Component {
     const waiting = this.#unreplicated(this.#serving())
       .filter((stripe) => !stripe.leading)
       .map(({ machine }) => machine.log)
-    return waiting.length === 0 ? undefined : `no leader yet for logs ${waiting.join(', ')}`
+    return waiting.length === 0 ? this.#maintenance.scrubber.unready() : `no leader yet for logs ${waiting.join(', ')}`
   }
 
   /** Problems that do not make the node unready. */

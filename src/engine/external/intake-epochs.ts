@@ -5,7 +5,7 @@
 //
 //   'intake/epoch'                  -> the current epoch, in decimal; absent until the first object is written
 //   'intake/pin/' epoch '/' log     -> empty
-import { prefixEnd } from '#base/binary/bytes'
+import { keyAfter, prefixEnd } from '#base/binary/bytes'
 import { isPlatformError } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
 import type { KvClient, KvReadOptions, KvRevision } from '#contract/client/kv-client'
@@ -117,7 +117,7 @@ export class IntakeEpochs {
         pins.push({ epoch: Number(epoch), log: Number(log) })
       }
       const last: Buffer | undefined = items.at(-1)?.key
-      gte = more && last !== undefined ? Buffer.concat([last, Buffer.of(0)]) : undefined
+      gte = more && last !== undefined ? keyAfter(last) : undefined
     }
     return pins
   }

@@ -31,6 +31,10 @@ export class NodeScrubber implements Component {
     this.#scrubber.setRate(engine.scrubRate)
   }
 
+  unready(): string | undefined {
+    return this.#scrubber.unready()
+  }
+
   warnings(): readonly string[] {
     return this.#scrubber.otherFindings
   }

@@ -40,7 +40,7 @@ export interface LogReport {
   readonly retention: { readonly maxAgeMs: number; readonly maxBytes: number }
   /** How often reads chose each plan since the start. */
   readonly plans: Readonly<Record<ReadPlan, number>>
-  /** Everything before it was verified in this round of the scrubber. */
+  /** Everything before it was verified in this pass of the scrubber. */
   readonly scrubbedTo: Position
   readonly damaged: readonly CorruptRange[]
   /** Readers whose last read was blocked by corruption. */

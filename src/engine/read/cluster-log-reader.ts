@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes a clustered node's reads to its own replica or to a log's hosts. A replica can be dropped during a read, which then returns
 // nothing, so such a result is never passed on.
+
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isCorruptTable } from '#base/port/kv'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { LogTable } from '../catalogue/log-table.ts'
@@ -72,10 +74,11 @@ export class ClusterLogReader implements ClientReads {
     return this.#cutAt(page, end())
   }
 
-  /** Whether the read hit corruption in a partition that another host can serve while the scrubber repairs it. */
+  /** Whether another host should serve the read: it hit a corrupt table, or corruption in a partition that the scrubber repairs. */
   #isCorruptReplica(log: LogId, error: unknown): boolean {
     const isPartition = this.#table.describe(log)?.partition !== undefined
-    return isPartition && isPlatformError(error, ERROR_CODES.dataDamaged) && this.#cluster.hostsOf(log).length > 0
+    const isCorrupt = isCorruptTable(error) || (isPartition && isPlatformError(error, ERROR_CODES.dataDamaged))
+    return isCorrupt && this.#cluster.hostsOf(log).length > 0
   }
 
   /** A host can be ahead of the feed or of a partial replica, which will deliver the later records. */

@@ -16,8 +16,9 @@ import type { TopicRow } from '../log/topic/topic.ts'
 import type { TopicDictionary } from '../log/topic/topic-dictionary.ts'
 import { sizeOfTopic } from '../log/topic/topic-size.ts'
 
-/** Ids looked up together. */
+/** Topics read together. */
 const IDS_STEP = 1000
+const TOPIC_ID_MAX = 2 ** 32 - 1
 /** Limits the scan for the size of a topic's external payloads. */
 const POINTER_SCAN = { pageBytes: 1024 * 1024, pagesMax: 32 } as const
 
@@ -25,25 +26,29 @@ export type TopicInLog = Omit<StoredTopic, 'log'>
 
 export interface LogTopicPage {
   readonly topics: readonly TopicInLog[]
-  /** The first id that was not scanned. */
+  /** With `hasMore`, the first id that was not scanned. Otherwise `fromId` plus the number of topics scanned. */
   readonly nextId: number
   readonly hasMore: boolean
 }
 
-/** At most `limit` matching topics with ids in [fromId, toId). */
+/** At most `limit` matching topics from `fromId` on. Looks at no more than `toId - fromId` topics, however sparse their ids are. */
 export async function listTopics({ machine }: Stripe, filter: string, fromId: number, toId: number, limit: number): Promise<LogTopicPage> {
-  const endId = (await machine.readTopics(async ({ nextId }) => nextId)) ?? 0
-  const stopId = Math.min(toId, endId)
   const topics: TopicInLog[] = []
-  let nextId = fromId
-  while (nextId < stopId && topics.length < limit) {
-    const ids = Array.from({ length: Math.min(IDS_STEP, stopId - nextId) }, (_, at) => nextId + at)
-    const found = (await machine.readTopics((dictionary) => matchingOf(dictionary, ids, filter))) ?? []
+  let scanned = 0
+  for (let nextId = fromId; nextId <= TOPIC_ID_MAX; ) {
+    // A step of 0 only tells whether another page follows.
+    const step = topics.length < limit ? Math.min(IDS_STEP, toId - fromId - scanned) : 0
+    const read = (dictionary: TopicDictionary) => matchingFrom(dictionary, nextId, step, filter)
+    const { found = [], count = 0, followingId } = (await machine.readTopics(read)) ?? {}
     const taken = found.filter((row) => hasRecords(machine, row)).slice(0, limit - topics.length)
     topics.push(...taken.map(topicOf))
-    nextId = topics.length === limit ? (taken.at(-1) as TopicRow).id + 1 : nextId + ids.length
+    scanned += count
+    if (step === 0 && followingId !== undefined) return { topics, nextId, hasMore: true }
+    if (taken.length > 0 && topics.length === limit) nextId = (taken.at(-1) as TopicRow).id + 1
+    else if (followingId === undefined) break
+    else nextId = followingId
   }
-  return { topics, nextId, hasMore: nextId < endId }
+  return { topics, nextId: fromId + scanned, hasMore: false }
 }
 
 export async function listLevel({ machine }: Stripe, parent: string, from: string, count: number): Promise<readonly TopicChild[]> {
@@ -128,11 +133,18 @@ export async function locateTopic(stripe: Stripe, name: string): Promise<{ reado
   return isStored || stripe.machine.archive.includes(name) ? { isStored } : undefined
 }
 
-/** The topics with these ids that match a filter, by ascending id. */
-async function matchingOf(dictionary: TopicDictionary, ids: readonly number[], filter: string): Promise<readonly TopicRow[]> {
-  const names = await dictionary.namesOf(ids)
-  const topics = await dictionary.findAll([...names.values()].filter((name) => matches(filter, name)))
-  return [...topics.values()].filter(({ id }) => names.has(id)).sort((a, b) => a.id - b.id)
+/** Looks at up to `countMax` topics from an id on, and returns those that match, by ascending id. `followingId` is that of the next topic. */
+async function matchingFrom(
+  dictionary: TopicDictionary,
+  fromId: number,
+  countMax: number,
+  filter: string,
+): Promise<{ readonly found: readonly TopicRow[]; readonly count: number; readonly followingId: number | undefined }> {
+  const topics = await dictionary.fromId(fromId, countMax + 1)
+  const scanned = topics.slice(0, countMax)
+  const rows = await dictionary.findAll(scanned.map(({ name }) => name).filter((name) => matches(filter, name)))
+  const found = scanned.flatMap(({ id, name }) => (rows.get(name)?.id === id ? (rows.get(name) ?? []) : []))
+  return { found, count: scanned.length, followingId: topics[countMax]?.id }
 }
 
 /** An expired or deleted topic keeps its row until a later retention round. */

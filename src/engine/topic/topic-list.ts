@@ -15,7 +15,7 @@ import type { LogQueries, LogQuery } from '../catalogue/log-queries.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import { findTopic, listLevel, listTopics, locateTopic, measureTopic, readLastMessage } from './replica-topics.ts'
 
-/** Bounds the ids scanned per page when few of them match. */
+/** Bounds the topics scanned per page when few of them match. */
 const SCANNED_MAX = 50_000
 /** A topic can have thousands of partitions. */
 const CONCURRENT_QUERIES_MAX = 64

@@ -17,7 +17,7 @@
 // Tenants, client ids, topics and filters never contain NUL [MQTT-1.5.4-2]. Components therefore need no escaping, keys sort by
 // component, and all topics under a literal prefix form one range.
 
-import { prefixEnd, readUint64, writeUint64 } from '#base/binary/bytes'
+import { keyAfter, prefixEnd, readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvRange } from '#base/port/kv'
@@ -367,9 +367,6 @@ export class GroupKeys {
     return key
   }
 }
-
-/** The smallest key after `key`. */
-export const keyAfter = (key: Buffer): Buffer => Buffer.concat([key, Buffer.of(0)])
 
 /** Compares two keys of the same table, ignoring their groups. */
 export const compareSuffix = (a: Buffer, b: Buffer): number => a.compare(b, PREFIX_BYTES, b.length, PREFIX_BYTES, a.length)

@@ -4,10 +4,10 @@
 //
 //   row      := table-u8 suffix       a key without its group
 //   position := the first row of a unit. A split moves units in the order of their positions.
-import { readUint64, uint64Bytes } from '#base/binary/bytes'
+import { keyAfter, readUint64, uint64Bytes } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import type { SessionKey } from '#contract/record/session'
-import { GROUP_PREFIX_BYTES, GroupKeys, keyAfter, placementBytes, TABLE } from './key.ts'
+import { GROUP_PREFIX_BYTES, GroupKeys, placementBytes, TABLE } from './key.ts'
 
 export type SplittableKind = 'data' | 'offset'
 

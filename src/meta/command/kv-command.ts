@@ -5,6 +5,7 @@
 //   compares    := count-u16 (kind-u8 key (revision-u64 | value))*
 //   actions     := count-u16 (kind-u8 key [value | end?])*
 
+import { keyAfter } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import {
@@ -100,7 +101,7 @@ function checkDisjoint(branch: readonly KvAction[]): void {
   const written: { readonly gte: Buffer; readonly lt: Buffer | undefined }[] = []
   for (const action of branch) {
     if (action.kind === 'deleteSpan') written.push(action.span)
-    else if (action.kind !== 'get') written.push({ gte: action.key, lt: Buffer.concat([action.key, Buffer.of(0)]) })
+    else if (action.kind !== 'get') written.push({ gte: action.key, lt: keyAfter(action.key) })
   }
   written.sort((a, b) => a.gte.compare(b.gte))
   for (let at = 1; at < written.length; at++) {

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Exclusive subscriptions, sharded across the data groups by filter. Ending a session does not release its filters. Instead, a
 // conflicting claim checks whether the owner still exists, and stale claims are collected periodically.
+
 import { must } from '#base/assert'
+import { keyAfter } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import type { KvPair } from '#base/port/kv'
 import { RoutingTable } from '#base/routing-table'
 import type { ExclusiveClaim, ExclusiveClient, ExclusiveOwner } from '#contract/client/exclusive-client'
 import type { SessionKey } from '#contract/record/session'
 import { decodeExclusiveOwner } from '../codec/exclusive-codec.ts'
-import { checkName, filterOfExclusive, keyAfter, placementBytes } from '../codec/key.ts'
+import { checkName, filterOfExclusive, placementBytes } from '../codec/key.ts'
 import { claimExclusive, releaseExclusive } from '../command/exclusive-command.ts'
 import { UID_NONE } from '../command/session-command.ts'
 import type { GroupClient } from './group-client.ts'

@@ -3,6 +3,7 @@
 // Keys carry the stored name of their tenant, and each listing covers one tenant.
 
 import type { LoopShare } from '#base/async/loop-share'
+import { keyAfter } from '#base/binary/bytes'
 import { slicesOf } from '#base/collection/slices'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -33,7 +34,7 @@ import {
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeCount } from '../codec/count-codec.ts'
 import { decodeCursor } from '../codec/cursor-codec.ts'
-import { checkName, keyAfter, sessionKeyOf } from '../codec/key.ts'
+import { checkName, sessionKeyOf } from '../codec/key.ts'
 import { BY_SESSION, BY_UID } from '../codec/movable-rows.ts'
 import {
   decodeSession,

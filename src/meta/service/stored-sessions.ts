@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads sessions with their subscriptions and cursors.
 
+import { scanPages } from '#base/collection/kv-pages'
 import type { KvPair } from '#base/port/kv'
 import type { SharedMemberCounts, StoredSession } from '#contract/client/meta-client'
 import type { Cursor, Session, SessionKey, Subscription } from '#contract/record/session'
@@ -10,7 +11,6 @@ import { decodeMemberCounts, IndexKeys } from '../codec/index-codec.ts'
 import { type KeyRange, placementBytes, rangeOf, subscriberOf } from '../codec/key.ts'
 import { BY_SESSION, BY_UID } from '../codec/movable-rows.ts'
 import { decodeSession, decodeSubscription, sessionOf } from '../codec/session-codec.ts'
-import { scanPages } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
 import type { GroupRouter } from './split/group-router.ts'
 

@@ -5,6 +5,7 @@
 //   key := 'topic-settings/' name        value := JSON {"version": 1, "order": integer, "table": {…}}
 
 import { sleep } from '#base/async/sleep'
+import { keyAfter } from '#base/binary/bytes'
 import { formatConfigError } from '#base/config/config-error'
 import { isSame } from '#base/config/reload'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
@@ -113,7 +114,7 @@ export class TopicSettingsService implements TopicSettingsClient {
       }
       const last = items.at(-1)
       if (!more || last === undefined) break
-      gte = Buffer.concat([last.key, Buffer.of(0)])
+      gte = keyAfter(last.key)
     }
     return { revision: first, entries: entries.sort(inMatchOrder) }
   }

@@ -5,11 +5,18 @@ import { ERROR_CODES } from '#base/error-code'
 
 const ADVICE =
   'keep a copy of the directory, check the disk, and restore the data of this node from a backup, or remove the node from its cluster and let it join as a new one'
+const SALVAGE_ADVICE = 'Without a backup, robustmq recover rebuilds a stopped standalone node from everything else'
 
 /** `found` describes the corruption. */
 export function storeCorrupt(directory: string, found: string, cause?: Error): PlatformError {
   const message = `the stored data in ${directory} is corrupt (${found}): ${ADVICE}`
   return new PlatformError(ERROR_CODES.dataDamaged, message, { detail: { directory }, cause })
+}
+
+/** `found` describes a corrupt part of a table file. */
+export function tableCorrupt(directory: string, found: string, cause?: Error): PlatformError {
+  const message = `${storeCorrupt(directory, found).message}. ${SALVAGE_ADVICE}`
+  return new PlatformError(ERROR_CODES.dataDamaged, message, { detail: { directory, isTable: true }, cause })
 }
 
 /** `operation` completes 'cannot …'. */
@@ -28,6 +35,7 @@ export function storeError(directory: string, operation: string, cause: Error): 
     return new PlatformError(ERROR_CODES.diskFull, `cannot ${operation} ${directory}: the disk is full, free space or enlarge it`, options)
   }
   // A file that the manifest lists can only be missing if something else deleted it.
+  if (/^Corruption:.*(block|compressed)/is.test(message)) return tableCorrupt(directory, message, cause)
   if (/^Corruption/i.test(message) || /^IO error:.*No such file or directory/s.test(message)) return storeCorrupt(directory, message, cause)
   return new PlatformError(ERROR_CODES.diskFailed, `cannot ${operation} ${directory}: ${message}`, options)
 }

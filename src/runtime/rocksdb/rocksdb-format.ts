@@ -1,23 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // Startup checks of a store: its files exist, its format is supported, and no write is missing.
 //
-// Application keys sort before the reserved prefix. Reserved keys are `format` (u32, written once on creation), the write chain, and
+// Application keys sort before the local prefix. The store's own keys there are `format` (u32, written once on creation), the write chain, and
 // `border` (optional, never read). All have the usual value checksum. Any change needs a new format number and must keep `format`
 // readable.
+
 import { readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
 import type level from 'level-rocksdb'
+import { keyAfter } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LOCAL_PREFIX } from '#base/port/kv'
 import { storeCorrupt, storeError } from './rocksdb-error.ts'
 import { sealValue, unsealValue } from './rocksdb-value.ts'
-import { CHAIN_RANGE, chainKey, chainNumberOf, linkOperation, RESERVED_PREFIX } from './rocksdb-writer.ts'
+import { CHAIN_RANGE, chainKey, chainNumberOf, linkOperation } from './rocksdb-writer.ts'
 
 const FORMAT = 1
-const FORMAT_KEY = Buffer.concat([RESERVED_PREFIX, Buffer.from('format')])
+const FORMAT_KEY = Buffer.concat([LOCAL_PREFIX, Buffer.from('format')])
 const FIRST_NUMBER = 1
 /** The binding treats an empty bound as unbounded. */
-const OWNED_RANGE: KeyRange = { gte: Buffer.alloc(0), lt: RESERVED_PREFIX }
+const OWNED_RANGE: KeyRange = { gte: Buffer.alloc(0), lt: LOCAL_PREFIX }
 const FETCH_BYTES = 4096
 
 type KeyRange = Pick<level.RangeOptions, 'gte' | 'lt'>
@@ -63,7 +66,7 @@ async function createStore(directory: string, handle: level.Handle): Promise<num
 }
 
 async function readFormat(directory: string, handle: level.Handle): Promise<number | undefined> {
-  const [found] = await firstKeys(directory, handle, { gte: FORMAT_KEY, lt: Buffer.concat([FORMAT_KEY, Buffer.alloc(1)]) }, 1)
+  const [found] = await firstKeys(directory, handle, { gte: FORMAT_KEY, lt: keyAfter(FORMAT_KEY) }, 1)
   if (found === undefined) return undefined
   const stored = await new Promise<Buffer>((resolve, reject) => {
     handle.get(FORMAT_KEY, (error, value) => (error ? reject(storeError(directory, 'read', error)) : resolve(value)))

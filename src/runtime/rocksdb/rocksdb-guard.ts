@@ -15,6 +15,8 @@ const TIMEOUT_MS = 30_000
 const TICKS = 4
 const KEY_BYTES_SHOWN = 32
 
+export const hexOfKey = (key: Buffer): string => `key ${key.toString('hex', 0, KEY_BYTES_SHOWN)}`
+
 export interface StoreGuardOptions {
   readonly clock: Pick<Clock, 'after'>
   /** Stops the process. */
@@ -30,10 +32,10 @@ export type CallSlot = number
 
 export class StoreGuard {
   readonly directory: string
+  readonly isolates: (key: Buffer) => boolean
   readonly #clock: Pick<Clock, 'after'>
   readonly #crash: (reason: Error) => void
   readonly #timeoutMs: number
-  readonly #isolates: (key: Buffer) => boolean
   readonly #isHeldUpByDisk: (() => Promise<boolean>) | undefined
   /** Ticks that must pass with a working disk before a late call is fatal. */
   #graceTicks = 0
@@ -56,7 +58,7 @@ export class StoreGuard {
     this.#clock = clock
     this.#crash = crash
     this.#timeoutMs = timeoutMs
-    this.#isolates = isolates
+    this.isolates = isolates
     this.#arm()
   }
 
@@ -81,7 +83,7 @@ export class StoreGuard {
   /** Converts a call's error. Corruption is never retried, and is fatal unless all `keys` are isolated. */
   error(operation: string, cause: Error, keys: readonly Buffer[] = []): PlatformError {
     const error = storeError(this.directory, operation, cause)
-    if (error.code !== ERROR_CODES.dataDamaged || (keys.length > 0 && keys.every(this.#isolates))) return error
+    if (error.code !== ERROR_CODES.dataDamaged || (keys.length > 0 && keys.every(this.isolates))) return error
     return this.fail(error)
   }
 
@@ -89,9 +91,8 @@ export class StoreGuard {
   unseal(key: Buffer, stored: Buffer): Buffer {
     const value = unsealValue(key, stored)
     if (value !== undefined) return value
-    const name = key.toString('hex', 0, KEY_BYTES_SHOWN)
-    const error = storeCorrupt(this.directory, `the value of key ${name} does not match its checksum`)
-    throw this.#isolates(key) ? error : this.fail(error)
+    const error = storeCorrupt(this.directory, `the value of ${hexOfKey(key)} does not match its checksum`)
+    throw this.isolates(key) ? error : this.fail(error)
   }
 
   #arm(): void {

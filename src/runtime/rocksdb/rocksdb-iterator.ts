@@ -1,17 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// Iterates over a snapshot of a key range.
+// Iterates over a snapshot of a key range. No pair is returned before the table blocks up to it are verified.
 import type level from 'level-rocksdb'
 import { assert } from '#base/assert'
 import type { KvIterator, KvPair } from '#base/port/kv'
 import { storeError } from './rocksdb-error.ts'
 import type { StoreGuard } from './rocksdb-guard.ts'
+import type { SpanCheck } from './table/live-tables.ts'
+import type { TableFlaw } from './table/table-file.ts'
 
 /** Decides how checksum mismatches and read errors are handled. */
 export interface PairValidator {
   unseal(key: Buffer, stored: Buffer): Buffer
-  error(operation: string, cause: Error): Error
+  /** `cause` is RocksDB's error, or a corrupt block. */
+  error(cause: Error | TableFlaw): Error
 }
 
+export interface IteratorOptions {
+  readonly range: level.RangeOptions
+  readonly validator: PairValidator
+  /** Undefined if the range is in no table. */
+  readonly check: SpanCheck | undefined
+}
+
+const LIKELY_PAIR_BYTES = 256
 /** A smaller final page is left to the garbage collector. */
 const PAGE_BYTES_LEFT_MAX = 16 * 1024
 
@@ -20,7 +31,10 @@ export class RocksdbIterator implements KvIterator {
   readonly #validator: PairValidator
   readonly #source: level.HandleIterator
   readonly #siblings: Set<RocksdbIterator>
-  readonly #reverse: boolean
+  readonly #range: level.RangeOptions
+  readonly #check: SpanCheck | undefined
+  /** The blocks from the start of the range through this key are verified. */
+  #verifiedTo: Buffer
   /** Pairs still to come before the limit, if there is one. */
   #pairsLeft: number
   /** The range has no more pairs. */
@@ -28,32 +42,34 @@ export class RocksdbIterator implements KvIterator {
   /** Bytes consumed from the current page. */
   #pageBytes = 0
   #reading: Promise<readonly KvPair[]> | undefined
+  /** After a failure the position is unknown, so reading on could skip pairs. */
+  #failure: Error | undefined
   #closed: Promise<void> | undefined
 
-  /** Stays in `siblings` until closed. `limit` and `reverse` must match those of `source`. */
-  constructor(
-    guard: StoreGuard,
-    source: level.HandleIterator,
-    siblings: Set<RocksdbIterator>,
-    limit: number,
-    reverse: boolean,
-    validator: PairValidator = guard,
-  ) {
+  /** Stays in `siblings` until closed. */
+  constructor(guard: StoreGuard, handle: level.Handle, siblings: Set<RocksdbIterator>, { range, validator, check }: IteratorOptions) {
     this.#guard = guard
     this.#validator = validator
-    this.#source = source
+    this.#source = handle.iterator(range)
     this.#siblings = siblings
-    this.#reverse = reverse
-    this.#pairsLeft = limit
+    this.#range = range
+    this.#check = check
+    this.#verifiedTo = range.reverse ? range.lt : range.gte
+    this.#pairsLeft = range.limit
     siblings.add(this)
   }
 
   next(count: number): Promise<readonly KvPair[]> {
     assert(this.#closed === undefined, 'an iterator is not used after it is closed')
     assert(this.#reading === undefined, 'an iterator serves one call at a time')
-    this.#reading = this.#read(count).finally(() => {
-      this.#reading = undefined
-    })
+    this.#reading = this.#read(count)
+      .catch((error: Error) => {
+        this.#failure = error
+        throw error
+      })
+      .finally(() => {
+        this.#reading = undefined
+      })
     return this.#reading
   }
 
@@ -64,6 +80,7 @@ export class RocksdbIterator implements KvIterator {
 
   async #read(count: number): Promise<readonly KvPair[]> {
     this.#guard.throwIfFailed()
+    if (this.#failure !== undefined) throw this.#failure
     const pairs: KvPair[] = []
     this.#drain(pairs, count)
     while (pairs.length < count && (await this.#fetch(pairs))) this.#drain(pairs, count)
@@ -91,7 +108,17 @@ export class RocksdbIterator implements KvIterator {
   }
 
   async #fetch(pairs: KvPair[]): Promise<boolean> {
+    const { gte, lt, reverse, highWaterMark } = this.#range
+    const end = reverse ? gte : lt
+    const check = this.#pairsLeft === 0 ? undefined : this.#check
+    // RocksDB aborts the process on some corrupt blocks, so those that the page is likely to need are verified first.
+    const likelyBytes = this.#pairsLeft < 0 ? highWaterMark : Math.min(highWaterMark, this.#pairsLeft * LIKELY_PAIR_BYTES)
+    if (check !== undefined && !this.#source.finished) await this.#verify(check, end, likelyBytes)
     const pair = await this.#nextStored()
+    // The cache ends with the page's last pair. Without a pair, the iterator has passed over the rest of the range.
+    const last = pair === undefined ? end : (this.#source.cache?.[1] ?? pair.key)
+    if (check !== undefined) await this.#verify(check, last, Number.POSITIVE_INFINITY)
+    this.#verifiedTo = last
     if (pair === undefined) {
       this.#isExhausted = true
       return false
@@ -99,6 +126,14 @@ export class RocksdbIterator implements KvIterator {
     this.#pageBytes = 0
     pairs.push(this.#taken(pair.key, pair.value))
     return true
+  }
+
+  /** Verifies up to `bytes` of each table, from the iterator's position towards `key`. */
+  async #verify(check: SpanCheck, key: Buffer, bytes: number): Promise<void> {
+    const span = this.#range.reverse ? { low: key, high: this.#verifiedTo, bytes: -bytes } : { low: this.#verifiedTo, high: key, bytes }
+    const slot = this.#guard.begin()
+    const flaw = await check(span).finally(() => this.#guard.end(slot))
+    if (flaw !== undefined) throw this.#validator.error(flaw)
   }
 
   #taken(key: Buffer, stored: Buffer): KvPair {
@@ -115,7 +150,7 @@ export class RocksdbIterator implements KvIterator {
    * backwards there may be no key, which the binding does not check.
    */
   async #dropPage(): Promise<void> {
-    if (!this.#reverse) this.#source.finished = false
+    if (!this.#range.reverse) this.#source.finished = false
     await Promise.allSettled([this.#nextStored()])
   }
 
@@ -124,7 +159,7 @@ export class RocksdbIterator implements KvIterator {
     return new Promise((resolve, reject) => {
       this.#source.next((error, key, value) => {
         this.#guard.end(slot)
-        if (error) reject(this.#validator.error('read', error))
+        if (error) reject(this.#validator.error(error))
         else resolve(key && { key, value: value as Buffer })
       })
     })

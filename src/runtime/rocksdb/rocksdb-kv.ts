@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `Kv` port on RocksDB. level-rocksdb only opens the store, since its wrapper would encode every key and copy every operation. A
-// write chain detects lost writes, and per-value checksums detect corruption.
+// write chain detects lost writes. Checksums of values, and of the table blocks that a scan passes, detect corruption.
 //
 // Compactions can fill the disk at any time, and RocksDB cannot continue its log after a failed write. The database is therefore
 // reopened once there is space, and the write is retried. Reads continue meanwhile.
@@ -10,25 +10,37 @@ import { assert, must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
+import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification, SalvageIterator } from '#base/port/kv'
+import type { Logger } from '#base/port/logger'
+import { type ScrubCursor, unpacedCursor } from '#base/port/scrub'
 import { DetachableIterator } from './detachable-iterator.ts'
 import { loadRocksdb } from './rocksdb-binding.ts'
-import { storeCorrupt, storeError } from './rocksdb-error.ts'
+import { storeCorrupt, storeError, tableCorrupt } from './rocksdb-error.ts'
 import { requireFiles, restoreChain } from './rocksdb-format.ts'
-import { StoreGuard, type StoreGuardOptions } from './rocksdb-guard.ts'
+import { hexOfKey, StoreGuard, type StoreGuardOptions } from './rocksdb-guard.ts'
 import { type PairValidator, RocksdbIterator } from './rocksdb-iterator.ts'
-import { checkTables, listTables } from './rocksdb-table.ts'
+import { truncateRepeatedRecord } from './rocksdb-manifest.ts'
+import { removeSalvages, Salvage } from './rocksdb-salvage.ts'
 import { deprioritizeBackgroundThreads } from './rocksdb-threads.ts'
 import { PairVerifier } from './rocksdb-verifier.ts'
 import { RocksdbWriter } from './rocksdb-writer.ts'
+import { LiveTables } from './table/live-tables.ts'
+import type { TableFlaw } from './table/table-file.ts'
 
 const MIB = 1024 * 1024
 const OPEN_OPTIONS = { cacheSize: 8 * MIB, compression: true } as const
 const BUFFER_BYTES = 8 * MIB
 /** The default when descriptors are plentiful. */
 const TABLES_OPEN_MAX = 1000
+/** Of the newest tables, which are compacted soonest. A compaction of a corrupt table fails forever, and then stalls writes. */
+const STARTUP_SCRUB_BYTES = 64 * MIB
 
 export interface RocksdbOptions extends StoreGuardOptions {
+  readonly logger: Pick<Logger, 'log'>
+  /** Names the data under a key, for messages. Hexadecimal by default. */
+  readonly describeKey?: (key: Buffer) => string
+  /** Opens a store despite corrupt tables, in order to salvage it. It must not be written then. */
+  readonly toleratesCorruption?: boolean
   /** Tables that stay open; others are opened when they are read. */
   readonly tablesOpenMax?: number
   /** Memtable size, which also determines the size of new tables and log files. */
@@ -46,10 +58,11 @@ interface StoreSpace {
 }
 
 /** The library is loaded once, since loading may write a copy of it to the disk. */
-type LoadedOptions = RocksdbOptions & { readonly openLevel: typeof level }
+type LoadedOptions = RocksdbOptions & { readonly level: typeof level }
 
 interface OpenDatabase {
   readonly database: level.Database
+  readonly tables: LiveTables
   readonly chainNumber: number
 }
 
@@ -70,6 +83,7 @@ export class RocksdbKv implements Kv {
   readonly #options: LoadedOptions
   #database: level.Database
   #handle: level.Handle
+  #tables: LiveTables
   readonly #guard: StoreGuard
   readonly #writer: RocksdbWriter
   /** Iterators that are not closed: they must end before the database does. */
@@ -83,12 +97,13 @@ export class RocksdbKv implements Kv {
   #isProbing = false
   #closed: Promise<void> | undefined
 
-  private constructor(directory: string, options: LoadedOptions, { database, chainNumber }: OpenDatabase) {
+  private constructor(directory: string, options: LoadedOptions, { database, tables, chainNumber }: OpenDatabase) {
     const { space } = options
     this.#directory = directory
     this.#options = options
     this.#database = database
     this.#handle = database._db.db
+    this.#tables = tables
     this.#guard = new StoreGuard(directory, options, space && (() => this.#isHeldUpByDisk(space)))
     this.#writer = new RocksdbWriter(this.#handle, this.#guard, chainNumber, space && ((written) => this.#reopen(space, written)))
   }
@@ -99,8 +114,9 @@ export class RocksdbKv implements Kv {
    */
   static async open(directory: string, given: RocksdbOptions): Promise<RocksdbKv> {
     await requireFiles(directory)
-    const options = { ...given, openLevel: await loadRocksdb(path.dirname(directory)) }
-    const opened = await openWhenSpace(directory, options, await listTables(directory))
+    const options = { ...given, level: await loadRocksdb(path.dirname(directory)) }
+    const opened = await openWhenSpace(directory, options, STARTUP_SCRUB_BYTES)
+    await removeSalvages(directory)
     deprioritizeBackgroundThreads()
     return new RocksdbKv(directory, options, opened)
   }
@@ -128,7 +144,7 @@ export class RocksdbKv implements Kv {
   async scan(range: KvRange): Promise<readonly KvPair[]> {
     if (this.#reopening !== undefined) await this.#reopening
     const limit = range.limit ?? SCAN_COUNT
-    const iterator = this.#iterate({ ...range, limit })
+    const iterator = this.#iterate({ ...range, limit }, this.#validator(!this.#guard.isolates(range.gte)))
     try {
       return await iterator.next(limit)
     } finally {
@@ -153,16 +169,62 @@ export class RocksdbKv implements Kv {
   }
 
   iterate(range: KvRange): KvIterator {
-    return new DetachableIterator(this.#reopening?.then(() => this.#iterate(range)) ?? this.#iterate(range), this.#views)
+    // Backups and snapshots read across all kinds of keys, and can be repeated elsewhere.
+    const open = (): KvIterator => this.#iterate(range, this.#validator(false))
+    return new DetachableIterator(this.#reopening?.then(open) ?? open(), this.#views)
   }
 
-  #iterate(range: KvRange, validator?: PairValidator): KvIterator {
+  async scrub(cursor: ScrubCursor): Promise<readonly string[]> {
+    if (this.#reopening !== undefined) await this.#reopening
+    this.#requireUsable()
+    return (await this.#tables.scrub(cursor)).map((flaw) => describeFlaw(flaw, this.#options))
+  }
+
+  salvage(range: KvRange): SalvageIterator {
+    this.#requireUsable()
+    const { space: _, ...options } = { ...this.#options, crash: () => {} }
+    const open = async (directory: string): Promise<RocksdbKv> => {
+      const database = await openLevel(directory, options)
+      return new RocksdbKv(directory, options, {
+        database,
+        tables: new LiveTables(directory, options.clock, database._db.db),
+        chainNumber: 0,
+      })
+    }
+    return new Salvage(this.#directory, {
+      describe: (flaw) => describeFlaw(flaw, options),
+      findFlaws: async (directory) => {
+        const copy = await open(directory)
+        return await copy.#tables.scrub(unpacedCursor()).finally(() => copy.close())
+      },
+      iterate: async (directory) => {
+        const copy = await open(directory)
+        const pairs = copy.iterate(range)
+        return { next: (count) => pairs.next(count), close: () => copy.close() }
+      },
+    })
+  }
+
+  /** `isFatal`: whether a corrupt table ends the process. */
+  #validator(isFatal: boolean): PairValidator {
+    return {
+      unseal: (key, stored) => this.#guard.unseal(key, stored),
+      error: (cause) => {
+        const directory = this.#directory
+        const error =
+          cause instanceof Error ? storeError(directory, 'read', cause) : tableCorrupt(directory, describeFlaw(cause, this.#options))
+        return isFatal && error.code === ERROR_CODES.dataDamaged ? this.#guard.fail(error) : error
+      },
+    }
+  }
+
+  #iterate(range: KvRange, validator: PairValidator): KvIterator {
     this.#requireUsable()
     // The range is empty, but the binding would treat an empty bound as unbounded.
     if (range.lt.length === 0 || range.limit === 0) return NO_PAIRS
     const { gte, lt, reverse = false, limit = LIMIT_NONE } = range
-    const source = this.#handle.iterator({ gte, lt, reverse, limit, highWaterMark: FETCH_BYTES })
-    return new RocksdbIterator(this.#guard, source, this.#iterators, limit, reverse, validator)
+    const options = { range: { gte, lt, reverse, limit, highWaterMark: FETCH_BYTES }, validator, check: this.#tables.checkOf(gte, lt) }
+    return new RocksdbIterator(this.#guard, this.#handle, this.#iterators, options)
   }
 
   /** Exempt from the watchdog, since it may rewrite gigabytes. */
@@ -190,6 +252,7 @@ export class RocksdbKv implements Kv {
     await Promise.allSettled([this.#compaction])
     await Promise.all(Array.from(this.#iterators, (iterator) => iterator.close()))
     this.#guard.close()
+    await this.#tables.close()
     await promised(this.#directory, 'close', (done) => this.#database.close(done))
   }
 
@@ -224,9 +287,11 @@ export class RocksdbKv implements Kv {
     while (this.#iterators.size > 0) await sleep(this.#options.clock, SCAN_POLL_MS)
     // The binding itself waits for in-flight gets and compactions.
     await promised(this.#directory, 'close', (done) => this.#database.close(done))
-    const { database, chainNumber } = await openWhenSpace(this.#directory, this.#options, [])
+    await this.#tables.close()
+    const { database, tables, chainNumber } = await openWhenSpace(this.#directory, this.#options, 0)
     this.#database = database
     this.#handle = database._db.db
+    this.#tables = tables
     if (chainNumber < written) throw storeCorrupt(this.#directory, `writes after number ${chainNumber} were lost on a full disk`)
   }
 
@@ -262,10 +327,10 @@ export class RocksdbKv implements Kv {
 
 const NO_PAIRS: KvIterator = Object.freeze({ next: async () => [], close: async () => {} })
 
-async function openWhenSpace(directory: string, options: LoadedOptions, tables: readonly string[]): Promise<OpenDatabase> {
+async function openWhenSpace(directory: string, options: LoadedOptions, scrubBytes: number): Promise<OpenDatabase> {
   for (;;) {
     try {
-      return await openDatabase(directory, options, tables)
+      return await openDatabase(directory, options, scrubBytes)
     } catch (error) {
       if (options.space === undefined || !isPlatformError(error, ERROR_CODES.diskFull)) throw error
       await sleep(options.clock, REOPEN_PAUSE_MS)
@@ -274,21 +339,40 @@ async function openWhenSpace(directory: string, options: LoadedOptions, tables: 
   }
 }
 
-/** `tables` are verified. */
-async function openDatabase(directory: string, options: LoadedOptions, tables: readonly string[]): Promise<OpenDatabase> {
-  const { openLevel, tablesOpenMax = TABLES_OPEN_MAX, bufferBytes = BUFFER_BYTES } = options
-  let opening: level.Database | undefined
-  await promised(directory, 'open', (done) => {
-    opening = openLevel(directory, { ...OPEN_OPTIONS, writeBufferSize: bufferBytes, maxOpenFiles: tablesOpenMax }, done)
+/** Verifies the newest tables, up to `scrubBytes`. */
+async function openDatabase(directory: string, options: LoadedOptions, scrubBytes: number): Promise<OpenDatabase> {
+  const database = await openLevel(directory, options).catch(async (error: unknown) => {
+    const original = isPlatformError(error, ERROR_CODES.dataDamaged) ? await truncateRepeatedRecord(directory) : undefined
+    if (original === undefined) throw error
+    options.logger.log('warn', 'discarded a record that RocksDB wrote twice while the disk was full; no data is lost', { original })
+    return await openLevel(directory, options)
   })
-  const database = must(opening, 'an open database has a handle')
+  const tables = new LiveTables(directory, options.clock, database._db.db)
   try {
-    await checkTables(directory, tables)
-    return { database, chainNumber: await restoreChain(directory, database._db.db) }
+    const [flaw] = await tables.scrubNewest(scrubBytes)
+    if (flaw === undefined) return { database, tables, chainNumber: await restoreChain(directory, database._db.db) }
+    if (options.toleratesCorruption === true) return { database, tables, chainNumber: 0 }
+    throw tableCorrupt(directory, describeFlaw(flaw, options))
   } catch (error) {
+    await tables.close()
     await promised(directory, 'close', (done) => database.close(done))
     throw error
   }
+}
+
+async function openLevel(directory: string, options: LoadedOptions): Promise<level.Database> {
+  const { tablesOpenMax = TABLES_OPEN_MAX, bufferBytes = BUFFER_BYTES } = options
+  let opening: level.Database | undefined
+  await promised(directory, 'open', (done) => {
+    opening = options.level(directory, { ...OPEN_OPTIONS, writeBufferSize: bufferBytes, maxOpenFiles: tablesOpenMax }, done)
+  })
+  return must(opening, 'an open database has a handle')
+}
+
+function describeFlaw({ table, text, part, low, high }: TableFlaw, { describeKey = hexOfKey }: RocksdbOptions): string {
+  const [first, last] = [describeKey(low), describeKey(high)]
+  const affected = first === last ? first : `everything from ${first} to ${last}`
+  return `${table.name}: ${text}${part === 'filter' ? '' : `, which may affect ${affected}`}`
 }
 
 function promised(directory: string, operation: string, call: (done: level.Done) => void): Promise<void> {

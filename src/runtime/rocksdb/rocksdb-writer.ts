@@ -10,20 +10,18 @@ import type level from 'level-rocksdb'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvOperation } from '#base/port/kv'
+import { type KvOperation, LOCAL_PREFIX } from '#base/port/kv'
 import type { StoreGuard } from './rocksdb-guard.ts'
 import { sealedSize, sealInto, sealValue } from './rocksdb-value.ts'
 
-/** Application keys start with a group number and sort far below this prefix. */
-export const RESERVED_PREFIX = Buffer.from('ffffffff', 'hex')
-const CHAIN_PREFIX = Buffer.concat([RESERVED_PREFIX, Buffer.from('chain/')])
+const CHAIN_PREFIX = Buffer.concat([LOCAL_PREFIX, Buffer.from('chain/')])
 const NUMBER_BYTES = 8
-export const CHAIN_RANGE = { gte: chainKey(0), lt: Buffer.concat([RESERVED_PREFIX, Buffer.from('chain0')]) } as const
+export const CHAIN_RANGE = { gte: chainKey(0), lt: Buffer.concat([LOCAL_PREFIX, Buffer.from('chain0')]) } as const
 /**
  * A sentinel between application keys and the chain. The binding passes no upper bound to RocksDB, so without it a scan past the last
  * application key would step over the tombstone of every recent chain key.
  */
-const BORDER_KEY = Buffer.concat([RESERVED_PREFIX, Buffer.from('border')])
+const BORDER_KEY = Buffer.concat([LOCAL_PREFIX, Buffer.from('border')])
 
 /** Merging stops at this size, which bounds the latency added to the next write. */
 const WRITE_BYTES_MAX = 1024 * 1024

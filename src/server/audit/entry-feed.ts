@@ -4,6 +4,7 @@
 
 import * as z from 'zod'
 import { must } from '#base/assert'
+import { keyAfter } from '#base/binary/bytes'
 import { ageCutoff } from '#base/clock-correction'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { AuditExtent, AuditFeed, AuditPage } from '#contract/client/audit'
@@ -101,7 +102,7 @@ export class EntryFeed implements AuditFeed {
       ])
       const isCommitted = rows.length === 0 || (await this.#commit(stream, revision, next, actions))
       if ((isCommitted && !more) || batches === BATCHES_MAX) return isCommitted ? next : head
-      if (isCommitted) gte = Buffer.concat([must(items.at(-1), 'a page before the last has items').key, Buffer.alloc(1)])
+      if (isCommitted) gte = keyAfter(must(items.at(-1), 'a page before the last has items').key)
     }
   }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commits audit entries to the cluster, and finds them again.
+
 import { must } from '#base/assert'
+import { keyAfter } from '#base/binary/bytes'
 import { OUTCOME } from '#contract/client/audit'
 import { KV_LIMITS, type KvAction, type KvShard } from '#contract/client/kv-client'
 import {
@@ -94,7 +96,7 @@ export class EntryStore {
       for (const { key, value } of items) {
         const entry = readEntry(value)
         if (entry !== undefined) yield { order: key.toString('latin1', prefixBytes), entry }
-        gte = Buffer.concat([key, Buffer.alloc(1)])
+        gte = keyAfter(key)
       }
       if (!more) break
     }

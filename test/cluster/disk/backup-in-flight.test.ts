@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Work that is in flight during a backup, or that follows it, costs no message after the restore.
+
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
@@ -10,6 +11,7 @@ import { NodeClock, NodeDisk, readChunks } from '#runtime'
 import { openStore } from '../../../roles/ports.ts'
 import { isMetaKey } from '../../../roles/restore/stored-state.ts'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { SILENT } from '../../../roles/wiring/silent-logger.ts'
 import { BackupWriter, decodePairs, encodePairs, headOf, readBackup } from '../../../src/backup/backup-format.ts'
 import { connectAmqp, openChannel, startAmqpNode, startAmqpSplit } from '../amqp/amqp-nodes.ts'
 import { eventually, until } from '../eventually.ts'
@@ -167,7 +169,7 @@ test('a transform does not repeat the output of a record that the image had yet 
   await writeFile(file, mixedImage(older, newer, 'segment files', await headOf(readChunks(newer))))
   const settings = ['roles=meta', 'meta_addrs=1=127.0.0.1:1228', 'cluster.secret=a_secret_of_this_test']
   const path = await restore(context, file, ...settings.flatMap((setting) => ['--set', setting]))
-  const kv = await openStore({ clock: new NodeClock(), disk: await NodeDisk.open(path), crash: assert.ifError }, path)
+  const kv = await openStore({ clock: new NodeClock(), disk: await NodeDisk.open(path), logger: SILENT, crash: assert.ifError }, path)
   const history = new RestoredItem(GROUP.metadata, ID_HISTORY_KEY, DEFAULT_TENANT)
   for (const pair of await kv.scan(META_RANGE).finally(() => kv.close())) history.take(pair)
   const ends = Object.values<number>(JSON.parse(String(history.value))[0].ends)

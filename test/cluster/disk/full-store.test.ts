@@ -25,7 +25,13 @@ test('writes that hit a full disk complete when there is space; reads continue, 
     await eventually(async () => assert.ok((await freeBytes()) > 4 * MIB))
     isWaiting = false
   }
-  const options = { clock: new NodeClock(), crash: assert.ifError, bufferBytes: MIB, space: { freeBytes, untilEnough } }
+  const options = {
+    clock: new NodeClock(),
+    logger: { log: () => {} },
+    crash: assert.ifError,
+    bufferBytes: MIB,
+    space: { freeBytes, untilEnough },
+  }
   let kv = await RocksdbKv.open(disk.fullPath('kv'), options)
   context.after(() => kv.close())
   const written = [pairOf(0), pairOf(1)]

@@ -178,7 +178,7 @@ export class EngineNode {
         topics: resolverOf(rows, { maxAge: maxAgeMs, maxBytes }),
         retentionIntervalMs: intervalMs,
         scrubRate: options.scrubRate ?? 0,
-        scrubbed: options.scrubbed ?? { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] },
+        scrubbed: options.scrubbed ?? { files: async () => ({ damaged: [], verified: new Map() }), hasPeers: () => false, ranges: [] },
         diskSpace: options.diskSpace,
         archives: options.archives,
         external: options.archives,

@@ -9,11 +9,11 @@ import level from 'level-rocksdb'
 import { isPlatformError, type PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
-import type { Kv } from '#base/port/kv'
+import { type Kv, LOCAL_PREFIX } from '#base/port/kv'
 import { RocksdbKv } from '#runtime'
 import { StoreGuard } from '../../../src/runtime/rocksdb/rocksdb-guard.ts'
 import { sealValue, unsealValue } from '../../../src/runtime/rocksdb/rocksdb-value.ts'
-import { CHAIN_RANGE, RESERVED_PREFIX, RocksdbWriter } from '../../../src/runtime/rocksdb/rocksdb-writer.ts'
+import { CHAIN_RANGE, RocksdbWriter } from '../../../src/runtime/rocksdb/rocksdb-writer.ts'
 
 const LAZY = { sync: false }
 const key = (text: string): Buffer => Buffer.from(text, 'latin1')
@@ -39,6 +39,7 @@ class Crashes {
   }
   readonly options = {
     clock: new ManualClock(),
+    logger: { log: () => {} },
     crash: (reason: Error): void => {
       this.reasons.push(reason as PlatformError)
     },
@@ -155,7 +156,7 @@ async function chainNumber(kv: Kv): Promise<number> {
 it('a sentinel key before the chain ends scans of the last application keys', async (context) => {
   const kv = await open(await scratch(context))
   await kv.write([put('k', 'x')], LAZY)
-  assert.equal((await kv.scan({ gte: RESERVED_PREFIX, lt: CHAIN_RANGE.gte })).length, 1)
+  assert.equal((await kv.scan({ gte: LOCAL_PREFIX, lt: CHAIN_RANGE.gte })).length, 1)
   await kv.close()
 })
 

@@ -3,7 +3,7 @@
 // same name, the successor, adopts them (D-2654).
 //
 //   'lost-log/' log -> JSON of LostLog
-import { prefixEnd } from '#base/binary/bytes'
+import { keyAfter, prefixEnd } from '#base/binary/bytes'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { KvClient, KvReadOptions } from '#contract/client/kv-client'
@@ -54,7 +54,7 @@ export class LostLogs {
       const { items, more } = await this.#kv.range({ gte, lt: END }, options)
       for (const lost of items.map(({ value }): LostLog => JSON.parse(value.toString()))) all.set(lost.id, lost)
       const last: Buffer | undefined = items.at(-1)?.key
-      gte = more && last !== undefined ? Buffer.concat([last, Buffer.of(0)]) : undefined
+      gte = more && last !== undefined ? keyAfter(last) : undefined
     }
     return all
   }

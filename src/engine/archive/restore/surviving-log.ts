@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Offline access to a log on a cluster's sole surviving node: its stored state and unapplied Raft entries.
 
+import { deleteRange } from '#base/collection/kv-pages'
 import type { Kv, KvRange } from '#base/port/kv'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -93,10 +94,7 @@ export class SurvivingLog {
   }
 
   async #delete(ranges: readonly KvRange[]): Promise<void> {
-    for (const range of ranges) {
-      const deletions = (await this.#kv.scan(range)).map(({ key }) => ({ key, value: undefined }))
-      await this.#kv.write(deletions, { sync: false })
-    }
+    for (const range of ranges) await deleteRange(this.#kv, range)
   }
 
   /** Replaces the state by that of an empty log which continues at `end` and still lists its archived packs. */

@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { EntryBatches } from '../store/entry-batches.ts'
-import type { Chunk } from '../store/key-layout.ts'
+import { type Chunk, corruptLog } from '../store/key-layout.ts'
 import type { Reference } from '../store/reference.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 
@@ -32,11 +32,13 @@ export interface ChunkVerification {
   readonly references: ReadonlyMap<number, Reference | undefined>
 }
 
-/** Finds the corrupt runs of a chunk whose records are in the key-value store. */
+/** Finds the corrupt and the missing runs of a chunk whose records are in the key-value store. */
 export async function findCorruptRuns(log: StoredLog, { base, end, topicIds, extent }: Chunk): Promise<readonly CorruptPart[]> {
-  const read = (ids: readonly number[]): Promise<unknown> => {
+  const read = async (ids: readonly number[]): Promise<void> => {
     const locations = ids.map((topicId) => ({ topicId, base }))
-    return extent === undefined ? log.runsAt(locations) : log.referencesAt(locations)
+    const runs = await (extent === undefined ? log.runsAt(locations) : log.referencesAt(locations))
+    for (const [at, topicId] of ids.entries())
+      if (runs[at] === undefined && (await log.lists(base, topicId))) throw corruptLog(`a run of chunk ${base} is missing`)
   }
   if (await isReadable(() => read(topicIds))) return []
   const corrupt: number[] = []

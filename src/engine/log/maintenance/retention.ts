@@ -11,7 +11,7 @@ import { ageOf } from '#base/clock-correction'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import type { TopicAges } from '../store/kept-prefix.ts'
-import { type Chunk, recordKeyPositionOf, recordKeyTopicOf, removalOf } from '../store/key-layout.ts'
+import { type Chunk, recordKeyPositionOf, removalOf, topicIdOfKey } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import { hasLeftPrefix, isLongLivedIn, PrefixThinning } from './prefix-thinning.ts'
@@ -169,18 +169,24 @@ export class Retention {
 
   /** Leaves out the key index entries whose records may be in the kept prefix. */
   async #withoutKept(keys: readonly Buffer[], start: Position): Promise<readonly Buffer[]> {
-    const ids = new Set(keys.map(recordKeyTopicOf))
+    const ids = new Set(keys.map(topicIdOfKey))
     const names = await this.#store.dictionary.namesOf(ids)
     for (const id of ids) if (await hasLeftPrefix(this.#store, id, names.get(id))) ids.delete(id)
-    return keys.filter((key) => recordKeyPositionOf(key) < start || !ids.has(recordKeyTopicOf(key)))
+    return keys.filter((key) => recordKeyPositionOf(key) < start || !ids.has(topicIdOfKey(key)))
   }
 
   /** The oldest chunks that exceed a limit or are already before the log's first position. */
   async #expired(limits: RetentionLimits, from: Position, nowMs: number, through: number): Promise<Chunk[]> {
+    // In most rounds of most logs, not even the first chunk is due.
+    const first = await this.#expiredAmong(1, limits, from, nowMs, through)
+    return first.length === 0 ? first : await this.#expiredAmong(CHUNKS_STEP, limits, from, nowMs, through)
+  }
+
+  async #expiredAmong(countMax: number, limits: RetentionLimits, from: Position, nowMs: number, through: number): Promise<Chunk[]> {
     const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0, keptFrom = Number.POSITIVE_INFINITY } = limits
     const dropsAll = this.#dropsAll
     const bound = this.#bound(dropsAll)
-    const chunks = await this.#store.log.chunks(from, bound, CHUNKS_STEP)
+    const chunks = await this.#store.log.chunks(from, bound, countMax)
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
     let count = 0
     for (const chunk of chunks) {
@@ -253,9 +259,10 @@ export class Retention {
     this.#machine.raiseStart(end)
   }
 
+  /** One write at a time, because the metadata's writes queue behind it in the store. */
   async #write(operations: readonly KvOperation[], freedBytes: number): Promise<void> {
     this.#metrics.retentionBytes.add(freedBytes)
     this.#store.writer.add(operations, freedBytes)
-    await this.#store.writer.backpressure()
+    await this.#store.writer.flush()
   }
 }

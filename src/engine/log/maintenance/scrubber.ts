@@ -1,34 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
-// Continuously re-reads stored data at a limited rate, to find corruption while a good copy may still exist. Covers closed Raft log
-// files, the engine's records and indexes, and other layers' ranges of the store. What another replica cannot repair is only
-// reported: corrupt data is never served, because every read verifies checksums too.
+// Re-reads stored data in the background, to find corruption while a good copy may still exist. Covers the metadata, the store's tables, the
+// Raft log files, and the engine's records and indexes. What another replica cannot repair is only reported: corrupt data is never served,
+// because every read verifies checksums too. scrub-pass.ts decides how fast and how often data is read.
 import { must } from '#base/assert'
-import { Sleeper } from '#base/async/sleep'
-import { isPlatformError, PlatformError } from '#base/error'
+import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Kv, KvRange } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { Throttle } from '#raft'
+import type { ScrubCursors } from '#raft'
 import type { FullReplica } from '../replica/backfill.ts'
 import { repairInlineChunk } from '../replica/inline-repair.ts'
 import { type Chunk, isRunKey, runBaseOf } from '../store/key-layout.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import { type CorruptPart, corruptEntries, findCorruptRuns } from './chunk-verification.ts'
+import { type PassCursor, ScrubPass } from './scrub-pass.ts'
 
 /** The pause between rounds. */
 const ROUND_MS = 60_000
-/** Even an empty log costs a few reads, so the pause grows in proportion beyond this many logs. */
-const LOGS_PER_ROUND = 256
-/** How far reading may run ahead of the rate limit. */
-const BURST_MS = 20
-const BURST_BYTES_MAX = 256 * 1024
+/** A call to the store costs as much CPU time as this many rows. */
+const CALL_ITEMS = 16
 /** Chunks fetched, and pairs verified, in one step. */
 const CHUNKS_STEP = 64
 const PAIRS_STEP = 256
 const KEY_BYTES_SHOWN = 32
+const TABLES = 'RocksDB tables'
+/** RocksDB cannot drop a corrupt block, and stalls all writes once a compaction reaches it. */
+const TABLE_ADVICE = {
+  replicated: 'rejoin this node, which replaces its data from the other replicas',
+  alone: 'restore a backup, or take one with --as-it-is, which leaves out the corrupt part, and restore that',
+} as const
 
 /** Records that can't be read: those of some topics at positions [from, to). */
 export interface CorruptRange {
@@ -55,8 +58,10 @@ export interface FileScrub {
 
 /** The data to verify besides the engine's records. */
 export interface ScrubTargets {
-  /** Reads the closed files of all logs of the node; rejects when `pace` does. */
-  files(pace: Throttle): Promise<FileScrub>
+  /** Reads the files of all logs of the node; rejects when a cursor does. */
+  files(cursorOf: ScrubCursors): Promise<FileScrub>
+  /** Whether other nodes can take over from this one. */
+  hasPeers(): boolean
   /** Ranges of the store that are not the engine's, with a name for messages. */
   readonly ranges: readonly { readonly name: string; readonly range: KvRange }[]
 }
@@ -67,7 +72,7 @@ export interface ScrubberMetrics {
 }
 
 export interface ScrubberPorts {
-  readonly kv: Pick<Kv, 'verify'>
+  readonly kv: Pick<Kv, 'get' | 'write' | 'verify' | 'scrub'>
   readonly clock: Clock
   readonly logger: Logger
   readonly crash: (reason: Error) => void
@@ -90,17 +95,14 @@ export class Scrubber {
   /** Logs with an on-demand search in flight. */
   readonly #examined = new Set<LogId>()
   #peers: FullReplica | undefined
-  #bytesPerSecond = 0
   #running = false
-  /** Bytes read since the last rate-limit pause. */
-  #unpacedBytes = 0
   #rounds: Promise<void> | undefined
-  readonly #sleeper: Sleeper
+  readonly #pass: ScrubPass
 
   constructor(targets: ScrubTargets, ports: ScrubberPorts, metrics: ScrubberMetrics) {
     this.#targets = targets
     this.#ports = ports
-    this.#sleeper = new Sleeper(ports.clock)
+    this.#pass = new ScrubPass(ports.kv, ports.clock, metrics.bytes)
     this.#metrics = metrics
   }
 
@@ -113,14 +115,15 @@ export class Scrubber {
 
   /** Takes effect at once. */
   setRate(bytesPerSecond: number): void {
-    this.#bytesPerSecond = bytesPerSecond
+    this.#pass.bytesPerSecond = bytesPerSecond
     if (this.#running && bytesPerSecond > 0) this.#rounds ??= this.#run()
-    this.#sleeper.wake()
+    this.#pass.sleeper.wake()
   }
 
   async stop(): Promise<void> {
     this.#running = false
-    this.#sleeper.wake()
+    this.#pass.isStopped = true
+    this.#pass.sleeper.wake()
     await this.#rounds
     await Promise.allSettled(this.#verifications)
   }
@@ -158,12 +161,18 @@ export class Scrubber {
     return [...this.#otherFindings.values()].flat()
   }
 
-  /** The size of a log's index as of the last round; 0 before the first round. */
+  /** A node with a corrupt table leaves its clients to the others. */
+  unready(): string | undefined {
+    const [flaw] = this.#otherFindings.get(TABLES) ?? []
+    return flaw !== undefined && this.#targets.hasPeers() ? flaw : undefined
+  }
+
+  /** The size of a log's index as of the last pass; 0 before the first. */
   indexBytes(log: LogId): number {
     return this.#indexBytes.get(log) ?? 0
   }
 
-  /** The position up to which the current round has verified the log. */
+  /** The position up to which the current pass has verified the log. */
   position(log: LogId): Position {
     return this.#positions.get(log) ?? 0
   }
@@ -200,19 +209,28 @@ export class Scrubber {
   async #run(): Promise<void> {
     try {
       while (this.#running) {
-        if (this.#bytesPerSecond > 0) await this.#round()
-        await this.#sleeper.sleep(ROUND_MS * Math.max(1, this.#machines.length / LOGS_PER_ROUND))
+        if (this.#pass.bytesPerSecond > 0) await this.#round()
+        if (this.#running) await this.#pass.sleeper.sleep(ROUND_MS)
       }
     } catch (error) {
       if (this.#running || !isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error as Error)
     }
   }
 
+  /** Verifies whatever the current pass has not covered yet. */
   async #round(): Promise<void> {
+    const { cursorOf } = this.#pass
+    await this.#pass.prepareRound(this.#otherFindings.size > 0 || this.damaged.length > 0)
+    for (const { name, range } of this.#targets.ranges) await this.#report(name, (await this.#verify([range], cursorOf(name))).map(nameOf))
+    const flaws = (await this.#ports.kv.scrub?.(cursorOf(TABLES))) ?? []
+    await this.#report(
+      TABLES,
+      flaws.map((flaw) => `${flaw}: ${TABLE_ADVICE[this.#targets.hasPeers() ? 'replicated' : 'alone']}`),
+    )
     // Later records wait for the next round, or a log that grows faster than the rate limit would never let this one end (D-3170).
     const ends = new Map(this.#machines.map(({ log, tail }) => [log, tail.storedEnd]))
-    const { damaged: corrupt, verified } = await this.#targets.files(this.#pace)
-    this.#report(
+    const { damaged: corrupt, verified } = await this.#targets.files((directory) => cursorOf(`files of ${directory}`))
+    await this.#report(
       'log files',
       corrupt.map(({ path, offset, text }) => `${path} at byte ${offset}: ${text}`),
     )
@@ -221,7 +239,6 @@ export class Scrubber {
       await this.#walk(machine, ends.get(machine.log) ?? 0, verified.get(machine.log) ?? 0, suspects)
       await this.#verifyIndex(machine)
     }
-    for (const { name, range } of this.#targets.ranges) this.#report(name, (await this.#verify(range)).damaged.map(nameOf))
     this.#metrics.rounds.add(1)
   }
 
@@ -233,18 +250,20 @@ export class Scrubber {
       extent.first + extent.count <= verifiedBefore &&
       !suspects.some((other) => other.log === log && other.from < extent.first + extent.count && other.to > extent.first) &&
       !this.corruptRangesOf(log).some(({ from, to }) => from <= end && to >= base)
-    this.#positions.set(log, machine.start)
-    for (let at = machine.start; this.#machines.includes(machine) && !machine.isPartial; ) {
-      const chunks = await chunksOf(machine, at, upTo)
+    const cursor = this.#pass.cursorOf(`log ${log}`)
+    while (this.#machines.includes(machine) && !machine.isPartial) {
+      cursor.position = Math.max(cursor.position, machine.start)
+      this.#positions.set(log, cursor.position)
+      if (cursor.position >= upTo) return
+      const chunks = await chunksOf(machine, cursor.position, upTo)
+      await cursor.pace(0, CALL_ITEMS + chunks.length)
       for (const chunk of chunks) {
         const isIntact = isVerified(chunk)
-        if (!isIntact) await this.#verifyChunk(machine, chunk)
-        this.#positions.set(log, chunk.end)
-        await this.#pace(isIntact ? 0 : chunk.bytes)
+        if (!isIntact && (await this.#verifyChunk(machine, chunk))) await this.#pass.discardSaved()
+        cursor.position = chunk.end
+        if (!isIntact) await cursor.pace(chunk.bytes, CALL_ITEMS + chunk.topicIds.length)
       }
-      const last = chunks.at(-1)
-      if (last === undefined) return
-      at = last.end
+      if (chunks.length < CHUNKS_STEP) cursor.position = Math.max(cursor.position, upTo)
     }
   }
 
@@ -309,61 +328,39 @@ export class Scrubber {
   async #verifyIndex(machine: StripeMachine): Promise<void> {
     const { log, stored } = machine
     const { keys } = must(stored, 'only stored logs are scrubbed').log
-    let bytes = 0
-    const corrupt: Buffer[] = []
-    for (const range of machine.entries === undefined ? keys.aroundRuns : [keys.fromState]) {
-      const found = await this.#verify(range)
-      bytes += found.bytes
-      corrupt.push(...found.damaged)
-    }
+    const cursor = this.#pass.cursorOf(`index of log ${log}`)
+    const corrupt = await this.#verify(machine.entries === undefined ? keys.aroundRuns : [keys.fromState], cursor)
     for (const key of corrupt) {
       const [chunk] = isRunKey(key) ? await chunksOf(machine, runBaseOf(key), runBaseOf(key) + 1) : []
       if (chunk !== undefined) await this.#verifyChunk(machine, chunk)
     }
-    this.#report(`index of log ${log}`, corrupt.filter((key) => !isRunKey(key)).map(nameOf))
-    this.#indexBytes.set(log, bytes)
+    await this.#report(`index of log ${log}`, corrupt.filter((key) => !isRunKey(key)).map(nameOf))
+    this.#indexBytes.set(log, cursor.bytes)
   }
 
-  async #verify({ gte: from, lt }: KvRange): Promise<{ readonly bytes: number; readonly damaged: readonly Buffer[] }> {
+  /** Verifies the values of key ranges once in each pass, and returns the corrupt keys. The tables' blocks cover later writes. */
+  async #verify(ranges: readonly KvRange[], cursor: PassCursor): Promise<readonly Buffer[]> {
     const corrupt: Buffer[] = []
-    let bytes = 0
-    for (let gte: Buffer | undefined = from; gte !== undefined; ) {
-      const found = await this.#ports.kv.verify({ gte, lt, limit: PAIRS_STEP })
-      corrupt.push(...found.damaged)
-      bytes += found.bytes
-      await this.#pace(found.bytes)
-      gte = found.next
+    for (let range = ranges[cursor.position]; range !== undefined; range = ranges[cursor.position]) {
+      const gte = cursor.key === '' ? range.gte : Buffer.from(cursor.key, 'hex')
+      const { bytes, next, damaged } = await this.#ports.kv.verify({ gte, lt: range.lt, limit: PAIRS_STEP })
+      corrupt.push(...damaged)
+      if (damaged.length > 0) await this.#pass.discardSaved()
+      cursor.key = next?.toString('hex') ?? ''
+      if (next === undefined) cursor.position++
+      await cursor.pace(bytes, CALL_ITEMS + (next === undefined ? 0 : PAIRS_STEP))
     }
-    return { bytes, damaged: corrupt }
+    return corrupt
   }
 
   /** Replaces the findings for a target, and logs the new ones. */
-  #report(name: string, found: readonly string[]): void {
+  async #report(name: string, found: readonly string[]): Promise<void> {
     const known = this.#otherFindings.get(name) ?? []
     const descriptions = found.map((what) => `${name}: ${what}`)
     if (descriptions.length === 0) this.#otherFindings.delete(name)
     else this.#otherFindings.set(name, descriptions)
     for (const description of descriptions) if (!known.includes(description)) this.#ports.logger.log('error', description)
-  }
-
-  /** Rejects with stopping when the node stops. */
-  readonly #pace = async (bytes: number): Promise<void> => {
-    this.#metrics.bytes.add(bytes)
-    this.#unpacedBytes += bytes
-    while (this.#running && this.#unpacedBytes >= this.#burstBytes) {
-      if (this.#bytesPerSecond === 0) await this.#sleeper.sleep(ROUND_MS)
-      else {
-        const waitMs = Math.max(1, (this.#unpacedBytes * 1000) / this.#bytesPerSecond)
-        this.#unpacedBytes = 0
-        await this.#sleeper.sleep(waitMs)
-      }
-    }
-    if (!this.#running) throw new PlatformError(ERROR_CODES.stopping, 'scrubbing stopped because the node is shutting down')
-  }
-
-  /** While the rate is 0 nothing more is read. */
-  get #burstBytes(): number {
-    return Math.min((this.#bytesPerSecond * BURST_MS) / 1000, BURST_BYTES_MAX)
+    if (found.length > 0) await this.#pass.discardSaved()
   }
 }
 

@@ -5,13 +5,14 @@
 
 import { must } from '#base/assert'
 import { partitionPoint } from '#base/collection/binary-search'
+import { isCorruptTable } from '#base/port/kv'
 import type { Counter } from '#base/port/metrics'
 import type { AbortedTransaction, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Replacement } from '../replica/replacement.ts'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
-import type { RecordSet, StoredRecords } from '../store/stored-records.ts'
+import type { RecordSet, StoredRecords, TopicReader } from '../store/stored-records.ts'
 import type { Tail, TailEntry } from '../tail.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
@@ -313,8 +314,16 @@ export class CatchUpReader {
       await this.#readChunks(progress, to, true)
       return
     }
+    const before = { ...progress, batches: [...progress.batches] }
+    await this.#readTopics(progress, stored.records.ofTopics(topics, chunk?.base ?? progress.at, to), to).catch((error: unknown) => {
+      if (!isCorruptTable(error)) throw error
+      // The chunks tell which runs exist, so only a reader of a run in the corrupt block has to wait.
+      return this.#readChunks(Object.assign(progress, before), to, false)
+    })
+  }
+
+  async #readTopics(progress: Progress, reader: TopicReader, to: Position): Promise<void> {
     this.#countPlan('topics')
-    const reader = stored.records.ofTopics(topics, chunk?.base ?? progress.at, to)
     const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
     for (;;) {
       const sources = await reader.next(bytesLeft(progress))

@@ -99,9 +99,11 @@ export class Backfill {
     // The other replica may have compacted less.
     writer.add([{ key: log.keys.compaction, value: undefined }, ...prefix.clear()], 0)
     await writer.persist()
-    for (;;) {
-      const chunks = await log.chunks(0, own.from, CHUNKS_STEP)
-      if (chunks.length === 0) break
+    for (let from = 0; ; ) {
+      const chunks = await log.chunks(from, own.from, CHUNKS_STEP)
+      const last = chunks.at(-1)
+      if (last === undefined) break
+      from = last.base + 1
       writer.add(
         chunks.flatMap((chunk) => removalOf(chunk, log.keys)),
         chunks.reduce((sum, { bytes }) => sum + bytes, 0),

@@ -3,8 +3,10 @@
 // timestamp, so a query reads one span. Spans are a cache: a range without one, as after a restart, is scanned on first use (D-814).
 //
 //   span := end u64 | newest time + 1 u64          0 for a span without a packed record
+
 import { must } from '#base/assert'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
+import { scanPages } from '#base/collection/kv-pages'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -16,8 +18,9 @@ import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 /** A span ends when it reaches either limit. */
 const SPAN_BYTES = 1024 * 1024
 const SPAN_BATCHES = 256
+/** Memory holds about this many spans of a long log, each merged from several stored ones. */
+const SPANS_KEPT = 2048
 const SPAN_VALUE_BYTES = 16
-const PAGE_COUNT = 1000
 /** The timestamps of a span that was never scanned, and of one without packed records. */
 const UNKNOWN = Number.POSITIVE_INFINITY
 const NONE = -1
@@ -50,6 +53,8 @@ export class TimestampIndex {
   #openBatches = 0
   /** No stored span ends before this position. */
   #removedTo: Position = 0
+  /** No stored span begins before this position. Scans start here to skip the tombstones. */
+  #storedFrom: Position = 0
 
   constructor(machine: StripeMachine, kv: Kv) {
     this.#machine = machine
@@ -87,19 +92,38 @@ export class TimestampIndex {
     })
   }
 
-  /** Drops the spans whose records are gone. */
+  /** Drops the spans whose records are gone, and merges the others if they are many. */
   removeOld(): Promise<void> {
     return this.#mutex.run(async () => {
       const { first } = this.#machine
+      if (this.#spans.length > 2 * SPANS_KEPT) this.#spans = this.#merged(this.#spans)
       if (first <= this.#removedTo) return
       this.#spans = this.#spans.filter((span) => span.end > first || span === this.#open)
       const { keys } = this.#store.log
+      let storedFrom = Math.min(first, this.#spans[0]?.base ?? first)
       for await (const page of this.#stored(first)) {
+        storedFrom = Math.min(storedFrom, page.find(({ end }) => end > first)?.base ?? first)
         const removals = page.filter(({ end }) => end <= first).map(({ base }) => ({ key: keys.span(base), value: undefined }))
         if (removals.length > 0) this.#store.writer.add(removals, 0)
       }
       this.#removedTo = first
+      this.#storedFrom = storedFrom
     })
+  }
+
+  /** Joins adjacent spans up to their share of the log. A query reads through the joined span, and divides it again. */
+  #merged(spans: readonly Span[]): Span[] {
+    const positionsMax = (this.#machine.end - this.#machine.first) / (SPANS_KEPT / 2)
+    const isKnown = (span: Span): boolean => span.newestMs !== UNKNOWN && span !== this.#open
+    const merged: Span[] = []
+    for (const span of spans) {
+      const last = merged.at(-1)
+      if (last?.end === span.base && span.end - last.base <= positionsMax && isKnown(last) && isKnown(span)) {
+        last.end = span.end
+        last.newestMs = Math.max(last.newestMs, span.newestMs)
+      } else merged.push(span)
+    }
+    return merged
   }
 
   async #firstFrom(timeMs: number, from: Position): Promise<Position | undefined> {
@@ -166,8 +190,11 @@ export class TimestampIndex {
 
   /** Replaces unknown spans by stored ones. Stored spans can overlap, because each replica chooses its own boundaries. */
   async #load(): Promise<void> {
-    const stored: Span[] = []
-    for await (const page of this.#stored(this.#machine.end)) stored.push(...page)
+    let stored: Span[] = []
+    for await (const page of this.#stored(this.#machine.end)) {
+      stored.push(...page)
+      if (stored.length > 2 * SPANS_KEPT) stored = this.#merged(stored)
+    }
     const { end } = this.#machine
     const known = [...stored.filter((span) => span.end <= end), ...this.#spans.filter(({ newestMs }) => newestMs !== UNKNOWN)]
     this.#spans = []
@@ -185,12 +212,9 @@ export class TimestampIndex {
   /** The spans of the store that begin before `to`. */
   async *#stored(to: Position): AsyncGenerator<readonly Span[], void> {
     const { keys } = this.#store.log
-    for (let from = 0; from < to; ) {
-      const pairs = await this.#kv.scan({ gte: keys.span(from), lt: keys.span(to), limit: PAGE_COUNT })
-      const page = pairs.map(({ key, value }) => decodeSpan(chunkBaseOf(key), value))
-      yield page
-      from = pairs.length < PAGE_COUNT ? to : (page.at(-1) as Span).base + 1
-    }
+    if (this.#storedFrom >= to) return
+    for await (const pairs of scanPages(this.#kv, { gte: keys.span(this.#storedFrom), lt: keys.span(to) }))
+      yield pairs.map(({ key, value }) => decodeSpan(chunkBaseOf(key), value))
   }
 
   #save(span: Span): void {

@@ -2,7 +2,9 @@
 // Removes what the shared partitions of one replica no longer have: trimmed records, deleted topics and expired producers. A run is
 // rewritten without its deleted records, so a partition that keeps its records holds no space of its neighbours. Index rows are deleted
 // after their records, so a crash only repeats work (D-2144).
+
 import { must } from '#base/assert'
+import { keyAfter } from '#base/binary/bytes'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation } from '#base/port/kv'
@@ -15,7 +17,7 @@ import { type Chunk, encodeChunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import type { SharedPartitionTable, SharedTopic } from './shared-partition-table.ts'
-import { decodeBatchRow, keyAfter, lastPositionOf, numberOfKey, ROW } from './shared-rows.ts'
+import { decodeBatchRow, lastPositionOf, numberOfKey, ROW } from './shared-rows.ts'
 
 /** The rows that one step reads. */
 const STEP_ROWS = 2048

@@ -119,8 +119,6 @@ export class SharedKeys {
 
 const rangeOf = (prefix: Buffer): KvRange => ({ gte: prefix, lt: prefixEnd(prefix) })
 
-export const keyAfter = (key: Buffer): Buffer => Buffer.concat([key, Buffer.of(0)])
-
 /** The end offset in the key of a batch, or the id in the key of a producer. */
 export const numberOfKey = (key: Buffer): number => readUint64(key, PARTITION_KEY_BYTES)
 

@@ -230,6 +230,11 @@ export class LogKeys {
     return key
   }
 
+  topicNamesFrom(topicId: number): KvRange {
+    const gte = this.topicName(topicId)
+    return { gte, lt: prefixEnd(gte.subarray(0, PREFIX_BYTES)) }
+  }
+
   /** Chunks whose base is in [from, to); all from `from` on without `to`. */
   chunks(from: Position, to?: Position): KvRange {
     return { gte: this.chunk(from), lt: to === undefined ? prefixEnd(this.#chunk) : this.chunk(to) }
@@ -273,13 +278,23 @@ export const storedEndOf = ({ key, value }: KvPair): { readonly log: LogId; read
 
 /** The position in a key of the record key index. */
 export const recordKeyPositionOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES + 8)
-export const recordKeyTopicOf = (key: Buffer): number => key.readUInt32BE(PREFIX_BYTES)
+/** The topic id in a key of a run, of the record key index or of the id index. */
+export const topicIdOfKey = (key: Buffer): number => key.readUInt32BE(PREFIX_BYTES)
 /** The position of the record, run or chunk that a key belongs to; undefined for other keys. */
 export function positionOfKey(key: Buffer): Position | undefined {
   const kind = key[LOG_PREFIX_BYTES]
   if (kind === KIND.recordKey) return recordKeyPositionOf(key)
   if (kind === KIND.run) return runBaseOf(key)
   return kind === KIND.chunk ? chunkBaseOf(key) : undefined
+}
+/** Names the data under a key, or under a prefix of one, for messages. Undefined for a key that belongs to no log. */
+export function describeLogKey(key: Buffer): string | undefined {
+  if (key[0] !== 0x65) return undefined
+  // A separator between two keys may be shorter than either.
+  const whole = Buffer.concat([key], PREFIX_BYTES + 16)
+  const position = positionOfKey(whole)
+  const topic = isRunKey(whole) ? `, topic id ${topicIdOfKey(whole)}` : ''
+  return `log ${logOfKey(whole)}${position === undefined ? '' : `${topic} at position ${position}`}`
 }
 /** Base position in the key of a chunk, or of a span. */
 export const chunkBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES)

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds and deletes the stored keys of deleted logs. Safe to interrupt and repeat.
+import { deleteRange } from '#base/collection/kv-pages'
 import type { Kv } from '#base/port/kv'
 import type { LogId } from '#contract/client/engine-client'
 import { DROP_MARKERS, keysFromLog, keysOfLog, LOG_PREFIX_BYTES, logOfKey } from './key-layout.ts'
-
-/** Keys removed in one write. */
-const KEYS_STEP = 1000
 
 /** The ids of the logs from `first` on that have stored keys, ascending. Costs one lookup per log. */
 export async function storedLogs(kv: Kv, first: LogId): Promise<readonly LogId[]> {
@@ -21,14 +19,8 @@ export async function storedLogs(kv: Kv, first: LogId): Promise<readonly LogId[]
 
 /** Durably deletes all keys of a log. The log must not be written meanwhile. */
 export async function removeStoredLog(kv: Kv, log: LogId): Promise<void> {
-  for (let isLast = false; !isLast; ) {
-    const pairs = await kv.scan({ ...keysOfLog(log), limit: KEYS_STEP })
-    isLast = pairs.length < KEYS_STEP
-    await kv.write(
-      pairs.map(({ key }) => ({ key, value: undefined })),
-      { sync: isLast },
-    )
-  }
+  await deleteRange(kv, keysOfLog(log))
+  await kv.write([], { sync: true })
 }
 
 /** Durably marks a replica as being deleted, or clears the mark. */

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and validates a log's state, topics, table rows, chunks and runs from the key-value store.
 
-import { must } from '#base/assert'
+import { keyAfter } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
+import { scanPages } from '#base/collection/kv-pages'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
@@ -54,13 +55,13 @@ export class StoredLog {
   async load(): Promise<StoredLogState | undefined> {
     const state = await this.state()
     if (state === undefined) return undefined
-    const lastAppendTimeMs = (await this.chunkUpTo(state.end))?.appendTimeMs ?? 0
-    return { state, lastAppendTimeMs }
+    const last = state.start < state.end ? await this.chunkUpTo(state.end) : undefined
+    return { state, lastAppendTimeMs: last?.appendTimeMs ?? 0 }
   }
 
   async rowsOf<Row>(table: ReplicatedTable<Row>): Promise<readonly Row[]> {
     const rows: Row[] = []
-    for await (const pair of this.#pairs(table.range)) rows.push(table.decodeRow(pair))
+    for await (const page of scanPages(this.#kv, table.range)) for (const pair of page) rows.push(table.decodeRow(pair))
     return rows
   }
 
@@ -88,7 +89,7 @@ export class StoredLog {
     limit: number,
   ): Promise<{ readonly old: readonly Buffer[]; readonly last: Buffer | undefined }> {
     const { gte, lt } = this.keys.recordKeys
-    const pairs = await this.#kv.scan({ gte: after === undefined ? gte : Buffer.concat([after, Buffer.from([0])]), lt, limit })
+    const pairs = await this.#kv.scan({ gte: after === undefined ? gte : keyAfter(after), lt, limit })
     const old = pairs.map(({ key }) => key).filter((key) => recordKeyPositionOf(key) < start)
     return { old, last: pairs.length < limit ? undefined : pairs.at(-1)?.key }
   }
@@ -104,7 +105,7 @@ export class StoredLog {
     return chunk !== undefined && chunk.end > position ? chunk : undefined
   }
 
-  /** The last chunk that begins at or before `position`. */
+  /** The last chunk that begins at or before `position`. Without one, the store steps over the tombstones of all removed chunks. */
   async chunkUpTo(position: Position): Promise<Chunk | undefined> {
     const [pair] = await this.#kv.scan({ ...this.keys.chunks(0, position + 1), reverse: true, limit: 1 })
     return pair === undefined ? undefined : decodeChunk(pair.key, pair.value, this.hasExtents)
@@ -126,8 +127,8 @@ export class StoredLog {
   /** All chunks that end after `position`, which must be near the end of the log. */
   async chunksFrom(position: Position): Promise<Chunk[]> {
     const chunks: Chunk[] = []
-    for await (const { key, value } of this.#pairs(this.keys.chunks(await this.chunkBaseAt(position))))
-      chunks.push(decodeChunk(key, value, this.hasExtents))
+    for await (const page of scanPages(this.#kv, this.keys.chunks(await this.chunkBaseAt(position))))
+      for (const { key, value } of page) chunks.push(decodeChunk(key, value, this.hasExtents))
     return chunks
   }
 
@@ -188,15 +189,5 @@ export class StoredLog {
   async runsAt(locations: readonly RunLocation[]): Promise<(RecordBatch | undefined)[]> {
     const values = await this.#kv.getMany(locations.map(({ topicId, base }) => this.keys.run(topicId, base)))
     return values.map((value) => (value === undefined ? undefined : RecordBatch.parse(value)))
-  }
-
-  async *#pairs(range: { readonly gte: Buffer; readonly lt: Buffer }): AsyncIterableIterator<KvPair> {
-    let gte = range.gte
-    for (;;) {
-      const page = await this.#kv.scan({ gte, lt: range.lt, limit: PAGE_COUNT })
-      for (const pair of page) yield pair
-      if (page.length < PAGE_COUNT) return
-      gte = Buffer.concat([must(page.at(-1), 'a full page has a last pair').key, Buffer.from([0])])
-    }
   }
 }

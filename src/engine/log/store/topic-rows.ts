@@ -4,7 +4,7 @@
 import { slicesOf } from '#base/collection/slices'
 import type { Kv, KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { Topic, TopicRow } from '../topic/topic.ts'
-import { decodeTopic, encodeState, encodeTopic, type LogKeys, type StoredState, topicNameOf } from './key-layout.ts'
+import { decodeTopic, encodeState, encodeTopic, type LogKeys, type StoredState, topicIdOfKey, topicNameOf } from './key-layout.ts'
 
 /** Keys in one call to the store, which bounds the time that decoding blocks the event loop. */
 const KEYS_STEP = 1024
@@ -38,6 +38,12 @@ export class TopicRows {
       for (const [at, value] of values.entries()) if (value !== undefined) topics.push({ id: slice[at] as number, name: value.toString() })
     }
     return topics
+  }
+
+  /** Up to `limit` topics from this id on, by ascending id. */
+  async fromId(id: number, limit: number): Promise<readonly Topic[]> {
+    const pairs = await this.#kv.scan({ ...this.#keys.topicNamesFrom(id), limit })
+    return pairs.map(({ key, value }) => ({ id: topicIdOfKey(key), name: value.toString() }))
   }
 
   /** Up to `limit` rows with names in [from, to), in the order of their UTF-8 bytes. */

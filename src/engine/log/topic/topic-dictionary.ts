@@ -14,6 +14,7 @@ import { scanLevel } from './level-scan.ts'
 import type { Topic, TopicRow } from './topic.ts'
 import type { TopicBudget } from './topic-budget.ts'
 import { CachedTopic, TopicCache } from './topic-cache.ts'
+import { TopicIds } from './topic-ids.ts'
 import { type LoadedTopics, loadTopics } from './topic-loader.ts'
 import { TopicSearch } from './topic-search.ts'
 
@@ -32,8 +33,8 @@ export class TopicDictionary {
   readonly #rows: TopicRows
   readonly #budget: TopicBudget
   readonly #cache: TopicCache
+  readonly #ids: TopicIds
   #size = 0
-  #nextId = 0
   #savedUpTo: Position = 0
   #unsavedRuns = 0
   /** Topics written since the last save or restore. */
@@ -47,6 +48,7 @@ export class TopicDictionary {
     this.#log = log
     this.#rows = log.topics
     this.#budget = budget
+    this.#ids = new TopicIds(log.topics)
     this.#cache = new TopicCache(budget)
     this.search = new TopicSearch(this.#cache, log.topics)
   }
@@ -57,7 +59,7 @@ export class TopicDictionary {
   }
 
   get nextId(): number {
-    return this.#nextId
+    return this.#ids.next
   }
 
   /** The value of `StoredState.topicsSavedUpTo` for the current write. */
@@ -81,7 +83,7 @@ export class TopicDictionary {
 
   restore(state: StoredState, { count, cached, unsavedRuns }: LoadedTopics): void {
     this.#size = count
-    this.#nextId = state.nextTopicId
+    this.#ids.restore(state.nextTopicId, count)
     this.#savedUpTo = state.topicsSavedUpTo
     this.#unsavedRuns = unsavedRuns
     this.#unsavedTopics = 0
@@ -112,6 +114,11 @@ export class TopicDictionary {
     return found
   }
 
+  /** Up to `limit` topics from this id on. The store must have all topics. */
+  fromId(id: number, limit: number): Promise<readonly Topic[]> {
+    return this.#rows.fromId(id, limit)
+  }
+
   /** One level of the tree of the topics that `isListed` accepts. */
   level(range: LevelRange, isListed: (topic: TopicRow) => boolean): Promise<readonly TopicChild[]> {
     return scanLevel(this.#rows, range, (row) => isListed(this.#cache.byName(row.name) ?? row))
@@ -135,8 +142,14 @@ export class TopicDictionary {
     return this.#cache.before(position, countMax)
   }
 
-  /** Looks up all names that the current write uses. Unnecessary when they are cached, or the dictionary is fully cached. */
-  async prefetch(names: Iterable<string>): Promise<void> {
+  /** Whether a write that uses this many names can tell new topics and give them ids without `prefetch`, even if they are not cached. */
+  isSelfSufficient(nameCount: number): boolean {
+    return this.isFullyCached && nameCount <= this.#ids.available
+  }
+
+  /** Looks up all names that the current write uses. Unnecessary when they are cached. */
+  async prefetch(names: readonly string[]): Promise<void> {
+    await this.#ids.reserve(names.length)
     this.#prefetched = await this.findAll(names)
   }
 
@@ -201,7 +214,7 @@ export class TopicDictionary {
 
   #admit(name: string, last: Position): CachedTopic {
     const row = this.#prefetched?.get(name)
-    const topic = new CachedTopic(row?.id ?? this.#nextId++, name, last, row?.last ?? NEVER_SAVED)
+    const topic = new CachedTopic(row?.id ?? this.#ids.take(), name, last, row?.last ?? NEVER_SAVED)
     this.#cache.add(topic)
     if (row === undefined) {
       this.#size++

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and prunes a replica's index of aborted transactions, and filters their records out of batches (D-1202).
+
 import { must } from '#base/assert'
+import { deletionsOf, scanPages } from '#base/collection/kv-pages'
 import type { Kv, KvOperation } from '#base/port/kv'
 import { abortedLookup } from '#contract/client/aborted-lookup'
 import type { AbortedTransaction, Position } from '#contract/client/engine-client'
@@ -75,10 +77,8 @@ export class AbortedIndex {
   /** Forgets the transactions whose markers precede `start`, which must be durable. Call within `Replacement.runExclusive`. */
   async removeBefore(start: Position): Promise<void> {
     const writer = must(this.#writer, 'only a stored log has retention')
-    const range = { gte: this.#table.abortedKey(0), lt: this.#table.abortedKey(start), limit: PAGE_ROWS.later }
-    for (let pairs = await this.#kv.scan(range); pairs.length > 0; pairs = await this.#kv.scan(range)) {
-      const deletions = pairs.map(({ key }) => ({ key, value: undefined }))
-      writer.add(deletions, 0)
+    for await (const pairs of scanPages(this.#kv, { gte: this.#table.abortedKey(0), lt: this.#table.abortedKey(start) })) {
+      writer.add(deletionsOf(pairs), 0)
       await writer.flush()
     }
   }

@@ -7,6 +7,7 @@
 // index, it is rebuilt from a scan (D-1020).
 
 import { must } from '#base/assert'
+import { scanPages } from '#base/collection/kv-pages'
 import { Ring } from '#base/collection/ring'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { NoticeKind } from '#contract/client/duty-client'
@@ -32,7 +33,6 @@ import { type GroupKeys, indexedTableOf, isSharedSubscription, sessionKeyOf, ten
 import { decodeHead } from '../../codec/retained-codec.ts'
 import { decodeSession, decodeSubscription, isParked, sessionOf } from '../../codec/session-codec.ts'
 import { localNameOf, tenantOfName } from '../../codec/tenant-codec.ts'
-import { scanPages } from '../../scan.ts'
 import { IndexSummaries } from './index-summaries.ts'
 
 /**

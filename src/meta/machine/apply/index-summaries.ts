@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The summaries of a data group's index, one for each tenant. A batch writes that of `default`, and those that it has changed.
 
+import { scanPages } from '#base/collection/kv-pages'
 import type { Kv, KvOperation } from '#base/port/kv'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeCount, encodeCount } from '../../codec/count-codec.ts'
@@ -16,7 +17,6 @@ import {
   type IndexSummary,
   tenantOfSummary,
 } from '../../codec/index-codec.ts'
-import { scanPages } from '../../scan.ts'
 
 export class IndexSummaries {
   readonly #keys: IndexKeys

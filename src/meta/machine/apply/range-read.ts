@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a bounded prefix of a key range, merging in writes that have not reached the store yet.
+import { keyAfter } from '#base/binary/bytes'
 import type { Kv, KvOperation, KvPair } from '#base/port/kv'
-import { keyAfter } from '../../codec/key.ts'
 import type { BoundedRange, RangeView } from '../state-machine.ts'
 
 const PAGE_PAIRS = 64

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a table that is ordered by due time, merged across the data groups whose duties this node has.
+import { keyAfter } from '#base/binary/bytes'
 import type { KvPair } from '#base/port/kv'
 import type { DueQueue } from '#contract/client/duty-client'
 import { dueOfKey, firstKeyDueAt, type TableSummary } from '../../codec/index-codec.ts'
-import { compareSuffix, type KeyRange, keyAfter } from '../../codec/key.ts'
+import { compareSuffix, type KeyRange } from '../../codec/key.ts'
 import type { IndexedGroup } from './indexed-group.ts'
 
 const PAGE = 256

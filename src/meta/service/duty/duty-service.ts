@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements a tenant's DutyClient by reading the data groups' indexes, on local or remote replicas.
+import { scanPages } from '#base/collection/kv-pages'
 import type { DelayedEntry } from '#contract/client/delayed-client'
 import type {
   DueQueue,
@@ -15,7 +16,6 @@ import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeSessionRef, dueOfKey, type IndexSummary } from '../../codec/index-codec.ts'
 import type { SteadyClock } from '../../controller/clock/steady-clock.ts'
-import { scanPages } from '../../scan.ts'
 import { delayedEntryOf } from '../delayed-service.ts'
 import type { DataIndexes } from './data-indexes.ts'
 import { DueScan } from './due-scan.ts'

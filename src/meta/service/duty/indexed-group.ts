@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A data group with the latest known summaries of its index. A local replica reports each new summary; other nodes poll for them.
 // A poll reads only the summaries that have changed, however many tenants there are.
+
 import { CoalescedCall } from '#base/async/coalesced-call'
+import { scanPages } from '#base/collection/kv-pages'
 import type { KvOperation } from '#base/port/kv'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import {
@@ -15,7 +17,6 @@ import {
   isTenantSummary,
   tenantOfSummary,
 } from '../../codec/index-codec.ts'
-import { scanPages } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
 
 const EMPTY = emptySummary(0)

@@ -2,11 +2,11 @@
 // Deletes the cursors and delayed-message receipts of ended sessions, which a crash can leave behind. Works page by page, in the groups
 // that this node leads. A page is read before its sessions are looked up, so a live session never seems to have ended.
 
+import { scanPages } from '#base/collection/kv-pages'
 import { IndexKeys } from '../../codec/index-codec.ts'
 import { receiptOf, uidOfHolder } from '../../codec/key.ts'
 import { ordinalOfUid } from '../../codec/session-codec.ts'
 import { forgetDelayed } from '../../command/delayed-command.ts'
-import { scanPages } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
 import { FORGET_CURSORS } from '../session-service.ts'
 import type { GroupRouter } from '../split/group-router.ts'

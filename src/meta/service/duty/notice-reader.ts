@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Delivers one kind of a tenant's notices in a data group to a listener. Its position is a Raft index, so it is valid at every replica.
 
+import { scanPages } from '#base/collection/kv-pages'
 import { ignoreFailure } from '#base/error'
 import type { NoticeKind, NoticeListener } from '#contract/client/duty-client'
 import type { TenantId } from '#contract/record/tenant'
 import { decodeSessionRef } from '../../codec/index-codec.ts'
-import { scanPages } from '../../scan.ts'
 import type { IndexedGroup } from './indexed-group.ts'
 
 export class NoticeReader {

@@ -3,10 +3,11 @@
 //
 // The client follows the highest term that a host has announced. A host announces a term only after applying all entries of earlier
 // terms, so reads never go back in time and see this node's completed proposals and barriers, without tracking log indexes.
+
 import { CoalescedCall } from '#base/async/coalesced-call'
+import { keyAfter } from '#base/binary/bytes'
 import type { KvPair, KvRange } from '#base/port/kv'
 import type { NodeId } from '#base/port/peer-transport'
-import { keyAfter } from '../../codec/key.ts'
 import { decodeReply } from '../../codec/reply-codec.ts'
 import { commandCountOf } from '../../command/command.ts'
 import type { ProposalWaiter } from '../proposer.ts'

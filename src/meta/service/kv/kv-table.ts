@@ -3,8 +3,10 @@
 // (codec/table-codec.ts) follow its head:
 //
 //   head := 'table/' table '.'            empty; serial and versioned tables rewrite it with every change
+
 import { assert, must } from '#base/assert'
 import { Sleeper, sleep } from '#base/async/sleep'
+import { keyAfter } from '#base/binary/bytes'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -127,7 +129,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
 
   async refresh(name: string): Promise<void> {
     const gte = this.#keyOf(name)
-    const { items } = await this.#kv.range({ gte, lt: Buffer.concat([gte, Buffer.of(0)]) })
+    const { items } = await this.#kv.range({ gte, lt: keyAfter(gte) })
     await this.reached(items[0]?.modRevision ?? 0)
   }
 
@@ -197,7 +199,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
         else loaded.set(this.#nameOf(item), this.#stored(item))
       }
       if (!more) break
-      gte = Buffer.concat([must(items.at(-1), 'a page that is not the last has a pair').key, Buffer.of(0)])
+      gte = keyAfter(must(items.at(-1), 'a page that is not the last has a pair').key)
     }
     const changed: string[] = []
     for (const [name, stored] of loaded) if (this.#set(name, stored)) changed.push(name)

@@ -2,9 +2,10 @@
 // Skip scan over the retained messages that match a filter, in topic order. `+/x/#` costs two reads per first level, however many
 // topics lie in between.
 
+import { keyAfter } from '#base/binary/bytes'
 import type { Kv, KvPair } from '#base/port/kv'
 import { matches } from '#base/topic-filter'
-import { type GroupKeys, keyAfter, topicOfKey } from '../../codec/key.ts'
+import { type GroupKeys, topicOfKey } from '../../codec/key.ts'
 import { decodeHead } from '../../codec/retained-codec.ts'
 import { retainedNameOf } from '../../codec/tenant-codec.ts'
 import type { Page, RetainedSearch } from '../group/group-access.ts'

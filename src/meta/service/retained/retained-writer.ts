@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores and collects the retained messages of all tenants.
+import { keyAfter } from '#base/binary/bytes'
 import { type CorrectedClock, hasExpired } from '#base/clock-correction'
 import type { RetainedWrite } from '#contract/client/meta-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
-import { checkName, expiryEntryOf, keyAfter } from '../../codec/key.ts'
+import { checkName, expiryEntryOf } from '../../codec/key.ts'
 import { byTopicOf } from '../../codec/movable-rows.ts'
 import { retainedNameOf } from '../../codec/tenant-codec.ts'
 import { collectRetained, retain } from '../../command/retained-command.ts'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Moves the units of a split from the parent to the child, one page at a time. All progress is in the two groups, so any node can
 // continue at any point, also beside another that does the same (D-2101).
+import { scanPages } from '#base/collection/kv-pages'
 import { slicesOf } from '#base/collection/slices'
 import type { Probe } from '#base/port/probe'
 import { decodeCount } from '../../codec/count-codec.ts'
@@ -20,7 +21,7 @@ import { decodeHead } from '../../codec/retained-codec.ts'
 import { decodeSplitState, hasFrozenPage, type SplitState, watermarkOf } from '../../codec/split-codec.ts'
 import { evictRows, freezePage, importRows, type MovedRow, type SplitPage } from '../../command/split-command.ts'
 import type { Split } from '../../group-tree.ts'
-import { scanPages, scanRange } from '../../scan.ts'
+import { scanRange } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
 
 /** Limits per table of a page, about half of which moves. Requests for those units wait meanwhile. A unit is never divided. */

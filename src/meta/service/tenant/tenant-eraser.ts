@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Deletes a tenant's data, one page of each group at a time. What remains in the tables is the only record of progress, so any node
 // can continue. A row is deleted after everything that can be found only through it.
+import { keyAfter } from '#base/binary/bytes'
 import { slicesOf } from '#base/collection/slices'
 import type { KvPair } from '#base/port/kv'
 import { KV_LIMITS, type KvAction } from '#contract/client/kv-client'
@@ -11,7 +12,6 @@ import {
   filterOfExclusive,
   type GroupKeys,
   type KeyRange,
-  keyAfter,
   keyOfPair,
   rangeOf,
   sessionKeyOf,

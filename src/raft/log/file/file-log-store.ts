@@ -8,6 +8,7 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
+import type { ScrubCursor } from '#base/port/scrub'
 import type { Entry, GroupId, LogIndex, Term } from '../../core/message.ts'
 import type {
   CopiedFile,
@@ -22,13 +23,13 @@ import type {
   LogStore,
   LogUsage,
   RecoveredGroup,
+  ScrubCursors,
   StoredGroup,
-  Throttle,
   TornTail,
 } from '../../log-store.ts'
 import { type EncodedFrame, encodeFrame, sealFrame } from './append.ts'
 import { recover } from './check/recover.ts'
-import { scrubSegment } from './check/scrub.ts'
+import { type FileFlaw, scrubFrames, scrubIndex } from './check/scrub.ts'
 import { CleanEndFile } from './clean-end.ts'
 import { encodeSegmentHeader, FRAME, type LogPosition, segmentName } from './frame.ts'
 import { type GroupLog, GroupTable, type RecoveredLog } from './group-table.ts'
@@ -61,6 +62,8 @@ const SEGMENT_BYTES_DEFAULT = 64 * 1024 * 1024
 const IDLE_MS_DEFAULT = 100
 /** Bytes read at once while searching for corrupt entries. */
 const REPAIR_READ_BYTES = 1024 * 1024
+/** Every start scans the active segment, so a clean shutdown closes one that has more entries. */
+const RESCANNED_ENTRIES_MAX = 10_000
 
 export class FileLogStore implements LogStore {
   readonly #disk: Disk
@@ -244,14 +247,9 @@ export class FileLogStore implements LogStore {
   }
 
   pressure(bytes = 0): LogPressure {
-    const closed = this.#segments.slice(this.#segments.indexOf(this.#firstNeeded()), -1)
-    let wanted = 0
-    let end: LogPosition | undefined
-    for (const segment of closed) {
-      if (end !== undefined && wanted >= bytes) break
-      wanted += segment.size
-      end = segment.end
-    }
+    const { base } = this.#firstNeeded()
+    const closedEnd = this.#active().base
+    const end = base === closedEnd ? undefined : segmentAt(this.#segments, Math.min(base + Math.max(1, bytes), closedEnd) - 1).end
     const freedBytes = must(this.#segments[0], 'there is a file').base
     return { bytes: this.#bytes(), freedBytes, holders: end === undefined ? [] : this.#table.holders(end) }
   }
@@ -294,20 +292,24 @@ export class FileLogStore implements LogStore {
     })
   }
 
-  /** Reports at most one flaw per closed segment and one per index. Reads verify entries independently of this. */
-  async scrub(throttle: Throttle): Promise<LogScrub> {
+  /** Reports at most one flaw per segment and one per index. Reads verify entries independently of this. */
+  async scrub(cursorOf: ScrubCursors): Promise<LogScrub> {
     this.#checkUsable()
     const corrupt: LogCorruption[] = []
-    const verified = this.#table.closed()
-    for (const segment of this.#segments.slice(0, -1)) {
-      if (this.#state === 'closed') break
-      if (!this.#segments.includes(segment)) continue
+    const verified = this.#table.ends()
+    const { end } = this.#active()
+    let cursor = cursorOf(this.#directory)
+    if (cursor.position > end) cursor.position = 0
+    while (cursor.position < end && this.#state !== 'closed') {
+      const segment = segmentAt(this.#segments, cursor.position)
+      if (segment.base >= end) break
+      const to = Math.min(end, segment.end)
       segment.pin()
       try {
-        const indexPath = this.#disk.fullPath(segment.indexPath)
-        let flaws = await scrubSegment(segment, indexPath, throttle)
-        if (flaws.length > 0 && (await this.#repairAll(segment, throttle))) flaws = await scrubSegment(segment, indexPath, throttle)
+        const flaws = await this.#scrubSegment(segment, to, cursor)
         for (const flaw of flaws) corrupt.push({ ...flaw, entries: this.#table.entriesIn(segment) })
+        // The pass's own cursor stays before the first flaw, so that a restart finds it again.
+        if (flaws.length > 0) cursor = { position: to, pace: cursor.pace }
       } finally {
         await segment.unpin()
       }
@@ -315,14 +317,28 @@ export class FileLogStore implements LogStore {
     return { damaged: corrupt, verified }
   }
 
+  async #scrubSegment(segment: Segment, to: LogPosition, cursor: ScrubCursor): Promise<readonly FileFlaw[]> {
+    let flaw = await scrubFrames(segment, to, cursor)
+    if (this.#state === 'closed') return []
+    // Only a closed segment can be repaired, and only then does the log open despite the corruption.
+    if (flaw !== undefined && segment === this.#active()) await this.rollSegment()
+    if (flaw !== undefined && (await this.#repairAll(segment, cursor))) flaw = await scrubFrames(segment, to, cursor)
+    return [flaw, await scrubIndex(segment, this.#disk.fullPath(segment.indexPath), this.#pages, cursor)].filter(
+      (found) => found !== undefined,
+    )
+  }
+
   /** Reads all entries of a closed segment, which repairs the corrupt ones. Returns false if there are no peers to repair from. */
-  async #repairAll(segment: Segment, throttle: Throttle): Promise<boolean> {
+  async #repairAll(segment: Segment, { pace }: ScrubCursor): Promise<boolean> {
     if (this.#copies === undefined) return false
     for (const { group, from, to } of this.#table.entriesIn(segment))
       try {
-        for (let index = from; index < to; ) {
+        for (let index = from; index < to && this.#state !== 'closed'; ) {
           const entries = await this.read(group, index, to, REPAIR_READ_BYTES)
-          await throttle(entries.reduce((bytes, { data }) => bytes + data.length, 0))
+          await pace(
+            entries.reduce((bytes, { data }) => bytes + data.length, 0),
+            entries.length,
+          )
           index += entries.length
         }
       } catch (error) {
@@ -348,6 +364,7 @@ export class FileLogStore implements LogStore {
       this.#state = 'closed'
       this.#idleTimer?.cancel()
       if (!this.#hasCleanEnd) {
+        if (this.#table.recentCount > RESCANNED_ENTRIES_MAX) await this.#roll()
         await this.#sync()
         await this.#cleanEnd.write({ position: this.#active().end, chain: this.#chain })
       }

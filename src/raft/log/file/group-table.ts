@@ -17,7 +17,7 @@ import {
   RECORD_BYTES,
 } from './frame.ts'
 import { GroupEntries } from './index/group-entries.ts'
-import { decodeIndex, decodeIndexHead, encodeIndex, type StoredGroup } from './index/segment-index.ts'
+import { decodeIndexHead, encodeIndex, type StoredGroup } from './index/segment-index.ts'
 import type { Segment } from './segment.ts'
 
 /** A recovered group without its membership entries, which must be read from the files. */
@@ -125,10 +125,10 @@ export class GroupTable {
     )
   }
 
-  /** Loads a closed segment's index. Returns false, changing nothing, if it does not match the segment. */
-  adopt(segment: Segment, index: Buffer, chain: number): boolean {
+  /** Loads the head of a closed segment's index. Returns false, changing nothing, if it does not match the segment. */
+  adopt(segment: Segment, head: Buffer, chain: number): boolean {
     const { base, size, headerCrc } = segment
-    const groups = decodeIndex(index, { base, size, headerCrc, chain })
+    const groups = decodeIndexHead(head, { base, size, headerCrc, chain }, segment.indexSize)
     if (groups === undefined) return false
     // A group that the index omits was dropped or empty. If its id is in use again, it must not inherit entries of earlier segments.
     const listed = new Set(groups.map(({ group }) => group))
@@ -137,7 +137,7 @@ export class GroupTable {
     return true
   }
 
-  /** Loads an index that was just encoded, without verifying its pages. */
+  /** Loads an index that was just encoded. */
   adoptNew(segment: Segment, index: Buffer, chain: number): void {
     const { base, size, headerCrc } = segment
     const groups = decodeIndexHead(index, { base, size, headerCrc, chain })
@@ -184,9 +184,16 @@ export class GroupTable {
     return bytes
   }
 
-  /** Each group, and the index before which its entries are in closed segments. */
-  closed(): LogScrub['verified'] {
-    return this.#sorted().map(({ group, entries }) => ({ group, before: entries.recent.base + 1 }))
+  /** The number of entries in the active segment. */
+  get recentCount(): number {
+    let count = 0
+    for (const { entries } of this.#groups.values()) count += entries.last - entries.recent.base
+    return count
+  }
+
+  /** Each group, and the index after its last entry. */
+  ends(): LogScrub['verified'] {
+    return this.#sorted().map(({ group, entries }) => ({ group, before: entries.last + 1 }))
   }
 
   /** What a closed segment holds of each group. */

@@ -13,6 +13,8 @@ import type { IndexPages } from './index/index-pages.ts'
 import { ROW_BYTES, termAt } from './index/segment-index.ts'
 import { type Segment, segmentAt } from './segment.ts'
 
+/** Closed segments that a read pins at once. A reader may ask for the whole log and take only a little. */
+const STEP_SEGMENTS = 16
 /** Reading across a gap of this size is cheaper than another system call. */
 const GAP_BYTES_MAX = 16 * 1024
 /** Bounds what one disk read allocates, unless a single entry is larger. */
@@ -48,27 +50,45 @@ export interface ReadSource {
 
 /** Entries from `from`, at least one, then as many before `to` as fit into `bytesMax`. The range is held by `log`. */
 export async function readEntries(
-  { segments, pages, repair }: ReadSource,
+  source: ReadSource,
   log: GroupLog,
   from: LogIndex,
   to: LogIndex,
   bytesMax: number,
 ): Promise<readonly Entry[]> {
-  // The read is planned and its segments are pinned synchronously, so later log changes cannot affect it.
-  const ranges = log.entries.ranges(from, to).map((range) => ({ ...range }))
-  const recent = recentPieces(segments, log, from, to, bytesMax)
+  const entries: Entry[] = []
+  const plan = new Plan(bytesMax)
+  for (let next = from; (await readStep(source, log, next, to, plan, entries)) === 'more'; ) {
+    const { index, term } = must(entries.at(-1), 'a step that is not the last has read something')
+    next = index + 1
+    // The log may have changed during the step. While it has the same last entry, the following ones continue the result.
+    if (log.term(index) !== term || !log.entries.has(next) || !log.entries.has(to - 1)) break
+  }
+  return entries
+}
+
+async function readStep(
+  { segments, pages, repair }: ReadSource,
+  log: GroupLog,
+  from: LogIndex,
+  to: LogIndex,
+  plan: Plan,
+  entries: Entry[],
+): Promise<'more' | 'done'> {
+  // The step is planned and its segments are pinned synchronously, so later log changes cannot affect it.
+  const ranges = log.entries.ranges(from, to, STEP_SEGMENTS).map((range) => ({ ...range }))
+  const isLast = (ranges[STEP_SEGMENTS - 1]?.last ?? to) + 1 >= to
+  const recent = isLast ? recentPieces(segments, log, from, to, plan.bytesLeft) : []
   const pinned = new Set([...ranges, ...recent].map(({ segment }) => segment))
   for (const segment of pinned) segment.pin()
   try {
-    const plan = new Plan(bytesMax)
     for (const range of ranges) {
       if (plan.full) break
       await planRange(plan, pages, range, Math.max(from, range.first), Math.min(to, range.last + 1))
     }
     for (const piece of recent) if (!plan.full) plan.add(piece)
-    const entries: Entry[] = []
-    for (const run of plan.runs) await readRun(run, entries, repair)
-    return entries
+    for (const run of plan.runs.splice(0)) await readRun(run, entries, repair)
+    return isLast || plan.full ? 'done' : 'more'
   } finally {
     for (const segment of pinned) await segment.unpin()
   }
@@ -78,23 +98,24 @@ export async function readEntries(
 class Plan {
   readonly runs: Run[] = []
   full = false
-  readonly #bytesMax: number
-  #bytes = 0
+  bytesLeft: number
+  #isEmpty = true
   #runStart: LogPosition = 0
   #runEnd: LogPosition = 0
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
+    this.bytesLeft = bytesMax
   }
 
   /** Adds the next piece, or sets `full` if it does not fit. */
   add(piece: Piece): void {
     const { segment, position, length } = piece
-    this.#bytes += length
-    if (this.runs.length > 0 && this.#bytes > this.#bytesMax) {
+    this.bytesLeft -= length
+    if (!this.#isEmpty && this.bytesLeft < 0) {
       this.full = true
       return
     }
+    this.#isEmpty = false
     const run = this.runs.at(-1)
     const isNear = position - this.#runEnd <= GAP_BYTES_MAX && position + length - this.#runStart <= RUN_BYTES_MAX
     if (run?.segment === segment && isNear) run.pieces.push(piece)

@@ -21,6 +21,7 @@ function setUp(bytesPerSecond: number) {
   }
   const places: ScrubTargets = {
     files: async () => ({ damaged: [{ path: 'wal/7', offset: 12, text: 'a frame is damaged', entries: [] }], verified: new Map() }),
+    hasPeers: () => true,
     ranges: [{ name: 'metadata', range: { gte: Buffer.from('m'), lt: Buffer.from('n') } }],
   }
   const crash = (reason: Error): void => assert.fail(reason)
@@ -41,7 +42,7 @@ test('L29: corrupt log files and metadata are logged as warnings and counted', a
   assert.deepEqual(scrubber.warnings(), [])
   await scrubber.start()
   await clock.pass(ROUND_MS)
-  const [files, metadata, ...others] = scrubber.warnings()
+  const [metadata, files, ...others] = scrubber.warnings()
   assert.match(files ?? '', /wal\/7 at byte 12: a frame is damaged/)
   assert.match(metadata ?? '', /metadata|m1/)
   assert.deepEqual([others, corruptLocations()], [[], 2])

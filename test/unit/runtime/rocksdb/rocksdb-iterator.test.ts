@@ -49,7 +49,10 @@ for (const { name, limit } of [
     const guard = new StoreGuard('kv', { clock: new NodeClock(), crash: (reason) => assert.fail(reason) })
     context.after(() => guard.close())
     const source = new Source(3)
-    const iterator = new RocksdbIterator(guard, source, new Set(), limit, false)
+    const range = { gte: key(0), lt: key(9), reverse: false, limit, highWaterMark: 0 }
+    const validator = { unseal: (_key: Buffer, stored: Buffer) => stored, error: () => assert.fail() }
+    const handle = { iterator: () => source } as unknown as level.Handle
+    const iterator = new RocksdbIterator(guard, handle, new Set(), { range, validator, check: undefined })
     assert.equal((await iterator.next(limit)).length, 3)
     assert.equal(source.held, 3)
     await iterator.close()

@@ -10,7 +10,7 @@ import { NodeClock, RocksdbKv } from '#runtime'
 import { storeError } from '../../../../src/runtime/rocksdb/rocksdb-error.ts'
 import { kvSuite } from '../../../suite/kv.ts'
 
-const OPTIONS = { clock: new NodeClock(), crash: (reason: Error) => assert.fail(reason) }
+const OPTIONS = { clock: new NodeClock(), logger: { log: () => {} }, crash: (reason: Error) => assert.fail(reason) }
 
 kvSuite('RocksDB', async () => {
   const parent = await mkdtemp(join(tmpdir(), 'robustmq-kv-'))

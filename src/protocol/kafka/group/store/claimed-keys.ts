@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of one claimed resource in one key-value store. Every write is conditional on the revision of this node's claim in that store.
+
 import { must } from '#base/assert'
+import { keyAfter } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvAction, KvItem, KvRangeRequest, KvReadOptions, KvRevision, KvShard } from '#contract/client/kv-client'
@@ -100,7 +102,7 @@ export async function readAll(kv: KvShard, span: KvRangeRequest, options: KvRead
     const { items, more } = await kv.range({ ...span, gte }, options)
     all.push(...items)
     if (!more) return all
-    gte = Buffer.concat([must(items.at(-1), 'a page that is not the last has a pair').key, Buffer.of(0)])
+    gte = keyAfter(must(items.at(-1), 'a page that is not the last has a pair').key)
   }
 }
 

@@ -45,6 +45,11 @@ export class ReadWindow {
     }
     return this.#bytes.subarray(offset - this.#offset, end - this.#offset)
   }
+
+  /** The bytes from `offset` on that need no read. */
+  buffered(offset: number): Buffer {
+    return this.#bytes.subarray(offset < this.#offset ? this.#bytes.length : offset - this.#offset)
+  }
 }
 
 /** A failed verification. */
@@ -67,7 +72,8 @@ export interface Frame {
 /** The segment base and checksum chain that a frame must match. */
 export interface Expected {
   readonly base: LogPosition
-  readonly previous: number
+  /** Undefined where the frame before is not known. */
+  readonly previous: number | undefined
 }
 
 const torn = (text: string, searchFrom: number): Flaw => ({ torn: true, text, searchFrom })
@@ -83,6 +89,25 @@ export async function inspectSegmentHeader(window: ReadWindow): Promise<SegmentH
   const crc = crc32c(bytes, 0, 0, crcAt)
   if (isSingleBitFlip(crc, bytes.readUInt32BE(crcAt), crcAt)) return corrupt('one bit of the file header is flipped')
   return decodeSegmentHeader(bytes) ?? torn('there is no file header', 0)
+}
+
+/**
+ * The frame at `offset`, if the window has all of it and it is intact. A file of small messages has hundreds of thousands of frames, for which
+ * the promises of `inspectFrame` would cost several times more than the checksums.
+ */
+export function bufferedFrame(window: ReadWindow, offset: number, expected: Expected): Frame | undefined {
+  const bytes = window.buffered(offset)
+  const header = decodeFrameHeader(bytes)
+  if (header === undefined || header.length > bytes.length || misplacement(header, offset, expected) !== undefined) return undefined
+  const table = bytes.subarray(FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + header.records * RECORD_BYTES)
+  const headBytes = crc32c(table) === header.tableCrc ? measureHead(header, table) : undefined
+  if (typeof headBytes !== 'number') return undefined
+  for (let at = 0, dataAt = FRAME_HEADER_BYTES + table.length; at < table.length; at += RECORD_BYTES) {
+    const dataEnd = dataAt + table.readUInt32BE(at + RECORD_AT.length)
+    if (crc32c(bytes, 0, dataAt, dataEnd) !== table.readUInt32BE(at + RECORD_AT.crc)) return undefined
+    dataAt = dataEnd
+  }
+  return { header, head: bytes.subarray(0, headBytes) }
 }
 
 /** The frame at `offset`, verified to its last byte. */
@@ -107,7 +132,7 @@ export async function inspectFrame(window: ReadWindow, offset: number, expected:
   return (await inspectData(window, offset, header, head)) ?? { header, head }
 }
 
-async function inspectHeader(window: ReadWindow, offset: number, { base, previous }: Expected): Promise<FrameHeader | Flaw> {
+async function inspectHeader(window: ReadWindow, offset: number, expected: Expected): Promise<FrameHeader | Flaw> {
   const bytes = await window.bytes(offset, FRAME_HEADER_BYTES)
   if (bytes.length < FRAME_HEADER_BYTES) return torn('the file ends inside a frame header', window.size)
   const header = decodeFrameHeader(bytes)
@@ -116,6 +141,11 @@ async function inspectHeader(window: ReadWindow, offset: number, { base, previou
     const flipped = isSingleBitFlip(crc, bytes.readUInt32BE(FRAME_AT.crc), FRAME_AT.crc)
     return flipped ? corrupt('one bit of the frame header is flipped') : torn('there is no frame header', offset + 1)
   }
+  return misplacement(header, offset, expected) ?? header
+}
+
+/** Why an intact header cannot be that of the frame at `offset`, if so. */
+function misplacement(header: FrameHeader, offset: number, { base, previous = header.previous }: Expected): Flaw | undefined {
   if (header.position !== base + offset) return corrupt(`a frame of position ${header.position} is where ${base + offset} belongs`)
   if (header.previous !== previous) return corrupt('the frame does not follow on the frame before it')
   const kindKnown = header.kind === FRAME.batch || header.kind === FRAME.mark || header.kind === FRAME.opening
@@ -123,7 +153,7 @@ async function inspectHeader(window: ReadWindow, offset: number, { base, previou
     return corrupt(`a frame of kind ${header.kind} cannot be here`)
   if (!(header.durable <= header.position) || header.length < FRAME_HEADER_BYTES + header.records * RECORD_BYTES)
     return corrupt('the frame header contradicts itself')
-  return header
+  return undefined
 }
 
 /** The size of the header, table and non-entry data, or a description of a format violation. */

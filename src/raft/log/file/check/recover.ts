@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Crash recovery: rebuilds the group table from the log files. Every byte that may not have been durable is verified; closed segments
-// are loaded from their indexes. All checks finish before any file changes, and the repair is idempotent.
+// are loaded from the heads of their indexes. All checks finish before any file changes, and the repair is idempotent.
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,7 +12,7 @@ import { FRAME, type LogPosition, SEGMENT_HEADER_BYTES, SEGMENT_VERSION, segment
 import type { GroupTable, RecoveredLog } from '../group-table.ts'
 import type { IndexFiles } from '../index/index-files.ts'
 import { Segment } from '../segment.ts'
-import { type Flaw, type Frame, findWitness, inspectFrame, inspectSegmentHeader, isFlaw, ReadWindow } from './inspect.ts'
+import { bufferedFrame, type Flaw, type Frame, findWitness, inspectFrame, inspectSegmentHeader, isFlaw, ReadWindow } from './inspect.ts'
 
 const COPY_BYTES = 1024 * 1024
 
@@ -129,9 +129,9 @@ class Recovery {
     const nextHeader = await inspectSegmentHeader(new ReadWindow(next.file, Math.min(next.size, SEGMENT_HEADER_BYTES)))
     if (isFlaw(header) || isFlaw(nextHeader) || header.version !== SEGMENT_VERSION || header.base !== segment.base) return false
     if (this.#chain !== undefined && header.previous !== this.#chain) return false
-    const bytes = await this.#indexes.open(segment)
+    const head = await this.#indexes.open(segment)
     segment.headerCrc = header.crc
-    if (bytes === undefined || !this.#table.adopt(segment, bytes, nextHeader.previous)) return false
+    if (head === undefined || !this.#table.adopt(segment, head, nextHeader.previous)) return false
     this.#chain = nextHeader.previous
     return true
   }
@@ -164,7 +164,8 @@ class Recovery {
     segment.headerCrc = header.crc
     let chain = header.crc
     for (let offset = SEGMENT_HEADER_BYTES; offset < segment.size || offset === SEGMENT_HEADER_BYTES; ) {
-      const found = await inspectFrame(window, offset, { base: segment.base, previous: chain })
+      const expected = { base: segment.base, previous: chain }
+      const found = bufferedFrame(window, offset, expected) ?? (await inspectFrame(window, offset, expected))
       const frame = isFlaw(found) ? await this.#handleFlaw(window, segment, isLast, offset, found) : found
       if (frame === undefined) return
       this.#table.apply(frame.head)

@@ -7,7 +7,7 @@ import type { LogIndex, Term } from '../../../core/message.ts'
 import { type LogPosition, RECORD } from '../frame.ts'
 import type { Segment } from '../segment.ts'
 import { EntryIndex } from './entry-index.ts'
-import { type IndexSource, ROW_BYTES, type StoredGroup, termAt } from './segment-index.ts'
+import { type IndexSource, ROW_BYTES, type StoredGroup, termAt, writeRow } from './segment-index.ts'
 
 /** Estimated memory per range. */
 const RANGE_BYTES = 200
@@ -78,7 +78,10 @@ export class GroupEntries {
       return
     }
     this.#base = index
-    this.#ranges = this.#ranges.filter(({ last }) => last > index)
+    this.#ranges.splice(
+      0,
+      partitionPoint(0, this.#ranges.length, (at) => (this.#ranges[at] as SegmentRange).last <= index),
+    )
     const begin = this.#ranges[0]
     if (begin !== undefined) begin.first = Math.max(begin.first, index + 1)
     this.recent.dropThrough(index)
@@ -101,18 +104,14 @@ export class GroupEntries {
   lastBefore(position: LogPosition): LogIndex {
     const recent = this.recent.lastBefore(position)
     if (recent > this.recent.base) return recent
-    for (let at = this.#ranges.length - 1; at >= 0; at--) {
-      const { segment, last } = this.#ranges[at] as SegmentRange
-      if (segment.base < position) return last
-    }
-    return this.#base
+    return this.#ranges[this.#rangesBefore(position) - 1]?.last ?? this.#base
   }
 
-  /** The ranges that overlap [from, to). */
-  ranges(from: LogIndex, to: LogIndex): readonly SegmentRange[] {
+  /** The first ranges that overlap [from, to). */
+  ranges(from: LogIndex, to: LogIndex, countMax = Number.POSITIVE_INFINITY): readonly SegmentRange[] {
     if (from > this.recent.base || this.#ranges.length === 0) return []
     const found: SegmentRange[] = []
-    for (let at = this.#rangeAt(from); at < this.#ranges.length; at++) {
+    for (let at = this.#rangeAt(from); at < this.#ranges.length && found.length < countMax; at++) {
       const range = this.#ranges[at] as SegmentRange
       if (range.first >= to) break
       found.push(range)
@@ -125,7 +124,8 @@ export class GroupEntries {
   }
 
   rangeIn(segment: Segment): SegmentRange | undefined {
-    return this.#ranges.find((range) => range.segment === segment)
+    const range = this.#ranges[this.#rangesBefore(segment.base)]
+    return range?.segment === segment ? range : undefined
   }
 
   /** Describes the recent entries for the index of their segment, which starts at `base`. */
@@ -139,12 +139,8 @@ export class GroupEntries {
       terms: recent.termStarts(),
       confs: recent.indexesOf(RECORD.entryConf),
       writeRows: (into, from, row, count) => {
-        for (let index = first + row, at = from; index < first + row + count; index++, at += ROW_BYTES) {
-          into.writeUInt32BE(recent.position(index) - base, at)
-          into.writeUInt32BE(recent.length(index), at + 4)
-          into.writeUInt32BE(recent.crc(index), at + 8)
-          into.writeUInt32BE(recent.kind(index) * 0x100_0000, at + 12)
-        }
+        for (let index = first + row, at = from; index < first + row + count; index++, at += ROW_BYTES)
+          writeRow(into, at, recent.position(index) - base, recent.length(index), recent.crc(index), recent.kind(index))
       },
     }
   }
@@ -160,6 +156,11 @@ export class GroupEntries {
     }
     if (last < this.last) this.truncateFrom(last + 1)
     else if (last > this.last) this.reset(last)
+  }
+
+  /** The number of ranges whose segments begin before `position`. */
+  #rangesBefore(position: LogPosition): number {
+    return partitionPoint(0, this.#ranges.length, (at) => (this.#ranges[at] as SegmentRange).segment.base < position)
   }
 
   /** The array position of the range that contains `index`. */

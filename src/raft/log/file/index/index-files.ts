@@ -3,10 +3,14 @@
 import type { Disk } from '#base/port/disk'
 import { type LogPosition, segmentName } from '../frame.ts'
 import type { Segment } from '../segment.ts'
+import { headBytesOf } from './segment-index.ts'
 
 const INDEX_NAME = /^\d{20}\.index$/
 /** The temporary name during a write. */
 const NEW_NAME = 'index.new'
+
+/** Holds the head of an index of about 70 groups. */
+const FIRST_READ_BYTES = 4096
 
 const indexName = (base: LogPosition): string => segmentName(base).replace(/log$/, 'index')
 
@@ -21,12 +25,14 @@ export class IndexFiles {
     this.#newPath = `${directory}/${NEW_NAME}`
   }
 
-  /** Opens the index of a segment, if there is one, and returns its bytes. */
+  /** Opens the index of a segment, if there is one, and returns at least its head. */
   async open(segment: Segment): Promise<Buffer | undefined> {
     if (!(await this.#disk.exists(segment.indexPath))) return undefined
     segment.index = await this.#disk.open(segment.indexPath, 'open')
     segment.indexSize = await segment.index.size()
-    return await segment.index.read(0, segment.indexSize)
+    const first = await segment.index.read(0, Math.min(segment.indexSize, FIRST_READ_BYTES))
+    const headBytes = Math.min(segment.indexSize, headBytesOf(first))
+    return headBytes <= first.length ? first : await segment.index.read(0, headBytes)
   }
 
   /** The directory is not synced, because a missing index is rebuilt. */

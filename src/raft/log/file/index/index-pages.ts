@@ -5,7 +5,8 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Segment } from '../segment.ts'
 import type { SegmentRange } from './group-entries.ts'
-import { isPageValid, pageOf, ROW_BYTES } from './segment-index.ts'
+import { repairPages } from './index-repair.ts'
+import { isPageValid, type PageLocation, pageOf, ROW_BYTES, type StoredGroup } from './segment-index.ts'
 
 /** 4 KiB each. */
 const CACHED_PAGES_MAX = 256
@@ -22,6 +23,7 @@ export interface Rows {
 export class IndexPages {
   /** By segment and offset, the oldest first. */
   readonly #cache = new Map<string, Buffer>()
+  readonly #repairs = new Map<string, Promise<boolean>>()
   hits = 0
   misses = 0
 
@@ -29,12 +31,20 @@ export class IndexPages {
   async rows({ segment, stored }: SegmentRange, index: number): Promise<Rows> {
     const row = index - stored.first
     const location = pageOf(stored, row)
-    const bytes = await this.#page(segment, location.offset, location.bytes)
+    const bytes = await this.#page(segment, stored, location)
     const at = (row - location.rowsBefore) * ROW_BYTES
     return { bytes, at, count: Math.floor((bytes.length - at) / ROW_BYTES) }
   }
 
-  async #page(segment: Segment, offset: number, length: number): Promise<Buffer> {
+  /** Rebuilds the pages of a group, once for all who wait for them. Resolves with whether it could. */
+  repair(segment: Segment, stored: StoredGroup): Promise<boolean> {
+    const key = `${segment.base}:${stored.group}`
+    const repair = this.#repairs.get(key) ?? repairPages(segment, stored).finally(() => this.#repairs.delete(key))
+    this.#repairs.set(key, repair)
+    return repair
+  }
+
+  async #page(segment: Segment, stored: StoredGroup, { offset, bytes: length }: PageLocation): Promise<Buffer> {
     const key = `${segment.base}:${offset}`
     const cached = this.#cache.get(key)
     if (cached !== undefined) {
@@ -42,11 +52,15 @@ export class IndexPages {
       return cached
     }
     this.misses++
-    const page = await must(segment.index, 'a closed segment has an index').read(offset, length)
-    if (page.length !== length || !isPageValid(page, segment.base, offset))
+    const read = async (): Promise<Buffer | undefined> => {
+      const bytes = await must(segment.index, 'a closed segment has an index').read(offset, length)
+      return bytes.length === length && isPageValid(bytes, segment.base, offset) ? bytes : undefined
+    }
+    const page = (await read()) ?? ((await this.repair(segment, stored)) ? await read() : undefined)
+    if (page === undefined)
       throw new PlatformError(
         ERROR_CODES.dataDamaged,
-        `${segment.fullPath}: its index is corrupt at byte ${offset}. Check the disk. The index is only a cache: it is rebuilt from the log at the next start.`,
+        `${segment.fullPath}: its index is corrupt at byte ${offset}, and cannot be rebuilt because the file is corrupt too. Check the disk.`,
         { detail: { path: segment.indexPath, offset, isCache: true } },
       )
     this.#cache.set(key, page)

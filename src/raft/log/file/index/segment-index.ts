@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The index file of a closed segment: which entries of each group it contains, and where. It saves scanning the segment at start-up
-// and keeping its entries in memory. It is only a cache, validated against the segment and rebuilt on any mismatch.
+// and keeping its entries in memory. It is only a cache: a bad head is rebuilt at start-up, and a bad page when it is read.
 //
 //   index  := head, page*
 //   head   := magic u32 | version u32 | base u64 | size u64 | header crc u32 | chain u32 | groups u32 | length u32 | group* | crc u32
@@ -156,23 +156,39 @@ function encodeGroup(bytes: Buffer, from: number, { group, last, first, count, t
   return at
 }
 
-function encodePage(bytes: Buffer, pagesAt: number, base: LogPosition, group: IndexSource, row: number): void {
+function encodePage(bytes: Buffer, pagesAt: number, base: LogPosition, group: Pick<IndexSource, 'count' | 'writeRows'>, row: number): void {
   const { offset, bytes: length } = pageOf({ pagesAt, count: group.count }, row)
   const end = offset + length - PAGE_CRC_BYTES
   group.writeRows(bytes, offset, row, (end - offset) / ROW_BYTES)
   bytes.writeUInt32BE(crc32c(bytes, locationCrc(base, offset), offset, end), end)
 }
 
-/** Decodes and fully verifies an index. Undefined if it is corrupt or belongs to another segment. */
-export function decodeIndex(bytes: Buffer, segment: IndexedSegment): readonly StoredGroup[] | undefined {
-  const groups = decodeIndexHead(bytes, segment)
-  return groups?.every((group) => arePagesValid(bytes, segment.base, group)) ? groups : undefined
+/** The pages of one group, as they belong at `pagesAt`. `rows` has all its rows. */
+export function encodePages(base: LogPosition, { pagesAt, count }: StoredGroup, rows: Buffer): Buffer {
+  const bytes = Buffer.alloc(pagesAt + pagesBytes(count))
+  const writeRows: IndexSource['writeRows'] = (into, at, row, rowCount) =>
+    void rows.copy(into, at, row * ROW_BYTES, (row + rowCount) * ROW_BYTES)
+  for (let row = 0; row < count; row += PAGE_ROWS) encodePage(bytes, pagesAt, base, { count, writeRows }, row)
+  return bytes.subarray(pagesAt)
 }
 
-/** Like `decodeIndex`, without verifying the page checksums. */
-export function decodeIndexHead(bytes: Buffer, segment: IndexedSegment): readonly StoredGroup[] | undefined {
+export function writeRow(into: Buffer, at: number, offset: number, length: number, crc: number, kind: number): void {
+  into.writeUInt32BE(offset, at)
+  into.writeUInt32BE(length, at + 4)
+  into.writeUInt32BE(crc, at + 8)
+  into.writeUInt32BE(kind * 0x100_0000, at + 12)
+}
+
+/** The length of the head that an index claims, unverified. */
+export const headBytesOf = (bytes: Buffer): number => (bytes.length < HEAD_BYTES ? 0 : bytes.readUInt32BE(36))
+
+/**
+ * Decodes and verifies the head. Undefined if it is corrupt or belongs to another segment. `bytes` may be only the beginning of an index of
+ * `size` bytes.
+ */
+export function decodeIndexHead(bytes: Buffer, segment: IndexedSegment, size = bytes.length): readonly StoredGroup[] | undefined {
   if (bytes.length < HEAD_BYTES + CRC_BYTES || bytes.readUInt32BE(0) !== MAGIC || bytes.readUInt32BE(4) !== VERSION) return undefined
-  const headBytes = bytes.readUInt32BE(36)
+  const headBytes = headBytesOf(bytes)
   if (headBytes < HEAD_BYTES + CRC_BYTES || headBytes > bytes.length) return undefined
   const crcAt = headBytes - CRC_BYTES
   if (crc32c(bytes, 0, 0, crcAt) !== bytes.readUInt32BE(crcAt) || !belongsTo(bytes, segment)) return undefined
@@ -183,10 +199,10 @@ export function decodeIndexHead(bytes: Buffer, segment: IndexedSegment): readonl
     const group = decodeGroup(bytes, at)
     at += GROUP_BYTES + 16 * group.terms.length + 8 * group.confs.length
     end = group.pagesAt + pagesBytes(group.count)
-    if (end > bytes.length) return undefined
+    if (end > size) return undefined
     groups.push(group)
   }
-  return end === bytes.length ? groups : undefined
+  return end === size ? groups : undefined
 }
 
 const belongsTo = (bytes: Buffer, { base, size, headerCrc, chain }: IndexedSegment): boolean =>
@@ -213,7 +229,7 @@ function decodeGroup(bytes: Buffer, from: number): StoredGroup {
   }
 }
 
-function arePagesValid(bytes: Buffer, base: LogPosition, group: StoredGroup): boolean {
+export function arePagesValid(bytes: Buffer, base: LogPosition, group: StoredGroup): boolean {
   for (let row = 0; row < group.count; row += PAGE_ROWS) {
     const { offset, bytes: length } = pageOf(group, row)
     if (!isPageValid(bytes.subarray(offset, offset + length), base, offset)) return false

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileScrub, ScrubTargets } from '#engine'
+import type { ScrubCursors } from '#raft'
 import { corruptEntry, corruptRecordsOf, corruptReference } from '../../corrupt-records.ts'
 import { EngineNode, STORED_LOGS, settled } from '../../engine-node.ts'
+import { ModelKv } from '../../model-kv.ts'
 import { partitionOf, produce } from '../../partition/partition-node.ts'
 
 const RATE = 1 << 20
@@ -31,9 +34,11 @@ class FakePlaces implements ScrubTargets {
   bytes = 0
   scrubs = 0
 
-  async files(pace: (bytes: number) => Promise<void>): Promise<FileScrub> {
+  hasPeers = () => false
+
+  async files(cursorOf: ScrubCursors): Promise<FileScrub> {
     this.scrubs++
-    if (this.bytes > 0) await pace(this.bytes)
+    if (this.bytes > 0) await cursorOf('wal').pace(this.bytes, 1)
     return this.found
   }
 }
@@ -205,7 +210,7 @@ describe('scrubber of metadata and indexes', () => {
     const before = node.kv.pairsRead
     await node.clock.pass(9000)
     assert.equal(node.kv.pairsRead, before, 'ten seconds worth of files were read, and are waited for')
-    await node.clock.pass(1000)
+    await node.clock.pass(1100)
     assert.ok(node.counters.get('robustmq_engine_scrub_rounds_total') === 1)
   })
 
@@ -218,4 +223,74 @@ describe('scrubber of metadata and indexes', () => {
     await node.engine.stop()
     assert.deepEqual(node.crashes, [])
   })
+})
+
+describe('passes of the scrubber', () => {
+  /** Files of 1,000 steps that each take a second at the rate limit. */
+  class LongFiles extends FakePlaces {
+    steps = 0
+
+    override async files(cursorOf: ScrubCursors): Promise<FileScrub> {
+      for (const cursor = cursorOf('segments'); cursor.position < 1000; this.steps++) {
+        cursor.position++
+        await cursor.pace(RATE, 1)
+      }
+      return this.found
+    }
+  }
+
+  async function seconds(node: EngineNode, count: number, step = 1): Promise<void> {
+    for (let second = 0; second < count; second += step) await node.clock.pass(1100 * step)
+  }
+
+  test('a pass continues after a restart, and the next begins only after ten times its duration', async () => {
+    const scrubbed = new LongFiles()
+    const first = await EngineNode.start({ scrubRate: RATE, scrubbed })
+    await seconds(first, 700)
+    await first.engine.stop()
+    const node = await first.restart()
+    await seconds(node, 400)
+    assert.ok(scrubbed.steps >= 1000 && scrubbed.steps <= 1061, `${scrubbed.steps} steps`)
+    const [steps, writes] = [scrubbed.steps, node.kv.writes]
+    await seconds(node, 7000, 60)
+    assert.deepEqual([scrubbed.steps, node.kv.writes], [steps, writes])
+    await seconds(node, 2000, 60)
+    assert.ok(scrubbed.steps > steps)
+  })
+
+  test('known corruption is checked again at once, also after a restart', async () => {
+    const scrubbed = new LongFiles()
+    scrubbed.found = { damaged: [{ path: 'segments/7', offset: 12, text: 'a frame is corrupt', entries: [] }], verified: new Map() }
+    const first = await EngineNode.start({ scrubRate: RATE, scrubbed })
+    await seconds(first, 1200)
+    assert.ok(scrubbed.steps > 1100)
+    await first.engine.stop()
+    scrubbed.steps = 0
+    await seconds(await first.restart(), 1005)
+    assert.ok(scrubbed.steps >= 1000)
+  })
+
+  test('small items count as a kibibyte each, which bounds the CPU time', async () => {
+    const scrubbed = new FakePlaces()
+    scrubbed.files = async (cursorOf) => {
+      await cursorOf('wal').pace(100, 10 * 1024)
+      return scrubbed.found
+    }
+    const node = await EngineNode.start({ scrubRate: RATE, scrubbed })
+    await settled()
+    await node.clock.pass(9000)
+    assert.equal(node.counters.get('robustmq_engine_scrub_rounds_total'), undefined)
+    await node.clock.pass(1100)
+    assert.equal(node.counters.get('robustmq_engine_scrub_rounds_total'), 1)
+  })
+
+  for (const hasPeers of [true, false])
+    test(`a corrupt table ${hasPeers ? 'takes a member of a cluster out of service' : 'tells a standalone node what to do'}`, async () => {
+      const kv = Object.assign(new ModelKv(), { scrub: async () => ['000007.sst: a block is corrupt'] })
+      const node = await EngineNode.start({ kv, scrubRate: RATE, scrubbed: Object.assign(new FakePlaces(), { hasPeers: () => hasPeers }) })
+      await settled()
+      const [warning = ''] = node.engine.warnings()
+      assert.match(warning, hasPeers ? /000007\.sst.*rejoin this node/ : /000007\.sst.*--as-it-is/)
+      assert.equal(node.engine.unready(), hasPeers ? warning : undefined)
+    })
 })

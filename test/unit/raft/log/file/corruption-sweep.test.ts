@@ -2,11 +2,14 @@
 // Corrupts every byte of a small log, and truncates every file at every length (T20). The log must refuse to open or drop only a torn tail.
 // It never returns wrong data, and never loses a write that later data on the disk proves was synced.
 // Full tier only: it is an exhaustive sweep.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { unpacedCursor } from '#base/port/scrub'
 import { FileLogStore, type GroupWrite } from '#raft'
+import { headBytesOf } from '../../../../../src/raft/log/file/index/segment-index.ts'
 import { SimDisk } from '../../../../sim/port/disk.ts'
 import { dumpStore, entries, entry, hardState, LogModel, start } from '../log-model.ts'
 import { ManualClock } from '../manual-clock.ts'
@@ -149,6 +152,8 @@ describe('corruption of a log with indexes', () => {
         const disk = logs.disk.clone()
         disk.damage(path, offset, 1 << (offset % 8))
         assert.equal(await outcome(disk), logs.full, `${path} byte ${offset}`)
+        // Only the scrubber reads the pages of compacted entries.
+        assert.deepEqual((await scrubbed(disk)).paths, [])
         assert.deepEqual(disk.bytes(path), logs.disk.bytes(path), `${path} byte ${offset}`)
       }
     }
@@ -175,34 +180,39 @@ describe('corruption of a log with indexes', () => {
     const [first] = logs.files as [string]
     logs.disk.damage(first, logs.disk.bytes(first).length - 1, 1)
     let paced = 0
-    const { damaged, verified } = await store.scrub(async (bytes) => {
-      paced += bytes
-    })
+    const { damaged, verified } = await store.scrub(() => ({
+      position: 0,
+      pace: async (bytes) => {
+        paced += bytes
+      },
+    }))
     assert.deepEqual(
       damaged.map(({ path, entries }) => ({ path, entries })),
       [{ path: logs.disk.fullPath(first), entries: [{ group: 1, from: 1, to: 2 }] }],
     )
     assert.deepEqual(verified, [
-      { group: 1, before: 4 },
-      { group: 2, before: 2 },
-      { group: 3, before: 1 },
+      { group: 1, before: 5 },
+      { group: 2, before: 4 },
+      { group: 3, before: 2 },
     ])
     assert.ok(paced > 0)
     await assert.rejects(
-      store.scrub(() => Promise.reject(new Error('enough'))),
+      store.scrub(() => ({ position: 0, pace: () => Promise.reject(new Error('enough')) })),
       /enough/,
     )
     await store.close()
   })
 
-  it('L29: the scrub finds a bit that flips in an index while the log is open, and nothing in an intact log', async () => {
+  it('L29: the scrub repairs or reports a bit that flips in an index while the log is open, and finds nothing in an intact log', async () => {
     const logs = await sample('closed')
     assert.deepEqual((await scrubbed(logs.disk.clone())).paths, [])
     const [index] = indexes(logs.disk) as [string]
     for (let offset = 0; offset < logs.disk.bytes(index).length; offset++) {
       const disk = logs.disk.clone()
       const { paths } = await scrubbed(disk, () => disk.damage(index, offset, 1 << (offset % 8)))
-      assert.deepEqual(paths, [disk.fullPath(index)], `byte ${offset}`)
+      const isInHead = offset < headBytesOf(logs.disk.bytes(index))
+      assert.deepEqual(paths, isInHead ? [disk.fullPath(index)] : [], `byte ${offset}`)
+      if (!isInHead) assert.deepEqual(disk.bytes(index), logs.disk.bytes(index), `byte ${offset}`)
     }
   })
 })
@@ -214,7 +224,7 @@ async function scrubbed(disk: SimDisk, opened = (): void => {}): Promise<{ paths
   try {
     const recovered = await store.open()
     opened()
-    paths = (await store.scrub(async () => {})).damaged.map(({ path }) => path)
+    paths = (await store.scrub(unpacedCursor)).damaged.map(({ path }) => path)
     return { paths, dump: await dumpStore(store, recovered) }
   } catch (error) {
     if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Repair of corrupt entries from other replicas.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { unpacedCursor } from '#base/port/scrub'
 import { type EntryCopies, FileLogStore, type LogStore } from '#raft'
 import { SimDisk } from '../../../../sim/port/disk.ts'
 import { entry } from '../log-model.ts'
@@ -12,7 +14,6 @@ import { ManualClock } from '../manual-clock.ts'
 const FIRST = 'wal/00000000000000000000.log'
 const SYNC = { sync: true }
 const DATA = (index: number): Buffer => Buffer.alloc(400, index)
-const noThrottle = async (): Promise<void> => undefined
 
 /** What other nodes have, and which entries they were asked for. */
 function newCopies(dataOf: (index: number) => Buffer | undefined = DATA): EntryCopies & { readonly asked: number[] } {
@@ -62,7 +63,7 @@ describe('a corrupt log with intact replicas', () => {
     const disk = new SimDisk()
     const store = await opened(disk, newCopies())
     const before = await write(store, disk)
-    assert.deepEqual((await store.scrub?.(noThrottle))?.damaged, [])
+    assert.deepEqual((await store.scrub?.(unpacedCursor))?.damaged, [])
     assert.ok(disk.bytes(FIRST).equals(before))
   })
 
@@ -74,7 +75,7 @@ describe('a corrupt log with intact replicas', () => {
     )
     await write(store, disk)
     await assert.rejects(store.read(1, 1, 13, 100_000), isCorruption)
-    assert.equal((await store.scrub?.(noThrottle))?.damaged.length, 1)
+    assert.equal((await store.scrub?.(unpacedCursor))?.damaged.length, 1)
   })
 
   it('a node starts with a corrupt entry in its active file, and repairs it on read', async () => {
