@@ -9,3 +9,8 @@ it('commits, store calls, socket writes and allocations of the main paths are as
   const { status, stdout, stderr } = spawnSync(process.execPath, [fileURLToPath(new URL('main.js', import.meta.url))], { encoding: 'utf8' })
   assert.equal(status, 0, `${stdout}${stderr}\nRecord a deliberate change with: node dist/test/sim/cost/main.js --update`)
 })
+
+it('an idle node reads and writes no more at ten times the stored data', () => {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [fileURLToPath(new URL('idle.js', import.meta.url))], { encoding: 'utf8' })
+  assert.equal(status, 0, stdout + stderr)
+})

@@ -21,6 +21,7 @@ SimRandom.prototype.delayMs = (mean) => mean
 export async function startQuietCluster(
   voters: number,
   adjustPorts: NonNullable<BrokerConfiguration['adjustPorts']>,
+  settings: readonly string[] = [],
 ): Promise<ReplicaCluster> {
   const world = new World({ seed: 1 })
   const drawn = drawBrokerConfiguration(world.random.stream('nodes'))
@@ -31,7 +32,7 @@ export async function startQuietCluster(
     votersServe: true,
     moves: false,
     faults: {},
-    settings: ['mqtt.max_connect_rate=0'],
+    settings: ['mqtt.max_connect_rate=0', ...settings],
     host: { ...DEFAULT_LIMITS, segmentBytes: 1 << 26, tickMs: TICK_MS, timing: TIMING },
     machine: { kv: STORAGE, disk: STORAGE },
     turnMsMax: 0,

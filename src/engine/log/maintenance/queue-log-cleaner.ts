@@ -74,6 +74,8 @@ export class QueueLogCleaner {
   #replacements = -1
   /** No record before this position is in the Raft log. */
   #head: Position = 0
+  /** The first chunk from the head on that had unsettled records, and one of their topics. While it still has, no scan is needed. */
+  #pin: { readonly head: Position; readonly chunk: Chunk; readonly topic: string } | undefined
   /** The last written entry, and the last entry in a closed file, in the previous round. */
   #previous = { written: 0, closed: 0 }
   readonly #surveys: ScanPacer
@@ -82,8 +84,9 @@ export class QueueLogCleaner {
   #sweptBytes = 0
   /** The bytes ever written to the files when the open one was last closed early. */
   #rolledAtBytes = 0
-  /** The last written entry when the topics were last found to be clean. */
-  #topicsCleanAt = 0
+  #rewrites = 0
+  /** The last written entry and the number of rewrites when the topics were last examined. */
+  #topicsExaminedAt = ''
   #isStopped = false
 
   constructor(machine: StripeMachine, deps: CleanerDeps) {
@@ -120,20 +123,19 @@ export class QueueLogCleaner {
   async removeTopics(): Promise<void> {
     const { log, writer } = this.#store
     const { tables, end } = this.#machine
-    const written = writer.writtenIndex
-    if (written === this.#topicsCleanAt) return
-    let isClean = true
+    const inputs = `${writer.writtenIndex} ${this.#rewrites} ${this.#head}`
+    if (inputs === this.#topicsExaminedAt) return
     for await (const page of log.topics.pages()) {
       const isDone = await this.#step(async () => {
         const deleted = page.filter(({ name }) => !tables.queues.needs(name, 0, ALL))
         const references = await Promise.all(deleted.map(({ id }) => log.references(id, 0, end, 1)))
         const names = deleted.flatMap(({ name }, at) => (references[at]?.length === 0 ? name : []))
-        return deleted.length === 0 || (await writer.removeTopics(names, this.#head)) === deleted.length
+        if (names.length > 0) await writer.removeTopics(names, this.#head)
+        return true
       })
       if (isDone === undefined) return
-      isClean &&= isDone
     }
-    if (isClean) this.#topicsCleanAt = written
+    this.#topicsExaminedAt = inputs
   }
 
   /** False if the replica cannot be cleaned now. */
@@ -144,6 +146,7 @@ export class QueueLogCleaner {
       if (count === this.#replacements || machine.isPartial || machine.replacement.inProgress !== undefined) return
       const { storedEnd } = machine.tail
       this.#head = (await this.#store.log.firstChunkInRaftLog(machine.start))?.base ?? storedEnd
+      this.#pin = undefined
       this.#replacements = count
     })
     return this.#isCurrent
@@ -191,19 +194,28 @@ export class QueueLogCleaner {
     const state = this.#deps.diskState()
     for (let from = -1; from < this.#head; ) {
       from = this.#head
-      await this.#scan(from, end, async (page) => {
+      await this.#scan(from, this.#isPinned(relocateTo) ? from : end, async (page) => {
         const pinned = page.findIndex(({ chunk, live }) => live.length > 0 && chunk.base >= relocateTo)
         const passed = pinned < 0 ? page : page.slice(0, pinned)
         if (passed.some(({ live }) => live.length > 0)) this.#deps.probe.reached('engine.queue.relocated')
         await this.#rewrite(passed)
         this.#head = passed.at(-1)?.chunk.end ?? from
         tail.evictStored(this.#head)
+        const { chunk, live = [] } = page[pinned] ?? {}
+        const [topic] = (await this.#store.dictionary.namesOf(live.slice(0, 1))).values()
+        this.#pin = chunk && topic !== undefined ? { head: this.#head, chunk, topic } : undefined
         return false
       })
       // Files are deleted as a long relocation proceeds, so that it needs little extra space.
       await this.#release(through)
       if (this.#deps.diskState() !== state) return
     }
+  }
+
+  #isPinned(relocateTo: Position): boolean {
+    if (this.#pin?.head !== this.#head) return false
+    const { chunk, topic } = this.#pin
+    return chunk.base >= relocateTo && this.#machine.tables.queues.needs(topic, chunk.base, chunk.end)
   }
 
   /** Finds the position up to which relocation gains the most, among the chunks up to entry `through`. */
@@ -269,6 +281,7 @@ export class QueueLogCleaner {
     const freed = (await Promise.all(rewrites)).reduce((sum, bytes) => sum + bytes, 0)
     this.#store.writer.add(operations, freed)
     await this.#store.writer.flush()
+    this.#rewrites++
     return freed
   }
 
