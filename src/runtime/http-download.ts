@@ -14,8 +14,8 @@ import { FileSystemSpace } from './file/file-system-space.ts'
 import { fsyncDirectory } from './file/sync-directory.ts'
 import { pinnedTo } from './tls/pinned-certificate.ts'
 
-/** Generous, because the node may wait for other nodes and throttles its output. */
-const IDLE_TIMEOUT_MS = 60_000
+/** Generous, because the node may first wait for other nodes or verify its whole store, and throttles its output. */
+const IDLE_TIMEOUT_MS = 600_000
 const MIB = 1024 * 1024
 
 /**

@@ -5,7 +5,8 @@ import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, fileRoute } from '#contract/http/route'
 import type { Backups } from '../backups.ts'
 
-const AS_IT_IS = 'Back up the local data without confirming that it is current. Use this after the cluster has lost its quorum.'
+const AS_IT_IS =
+  'Back up the local data without confirming that it is current, and without its corrupt parts. Use this after a loss of quorum or of data.'
 const SKIP_UNAVAILABLE = 'Leave out the logs that have no leader. The backup names them, and a restore creates them empty.'
 
 export function backupRoutes(backups: Backups): readonly ApiRoute[] {

@@ -57,8 +57,8 @@ export class EntryLoads {
           if (!this.#applier.isHalted) this.#loaded(core)
         },
         (error: unknown) => {
-          // A restart rebuilds a corrupt index, but not an entry. The replica waits until that is repaired or compacted (D-422).
-          if (!isPlatformError(error, ERROR_CODES.dataDamaged) || error.detail['isCache'] === true) return crash(errorOf(error))
+          // The replica waits until the corrupt entry is repaired or compacted (D-422).
+          if (!isPlatformError(error, ERROR_CODES.dataDamaged)) return crash(errorOf(error))
           this.#count--
           if (this.#applier.isHalted) return
           core.loadFailed(to)

@@ -2,10 +2,11 @@
 // Transfers snapshots between nodes, and stages received ones on disk until their group installs them. Concurrent transfers are
 // limited per node, across all groups.
 
-import { isPlatformError, messageOf } from '#base/error'
+import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
 import type { Disk } from '#base/port/disk'
+import { isCorruptTable } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Probe } from '#base/port/probe'
@@ -25,6 +26,9 @@ const RECEIVES_MAX = 2
 /** This much of each snapshot is not throttled, since a node may need thousands of small ones. */
 const UNTHROTTLED_BYTES = 256 * 1024
 
+/** How long a leader that cannot read its state tries to transfer leadership. */
+const YIELD_TICKS = 20
+
 /** A group as the exchange sees it. */
 export interface SnapshotGroup {
   readonly id: GroupId
@@ -35,6 +39,7 @@ export interface SnapshotGroup {
   continueSnapshot(offer: SnapshotOffer, bytes: number): boolean
   /** Reports the index that the peer installed, or undefined after a failure. */
   snapshotDone(to: NodeId, index: LogIndex | undefined): void
+  yieldLeadership(ticksMax: number): Promise<void>
   /** Whether this replica needs the snapshot. */
   wouldInstall(offer: SnapshotOffer): boolean
   /** Steps the offer of a staged or unneeded snapshot, which answers the leader. Resolves when any installation is complete. */
@@ -208,7 +213,13 @@ export class SnapshotExchange {
       if (isThrottled) this.#served.set(group, (this.#served.get(group) ?? new Set<NodeId>()).add(to))
       return snapshot.index
     } catch (error) {
-      this.#logger.log('info', 'a snapshot was not taken', { group: group.id, to, reason: messageOf(error) })
+      this.#logger.log(isCorruptTable(error) ? 'error' : 'info', 'a snapshot was not taken', {
+        group: group.id,
+        to,
+        reason: messageOf(error),
+      })
+      // Every further attempt would fail too, so another replica has to send it.
+      if (isCorruptTable(error) && this.#isRunning(group)) group.yieldLeadership(YIELD_TICKS).catch(ignoreFailure)
       return undefined
     } finally {
       await snapshot?.close()

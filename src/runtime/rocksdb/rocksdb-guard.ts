@@ -116,7 +116,7 @@ export class StoreGuard {
   #timeoutError(): PlatformError {
     const text =
       `the store in ${this.directory} has not answered for ${this.#timeoutMs / 1000} s: the disk is far too slow, or it failed a flush of the store, ` +
-      'which blocks all writes; check the disk and the system log for I/O errors, then restart'
+      'which blocks all writes; check the disk and the system log for I/O errors, then restart. A corrupt table does the same: then restore a backup, or rejoin the node'
     return new PlatformError(ERROR_CODES.diskFailed, text, { detail: { directory: this.directory } })
   }
 

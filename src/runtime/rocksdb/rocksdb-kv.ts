@@ -26,12 +26,15 @@ import { PairVerifier } from './rocksdb-verifier.ts'
 import { RocksdbWriter } from './rocksdb-writer.ts'
 import { LiveTables } from './table/live-tables.ts'
 import type { TableFlaw } from './table/table-file.ts'
+import { READER_FILES_MAX } from './table/table-reader.ts'
 
 const MIB = 1024 * 1024
 const OPEN_OPTIONS = { cacheSize: 8 * MIB, compression: true } as const
 const BUFFER_BYTES = 8 * MIB
 /** The default when descriptors are plentiful. */
 const TABLES_OPEN_MAX = 1000
+/** RocksDB accepts no fewer. */
+const TABLES_OPEN_MIN = 20
 /** Of the newest tables, which are compacted soonest. A compaction of a corrupt table fails forever, and then stalls writes. */
 const STARTUP_SCRUB_BYTES = 64 * MIB
 
@@ -182,7 +185,7 @@ export class RocksdbKv implements Kv {
 
   salvage(range: KvRange): SalvageIterator {
     this.#requireUsable()
-    const { space: _, ...options } = { ...this.#options, crash: () => {} }
+    const { space: _, ...options } = { ...this.#options, tablesOpenMax: 0, crash: () => {} }
     const open = async (directory: string): Promise<RocksdbKv> => {
       const database = await openLevel(directory, options)
       return new RocksdbKv(directory, options, {
@@ -333,6 +336,8 @@ async function openWhenSpace(directory: string, options: LoadedOptions, scrubByt
       return await openDatabase(directory, options, scrubBytes)
     } catch (error) {
       if (options.space === undefined || !isPlatformError(error, ERROR_CODES.diskFull)) throw error
+      // Only the first opening scrubs, and then no salvage is running.
+      if (scrubBytes > 0) await removeSalvages(directory)
       await sleep(options.clock, REOPEN_PAUSE_MS)
       await options.space.untilEnough()
     }
@@ -362,9 +367,10 @@ async function openDatabase(directory: string, options: LoadedOptions, scrubByte
 
 async function openLevel(directory: string, options: LoadedOptions): Promise<level.Database> {
   const { tablesOpenMax = TABLES_OPEN_MAX, bufferBytes = BUFFER_BYTES } = options
+  const maxOpenFiles = Math.max(TABLES_OPEN_MIN, tablesOpenMax - READER_FILES_MAX)
   let opening: level.Database | undefined
   await promised(directory, 'open', (done) => {
-    opening = options.level(directory, { ...OPEN_OPTIONS, writeBufferSize: bufferBytes, maxOpenFiles: tablesOpenMax }, done)
+    opening = options.level(directory, { ...OPEN_OPTIONS, writeBufferSize: bufferBytes, maxOpenFiles }, done)
   })
   return must(opening, 'an open database has a handle')
 }

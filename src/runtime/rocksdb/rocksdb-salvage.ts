@@ -4,7 +4,8 @@
 // An iterator cannot pass a corrupt block, and meanwhile returns nothing from the other tables either. So the store is linked into a
 // scratch directory, where each corrupt table is replaced by a copy whose corrupt blocks are empty. That loses only their rows, although
 // older versions of those rows may reappear.
-import { linkSync, mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { randomUUID } from 'node:crypto'
+import { linkSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { copyFile, open, rename, rm, truncate, writeFile } from 'node:fs/promises'
 import * as path from 'node:path'
 import { isPlatformError } from '#base/error'
@@ -30,10 +31,12 @@ export class Salvage implements SalvageIterator {
 
   /** Captures the store before it returns. Throws like `Disk`. */
   constructor(directory: string, steps: SalvageSteps) {
+    this.#scratch = path.join(directory, SCRATCH_PREFIX + randomUUID())
     try {
-      this.#scratch = mkdtempSync(path.join(directory, SCRATCH_PREFIX))
+      mkdirSync(this.#scratch, { mode: 0o700 })
       this.#source = this.#open(checkpoint(directory, this.#scratch), steps)
     } catch (error) {
+      rmSync(this.#scratch, { recursive: true, force: true })
       throw fileError('copy', directory, error as NodeJS.ErrnoException)
     }
     // The first `next` reports a failure.

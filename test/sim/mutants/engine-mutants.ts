@@ -99,8 +99,8 @@ const INJECTED: readonly EngineMutant[] = [
   {
     name: 'index-of-a-segment-is-trusted-unread',
     rule: 'L27',
-    file: 'src/raft/log/file/index/segment-index.js',
-    from: 'if (!isPageValid(bytes.subarray(offset, offset + length), base, offset))\n            return false;',
+    file: 'src/raft/log/file/index/index-pages.js',
+    from: ' && isPageValid(bytes, segment.base, offset)',
     to: '',
     expected: ['read'],
   },

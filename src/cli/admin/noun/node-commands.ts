@@ -276,7 +276,7 @@ export const NODE_COMMANDS: readonly Command[] = [
     shows: 'backup',
     operands: [operand('FILE', 'local.file', 'Local file to create, or a directory for it')],
     options: [
-      option('as-it-is', 'query.asItIs', 'Back up the local data of the node after a loss of quorum'),
+      option('as-it-is', 'query.asItIs', 'Back up the local data of the node after a loss of quorum, or without its corrupt parts'),
       option('skip-unavailable', 'query.skipUnavailable', 'Leave out the logs that have no leader, and name them'),
     ],
   }),

@@ -62,10 +62,7 @@ export async function corruptEntries(log: StoredLog, entries: EntryBatches, chun
   }
 }
 
-/**
- * Reads a chunk's entries one by one, skipping any that retention has removed meanwhile. Rejects with dataDamaged when an entry is
- * unreadable only because its file's index is corrupt.
- */
+/** Reads a chunk's entries one by one, skipping any that retention has removed meanwhile. */
 export async function verifyChunkEntries(
   log: StoredLog,
   entries: EntryBatches,
@@ -116,7 +113,6 @@ async function isReadable(read: () => Promise<unknown>): Promise<boolean> {
     return true
   } catch (error) {
     if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
-    // A log file's index is rebuilt at the next start, so its corruption is no reason to delete records.
-    return error.detail['isCache'] === true
+    return false
   }
 }

@@ -235,7 +235,8 @@ export class Scrubber {
       corrupt.map(({ path, offset, text }) => `${path} at byte ${offset}: ${text}`),
     )
     const suspects = corrupt.flatMap(({ entries }) => entries)
-    for (const machine of this.#fullReplicas) {
+    // A scan of chunks that passes a corrupt block would end the process.
+    for (const machine of flaws.length === 0 ? this.#fullReplicas : []) {
       await this.#walk(machine, ends.get(machine.log) ?? 0, verified.get(machine.log) ?? 0, suspects)
       await this.#verifyIndex(machine)
     }
@@ -271,6 +272,8 @@ export class Scrubber {
   async #verifyChunk(machine: StripeMachine, chunk: Chunk): Promise<boolean> {
     // The files of a log that was removed since its chunks were listed are closed, or about to be.
     if (!this.#machines.includes(machine)) return false
+    // A snapshot that is being installed has chunks before it has their runs.
+    if (machine.replacement.inProgress !== undefined) return false
     const { dictionary } = must(machine.stored, 'only stored logs are scrubbed')
     const { replacement } = machine
     const { count } = replacement

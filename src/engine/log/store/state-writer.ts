@@ -290,7 +290,8 @@ export class StateWriter {
 
   #needsLookup(entries: readonly AppliedEntry[]): boolean {
     const dictionary = this.#dictionary
-    if (dictionary.isSelfSufficient(entries.reduce((count, entry) => count + namesOf(entry).length, 0))) return false
+    if (!dictionary.hasIdsFor(entries.reduce((count, entry) => count + namesOf(entry).length, 0))) return true
+    if (dictionary.isFullyCached) return false
     for (const entry of entries) for (const name of namesOf(entry)) if (!dictionary.isCached(name)) return true
     return false
   }

@@ -142,12 +142,12 @@ export class TopicDictionary {
     return this.#cache.before(position, countMax)
   }
 
-  /** Whether a write that uses this many names can tell new topics and give them ids without `prefetch`, even if they are not cached. */
-  isSelfSufficient(nameCount: number): boolean {
-    return this.isFullyCached && nameCount <= this.#ids.available
+  /** Whether there are ids for a write that uses this many names. Even a cached topic needs one, if the same write removes it first. */
+  hasIdsFor(nameCount: number): boolean {
+    return nameCount <= this.#ids.available
   }
 
-  /** Looks up all names that the current write uses. Unnecessary when they are cached. */
+  /** Looks up all names that the current write uses, and reserves ids for them. Unnecessary if the names are known, and there are ids. */
   async prefetch(names: readonly string[]): Promise<void> {
     await this.#ids.reserve(names.length)
     this.#prefetched = await this.findAll(names)

@@ -8,7 +8,8 @@ import type { Clock, Timer } from '#base/port/clock'
 import { fileError } from '../../file/file-error.ts'
 
 const READS_MAX = 4
-const OPEN_FILES_MAX = 12
+const OPEN_FILES_MAX = 8
+export const READER_FILES_MAX = OPEN_FILES_MAX + READS_MAX
 const OPEN_MS = 1000
 
 interface OpenFile {

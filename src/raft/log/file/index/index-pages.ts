@@ -61,7 +61,7 @@ export class IndexPages {
       throw new PlatformError(
         ERROR_CODES.dataDamaged,
         `${segment.fullPath}: its index is corrupt at byte ${offset}, and cannot be rebuilt because the file is corrupt too. Check the disk.`,
-        { detail: { path: segment.indexPath, offset, isCache: true } },
+        { detail: { path: segment.indexPath, offset } },
       )
     this.#cache.set(key, page)
     if (this.#cache.size > CACHED_PAGES_MAX) this.#cache.delete(must(this.#cache.keys().next().value, 'what is too large has a first key'))

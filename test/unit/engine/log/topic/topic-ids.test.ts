@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeState, encodeState, LogKeys } from '../../../../../src/engine/log/store/key-layout.ts'
+import type { StripeMachine, StripeStore } from '../../../../../src/engine/log/stripe-machine.ts'
 import { TopicIds } from '../../../../../src/engine/log/topic/topic-ids.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
-import { EngineNode, STORED_LOGS } from '../../engine-node.ts'
+import { EngineNode, STORED_LOGS, settled } from '../../engine-node.ts'
 
 test('ids wrap around, and none that is in use is assigned', async () => {
   for (let seed = 1; seed <= 20; seed++) {
@@ -70,3 +71,24 @@ for (const { storage, log } of STORED_LOGS)
         assert.deepEqual([...first.topics, ...second.topics].map(({ topic }) => topic).sort(), topics.toSorted())
         assert.deepEqual([second.next, node.crashes], [undefined, []])
       })
+
+test('a topic that is removed and published again in the first write after a restart gets an id', async () => {
+  const first = await EngineNode.start({ tailBytes: 0, topicCacheBytes: 1 << 20 })
+  await first.write(0, [{ topic: 'a', payload: 'old' }])
+  await first.flush()
+  const node = await first.restart()
+  const { writer } = (node.group(0).machine as StripeMachine).stored as StripeStore
+  node.kv.hold()
+  const blocked = writer.persist()
+  await settled()
+  const removed = writer.removeTopics(['a'], 1)
+  await node.write(0, [{ topic: 'a', payload: 'new' }])
+  node.kv.release()
+  await Promise.race([Promise.all([blocked, removed]), settled()])
+  await node.flush()
+  assert.deepEqual(node.crashes, [])
+  assert.deepEqual(
+    (await node.readAll(0, ['a'], 1)).map(({ payload }) => payload),
+    ['new'],
+  )
+})
