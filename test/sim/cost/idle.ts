@@ -18,6 +18,8 @@ import { Device } from './device.ts'
 import { PORT_OFFSETS, startQuietCluster } from './quiet-cluster.ts'
 
 const SIZES = [30, 300] as const
+/** Their claims are read again every minute, as docs/decisions/periodic-jobs.md says. */
+const GROUPS = 30
 const SETTLE_MS = 130_000
 const IDLE_MS = 300_000
 /** A periodic job may or may not fall into the measured time. */
@@ -44,6 +46,11 @@ function counted(ports: Ports): Ports {
   kv.get = (key) => get(key).then(onRead)
   kv.getMany = (keys) => getMany(keys).then(onRead)
   kv.scan = (range) => scan(range).then(onRead)
+  const iterate = kv.iterate.bind(kv)
+  kv.iterate = (range) => {
+    const pairs = iterate(range)
+    return { next: (count) => pairs.next(count).then(onRead), close: () => pairs.close() }
+  }
   kv.write = (batch, options) => {
     counts.keysWritten += batch.length
     return write(batch, options)
@@ -57,7 +64,7 @@ function counted(ports: Ports): Ports {
   return ports
 }
 
-/** For each unit: an offline session with a backlog, a retained message, a queue with a message, a Kafka record and a group's offset. */
+/** For each unit: an offline session with a backlog, a retained message, a queue with a message, and a Kafka record. */
 async function store({ nodes, world }: ReplicaCluster, units: number): Promise<void> {
   const publisher = await Device.connect(nodes.network, portOf(1), { clientId: 'publisher' })
   const kafka = new KafkaConnection(nodes, 'client', portOf(1) + PORT_OFFSETS.kafka)
@@ -79,7 +86,7 @@ async function store({ nodes, world }: ReplicaCluster, units: number): Promise<v
     await device.subscribe(`command/${unit}`, 1)
     device.disconnect()
     await kafka.send({ api: PRODUCE, version: 11, body: { acks: -1, timeoutMs: 5_000, topics: only({ records: sentBatch(['order']) }) } })
-    const commit = { groupId: `group-${unit}`, generation: -1, memberId: '', topics: only({ offset: unit, metadata: null }) }
+    const commit = { groupId: `group-${unit % GROUPS}`, generation: -1, memberId: '', topics: only({ offset: unit, metadata: null }) }
     const committed = await kafka.send({ api: OFFSET_COMMIT, version: 8, body: commit })
     assert.equal(committed?.topics[0]?.partitions[0]?.error, 0)
     await amqp.call({ ...declaration, name: 'queue.declare', queue: `jobs-${unit}` })

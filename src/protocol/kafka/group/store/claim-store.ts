@@ -31,6 +31,8 @@ export class ClaimStore {
   readonly #space: KeySpace
   readonly #batchers = new Map<KvShard, WriteBatcher>()
   readonly #staleClaims: SpanCache<ReadonlyMap<string, StoredClaim>> | undefined
+  /** `revision` is from before the read. An empty result is not kept, since its scan costs no more than the check. */
+  #lastRead: { readonly revision: KvRevision | undefined; readonly claims: ReadonlyMap<string, StoredClaim> } | undefined
 
   constructor(clock: Clock, root: KvShard, shards: KvShards, node: number, space: KeySpace, watched?: KvClient) {
     this.#clock = clock
@@ -48,7 +50,16 @@ export class ClaimStore {
 
   /** All claims, by resource id. */
   claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
-    return consistency === 'stale' && this.#staleClaims !== undefined ? this.#staleClaims.get() : this.#readClaims(consistency)
+    return consistency === 'stale' ? (this.#staleClaims?.get() ?? this.#readIfChanged()) : this.#readClaims(consistency)
+  }
+
+  /** Without a watch, the root store's revision tells whether any claim can have changed. */
+  async #readIfChanged(): Promise<ReadonlyMap<string, StoredClaim>> {
+    const revision = this.#lastRead && (await this.#root.get(Buffer.from(this.#space.claims), { ...READ, consistency: 'stale' })).revision
+    if (revision !== undefined && revision === this.#lastRead?.revision) return this.#lastRead.claims
+    const claims = await this.#readClaims('stale')
+    this.#lastRead = claims.size === 0 ? undefined : { revision, claims }
+    return claims
   }
 
   async #readClaims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
