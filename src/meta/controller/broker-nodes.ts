@@ -5,9 +5,11 @@
 // A broker registers and sends heartbeats only once it has caught up, which can take much longer than a minute. Until then, answering
 // a probe counts as liveness.
 
+import { withTimeout } from '#base/async/deadline'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
-import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
+import { ignoreFailure, isPlatformError, messageOf, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { BROKER_NODES_FROM, brokerIdAfter, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
@@ -23,6 +25,11 @@ const DEAD_MS_MAX = 60_000
 const PROBE_MS = 5_000
 /** Tombstones to keep. An admitting node may lag behind the latest admissions and must not reuse their ids. */
 const TOMBSTONES_MAX = 100
+/**
+ * The leader may drop a leaving broker from the root group before that broker has seen its own last commit. Raft's timeout for that grows
+ * with `meta.election_timeout`, and can exceed the deadline of the shutdown.
+ */
+const LEAVE_MS_MAX = 4_000
 
 export interface AdmittedNode {
   readonly address: string
@@ -104,7 +111,7 @@ export class BrokerNodes implements Component {
     this.#isLeaving = true
     if (!this.#removesSelf) return
     try {
-      await this.dismiss(this.#self)
+      await withTimeout(this.#ports.clock, LEAVE_MS_MAX, this.dismiss(this.#self), notConfirmed)
     } catch (error) {
       // The leader will remove this broker after the grace period.
       if (!isPlatformError(error)) throw error
@@ -193,6 +200,8 @@ export class BrokerNodes implements Component {
     }
   }
 }
+
+const notConfirmed = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'the cluster has not confirmed it in time')
 
 function readNode(value: unknown): AdmittedNode | undefined {
   if (typeof value !== 'object' || value === null) return undefined

@@ -103,7 +103,12 @@ export function testSplitUpgrade(commit: string, scenario: SplitUpgrade): void {
     }
     const replace = async (node: NodeName, executable: string): Promise<void> => {
       if (executable === released && typeof node === 'number' && killed.includes(node)) await cluster.process(node).kill()
-      else assert.equal(await (typeof node === 'string' ? brokers.get(node)?.process : cluster.process(node))?.stop(), 0)
+      else {
+        const old = must(typeof node === 'string' ? brokers.get(node)?.process : cluster.process(node), 'the node has started')
+        const code = await old.stop()
+        // With long election timeouts, a broker of 0.2.0 or 0.3.0 can wait in vain for the confirmation that it has left.
+        if (executable === released || !old.stderr.includes('broker nodes did not stop')) assert.equal(code, 0)
+      }
       if (typeof node === 'string') await startBroker(node, executable)
       else
         await (

@@ -88,3 +88,18 @@ it('a broker that is still catching up stays while it answers, and is evicted a 
   assert.deepEqual(await evictedAfter(50), [dead])
   assert.deepEqual(await evictedAfter(15), [slow, dead])
 })
+
+it('a broker stops in time although it is dropped from the root group before its leave is confirmed', async () => {
+  const [stored, clock] = [new Stored(), new HandClock()]
+  const self = await nodeOf(stored).admit('a')
+  const logger = { log: () => undefined, scope: () => logger }
+  const addresses = { setAddress: async () => undefined, removeAddress: () => new Promise<void>(() => {}) }
+  const incarnations = { incarnations: async () => [], isFenced: () => false }
+  const [tables, probe] = [{ table: () => stored.table() } as never, async () => ({})]
+  const broker = new BrokerNodes({ clock, logger }, self, tables, addresses, incarnations, probe, () => [])
+  await broker.start()
+  const stopped = broker.stop().then(() => 'stopped')
+  await setImmediate()
+  clock.pass(4_000)
+  assert.equal(await Promise.race([stopped, setImmediate('waiting')]), 'stopped')
+})
