@@ -30,5 +30,5 @@ for (const [seed, what, probes] of SINGLE)
   })
 
 it('a cluster from 0.2.0 is finalized under faults, and its Sparkplug topics keep their order', async () => {
-  assertReached((await new BrokerSimulation({ seed: 45, drawsInstallation: true }).run()).probes, MOVES_UNDER_LOAD)
+  assertReached((await new BrokerSimulation({ seed: 59, drawsInstallation: true }).run()).probes, MOVES_UNDER_LOAD)
 })
