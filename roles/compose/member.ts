@@ -354,7 +354,7 @@ function serveMembership(
 
 /** A meta-only node runs only a scrubber in place of the messaging components. */
 const withoutLogs = (ports: Ports, { engine }: Config, host: RaftHost, meta: MetaService): MessagingComponents => ({
-  components: [new NodeScrubber(ports, scrubTargets(host, GROUP.log), engine.scrubRate)],
+  components: [new NodeScrubber(ports, scrubTargets(host, GROUP.log, meta.compatibility), engine.scrubRate)],
   routes: topicSettingsRoutes(new TopicEditor(meta.defaultTenant)),
   connections: () => 0,
 })

@@ -178,7 +178,12 @@ export class EngineNode {
         topics: resolverOf(rows, { maxAge: maxAgeMs, maxBytes }),
         retentionIntervalMs: intervalMs,
         scrubRate: options.scrubRate ?? 0,
-        scrubbed: options.scrubbed ?? { files: async () => ({ damaged: [], verified: new Map() }), hasPeers: () => false, ranges: [] },
+        scrubbed: options.scrubbed ?? {
+          files: async () => ({ damaged: [], verified: new Map() }),
+          hasPeers: () => false,
+          maySaveProgress: () => true,
+          ranges: [],
+        },
         diskSpace: options.diskSpace,
         archives: options.archives,
         external: options.archives,

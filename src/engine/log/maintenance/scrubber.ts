@@ -62,6 +62,8 @@ export interface ScrubTargets {
   files(cursorOf: ScrubCursors): Promise<FileScrub>
   /** Whether other nodes can take over from this one. */
   hasPeers(): boolean
+  /** Whether the cluster version allows storing the progress of a pass. */
+  maySaveProgress(): boolean
   /** Ranges of the store that are not the engine's, with a name for messages. */
   readonly ranges: readonly { readonly name: string; readonly range: KvRange }[]
 }
@@ -102,7 +104,7 @@ export class Scrubber {
   constructor(targets: ScrubTargets, ports: ScrubberPorts, metrics: ScrubberMetrics) {
     this.#targets = targets
     this.#ports = ports
-    this.#pass = new ScrubPass(ports.kv, ports.clock, metrics.bytes)
+    this.#pass = new ScrubPass(ports.kv, ports.clock, metrics.bytes, () => targets.maySaveProgress())
     this.#metrics = metrics
   }
 
@@ -161,7 +163,7 @@ export class Scrubber {
     return [...this.#otherFindings.values()].flat()
   }
 
-  /** A node with a corrupt table leaves its clients to the others. */
+  /** A cluster member with a corrupt SST file reports unready, so that clients fail over to other nodes. */
   unready(): string | undefined {
     const [flaw] = this.#otherFindings.get(TABLES) ?? []
     return flaw !== undefined && this.#targets.hasPeers() ? flaw : undefined
