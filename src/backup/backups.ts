@@ -76,8 +76,8 @@ export class Backups {
 
   /**
    * Starts a backup of everything acknowledged before the call, or with `isAsItIs` of the local data without a quorum check, and
-   * without its corrupt parts. Rejects with quotaExceeded during another backup, notReady without a quorum, and conflict during a split or if this node lacks data and cannot
-   * collect it. With `skipsUnavailable`, only the metadata needs a quorum.
+   * without its corrupt parts. Rejects with quotaExceeded during another backup, notReady without a quorum, and conflict during a split
+   * or if this node lacks data and cannot collect it. With `skipsUnavailable`, only the metadata needs a quorum.
    */
   async start(isAsItIs: boolean, skipsUnavailable = false): Promise<Backup> {
     if (this.#download?.isStalled === true) await this.#download.return()

@@ -35,7 +35,10 @@ const BUFFER_BYTES = 8 * MIB
 const TABLES_OPEN_MAX = 1000
 /** RocksDB accepts no fewer. */
 const TABLES_OPEN_MIN = 20
-/** Of the newest tables, which are compacted soonest. A compaction of a corrupt table fails forever, and then stalls writes. */
+/**
+ * Startup verifies this many bytes of the newest SST files, which are next in line for compaction. RocksDB retries the compaction of a
+ * corrupt file indefinitely, which ends in a write stall.
+ */
 const STARTUP_SCRUB_BYTES = 64 * MIB
 
 export interface RocksdbOptions extends StoreGuardOptions {
