@@ -220,7 +220,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** First position that can be read, archives included. */
   get oldest(): Position {
-    return Math.min(this.first, Math.max(this.archive.start, this.tables.trim.position))
+    const { archive, transactions, trim } = this.tables
+    return Math.min(this.first, Math.max(archive.start(transactions.abortedTo), trim.position))
   }
 
   /** Whether records before `localFrom` must be read from other nodes. */

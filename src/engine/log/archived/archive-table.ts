@@ -78,13 +78,6 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return this.#series.some(({ progress }) => progress.packs > 0)
   }
 
-  /** First position that packs are kept from; Infinity without packs. */
-  get start(): Position {
-    let start = Number.POSITIVE_INFINITY
-    for (const { progress } of this.#series) if (progress.packs > 0) start = Math.min(start, progress.start)
-    return start
-  }
-
   /** Records from this position on may still have to be archived and must not be removed. Infinity when nothing is pending. */
   get unarchivedFrom(): Position {
     for (const [archive, selection] of this.wanted) if (this.openSeries(archive)?.selection.equals(selection) !== true) return 0
@@ -96,6 +89,17 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   /** Records from this position on are in no pack, and no series will take them. Infinity while a series is open. */
   get localOnlyFrom(): Position {
     return this.#series.reduce((from, { progress }) => Math.max(from, progress.isOpen ? Number.POSITIVE_INFINITY : progress.end), 0)
+  }
+
+  /**
+   * First position that the archives cover; Infinity if there is none. Aborted records, which end at `abortedTo`, get no pack. Their
+   * range counts all the same: a consumer there has missed nothing, and must not be told that its offset is out of range.
+   */
+  start(abortedTo: Position): Position {
+    let start = Number.POSITIVE_INFINITY
+    for (const { progress } of this.#series)
+      if (progress.packs > 0 || progress.start < Math.min(progress.end, abortedTo)) start = Math.min(start, progress.start)
+    return start
   }
 
   get(id: number): Series | undefined {

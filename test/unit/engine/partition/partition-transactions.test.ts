@@ -170,6 +170,20 @@ test('archives get only committed messages, and retention then prunes the index'
   assert.deepEqual([await values(), await rowCount()], [['a', 'b', 'c'], 2])
 })
 
+test('an aborted record that gets no pack does not move the log start past a consumer', async () => {
+  const { node, log, begin, end, send, values } = await setUp({ maxAgeMs: SECOND }, true)
+  await begin(1)
+  await send(1, '=aborted')
+  await node.pass(5 * SECOND)
+  await begin(2)
+  await send(2, '=a')
+  await end(1, false)
+  await node.pass(70 * SECOND)
+  assert.deepEqual(node.engine.defaultTenant.partitions.offsetsOf(log), { first: 0, stableEnd: 1, end: 3 })
+  await end(2, true)
+  assert.deepEqual(await values(), ['a'])
+})
+
 test('records that survive a trim inside an open transaction stay hidden', async () => {
   const { node, log, begin, end, send, append, values } = await setUp()
   await begin(1)
