@@ -9,7 +9,7 @@ import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import type { ConnectorHost } from '../run/connectors.ts'
-import type { ProgressStore, SavedProgress } from '../run/progress-store.ts'
+import type { Presence, ProgressStore } from '../run/progress-store.ts'
 import { retainedOf } from '../run/retained-before.ts'
 import { connectorNameOf } from './site-entry.ts'
 
@@ -24,7 +24,7 @@ const NO_HEADERS = Buffer.alloc(0)
 type SiteState = keyof typeof PAYLOADS
 
 export interface PresenceDeps extends Pick<ConnectorHost, 'liveness' | 'retained' | 'scopes'> {
-  readonly progress: Pick<ProgressStore, 'read' | 'readStale'>
+  readonly progress: Pick<ProgressStore, 'read' | 'presenceOf'>
   readonly sites: () => ReadonlyMap<string, unknown>
   readonly isConnectedHere: (site: string) => boolean
 }
@@ -99,25 +99,25 @@ export class SitePresence {
 
   async #check(site: string): Promise<void> {
     const { progress, retained, isConnectedHere } = this.#deps
-    const saved = isConnectedHere(site) ? undefined : await progress.readStale(connectorNameOf(site))
+    const saved = isConnectedHere(site) ? undefined : await progress.presenceOf(connectorNameOf(site))
     const state = this.#stateOf(site, saved)
-    if (state === 'offline') this.#offline.set(site, saved?.progress.link?.contactMs ?? 0)
+    if (state === 'offline') this.#offline.set(site, saved?.contactMs ?? 0)
     else this.#offline.delete(site)
     if (this.#verified.get(site) === state) return
     const published = await retainedOf(retained, stateTopicOf(site), expiryTime(this.#clock))
     if (state === 'removed') this.#announced.delete(site)
     const current = published?.payload.toString() ?? PAYLOADS[this.#announced.get(site) ?? 'removed']
     if (current !== PAYLOADS[state]) {
-      const confirmed = this.#stateOf(site, await progress.read(connectorNameOf(site)))
+      const confirmed = this.#stateOf(site, (await progress.read(connectorNameOf(site)))?.progress)
       if (confirmed === state && this.#timer !== undefined) await this.announce(site, state)
     } else if (state === 'removed') this.#verified.delete(site)
     else this.#verified.set(site, state)
   }
 
-  #stateOf(site: string, saved: SavedProgress | undefined): SiteState {
+  #stateOf(site: string, saved: Pick<Presence, 'owner'> | undefined): SiteState {
     const { liveness, sites, isConnectedHere } = this.#deps
     if (!sites().has(site)) return 'removed'
-    const owner = saved?.progress.owner
+    const owner = saved?.owner
     const isElsewhere = owner !== undefined && liveness?.isFenced(owner) === false && owner.node !== liveness.incarnation.node
     return isElsewhere || isConnectedHere(site) ? 'connected' : 'offline'
   }

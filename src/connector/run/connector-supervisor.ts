@@ -184,11 +184,13 @@ export class ConnectorSupervisor {
   async #acquire(table: ConnectorTable): Promise<void> {
     const { progress } = this.#deps
     const key = this.#progressKey(table)
-    const glance = await progress.readStale(key)
-    const isFree = glance === undefined || this.#isFree(glance.progress)
+    const presence = await progress.presenceOf(key)
+    const isFree = presence === undefined || this.#isFree(presence)
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
+    const glance = await progress.readStale(key)
+    if (glance !== undefined && !this.#isFree(glance.progress)) return
     const isEarlier = key === this.#name ? !hasCurrentDefaults(glance?.progress) : await progress.hasEarlierDefaults(this.#name)
     const read = isEarlier ? readEarlierDefinition : readDefinition
     const definition = await read(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
@@ -231,7 +233,7 @@ export class ConnectorSupervisor {
     return isEverywhere ? `${this.#name}/${this.#deps.incarnation().node}` : this.#name
   }
 
-  #isFree({ owner }: Progress): boolean {
+  #isFree({ owner }: Pick<Progress, 'owner'>): boolean {
     return owner === undefined || isSameIncarnation(owner, this.#deps.incarnation()) || this.#deps.isDead(owner)
   }
 

@@ -9,6 +9,7 @@
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvClient, KvItem, KvRevision, KvSpan } from '#contract/client/kv-client'
+import { SpanCache } from '#contract/client/span-cache'
 import { type BrokerIdentity, SESSION_UIDS_END } from '#contract/record/session'
 import type { Cursor, Offsets } from '../link/cursor.ts'
 import { afterRecovery, type LinkState } from '../link/link-state.ts'
@@ -68,7 +69,14 @@ export interface SavedProgress {
   readonly created: KvRevision
 }
 
+/** The part of a connector's or site's progress that every broker polls. */
+export interface Presence extends Pick<Progress, 'owner'> {
+  /** A link's last contact, in ms since 1970; 0 for never. */
+  readonly contactMs: number
+}
+
 const VERSION = 1
+const PREFIX = 'connector/'
 
 export const NO_TOTALS: Totals = Object.freeze({ written: 0, deadLetters: 0, lost: 0 })
 
@@ -103,9 +111,16 @@ export const publisherOf = (created: KvRevision): number => SESSION_UIDS_END + c
 
 export class ProgressStore {
   readonly #kv: KvClient
+  readonly #presences: SpanCache<Presence>
 
   constructor(kv: KvClient) {
     this.#kv = kv
+    this.#presences = new SpanCache(kv, PREFIX, presenceIn)
+  }
+
+  /** From memory, and may lag behind `readStale`. */
+  async presenceOf(name: string): Promise<Presence | undefined> {
+    return (await this.#presences.get()).get(name)
   }
 
   /** Reads the local replica, which may be stale. */
@@ -174,12 +189,17 @@ export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, posit
   })
 }
 
-const keyOf = (name: string): Buffer => Buffer.from(`connector/${name}`)
+const keyOf = (name: string): Buffer => Buffer.from(PREFIX + name)
 
 /** The key range of a connector's per-node progress. */
 const spanOf = (name: string): KvSpan => ({ gte: keyOf(`${name}/`), lt: keyOf(`${name}0`) })
 
 const encode = (progress: Progress): Buffer => Buffer.from(JSON.stringify({ version: VERSION, ...progress }))
+
+function presenceIn({ value }: KvItem): Presence {
+  const { owner, link } = JSON.parse(value.toString()) as Progress
+  return { owner, contactMs: link?.contactMs ?? 0 }
+}
 
 /** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {

@@ -4,7 +4,7 @@
 
 import { LoopShare } from '#base/async/loop-share'
 import { correctedDeadline } from '#base/clock-correction'
-import { BoundedMap } from '#base/collection/bounded-map'
+import { RoundCache } from '#base/collection/round-cache'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
@@ -13,7 +13,8 @@ import type { ScanBudget } from './scan-budget.ts'
 const PAGE = { bytesMax: 256 * 1024, recordsMax: 4096 } as const
 /** Pages that one count reads. The next count from the same offset continues where it stopped. */
 const COUNT_PAGES_MAX = 8
-const CACHED_MAX = 10_000
+/** Cached results besides those of the lag gauges. */
+const CACHE_SPARE = 5_000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** The unexpired messages found between some offset and `next`. */
@@ -35,13 +36,19 @@ export class ViewScanner {
   readonly #store: Pick<EngineClient, 'read'>
   readonly #share: LoopShare
   /** By log and filter: no message is left between `last` and `next`. */
-  readonly #ends = new BoundedMap<string, Pick<Tally, 'next' | 'last'>>(CACHED_MAX)
-  readonly #counts = new BoundedMap<string, Tally>(CACHED_MAX)
+  readonly #ends = new RoundCache<string, Pick<Tally, 'next' | 'last'>>(CACHE_SPARE)
+  readonly #counts = new RoundCache<string, Tally>(CACHE_SPARE)
 
   constructor(clock: Clock, store: Pick<EngineClient, 'read'>) {
     this.#clock = clock
     this.#store = store
     this.#share = new LoopShare(clock)
+  }
+
+  /** Called before each round of the lag gauges, so that all results of a round stay cached for the next. */
+  startRound(): void {
+    this.#ends.startRound()
+    this.#counts.startRound()
   }
 
   /** The offset after the last unexpired message in [first, end), or `first`. Searches backwards in growing steps. */

@@ -60,6 +60,11 @@ export class PartitionEnds {
     return await this.#views.count(log, topic.filter, from, end, budget)
   }
 
+  /** See `ViewScanner.startRound`. */
+  startRound(): void {
+    this.#views.startRound()
+  }
+
   /** The bounds of the underlying log. A view's stripe may end far past the view's last message. */
   ofLog(topic: KafkaTopic, index: number): PartitionOffsets {
     return offsetsOf(this.#partitions, topic, index, this.#topics.logOf(topic, index))

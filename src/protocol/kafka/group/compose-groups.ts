@@ -39,18 +39,15 @@ export function composeGroups(
     'Rebalances of the consumer groups that this node coordinates.',
   )
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
-  const coordinator = new Coordinator(
-    { ...context, groupSettings, watchedKv: context.shared.quota && context.kv },
-    brokers,
-    topics,
-    rebalances,
-    lookups.shares,
-  )
+  const coordinator = new Coordinator({ ...context, groupSettings }, brokers, topics, rebalances, lookups.shares)
   const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
-  const calculator = () => new LagCalculator(topics, lookups.ends, lookups.shares)
+  const startRound = (): LagCalculator => {
+    lookups.ends.startRound()
+    return new LagCalculator(topics, lookups.ends, lookups.shares)
+  }
   return {
     deps,
-    components: [coordinator, new GroupMetrics(ports, coordinator, calculator, context.shared.observers.backlogs)],
+    components: [coordinator, new GroupMetrics(ports, coordinator, startRound, context.shared.observers.backlogs)],
     services: groupServices(deps),
     directory: new ClusterGroups(nodes, new LocalGroups(deps, lookups)),
   }

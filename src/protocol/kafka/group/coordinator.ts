@@ -11,7 +11,6 @@ import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
-import type { KvShard } from '#contract/client/kv-client'
 import type { Brokers } from '../cluster/brokers.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
@@ -19,14 +18,12 @@ import { GROUP_ID_BYTES_MAX, type GroupSettings } from '../topic/setting/group-s
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { TopicCatalogue } from './core/consumer-member.ts'
 import { type GroupHost, LoadedGroup } from './loaded-group.ts'
-import { ClaimStore, coordinatorOf, type StoredClaim } from './store/claim-store.ts'
+import { ClaimStore, coordinatorOf, type RootStore, type StoredClaim } from './store/claim-store.ts'
 import { GROUP_KEYS } from './store/group-keys.ts'
 import { readGroup } from './store/group-store.ts'
 
 export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness'> & {
-  readonly kv: KvShard
-  /** `kv` again for a tenant, whose idle watches cost nothing and end with its instance. */
-  readonly watchedKv?: KafkaContext['kv'] | undefined
+  readonly kv: RootStore
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
 }
 
@@ -69,7 +66,7 @@ export class Coordinator implements Component {
     this.#context = context
     this.#brokers = brokers
     this.#topics = topics
-    this.#store = new ClaimStore(ports.clock, kv, kvShards, brokers.self, GROUP_KEYS, context.watchedKv)
+    this.#store = new ClaimStore(ports.clock, kv, kvShards, brokers.self, GROUP_KEYS)
     const hasWork = (): boolean => this.#loaded.size > 0 || this.#haveBrokersChanged || this.#store.mayHaveClaims
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep(), hasWork)
     this.#expiries = new PeriodicTask(ports.clock, EXPIRY_PAUSE_MS, () =>

@@ -44,7 +44,7 @@ export function composeTransactions(context: KafkaContext, topics: KafkaTopics, 
     return { components: [new OrphanSweeper(context, cluster, undefined)], services: [], cluster, barrier: barrierOf() }
   }
   const producerIds = new ProducerIds(context.kv)
-  const slots = new Slots({ ...context, watchedKv: context.shared.quota && context.kv }, groups.brokers, producerIds)
+  const slots = new Slots(context, groups.brokers, producerIds)
   const coordinator = new TransactionCoordinator(
     context,
     slots,

@@ -31,7 +31,7 @@ export class Slots {
     this.#context = context
     this.#brokers = brokers
     this.#producerIds = producerIds
-    this.#store = new ClaimStore(context.ports.clock, context.kv, context.kvShards, brokers.self, SLOT_KEYS, context.watchedKv)
+    this.#store = new ClaimStore(context.ports.clock, context.kv, context.kvShards, brokers.self, SLOT_KEYS)
   }
 
   /** A node that is cut off from the metadata coordinates nothing. */

@@ -58,6 +58,7 @@ export class ConsumerMetrics implements Component {
     const { store, progress } = this.#groups
     const lags: LabelledValue[] = []
     const totals = new Map<string, { messages: number; isEstimate: boolean }>()
+    progress.startRound()
     for (const { group, topic } of store.subscriptions()) {
       await this.#share.enter()
       if (!this.#rounds.isRunning) return

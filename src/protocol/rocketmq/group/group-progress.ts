@@ -25,6 +25,11 @@ export class GroupProgress {
     this.#scanner = new ViewScanner(ports.clock, engine)
   }
 
+  /** See `ViewScanner.startRound`. */
+  startRound(): void {
+    this.#scanner.startRound()
+  }
+
   async lagOf(subscription: Subscription, budget?: ScanBudget): Promise<Lag> {
     const { rangeQueues, partitions } = this.#engine
     const { filter } = subscription.topic

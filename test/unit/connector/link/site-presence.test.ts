@@ -12,7 +12,8 @@ for (const isRetained of [true, false])
     const sites = new Map([['a/b', {}]])
     const published: OutgoingMessage[] = []
     const gauges = new Map<string, () => number>()
-    const read = async () => ({ progress: { owner: { node: 2, bootEpoch: 1 }, link: { contactMs: 1000 } } })
+    const owner = { node: 2, bootEpoch: 1 }
+    const read = async () => ({ progress: { owner } })
     const submitAll = async (messages: OutgoingMessage[]) => {
       published.push(...messages)
       return [{ kind: 'appended' }]
@@ -24,7 +25,7 @@ for (const isRetained of [true, false])
     const deps = {
       sites: () => sites,
       isConnectedHere: () => false,
-      progress: { read, readStale: read },
+      progress: { read, presenceOf: async () => ({ owner, contactMs: 1000 }) },
       liveness: { incarnation: { node: 1 }, isFenced: () => world.isFenced },
       retained: { reader: async () => async () => ({ values: isRetained ? published.slice(-1) : [] }) },
       scopes: { connector: { refusal: () => undefined, submitAll } },

@@ -13,6 +13,13 @@ import { recordOf } from '../sink-record.ts'
 const HOLDS = { sync: async () => {}, keeps: () => true }
 const TABLE = { type: 'republish', filter: 'in', topic: 'out', start: 'earliest' }
 
+const storeOf = (read: () => Promise<{ readonly progress: object } | undefined>, save: unknown) => ({
+  read,
+  readStale: read,
+  presenceOf: async () => (await read())?.progress,
+  save,
+})
+
 test('another node takes over a connector that a live node has given up, but not one that is only changed', async () => {
   let saved: SavedProgress | undefined
   const read = async () => saved
@@ -31,7 +38,7 @@ test('another node takes over a connector that a live node has given up, but not
       acquireDelay: () => 0,
       epochBase: () => 0,
     }
-    const deps = { ...cluster, holds: HOLDS, progress: { read, readStale: read, save }, secrets: { environment: {} }, store, services }
+    const deps = { ...cluster, holds: HOLDS, progress: storeOf(read, save), secrets: { environment: {} }, store, services }
     return new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   }
   const [first, second] = [supervisorOn(1), supervisorOn(2)]
@@ -65,7 +72,7 @@ async function takeOver(table: Record<string, unknown>, progress: object | undef
     epochBase: () => 0,
     compatibility: NEW_INSTALLATION,
   }
-  const deps = { ...cluster, holds: HOLDS, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
+  const deps = { ...cluster, holds: HOLDS, progress: storeOf(read, save), secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   supervisor.set(table as never)
   await supervisor.reconcile()

@@ -28,7 +28,7 @@ import type { ShareState } from '../share-state.ts'
 import { type Lag, LagCalculator, sumOf } from './lag.ts'
 
 export interface OffsetLookups {
-  readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp' | 'ofUnavailable'>
+  readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp' | 'ofUnavailable' | 'startRound'>
   readonly search: Pick<TimeSearch, 'firstSince'>
   readonly shares: ShareState
 }

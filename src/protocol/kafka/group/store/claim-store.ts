@@ -3,10 +3,10 @@
 // resource's state changes often, so it lives in a shard, fenced by a second claim there (D-1041).
 import type { Clock } from '#base/port/clock'
 import type { KvClient, KvItem, KvRevision, KvShard, KvShards } from '#contract/client/kv-client'
+import { SpanCache } from '#contract/client/span-cache'
 import type { Brokers } from '../../cluster/brokers.ts'
 import { type BatchedStore, ClaimedKeys, READ, readAll } from './claimed-keys.ts'
 import { claimKey, type KeySpace, spanOf } from './group-keys.ts'
-import { SpanCache } from './span-cache.ts'
 import { WriteBatcher } from './write-batcher.ts'
 
 export interface StoredClaim {
@@ -20,6 +20,8 @@ export interface Claim {
   readonly inShard: ClaimedKeys
 }
 
+export type RootStore = KvShard & Pick<KvClient, 'watch'>
+
 export type Consistency = 'linearizable' | 'stale'
 
 /** Every method rejects as the calls of a KvClient do, and with fenced when another node has claimed the resource. */
@@ -30,41 +32,27 @@ export class ClaimStore {
   readonly #node: number
   readonly #space: KeySpace
   readonly #batchers = new Map<KvShard, WriteBatcher>()
-  readonly #staleClaims: SpanCache<ReadonlyMap<string, StoredClaim>> | undefined
-  /** `revision` is from before the read. An empty result is not kept, since its scan costs no more than the check. */
-  #lastRead: { readonly revision: KvRevision | undefined; readonly claims: ReadonlyMap<string, StoredClaim> } | undefined
+  readonly #staleClaims: SpanCache<StoredClaim>
 
-  constructor(clock: Clock, root: KvShard, shards: KvShards, node: number, space: KeySpace, watched?: KvClient) {
+  constructor(clock: Clock, root: RootStore, shards: KvShards, node: number, space: KeySpace) {
     this.#clock = clock
     this.#root = root
     this.#shards = shards
     this.#node = node
     this.#space = space
-    this.#staleClaims = watched && new SpanCache(watched, spanOf(Buffer.from(space.claims)), () => this.#readClaims('stale'))
+    this.#staleClaims = new SpanCache(root, space.claims, claimIn)
   }
 
   /** False if a stale read is known to find no claim. */
   get mayHaveClaims(): boolean {
-    return this.#staleClaims?.current?.size !== 0
+    return this.#staleClaims.current?.size !== 0
   }
 
   /** All claims, by resource id. */
-  claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
-    return consistency === 'stale' ? (this.#staleClaims?.get() ?? this.#readIfChanged()) : this.#readClaims(consistency)
-  }
-
-  /** Without a watch, the root store's revision tells whether any claim can have changed. */
-  async #readIfChanged(): Promise<ReadonlyMap<string, StoredClaim>> {
-    const revision = this.#lastRead && (await this.#root.get(Buffer.from(this.#space.claims), { ...READ, consistency: 'stale' })).revision
-    if (revision !== undefined && revision === this.#lastRead?.revision) return this.#lastRead.claims
-    const claims = await this.#readClaims('stale')
-    this.#lastRead = claims.size === 0 ? undefined : { revision, claims }
-    return claims
-  }
-
-  async #readClaims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
+  async claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
+    if (consistency === 'stale') return await this.#staleClaims.get()
     const prefix = Buffer.from(this.#space.claims)
-    const items = await readAll(this.#root, spanOf(prefix), { ...READ, consistency })
+    const items = await readAll(this.#root, spanOf(prefix), READ)
     return new Map(items.map((item) => [item.key.toString('utf8', prefix.length), claimIn(item)]))
   }
 

@@ -481,6 +481,7 @@ describe('an operator', () => {
     count: async (_topic: unknown, _index: number, from: number, end: number) => ({ messages: end - from, isEstimate: false }),
     catchUp: async () => {},
     ofUnavailable: () => undefined,
+    startRound: () => {},
   }
 
   it('sees assignments and lag, and resets the offsets once the members have left', async () => {

@@ -164,7 +164,7 @@ export class GroupNode {
     this.groupSettings = world.groupSettings
     this.context = {
       ...shared,
-      kv: tapped(world.meta.service.kv, tap),
+      kv: { ...tapped(world.meta.service.kv, tap), watch: (request) => world.meta.service.kv.watch(request) },
       kvShards: { of: () => shard },
       liveness: undefined,
       groupSettings: this.groupSettings,
