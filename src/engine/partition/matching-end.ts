@@ -10,9 +10,11 @@ import type { Tail } from '../log/tail.ts'
 export interface SearchedLog {
   tail(): Tail | undefined
   extent(): { readonly first: Position; readonly end: Position }
+  /** Changes when records may have been removed. Undefined unless this node stores the whole log. */
+  storeVersion(): number | undefined
 }
 
-/** The cached record is rechecked after this long, because removing it sends no notification. */
+/** Removing the cached record sends no notification, so it is rechecked after this long, unless the store is known to be unchanged. */
 const CACHE_TTL_MS = 1_000
 
 export class MatchingEnd {
@@ -26,6 +28,8 @@ export class MatchingEnd {
   #end: Position | undefined
   #scannedTo: Position = 0
   #seenAtMs = 0
+  /** The store's version before `#end` was found. */
+  #seenIn: number | undefined
 
   constructor(log: SearchedLog, clock: Clock, filter: string, search: (range: Range) => Promise<Position | undefined>) {
     this.#log = log
@@ -40,17 +44,19 @@ export class MatchingEnd {
   }
 
   get #isStale(): boolean {
-    return this.#end !== undefined && this.#clock.monotonic() - this.#seenAtMs >= CACHE_TTL_MS
+    if (this.#end === undefined || this.#clock.monotonic() - this.#seenAtMs < CACHE_TTL_MS) return false
+    return this.#seenIn === undefined || this.#seenIn !== this.#log.storeVersion()
   }
 
   async #update(): Promise<void> {
     const tail = this.#log.tail()
+    const version = this.#log.storeVersion()
     const { first, end: to } = this.#log.extent()
     const from = Math.max(first, this.#scannedTo)
     const { end: inTail, clearFrom } = tail === undefined ? { end: undefined, clearFrom: to } : lastMatchInTail(tail, this.#filter, from)
     const later = inTail ?? (clearFrom > from ? await this.#search({ from, to: clearFrom }) : undefined)
-    if (later !== undefined) this.#found(later)
-    else if (this.#end !== undefined && this.#isStale) this.#found(await this.#lastUpTo(this.#end))
+    if (later !== undefined) this.#found(later, version)
+    else if (this.#end !== undefined && this.#isStale) this.#found(await this.#lastUpTo(this.#end), version)
     this.#scannedTo = to
   }
 
@@ -60,7 +66,8 @@ export class MatchingEnd {
     return (await this.#search({ from: end - 1, to: end })) ?? (await this.#search({ from: first, to: end - 1 }))
   }
 
-  #found(end: Position | undefined): void {
+  #found(end: Position | undefined, version: number | undefined): void {
+    this.#seenIn = version
     this.#end = end
     this.#seenAtMs = this.#clock.monotonic()
   }

@@ -190,7 +190,11 @@ export class Partitions {
     const ends = this.#matchingEnds.get(source) ?? new BoundedMap<string, MatchingEnd>(FILTERS_MAX)
     const known = ends.get(filter)
     if (known !== undefined) return known
-    const searched = { tail: () => table.serving(log)?.machine.tail, extent: () => table.extent(log) }
+    const storeVersion = (): number | undefined => {
+      const machine = table.serving(log)?.machine
+      return machine?.isPartial === false ? machine.stored?.writer.version : undefined
+    }
+    const searched = { tail: () => table.serving(log)?.machine.tail, extent: () => table.extent(log), storeVersion }
     const end = new MatchingEnd(searched, clock, filter, (range) => this.#search(log, (searches) => searches.lastMatch(log, filter, range)))
     this.#matchingEnds.set(source, ends.set(filter, end))
     return end

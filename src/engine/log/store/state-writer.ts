@@ -107,6 +107,7 @@ export class StateWriter {
   #storedBytes = 0
   /** How many entries have left the queue. */
   #dequeued = 0
+  #version = 0
 
   constructor(
     kv: Kv,
@@ -138,6 +139,11 @@ export class StateWriter {
     return this.#queue.length === 0 && !this.#writing ? this.#appliedIndex : this.#writtenIndex
   }
 
+  /** Grows after each change of the stored log. */
+  get version(): number {
+    return this.#version
+  }
+
   /** The size of all written records, excluding the backlog. */
   get storedBytes(): number {
     return this.#storedBytes
@@ -157,6 +163,7 @@ export class StateWriter {
     this.#appliedIndex = this.#writtenIndex = state.appliedIndex
     this.#appliedEnd = state.end
     this.#storedBytes = state.storedBytes
+    this.#version++
   }
 
   enqueue(entry: AppliedEntry): void {
@@ -268,6 +275,7 @@ export class StateWriter {
     operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) })
     const covered = this.#waiters.filter((waiter) => waiter.index <= index && waiter.queued <= this.#dequeued)
     await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) })
+    if (entries.length > 0) this.#version++
     this.#dictionary.onWritten()
     for (const entry of entries) this.#backlogBytes -= sizeOf(entry)
     this.#writtenIndex = Math.max(this.#writtenIndex, index)

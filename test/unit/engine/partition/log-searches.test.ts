@@ -93,6 +93,17 @@ for (const { storage, log } of STORED_LOGS) {
     }
   })
 
+  test(`${storage}: the last matching record of an unchanged log is not read again`, async () => {
+    const node = await EngineNode.start({ tailBytes: 0 })
+    await node.write(log, [{ topic: 'a/1' }, { topic: 'b' }])
+    await node.flush()
+    const { partitions } = node.engine.defaultTenant
+    await partitions.endOfMatching(log, 'a/+')
+    await pass(node, 5_000)
+    const { pairsRead } = node.kv
+    assert.deepEqual([await partitions.endOfMatching(log, 'a/+'), node.kv.pairsRead], [1, pairsRead])
+  })
+
   test(`${storage}: the last matching position moves back when its topic is deleted`, async () => {
     const node = await EngineNode.start()
     await node.write(log, [{ topic: 'a/1' }, { topic: 'b' }, { topic: 'a/2' }, { topic: 'b' }])
