@@ -98,6 +98,7 @@ export const FEATURES = {
   partialBackups: { since: 11, text: 'Backups without the unavailable logs' },
   quotedQosLists: { since: 11, text: 'A runtime override of `security.acl` with a `qos` list in a string, such as `"0,1"`' },
   registryApiKeys: { since: 11, text: 'API keys with the role `registry`' },
+  rocketmqTransactionHead: { since: 12, text: 'Listing the open RocketMQ transactions only after one of them has changed' },
   scrubProgress: { since: 12, text: "Resuming the scrubber's pass after a restart" },
   signingKeyWithTwoHashes: { since: 11, text: 'Both SCRAM mechanisms for a user with a RocketMQ signing key' },
   storedBirths: { since: 11, text: 'Storing the births of Sparkplug topics for connectors that decode them' },

@@ -4,10 +4,12 @@
 //   rocketmq/txn/state/ID      Transaction, as JSON
 //   rocketmq/txn/body/ID/N     chunk N of the headers and payload
 //   rocketmq/txn/aborted/ID    empty; refuses a late commit until the id expires
+//   rocketmq/txn/head          empty; once it exists, every change of a state rewrites it
 //
 // An id starts with its expiry time, so keys sort by expiry. The state is written first and deleted last, so no chunk is orphaned.
 import { prefixEnd } from '#base/binary/bytes'
-import { KV_LIMITS, type KvAction, type KvItem, type KvShard } from '#contract/client/kv-client'
+import type { Compatibility } from '#base/compatibility/compatibility'
+import { KV_LIMITS, type KvAction, type KvCompare, type KvItem, type KvRevision, type KvShard } from '#contract/client/kv-client'
 import type { MessageAuthor } from '#messaging'
 
 export interface Transaction {
@@ -35,6 +37,7 @@ export interface HalfMessage {
 const CHUNK_BYTES = KV_LIMITS.valueBytesMax
 const TIME_DIGITS = 12
 const ZERO = Buffer.of(0)
+const HEAD = Buffer.from('rocketmq/txn/head')
 
 export const transactionIdOf = (expiresMs: number, nonce: string): string => expiresMs.toString(16).padStart(TIME_DIGITS, '0') + nonce
 export const expiryOf = (id: string): number => Number.parseInt(id.slice(0, TIME_DIGITS), 16)
@@ -48,6 +51,7 @@ const putState = (transaction: Transaction): KvAction => ({
   key: stateKey(transaction.id),
   value: Buffer.from(JSON.stringify(transaction)),
 })
+const hasRevision = (key: Buffer, revision: KvRevision): KvCompare => ({ kind: 'revision', key, revision })
 const decodeState = ({ value, modRevision }: KvItem): StoredTransaction => ({
   ...(JSON.parse(value.toString()) as Transaction),
   revision: modRevision,
@@ -55,9 +59,14 @@ const decodeState = ({ value, modRevision }: KvItem): StoredTransaction => ({
 
 export class HalfStore {
   readonly #kv: KvShard
+  readonly #compatibility: Pick<Compatibility, 'allows'>
+  #hasSeenHead = false
+  /** `revision` is from before the read. */
+  #listed: { readonly revision: KvRevision; readonly transactions: readonly StoredTransaction[] } | undefined
 
-  constructor(kv: KvShard) {
+  constructor(kv: KvShard, compatibility: Pick<Compatibility, 'allows'>) {
     this.#kv = kv
+    this.#compatibility = compatibility
   }
 
   /** Returns false if the transaction expired before all chunks were stored. */
@@ -69,10 +78,10 @@ export class HalfStore {
       key: chunkKey(id, index),
       value: bytes.subarray(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES),
     })
-    const revision = await this.#writeIf(id, 0, [putState(transaction), putChunk(0)])
+    const revision = await this.#changeState([hasRevision(stateKey(id), 0)], [putState(transaction), putChunk(0)])
     if (revision === undefined) return false
     for (let index = 1; index < chunkCount(transaction); index++)
-      if ((await this.#writeIf(id, revision, [putChunk(index)])) === undefined) return false
+      if (!(await this.#write([putChunk(index)], [hasRevision(stateKey(id), revision)]))) return false
     return true
   }
 
@@ -101,18 +110,23 @@ export class HalfStore {
   async update({ revision, ...transaction }: StoredTransaction, state: Transaction['state'], dueMs: number): Promise<boolean> {
     const actions = [putState({ ...transaction, state, dueMs })]
     if (state === 'aborted') actions.push({ kind: 'put', key: abortedKey(transaction.id), value: Buffer.alloc(0) })
-    return (await this.#writeIf(transaction.id, revision, actions)) !== undefined
+    return (await this.#changeState([hasRevision(stateKey(transaction.id), revision)], actions)) !== undefined
   }
 
   async remove(transaction: Transaction): Promise<void> {
     const deleteKey = (key: Buffer): KvAction => ({ kind: 'delete', key })
     for (let index = 1; index < chunkCount(transaction); index++) await this.#write([deleteKey(chunkKey(transaction.id, index))])
-    await this.#write([chunkKey(transaction.id, 0), stateKey(transaction.id)].map(deleteKey))
+    await this.#changeState([], [chunkKey(transaction.id, 0), stateKey(transaction.id)].map(deleteKey))
   }
 
+  /** Reads the states only if the head has changed since the last call or, without a head, anything in the shard. */
   async list(): Promise<readonly StoredTransaction[]> {
+    const head = await this.#kv.get(HEAD)
+    const revision = head.item?.modRevision ?? head.revision
+    if (revision === this.#listed?.revision) return this.#listed.transactions
     const transactions: StoredTransaction[] = []
     for await (const { items } of this.#pages(stateKey(''), prefixEnd(stateKey('')))) transactions.push(...items.map(decodeState))
+    this.#listed = { revision, transactions }
     return transactions
   }
 
@@ -135,13 +149,24 @@ export class HalfStore {
     }
   }
 
-  async #write(success: readonly KvAction[]): Promise<void> {
-    await this.#kv.transaction({ compares: [], success, failure: [] })
+  async #write(success: readonly KvAction[], compares: readonly KvCompare[] = []): Promise<boolean> {
+    return (await this.#kv.transaction({ compares, success, failure: [] })).succeeded
   }
 
-  /** Resolves with the new revision, or with undefined if the state does not have `revision`. */
-  async #writeIf(id: string, revision: number, success: readonly KvAction[]): Promise<number | undefined> {
-    const reply = await this.#kv.transaction({ compares: [{ kind: 'revision', key: stateKey(id), revision }], success, failure: [] })
-    return reply.succeeded ? reply.revision : undefined
+  /**
+   * Resolves with the new revision, or with undefined if a compare fails. Another broker may learn of the cluster version first and
+   * create the head, so a change that omits the head succeeds only while there is none.
+   */
+  async #changeState(compares: readonly KvCompare[], actions: readonly KvAction[]): Promise<KvRevision | undefined> {
+    const writesHead = this.#hasSeenHead || this.#compatibility.allows('rocketmqTransactionHead')
+    const { succeeded, revision, results } = await this.#kv.transaction(
+      writesHead
+        ? { compares, success: [...actions, { kind: 'put', key: HEAD, value: Buffer.alloc(0) }], failure: [] }
+        : { compares: [...compares, hasRevision(HEAD, 0)], success: actions, failure: [{ kind: 'get', key: HEAD }] },
+    )
+    if (succeeded) return revision
+    if (results[0]?.kind !== 'get' || results[0].item === undefined) return undefined
+    this.#hasSeenHead = true
+    return await this.#changeState(compares, actions)
   }
 }
