@@ -59,6 +59,12 @@ export interface DutyRows {
   onceFilled(listener: () => void): void
 }
 
+/**
+ * - sessions: the records and subscriptions of sessions.
+ * - sharedMembers: the subscriptions that `sharedMemberCounts` counts.
+ */
+export type TenantRows = 'sessions' | 'sharedMembers'
+
 export interface DutyClient {
   readonly clock: TimerClock
   readonly sessionTimers: DueQueue<SessionTimer>
@@ -70,6 +76,11 @@ export interface DutyClient {
   /** The brokers that own client sessions in the groups whose duties this node has. */
   owners(): readonly BrokerIdentity[]
   rowsOf(table: DutyTable): DutyRows
+  /**
+   * Changes after any of these rows has, in any data group, and sometimes without that. Take it before reading the rows: their result
+   * holds while it stays the same.
+   */
+  versionOf(rows: TenantRows): string
   /** Pages of a broker's sessions in those groups. */
   sessionsOf(owner: BrokerIdentity): AsyncIterable<readonly SessionRef[]>
   /** Reports the notices for `node` that are committed from now on, in any group. */

@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Evicts idle offline members of shared subscriptions from memory (D-1024). The meta service first marks such a member as parked, so
-// that no later owner loads it. Its groups then know only how many members are stored, and poll that count while they depend on it.
+// that no later owner loads it. Its groups then know only how many members are stored, and follow that count while they depend on it.
 import { must } from '#base/assert'
 import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
+import type { DutyClient } from '#contract/client/duty-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { TENANT } from '#contract/record/session'
 import type { ShareGroup } from './share-group.ts'
 
-export type ParkingMeta = Pick<MetaClient, 'parkSharedMember' | 'sharedMemberCounts'>
+export type ParkingMeta = Pick<MetaClient, 'parkSharedMember' | 'sharedMemberCounts'> & {
+  readonly duties: Pick<DutyClient, 'versionOf'>
+}
 
 /** An offline session and the groups it belongs to or holds records of. */
 export interface OfflineSession {
@@ -29,6 +32,11 @@ interface Candidate extends OfflineSession {
   readonly dueMs: number
 }
 
+interface Tracking {
+  /** The version of the stored members before they were last counted. */
+  countedAt?: string
+}
+
 /** Parking costs two commits, which a client that reconnects promptly should not cause. */
 export const PARK_AFTER_MS = 10_000
 const INTERVAL_MS = 2_000
@@ -40,8 +48,8 @@ export class MemberParking {
   readonly #events: ParkingEvents
   /** By session uid, in the order of their due times. */
   readonly #candidates = new Map<number, Candidate>()
-  /** The groups that may have members only on disk. Each eviction replaces the token, which invalidates counts that are being read. */
-  readonly #tracked = new Map<ShareGroup, symbol>()
+  /** The groups that may have members only on disk. Each eviction replaces the value, which invalidates counts that are being read. */
+  readonly #tracked = new Map<ShareGroup, Tracking>()
   #timer: Timer | undefined
   #isStopped = false
 
@@ -73,7 +81,7 @@ export class MemberParking {
   track(group: ShareGroup): void {
     if (group.isClosed) return
     group.storedMembers = { total: group.storedMembers?.total ?? 1, acknowledging: 1 }
-    this.#tracked.set(group, Symbol())
+    this.#tracked.set(group, {})
     this.#runLater()
   }
 
@@ -84,11 +92,16 @@ export class MemberParking {
 
   /** Updates the stored member counts of the tracked ones among `groups`. */
   async recount(groups: readonly ShareGroup[]): Promise<void> {
-    const tracked = groups.filter((group) => this.#tracked.has(group)).map((group) => ({ group, token: this.#tracked.get(group) }))
+    const version = this.#meta.duties.versionOf('sharedMembers')
+    const tracked = groups.flatMap((group) => {
+      const tracking = this.#tracked.get(group)
+      return tracking === undefined ? [] : { group, tracking }
+    })
     for (const slice of slicesOf(tracked, REQUESTS_MAX)) {
       const counts = await this.#meta.sharedMemberCounts(slice.map(({ group }) => group.shared.name))
-      for (const [at, { group, token }] of slice.entries()) {
-        if (this.#tracked.get(group) !== token) continue
+      for (const [at, { group, tracking }] of slice.entries()) {
+        if (this.#tracked.get(group) !== tracking) continue
+        tracking.countedAt = version
         group.storedMembers = must(counts[at], 'every name has counts')
         if (group.storedMembers.total > 0) continue
         this.untrack(group)
@@ -104,7 +117,9 @@ export class MemberParking {
   async #run(): Promise<void> {
     for (const slice of slicesOf(this.#due(this.#clock.monotonic()), REQUESTS_MAX))
       await Promise.all(slice.map((candidate) => this.#park(candidate)))
-    await this.recount([...this.#tracked.keys()].filter((group) => group.dependsOnStoredMembers)).catch(ignoreFailure)
+    const version = this.#meta.duties.versionOf('sharedMembers')
+    const outdated = [...this.#tracked].filter(([group, { countedAt }]) => countedAt !== version && group.dependsOnStoredMembers)
+    await this.recount(outdated.map(([group]) => group)).catch(ignoreFailure)
     this.#timer = undefined
     if (this.#candidates.size + this.#tracked.size > 0) this.#runLater()
   }

@@ -142,6 +142,7 @@ export const indexOfNotice = (key: Buffer): number => readUint64(key, key.length
 export const tenantOfNotice = (key: Buffer): TenantId =>
   (key[GROUP_PREFIX_BYTES] as number) < TABLE.summary + TWIN ? DEFAULT_TENANT : key.readUInt32BE(PREFIX_BYTES)
 
+export const isUidKey = (key: Buffer): boolean => key[GROUP_PREFIX_BYTES] === TABLE.uid
 export const isTenantSummary = (key: Buffer): boolean => key[GROUP_PREFIX_BYTES] === TABLE.tenantSummary
 export const tenantOfSummary = (key: Buffer): TenantId => key.readUInt32BE(PREFIX_BYTES + 8)
 

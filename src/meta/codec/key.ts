@@ -404,8 +404,10 @@ const INDEXED: ReadonlyMap<number, IndexedTable> = new Map([
   [TABLE.tenantDelayedCounter, 'delayedCounter'],
 ])
 
+export const tableOf = (key: Buffer): number => key[PREFIX_BYTES - 1] as number
+
 /** The table of a key, if the index of a data group depends on it. */
-export const indexedTableOf = (key: Buffer): IndexedTable | undefined => INDEXED.get(key[PREFIX_BYTES - 1] as number)
+export const indexedTableOf = (key: Buffer): IndexedTable | undefined => INDEXED.get(tableOf(key))
 
 /** The tenant of a row of a `NamedTable`. */
 export const tenantOfRow = (key: Buffer): TenantId =>

@@ -21,12 +21,10 @@ type LiveUids = (keys: readonly SessionKey[]) => Promise<readonly (number | unde
 const COLLECT_PAGE = 500
 
 export class ExclusiveService implements ExclusiveClient {
-  readonly #groups: readonly GroupClient[]
   readonly #routes: RoutingTable<GroupClient>
   readonly #liveUids: LiveUids
 
   constructor(groups: readonly GroupClient[], liveUids: LiveUids) {
-    this.#groups = groups
     this.#routes = RoutingTable.uniform(groups)
     this.#liveUids = liveUids
   }
@@ -52,20 +50,18 @@ export class ExclusiveService implements ExclusiveClient {
     await Promise.all(filters.map((filter) => this.#groupOf(owner.tenant, filter).submit(releaseExclusive([filter], owner))))
   }
 
-  /** Releases the filters of ended sessions in the groups that this node leads. Stops early once `stopped` returns true. */
-  async collect(stopped: () => boolean): Promise<void> {
-    for (const group of this.#groups) {
-      if (!group.leads) continue
-      await group.barrier()
-      let { gte, lt } = group.keys.exclusives()
-      while (!stopped()) {
-        const pairs = await group.kv.scan({ gte, lt, limit: COLLECT_PAGE })
-        const last = pairs.at(-1)
-        if (last === undefined) break
-        await this.#collectPage(group, pairs)
-        gte = keyAfter(last.key)
-      }
+  /** Releases the filters of ended sessions in a group. Stops early once `stopped` returns true, and then resolves with false. */
+  async collect(group: GroupClient, stopped: () => boolean): Promise<boolean> {
+    await group.barrier()
+    let { gte, lt } = group.keys.exclusives()
+    while (!stopped()) {
+      const pairs = await group.kv.scan({ gte, lt, limit: COLLECT_PAGE })
+      const last = pairs.at(-1)
+      if (last === undefined) return true
+      await this.#collectPage(group, pairs)
+      gte = keyAfter(last.key)
     }
+    return false
   }
 
   async #collectPage(group: GroupClient, pairs: readonly KvPair[]): Promise<void> {

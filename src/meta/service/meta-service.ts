@@ -5,7 +5,7 @@ import { assert } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Component } from '#base/component'
-import { isPlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -20,6 +20,7 @@ import type { ClusterVersions } from '../cluster-versions.ts'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
 import { type ProgramVersion, THIS_PROGRAM } from '../program-version.ts'
 import { DataIndexes } from './duty/data-indexes.ts'
+import { GarbageScans } from './duty/garbage-scans.ts'
 import { IndexedGroup } from './duty/indexed-group.ts'
 import { Leftovers } from './duty/leftovers.ts'
 import { ExclusiveService } from './exclusive-service.ts'
@@ -92,6 +93,7 @@ export class MetaService implements LogCatalogueClient, Component {
   readonly #logger: Logger
   readonly #services: NodeServices
   readonly #leftovers: Leftovers
+  readonly #exclusiveScans: GarbageScans
   readonly #eraser: TenantEraser
   readonly #views = new Set<TenantMeta>()
   readonly #watches: readonly { stop(): void }[]
@@ -117,7 +119,8 @@ export class MetaService implements LogCatalogueClient, Component {
     this.members = new MemberService(root, nodes)
     const logDirectory = new LogDirectoryService(root, catalogue, ports.crash)
     this.logDirectory = logDirectory
-    this.#leftovers = new Leftovers(data, offset)
+    this.#leftovers = new Leftovers(data, offset, new GarbageScans(indexes, 'receipts'))
+    this.#exclusiveScans = new GarbageScans(indexes, 'exclusiveClaims')
     this.#eraser = new TenantEraser({ root, data, offset })
     this.#watches = [kv, nodes, indexes, logDirectory, shards]
     ports.metrics.gauge('robustmq_meta_retained_messages', 'Retained messages, including expired ones that are not deleted yet.', () =>
@@ -261,10 +264,14 @@ export class MetaService implements LogCatalogueClient, Component {
 
   /** Collects garbage in the groups that this node leads. */
   async #collect(): Promise<void> {
+    const { indexes, retained, exclusive, sessions } = this.#services
+    const isStopping = (): boolean => this.#state === 'stopping'
     try {
+      // A node without the broker role does not poll the groups that it has no replica of.
+      await indexes.catchUp().catch(ignoreFailure)
       await this.#collectLeftovers()
-      await this.#services.retained.collect(expiryTime(this.#ports.clock), () => this.#state === 'stopping', this.#ports.clock)
-      await this.#services.exclusive.collect(() => this.#state === 'stopping')
+      await retained.collect(expiryTime(this.#ports.clock), isStopping, this.#ports.clock)
+      await this.#exclusiveScans.run((group) => sessions.storeDeferred().then(() => exclusive.collect(group, isStopping)))
     } catch (error) {
       if (!isPlatformError(error)) throw error
       if (this.#state === 'stopping') return

@@ -309,6 +309,11 @@ export class SessionService {
     return session
   }
 
+  /** Stores the sessions that exist only in memory, so that their end will be a write. */
+  storeDeferred(): Promise<void> {
+    return this.#deferred.storeAll()
+  }
+
   /** Looks up each session's uid; undefined if the session has ended or does not exist. */
   async liveUids(keys: readonly SessionKey[]): Promise<readonly (number | undefined)[]> {
     return (await Promise.all(keys.map((key) => this.record(key)))).map((stored) => {

@@ -8,6 +8,7 @@ import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { IndexSummary } from '../../codec/index-codec.ts'
 import { SteadyClock } from '../../controller/clock/steady-clock.ts'
 import type { IndexedGroup } from './indexed-group.ts'
+import type { Rows } from './row-changes.ts'
 
 /** Delays are whole seconds, so a new timer is seen before it is due. */
 const POLL_MS = 500
@@ -59,6 +60,11 @@ export class DataIndexes {
     let sum = 0
     for (const group of this.#groups) sum += figure(group.summaryOf(tenant))
     return sum
+  }
+
+  /** Changes after any of these rows has, in any group. */
+  versionOf(rows: Rows, tenant: TenantId): string {
+    return this.#groups.map((group) => group.versionOf(rows, tenant)).join()
   }
 
   /** Idempotent. A start that has failed can be repeated. */

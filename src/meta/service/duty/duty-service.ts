@@ -11,6 +11,7 @@ import type {
   NoticeListener,
   SessionRef,
   SessionTimer,
+  TenantRows,
 } from '#contract/client/duty-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
@@ -84,6 +85,10 @@ export class DutyService implements DutyClient {
         this.#waiters.set(listener, table)
       },
     }
+  }
+
+  versionOf(rows: TenantRows): string {
+    return this.#indexes.versionOf(rows, this.#tenant)
   }
 
   #watchSummaries(): Map<() => void, DutyTable> {

@@ -18,6 +18,7 @@ import {
   tenantOfSummary,
 } from '../../codec/index-codec.ts'
 import type { GroupClient } from '../group-client.ts'
+import { RowChanges, type Rows } from './row-changes.ts'
 
 const EMPTY = emptySummary(0)
 
@@ -29,6 +30,7 @@ export class IndexedGroup {
   readonly #summaries = new Map<TenantId, IndexSummary>()
   readonly #listeners = new Map<TenantId, Set<() => void>>()
   readonly #afterPoll = new Set<() => void>()
+  readonly #rowChanges = new RowChanges()
   /** The header up to which the polls have read all summaries. */
   #polled = decodeHeader(undefined)
   /** The local replica's count of changes before the last poll. */
@@ -54,6 +56,15 @@ export class IndexedGroup {
 
   get summaries(): Iterable<Readonly<IndexSummary>> {
     return this.#summaries.values()
+  }
+
+  /**
+   * Changes after any of these rows has. A snapshot may change all rows. Without a replica, so may every entry that a poll finds
+   * applied.
+   */
+  versionOf(rows: Rows, tenant: TenantId): string {
+    const { isRemote, signal } = this.client
+    return isRemote ? `@${this.summaryOf(DEFAULT_TENANT).applied}` : `${signal.replacements}.${this.#rowChanges.countOf(rows, tenant)}`
   }
 
   /** The listener is called after every update of the tenant's summary. Returns a function that unsubscribes. */
@@ -108,6 +119,7 @@ export class IndexedGroup {
 
   /** The summaries are the last writes of the index. */
   #onWrites(writes: readonly KvOperation[]): void {
+    this.#rowChanges.add(writes)
     const last = writes.findLastIndex(({ key }) => key.equals(this.keys.summary))
     if (last === -1) return
     this.#update(DEFAULT_TENANT, decodeSummary(writes[last]?.value, decodeHeader(writes[last - 1]?.value)))

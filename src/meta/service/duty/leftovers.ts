@@ -10,16 +10,19 @@ import { forgetDelayed } from '../../command/delayed-command.ts'
 import type { GroupClient } from '../group-client.ts'
 import { FORGET_CURSORS } from '../session-service.ts'
 import type { GroupRouter } from '../split/group-router.ts'
+import type { GarbageScans } from './garbage-scans.ts'
 
 export class Leftovers {
   readonly #data: GroupRouter
   readonly #offset: GroupRouter
+  readonly #receiptScans: GarbageScans
   /** Offset groups that were scanned to the end during this leadership. */
   readonly #collected = new Set<GroupClient>()
 
-  constructor(data: GroupRouter, offset: GroupRouter) {
+  constructor(data: GroupRouter, offset: GroupRouter, receiptScans: GarbageScans) {
     this.#data = data
     this.#offset = offset
+    this.#receiptScans = receiptScans
   }
 
   /** Returns the number of sessions whose cursors were deleted. `shouldStop` is checked after each page of a group. */
@@ -29,7 +32,7 @@ export class Leftovers {
       if (!group.leads) this.#collected.delete(group)
       else if (!this.#collected.has(group)) sessions += await this.#collectCursors(group, shouldStop)
     }
-    for (const group of this.#data.initial) if (group.leads) await this.#collectReceipts(group, shouldStop)
+    await this.#receiptScans.run((group) => this.#collectReceipts(group, shouldStop))
     return sessions
   }
 
@@ -49,12 +52,13 @@ export class Leftovers {
     return sessions
   }
 
-  async #collectReceipts(group: GroupClient, shouldStop: () => boolean): Promise<void> {
+  async #collectReceipts(group: GroupClient, shouldStop: () => boolean): Promise<boolean> {
     for await (const page of scanPages(group.kv, group.keys.delayedReceipts())) {
       const ended = await this.#ended([...new Set(page.map(({ key }) => receiptOf(key).publisher))])
       if (ended.length > 0) await group.submit(forgetDelayed(ended))
-      if (shouldStop()) return
+      if (shouldStop()) return false
     }
+    return true
   }
 
   /** A session is in the group that assigned its uid, or in one that has split off from that group. */

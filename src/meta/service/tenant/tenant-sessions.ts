@@ -7,7 +7,7 @@ import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { localNameOf, namePrefixOf } from '../../codec/tenant-codec.ts'
 import type { SessionService } from '../session-service.ts'
 
-export type TenantSessions = Omit<SessionService, 'liveUids'>
+export type TenantSessions = Omit<SessionService, 'liveUids' | 'storeDeferred'>
 
 const storedIn =
   (prefix: string) =>

@@ -11,6 +11,7 @@ import type { LogFields, Logger } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import type { DutyClient } from '#contract/client/duty-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type Session, type SessionKey, TENANT } from '#contract/record/session'
 import type { ShardStore } from '#messaging'
@@ -29,7 +30,7 @@ const SWEEP_PAGE = 500
 const WARNING_PERIOD_MS = 10_000
 
 export interface MemorySessionDeps {
-  readonly meta: Pick<MetaClient, 'sessionRecord' | 'sessions'>
+  readonly meta: Pick<MetaClient, 'sessionRecord' | 'sessions'> & { readonly duties: Pick<DutyClient, 'versionOf'> }
   readonly store: Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read' | 'release' | 'deregister'>
   readonly nodes: ClusterQueries
   readonly sessions: Pick<SessionRegistry, 'vacate'>
@@ -50,6 +51,14 @@ export type HolderQueries = {
   readonly page: (...request: Parameters<HeldSessions['page']>) => Promise<ReturnType<HeldSessions['page']>>
 }
 
+/** One pass over the offline sessions, a page at a time. */
+interface Audit {
+  /** The version of the records when the pass began. Undefined if another pass must follow in any case. */
+  version: string | undefined
+  after: string | undefined
+  isComplete: boolean
+}
+
 export class MemorySessions {
   readonly held: HeldSessions
   readonly holders: ClusterQueryClient<HolderQueries>
@@ -57,7 +66,7 @@ export class MemorySessions {
   readonly #reportEnded: Readonly<Record<'evicted' | 'lost', (fields: LogFields) => void>>
   #timer: Timer | undefined
   #needsSweep = false
-  #auditedTo: string | undefined
+  #audit: Audit = { version: undefined, after: undefined, isComplete: true }
   #isStopped = false
 
   constructor(deps: MemorySessionDeps) {
@@ -127,6 +136,8 @@ export class MemorySessions {
   /** Call `trim` once the session is closed in the meta service, because only then can it be ended. */
   keep(session: SessionEpoch, state: MemoryState): void {
     this.held.keep(session, state)
+    // The session may have been taken over already.
+    this.#audit.version = undefined
     this.#schedule(MAINTENANCE_MS)
   }
 
@@ -171,13 +182,28 @@ export class MemorySessions {
   async #maintain(): Promise<void> {
     try {
       this.trim()
-      const { sessions, isLast } = this.held.page(this.#auditedTo, AUDITED_MAX, false)
-      this.#auditedTo = isLast ? undefined : sessions.at(-1)?.clientId
-      await Promise.all(sessions.map(({ clientId }) => this.#reconcile(clientId)))
+      await this.#auditPage()
       if (this.#needsSweep) await this.#sweep()
     } finally {
       this.#timer = undefined
       if (this.#needsSweep || this.held.offlineCount > 0) this.#schedule(MAINTENANCE_MS)
+    }
+  }
+
+  /** Reads nothing once a whole pass has seen the current records. */
+  async #auditPage(): Promise<void> {
+    const version = this.#deps.meta.duties.versionOf('sessions')
+    if (this.#audit.isComplete && this.#audit.version === version) return
+    if (this.#audit.isComplete) this.#audit = { version, after: undefined, isComplete: false }
+    const audit = this.#audit
+    const { sessions, isLast } = this.held.page(audit.after, AUDITED_MAX, false)
+    audit.after = sessions.at(-1)?.clientId
+    audit.isComplete = isLast
+    try {
+      await Promise.all(sessions.map(({ clientId }) => this.#reconcile(clientId)))
+    } catch (error) {
+      audit.version = undefined
+      throw error
     }
   }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ExclusiveService } from '../../../../src/meta/service/exclusive-service.ts'
 import { client, createMetaNode, NOW_MS, opening, will } from '../meta-node.ts'
 
 async function setUp() {
@@ -58,17 +57,4 @@ test('a session of which only the will is left has ended', async () => {
   await exclusive.claim('f', a)
   await service.defaultTenant.closeSession({ ...client('a'), epoch: a.epoch, nowMs: NOW_MS, expirySeconds: 0, keepWill: true })
   assert.equal(await exclusive.claim('f', await open('b')), 'granted')
-})
-
-test('only the claims of ended sessions are garbage-collected', async () => {
-  const { service, exclusive, open } = await setUp()
-  const [a, b] = [await open('a'), await open('b')]
-  for (let at = 0; at < 20; at++) await exclusive.claim(`f/${at}`, at % 2 === 0 ? a : b)
-  await service.defaultTenant.endSession(a, a.uid, a.epoch)
-  await (exclusive as ExclusiveService).collect(() => false)
-  const held = await Promise.all(Array.from({ length: 20 }, (_, at) => exclusive.claim(`f/${at}`, a)))
-  assert.deepEqual(
-    held,
-    held.map((_, at) => (at % 2 === 0 ? 'granted' : 'held')),
-  )
 })

@@ -84,6 +84,15 @@ test('the group ends with its last parked member', async (t) => {
   assert.equal(owner.size, 0)
 })
 
+test('parked members are not counted again while only other sessions change', async (t) => {
+  const { service, goOffline, passDelay } = await start(t)
+  await goOffline()
+  const counts = t.mock.method(service.defaultTenant, 'sharedMemberCounts')
+  await service.defaultTenant.openSession(opening('other'))
+  await passDelay()
+  assert.equal(counts.mock.callCount(), 0)
+})
+
 for (const node of [1, 2])
   test(`a subscriber on node ${node} gets no backlog right after the last parked member has ended`, async (t) => {
     const { cluster, service, uid, epoch, goOffline, backlogAt } = await start(t)
