@@ -34,8 +34,8 @@ export class Device {
     return this.#reply()
   }
 
-  /** Sends `count` messages in one write. */
-  async publish(topic: string, qos: 0 | 1, { retain = false, count = 1 } = {}): Promise<void> {
+  /** Sends `count` messages in one write. One of QoS 2 is never released. */
+  async publish(topic: string, qos: 0 | 1 | 2, { retain = false, count = 1 } = {}): Promise<void> {
     const message = { cmd: 'publish', topic, payload: PAYLOAD, qos, retain, dup: false } as const
     this.#send(...Array.from({ length: count }, () => ({ ...message, messageId: ++this.#packetId })))
     if (qos > 0) await this.#reply()
@@ -56,6 +56,7 @@ export class Device {
   #onPacket(packet: Packet): void {
     const { messageId = 0 } = packet
     if (packet.cmd === 'connack') assert.equal(packet.returnCode, 0)
+    if (packet.cmd === 'suback') assert.ok(!packet.granted.includes(0x80 as never), 'the subscription is granted')
     if (packet.cmd === 'publish') {
       this.received++
       if (packet.qos > 0) this.#send({ cmd: 'puback', messageId })

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whole nodes with the default configuration, on fast and faultless machines.
 
+import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
 import { DEFAULT_LIMITS, TICK_MS, TIMING } from '../../../src/raft/host-options.ts'
 import type { BrokerConfiguration } from '../cluster/broker/broker-configuration.ts'
 import { drawBrokerConfiguration } from '../cluster/broker/broker-configuration.ts'
+import { withGrpc } from '../group/group-configuration.ts'
 import { KAFKA_PORT_OFFSET } from '../kafka/kafka-configuration.ts'
 import { ReplicaCluster } from '../replica/replica-cluster.ts'
 import { SimRandom } from '../world/random.ts'
@@ -31,6 +33,7 @@ export async function startQuietCluster(
     brokers: 0,
     votersServe: true,
     moves: false,
+    protocols: PROTOCOLS.map(withGrpc),
     faults: {},
     settings: ['mqtt.max_connect_rate=0', ...settings],
     host: { ...DEFAULT_LIMITS, segmentBytes: 1 << 26, tickMs: TICK_MS, timing: TIMING },

@@ -30,7 +30,7 @@ export interface GroupConfiguration extends KafkaConfiguration {
   readonly movesTopics?: boolean
 }
 
-const withGrpc =
+export const withGrpc =
   (factory: ProtocolFactory): ProtocolFactory =>
   (services) =>
     factory({ ...services, ports: { ...services.ports, loadGrpc: async () => serveSimulatedGrpc } })
