@@ -5,9 +5,10 @@ import { test } from 'node:test'
 import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ConnectorSupervisor, type SupervisorDeps } from '../../../../src/connector/run/connector-supervisor.ts'
-import type { Progress, SavedProgress } from '../../../../src/connector/run/progress-store.ts'
+import { NO_TOTALS, type Progress, ProgressStore, type SavedProgress } from '../../../../src/connector/run/progress-store.ts'
 import { HTTP_SINK } from '../../../../src/connector/sink/http/http-sink.ts'
 import { RemoteConnection } from '../../../../src/connector/source/mqtt/remote-connection.ts'
+import { createMetaNode } from '../../meta/meta-node.ts'
 import { recordOf } from '../sink-record.ts'
 
 const HOLDS = { sync: async () => {}, keeps: () => true }
@@ -53,6 +54,28 @@ test('another node takes over a connector that a live node has given up, but not
   assert.deepEqual(await runningWith(TABLE), [true, false])
   assert.deepEqual(await runningWith({ ...TABLE, topic: 'other' }), [true, false])
   assert.deepEqual(await runningWith(undefined), [false, true])
+})
+
+test('a connector that runs elsewhere costs no read, and is taken over when its owner dies', async (t) => {
+  const { service, idle } = await createMetaNode()
+  const [owner, self] = [
+    { node: 2, bootEpoch: 1 },
+    { node: 1, bootEpoch: 1 },
+  ]
+  const progress = new ProgressStore(service.kv)
+  const world = { isDead: false }
+  const saved = { owner, filters: ['in'], places: [], totals: NO_TOTALS }
+  await progress.save('c', 0, saved, owner)
+  const store = { logs: () => [], confirm: async () => new Map() }
+  const deps = { progress, store, isDead: () => world.isDead }
+  const { supervisor } = await takeOver(TABLE, undefined, deps)
+  const reads = [t.mock.method(service.kv, 'get').mock, t.mock.method(service.kv, 'range').mock]
+  await supervisor.reconcile()
+  assert.deepEqual([supervisor.isRunning, ...reads.map((read) => read.callCount())], [false, 0, 0])
+  world.isDead = true
+  await supervisor.reconcile()
+  await idle()
+  assert.deepEqual([supervisor.isRunning, (await progress.presenceOf('c'))?.owner], [true, self])
 })
 
 /** Takes over a connector, and resolves with the offsets that it claims. Without `revision`, the claim fails and nothing runs. */
