@@ -10,6 +10,7 @@ import type { Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import { PackList } from '../log/archived/pack-list.ts'
 import type { Series } from '../log/archived/series.ts'
+import { DueChunks } from '../log/maintenance/due-chunks.ts'
 import { RunRemoval } from '../log/maintenance/run-removal.ts'
 import type { Chunk } from '../log/store/key-layout.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -22,13 +23,13 @@ const PACKS_AT_ONCE = 4
 /** Stands for an age in the pass that evicts released pointers, which are of no use. */
 const RELEASED = -1
 
-/** Eviction progress of a log. Valid until the plan or the series change, or a snapshot replaces the records. */
+/** Eviction progress of a log. Valid until the plan or the series change, or the records are replaced. */
 interface EvictionProgress {
   readonly plan: ArchivePlan
   readonly series: readonly Series[]
   readonly replacements: number
   /** By age. */
-  readonly doneTo: Map<number, Position>
+  readonly chunks: Map<number, DueChunks>
 }
 
 export class LocalCopies {
@@ -62,6 +63,7 @@ export class LocalCopies {
   /** Removes copies past their topic's local retention. Part of a retention round. A compacted log keeps them: packs are not compacted. */
   async evict(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
     const plan = this.#context.plan()
+    if (machine.isPartial) this.#evictions.delete(machine)
     if (machine.stored === undefined || machine.isPartial || machine.archive.series.length === 0) return
     const localAgesMs = this.#context.cleanupOf(machine.log) === 'delete' ? plan.localAgesMs : undefined
     const agesMs = machine.start < machine.tables.intake.releasedTo ? [RELEASED, ...(localAgesMs ?? [])] : localAgesMs
@@ -71,7 +73,7 @@ export class LocalCopies {
       const known = this.#evictions.get(machine)
       const replacements = machine.replacement.count
       const isValid = known?.plan === plan && known.series === series && known.replacements === replacements
-      const eviction = isValid ? known : { plan, series, replacements, doneTo: new Map() }
+      const eviction = isValid ? known : { plan, series, replacements, chunks: new Map() }
       this.#evictions.set(machine, eviction)
       const removal = new RunRemoval(machine, this.#metricsOf(machine))
       for (const ageMs of agesMs) while (!stopped() && (await this.#step(machine, eviction, removal, ageMs, nowMs)));
@@ -80,22 +82,20 @@ export class LocalCopies {
   }
 
   /** False when there is no more to do. */
-  async #step(
-    machine: StripeMachine,
-    { plan, doneTo }: EvictionProgress,
-    removal: RunRemoval,
-    ageMs: number,
-    nowMs: number,
-  ): Promise<boolean> {
-    const { log, dictionary, prefix } = must(machine.stored, 'a log with archives is stored')
-    const { archive } = machine
-    const bound = Math.min(removal.bound, machine.unarchivedFrom)
-    const chunks = await log.chunks(doneTo.get(ageMs) ?? prefix.end, bound, CHUNKS_STEP)
+  #step(machine: StripeMachine, { plan, chunks }: EvictionProgress, removal: RunRemoval, ageMs: number, nowMs: number): Promise<boolean> {
+    const { log, prefix } = must(machine.stored, 'a log with archives is stored')
+    const due = chunks.get(ageMs) ?? new DueChunks(log)
+    chunks.set(ageMs, due)
     const isDue = ({ base, appendTimeMs }: Chunk): boolean =>
-      ageMs === RELEASED ? base < machine.tables.intake.releasedTo : appendTimeMs < ageCutoff(machine.clock, nowMs, ageMs)
-    const old = chunks.filter((chunk) => isDue(chunk) && chunk.end <= bound)
-    const last = old.at(-1)
-    if (last === undefined || machine.isPartial) return false
+      !machine.isPartial &&
+      (ageMs === RELEASED ? base < machine.tables.intake.releasedTo : appendTimeMs < ageCutoff(machine.clock, nowMs, ageMs))
+    const bound = Math.min(removal.bound, machine.unarchivedFrom)
+    return due.step(prefix.end, bound, isDue, (old) => this.#remove(machine, plan, removal, ageMs, old))
+  }
+
+  async #remove(machine: StripeMachine, plan: ArchivePlan, removal: RunRemoval, ageMs: number, old: readonly Chunk[]): Promise<void> {
+    const { dictionary } = must(machine.stored, 'a log with archives is stored')
+    const { archive } = machine
     const policies = new Map<number, ReturnType<ArchivePlan['removedAt']>>()
     const firstPositions = await firstPositionsIn(machine, old)
     const names = await dictionary.namesOf(old.flatMap(({ topicIds }) => topicIds))
@@ -108,8 +108,6 @@ export class LocalCopies {
       return archive.has(name, firstPositions.get(chunk)?.get(name) ?? chunk.base, chunk.end)
     }
     if ((await removal.removeCopies(old, shouldRemove)) > 0) this.#context.probe.reached('engine.archive.thinned')
-    doneTo.set(ageMs, last.end)
-    return old.length === CHUNKS_STEP
   }
 }
 

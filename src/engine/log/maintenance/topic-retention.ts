@@ -8,6 +8,7 @@ import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import { sharesOf } from '../topic/topic-share.ts'
+import { DueChunks } from './due-chunks.ts'
 import { type LedgerCache, type RunLedger, RunLedgers } from './run-ledgers.ts'
 import type { RunRemoval } from './run-removal.ts'
 
@@ -34,8 +35,8 @@ export class TopicRetention {
   readonly #removal: RunRemoval
   readonly #ledgerCache: LedgerCache
   #limits = NO_LIMITS
-  /** For each age limit, the position before which expired records are already removed. */
-  #agedTo = new Map<number, Position>()
+  /** By age limit. */
+  readonly #expiring = new Map<number, DueChunks>()
   /** The runs of each topic with a limit on bytes, in the chunks before `countedTo`. */
   #ledgers: RunLedgers
   #countedTo: Position = 0
@@ -56,6 +57,7 @@ export class TopicRetention {
 
   async #run(limits: TopicLimits, nowMs: number, stopped: () => boolean): Promise<void> {
     if (this.#machine.isPartial) {
+      this.#expiring.clear()
       for (const topic of this.#machine.tables.topicDeletions.pending.keys()) await this.#forgetName(topic)
       return
     }
@@ -63,7 +65,7 @@ export class TopicRetention {
     if (limits !== this.#limits || count !== this.#replacements) {
       this.#limits = limits
       this.#replacements = count
-      this.#agedTo = new Map()
+      this.#expiring.clear()
       this.#ledgers = new RunLedgers(this.#ledgerCache)
       this.#countedTo = 0
     }
@@ -118,20 +120,16 @@ export class TopicRetention {
   }
 
   async #removeOld(maxAgeMs: number, olderThanMs: number, stopped: () => boolean): Promise<void> {
-    while (!stopped()) {
-      const { bound } = this.#removal
-      // The kept prefix has cursors of its own.
-      const from = Math.max(this.#agedTo.get(maxAgeMs) ?? 0, this.#store.prefix.end)
-      const chunks = await this.#store.log.chunks(from, bound, CHUNKS_STEP)
-      const old = chunks.filter(({ appendTimeMs, end }) => appendTimeMs < olderThanMs && end <= bound)
-      const last = old.at(-1)
-      if (last === undefined) return
+    const chunks = this.#expiring.get(maxAgeMs) ?? new DueChunks(this.#store.log)
+    this.#expiring.set(maxAgeMs, chunks)
+    const isOld = ({ appendTimeMs }: Chunk): boolean => appendTimeMs < olderThanMs
+    const remove = async (old: readonly Chunk[]): Promise<void> => {
       const topicIds = new Set<number>()
       for (const chunk of old) for (const [id, ageMs] of await this.#limitsIn(chunk, 'maxAgeMs')) if (ageMs === maxAgeMs) topicIds.add(id)
       await this.#removal.remove(old, topicIds)
-      this.#agedTo.set(maxAgeMs, last.end)
-      if (old.length < CHUNKS_STEP) return
     }
+    // The kept prefix has cursors of its own.
+    while (!stopped() && (await chunks.step(this.#store.prefix.end, this.#removal.bound, isOld, remove)));
   }
 
   /** Accounts for new chunks, and removes the oldest runs of topics that exceed their size limit. */

@@ -34,6 +34,16 @@ interface DeletionProgress {
   from: Buffer | undefined
 }
 
+/** A pass over the producer rows. */
+interface ProducerSweep {
+  readonly replacements: number
+  /** The last key that was read. */
+  from: Buffer | undefined
+  isFinished: boolean
+  /** A lower bound on the append times of the rows that the sweep has kept, and of those written since it began. */
+  oldestMs: number
+}
+
 /** A corrupt run must not block the removal of all others. The scrubber replaces it, or reports it for an operator to remove. */
 function skipCorrupt(error: unknown): readonly never[] {
   if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
@@ -48,7 +58,7 @@ export class SharedCleaner {
   readonly #table: SharedPartitionTable
   readonly #metrics: StripeMetrics
   #deletion: DeletionProgress | undefined
-  #producersFrom: Buffer | undefined
+  #sweep: ProducerSweep | undefined
 
   constructor(machine: StripeMachine, metrics: StripeMetrics) {
     this.#machine = machine
@@ -70,7 +80,10 @@ export class SharedCleaner {
     await this.#step(() => this.#raiseStart())
   }
 
-  /** Continues the sweep for expired producers, for as long as it finds many. Ages are measured as in the producer table. */
+  /**
+   * Continues the sweep for expired producers, for as long as it finds many. The next sweep begins when the oldest producer that is left
+   * has expired. Ages are measured as in the producer table.
+   */
   async expireProducers(stopped: () => boolean): Promise<void> {
     for (let expired = STEP_ROWS; expired >= STEP_ROWS / 8 && !stopped(); )
       expired = await this.#machine.replacement.runExclusive(() => this.#expireSomeProducers())
@@ -212,17 +225,27 @@ export class SharedCleaner {
   async #expireSomeProducers(): Promise<number> {
     const { log, writer } = this.#store
     const { gte, lt } = this.#table.keys.ofKind(ROW.producer)
-    const beforeMs = this.#machine.lastAppendTimeMs - PRODUCER_AGE_MS_MAX
+    const { lastAppendTimeMs, replacement } = this.#machine
+    const beforeMs = lastAppendTimeMs - PRODUCER_AGE_MS_MAX
+    if (this.#sweep?.replacements !== replacement.count || (this.#sweep.isFinished && this.#sweep.oldestMs < beforeMs))
+      this.#sweep = { replacements: replacement.count, from: undefined, isFinished: false, oldestMs: lastAppendTimeMs }
+    const sweep = this.#sweep
+    // The times of a log that was emptied can go back with the next leader.
+    sweep.oldestMs = Math.min(sweep.oldestMs, lastAppendTimeMs)
+    if (sweep.isFinished) return 0
     const active = new Set<number>()
     this.#table.activeProducers = active
     try {
       await writer.flush()
-      const pairs = await log.scan({ gte: keyAfter(this.#producersFrom ?? gte), lt, limit: STEP_ROWS })
-      this.#producersFrom = pairs[STEP_ROWS - 1]?.key
+      const pairs = await log.scan({ gte: keyAfter(sweep.from ?? gte), lt, limit: STEP_ROWS })
       const removals = pairs.flatMap(({ key, value }) => {
         const { id, appendTimeMs } = decodeProducer(numberOfKey(key), value)
-        return appendTimeMs < beforeMs && !active.has(id) ? { key, value: undefined } : []
+        if (appendTimeMs < beforeMs && !active.has(id)) return { key, value: undefined }
+        sweep.oldestMs = Math.min(sweep.oldestMs, appendTimeMs)
+        return []
       })
+      sweep.from = pairs[STEP_ROWS - 1]?.key
+      sweep.isFinished = sweep.from === undefined
       if (removals.length === 0) return 0
       writer.add(removals, 0)
       await writer.flush()

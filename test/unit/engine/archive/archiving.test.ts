@@ -202,3 +202,16 @@ test('the deletion of a fully evicted topic is logged, for the replicas that sti
     ['plant/1'],
   )
 })
+
+test('local copies that are not due cost no reads, and a shorter keep_local applies at once', async () => {
+  const one = await ArchivingNode.start([{ ...PLANT, keepLocal: 1000 * SECOND }])
+  await one.write(SEGMENT, ['plant/1'], 40)
+  await one.during(one.archives.packNow(10 * SECOND))
+  await one.pass(10 * SECOND)
+  const before = one.node.kv.pairsRead
+  await one.archives.run(one.node.clock.realtime(), () => false)
+  assert.equal(one.node.kv.pairsRead - before, 0)
+  one.setTopics([PLANT])
+  await one.pass(2 * SECOND)
+  assert.equal(one.localBytes(SEGMENT), 0)
+})

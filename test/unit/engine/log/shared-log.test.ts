@@ -104,3 +104,24 @@ test('a producer outlives its records, and expires after seven days', async () =
   await append(2, 3, appendOf(first, 'b', 9))
   assert.deepEqual(await producers(), [9])
 })
+
+test('producers are read again only when the oldest has expired, or after a snapshot', async () => {
+  const { append, clock, cleaner, machine, kv } = await lead()
+  const readsOfSweep = async (): Promise<number> => {
+    await machine.persist()
+    const before = kv.pairsRead
+    await cleaner.expireProducers(() => false)
+    return kv.pairsRead - before
+  }
+  await append(2, 1, appendOf(first, 'a', 8))
+  await clock.pass(PRODUCER_AGE_MS_MAX / 2)
+  await append(2, 2, appendOf(first, 'b', 9))
+  assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [2, 0])
+  await append(2, 3, appendOf(first, 'c', 10))
+  assert.equal(await readsOfSweep(), 0)
+  await clock.pass(PRODUCER_AGE_MS_MAX / 2 + 1)
+  await append(2, 4, appendOf(first, 'd', 11))
+  assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [4, 0])
+  await machine.replacement.replace(async () => {})
+  assert.equal(await readsOfSweep(), 3)
+})

@@ -38,6 +38,23 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.deepEqual(await positionsOf(next, '#'), [1, 3, 5, 7, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19])
     })
 
+    test("a topic's age limit costs no read until its next chunk is due", async () => {
+      const readsOfRound = async (node: EngineNode): Promise<number> => {
+        await node.clock.pass(HOUR_MS)
+        const before = node.kv.pairsRead
+        await node.clock.pass(HOUR_MS)
+        return node.kv.pairsRead - before
+      }
+      const retention = { maxAgeMs: 0, maxBytes: 0, intervalMs: HOUR_MS }
+      const topics = [{ filter: 'short', maxAgeMs: 14.5 * HOUR_MS, maxBytes: 0 }]
+      const unlimited = await EngineNode.start({ tailBytes: 0, retention })
+      const node = await EngineNode.start({ tailBytes: 0, retention: { ...retention, topics } })
+      for (const one of [unlimited, node]) await tenHours(one, LOG, 'short', 'long')
+      assert.equal(await readsOfRound(node), await readsOfRound(unlimited))
+      for (let hour = 12; hour < 23; hour++) await node.clock.pass(HOUR_MS)
+      assert.deepEqual(await positionsOf(node, 'short'), [18])
+    })
+
     test("every round enforces a topic's size limit, oldest records first", async () => {
       const topics = [{ filter: 'small', maxAgeMs: 0, maxBytes: 3500 }]
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: ROUND_MS, topics } })
