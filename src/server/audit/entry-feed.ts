@@ -8,7 +8,7 @@ import { keyAfter } from '#base/binary/bytes'
 import { ageCutoff } from '#base/clock-correction'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { AuditExtent, AuditFeed, AuditPage } from '#contract/client/audit'
-import { KV_LIMITS, type KvAction, type KvItem, type KvShard } from '#contract/client/kv-client'
+import { KV_LIMITS, type KvAction, type KvItem, type KvRevision, type KvShard } from '#contract/client/kv-client'
 import { entryKey, FINISHED, hex, ID_LENGTH, INTENT, keyOf, LAST, STREAMS, type Stream, timeOf } from './entry.ts'
 import { KV_OPTIONS } from './entry-store.ts'
 
@@ -38,6 +38,10 @@ export class EntryFeed implements AuditFeed {
   readonly streamCount = STREAMS.length
   readonly #kv: KvShard
   readonly #clock: Clock
+  /** The shard's revision at which a stream's queue was last found empty. */
+  readonly #emptyAt = new Map<Stream, KvRevision>()
+  /** The time of a stream's first entry, as last read. A position never gets another entry. */
+  readonly #oldest = new Map<Stream, { readonly position: number; readonly timeMs: number }>()
 
   constructor(kv: KvShard, clock: Clock) {
     this.#kv = kv
@@ -74,11 +78,15 @@ export class EntryFeed implements AuditFeed {
   /** Returns whether it deleted anything. */
   async #trimBatch(stream: Stream, cutoffMs: number, bytesMax: number): Promise<boolean> {
     const { head, revision } = await this.#headOf(stream)
-    if (head.first === head.end) return false
+    const oldest = this.#oldest.get(stream)
+    const isKept = oldest?.position === head.first && oldest.timeMs >= cutoffMs && head.bytes <= bytesMax
+    if (head.first === head.end || isKept) return false
     let { first, bytes } = head
     const actions: KvAction[] = []
     for (const row of await this.#rowsFrom(stream, first)) {
-      const isDue = bytes > bytesMax || timeOf(row.reference) < cutoffMs
+      const timeMs = timeOf(row.reference)
+      this.#oldest.set(stream, { position: positionOf(row.key), timeMs })
+      const isDue = bytes > bytesMax || timeMs < cutoffMs
       if (!isDue || head.bytes - bytes > KV_LIMITS.affectedBytesMax / 2) break
       actions.push({ kind: 'delete', key: row.key }, { kind: 'delete', key: entryKey(stream, row.reference) })
       first++
@@ -91,8 +99,10 @@ export class EntryFeed implements AuditFeed {
     let gte = keyOf(stream, 'q', '')
     for (let batches = 1; ; batches++) {
       // The head is read first: if another node takes these rows meanwhile, the commit fails.
-      const { head, revision } = await this.#headOf(stream)
+      const { head, revision, readAt } = await this.#headOf(stream)
+      if (this.#emptyAt.get(stream) === readAt) return head
       const { items, more } = await this.#range(gte, keyOf(stream, 'q', LAST))
+      if (batches === 1 && items.length === 0) this.#emptyAt.set(stream, readAt)
       const overdueMs = this.#clock.realtime() - OUTCOME_WAIT_MS
       const rows = items.map(queuedRow).filter(({ reference }) => reference.endsWith(FINISHED) || timeOf(reference) < overdueMs)
       const next = { first: head.first, end: head.end + rows.length, bytes: rows.reduce((sum, row) => sum + row.bytes, head.bytes) }
@@ -114,10 +124,11 @@ export class EntryFeed implements AuditFeed {
     return isSuperseded ? undefined : await get(reference)
   }
 
-  async #headOf(stream: Stream): Promise<{ readonly head: Head; readonly revision: number }> {
-    const { item } = await this.#kv.get(headKey(stream), KV_OPTIONS)
-    if (item === undefined) return { head: { first: 0, end: 0, bytes: 0 }, revision: 0 }
-    return { head: HEAD.parse(JSON.parse(item.value.toString())), revision: item.modRevision }
+  /** `revision` is the head's own, and `readAt` that of the shard. */
+  async #headOf(stream: Stream): Promise<{ readonly head: Head; readonly revision: KvRevision; readonly readAt: KvRevision }> {
+    const { item, revision: readAt } = await this.#kv.get(headKey(stream), KV_OPTIONS)
+    if (item === undefined) return { head: { first: 0, end: 0, bytes: 0 }, revision: 0, readAt }
+    return { head: HEAD.parse(JSON.parse(item.value.toString())), revision: item.modRevision, readAt }
   }
 
   async #rowsFrom(stream: Stream, position: number): Promise<readonly Row[]> {

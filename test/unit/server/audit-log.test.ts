@@ -24,10 +24,13 @@ async function setUp() {
   const clock = new HandClock(NOW_MS)
   const random = new SimRandom(1)
   const kv = (await createMetaNode()).service.defaultTenant.kvShards.of('audit')
-  const cluster = { state: 'up' as 'up' | 'down' | 'losing replies' }
+  const cluster = { state: 'up' as 'up' | 'down' | 'losing replies', scans: 0 }
   const shard: KvShard = {
     get: kv.get.bind(kv),
-    range: kv.range.bind(kv),
+    range: (request, options) => {
+      cluster.scans++
+      return kv.range(request, options)
+    },
     openSession: kv.openSession.bind(kv),
     transaction: async (transaction) => {
       const reply = cluster.state === 'down' ? undefined : await kv.transaction(transaction)
@@ -168,6 +171,29 @@ describe('the audit log', () => {
     assert.deepEqual(await outcomes(log), ['recent done'])
     const rows = await kv.range({ gte: Buffer.alloc(1), lt: undefined, hasSmallValues: true })
     assert.equal(rows.items.length, 5, 'three heads, and the entry with its position')
+  })
+
+  it('scans nothing until an entry is added or due, whichever node has trimmed meanwhile', async () => {
+    const { start, apply, clock, cluster, outcomes } = await setUp()
+    const [log, other] = [await start(), await start()]
+    for (const target of ['a', 'b', 'c', 'd']) {
+      await apply(log, { target })
+      clock.pass(1_000)
+    }
+    for (const _ of [1, 2]) await log.feed.trim(UNLIMITED)
+    cluster.scans = 0
+    await log.feed.trim(UNLIMITED)
+    assert.equal(cluster.scans, 0)
+
+    await other.feed.trim({ ...UNLIMITED, maxAge: 3_500 })
+    await log.feed.trim({ ...UNLIMITED, maxAge: 2_500 })
+    assert.deepEqual(await outcomes(log), ['d done', 'c done'])
+    clock.pass(1_000)
+    await log.feed.trim({ ...UNLIMITED, maxAge: 2_500 })
+    assert.deepEqual(await outcomes(log), ['d done'])
+    await apply(other, { target: 'e' })
+    await log.feed.trim({ ...UNLIMITED, maxBytes: 1 })
+    assert.deepEqual(await outcomes(log), [])
   })
 
   it('feeds each entry once to competing readers, also one that arrives late', async () => {
