@@ -18,7 +18,7 @@ import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { FieldReader } from './field-reader.ts'
 import { FieldWriter } from './field-writer.ts'
-import { GROUP_PREFIX_BYTES, type GroupKeys, type KeyRange, rangeOf } from './key.ts'
+import { GROUP_PREFIX_BYTES, type GroupKeys, type KeyRange, TABLE as REPLICATED, rangeOf } from './key.ts'
 
 /** Raising the version makes every replica rebuild its index. */
 const VERSION = 2
@@ -149,6 +149,18 @@ export const tenantOfSummary = (key: Buffer): TenantId => key.readUInt32BE(PREFI
 /** For the tables whose keys end with a due time and an id: timers and delayed messages. */
 export const dueOfKey = (key: Buffer): number => readUint64(key, key.length - 16)
 export const firstKeyDueAt = (table: KeyRange, dueMs: number): Buffer => Buffer.concat([table.gte, uint64Bytes(dueMs)])
+
+const QUEUE_PREFIX_BYTES: ReadonlyMap<number, number> = new Map([
+  [TABLE.timer, PREFIX_BYTES],
+  [TABLE.timer + TWIN, PREFIX_BYTES + 4],
+  [REPLICATED.delayedHead, PREFIX_BYTES],
+  [REPLICATED.tenantDelayedHead, PREFIX_BYTES + 4],
+  [REPLICATED.delayedReceipt, PREFIX_BYTES],
+  [REPLICATED.retainedDue, PREFIX_BYTES],
+])
+
+/** For the tables whose first rows keep being deleted: the length of the part of a key that names its table and tenant. */
+export const queuePrefixBytes = (key: Buffer): number | undefined => QUEUE_PREFIX_BYTES.get(key[GROUP_PREFIX_BYTES] as number)
 
 export const encodeSessionRef = ({ tenant, clientId, epoch }: SessionRef): Buffer =>
   new FieldWriter(VERSION).text(tenant).text(clientId).uint64(epoch).take()

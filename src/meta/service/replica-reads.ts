@@ -2,6 +2,7 @@
 // Reads a group's local state safely. Installing a snapshot is not atomic, so a read that overlaps one is discarded and repeated.
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { AppliedSignal } from '../applied-signal.ts'
+import { TableHeads } from './table-heads.ts'
 
 export type StateReads = Pick<Kv, 'get' | 'getMany' | 'scan'>
 
@@ -13,12 +14,18 @@ export const readsThrough = (run: <T>(read: (kv: StateReads) => Promise<T>) => P
 })
 
 export class ReplicaReads implements StateReads {
+  /** Stops following the signal. */
+  readonly close: () => void
   readonly #kv: Kv
   readonly #signal: AppliedSignal
+  readonly #heads = new TableHeads()
+  /** The signal's count of replacements since which the heads are valid. */
+  #replacements = 0
 
   constructor(kv: Kv, signal: AppliedSignal) {
     this.#kv = kv
     this.#signal = signal
+    this.close = signal.observeWrites((writes) => this.#heads.onWrites(writes))
   }
 
   get(key: Buffer): Promise<Buffer | undefined> {
@@ -30,13 +37,18 @@ export class ReplicaReads implements StateReads {
   }
 
   scan(range: KvRange): Promise<readonly KvPair[]> {
-    return this.stableRead((kv) => kv.scan(range))
+    return this.stableRead((kv) => {
+      if (!TableHeads.covers(range)) return kv.scan(range)
+      if (this.#replacements !== this.#signal.replacements) this.#heads.clear()
+      this.#replacements = this.#signal.replacements
+      return this.#heads.scan(kv, range)
+    })
   }
 
   /** Repeats `read` until a run does not overlap a snapshot installation. */
   async stableRead<T>(read: (kv: Kv) => Promise<T>): Promise<T> {
     for (;;) {
-      if (this.#signal.isReplacing) await this.#replaced()
+      while (this.#signal.isReplacing) await this.#replaced()
       const { replacements } = this.#signal
       const found = await read(this.#kv)
       if (this.#signal.replacements === replacements) return found

@@ -112,7 +112,8 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
   }
   const accessTo = (replicas: readonly Proposer[], signals = dataSignals) =>
     replicas.map((group, at) => new LocalGroup(ports, group, signals[at] ?? new AppliedSignal()))
-  const service = new MetaService(ports, { ...shared, data: accessTo(data) }, options.program)
+  const hosts = accessTo(data)
+  const service = new MetaService(ports, { ...shared, data: hosts }, options.program)
   const another = (leads: () => boolean, ownClock: Clock = clock, { seesWrites } = { seesWrites: true }): MetaService => {
     const views = data.map((group) => ({
       id: group.id,
@@ -126,7 +127,11 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
       { ...ports, clock: ownClock },
       {
         ...shared,
-        data: seesWrites ? accessTo(views) : accessTo(views, []).map((group) => Object.defineProperty(group, 'isRemote', { value: true })),
+        data: seesWrites
+          ? accessTo(views)
+          : accessTo(views, []).map((group, at) =>
+              Object.defineProperties(group, { isRemote: { value: true }, kv: { value: hosts[at]?.kv } }),
+            ),
       },
       options.program,
     )

@@ -59,7 +59,6 @@ export class DueScan<Entry> implements DueQueue<Entry> {
     return this.#groups.filter((group) => this.#isActive(group))
   }
 
-  /** An empty table is not scanned, because the store would step over all its deleted rows. */
   #isActive(group: IndexedGroup): boolean {
     return this.#table.summary(group).count > 0 && group.hasDuties()
   }

@@ -6,6 +6,7 @@ import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
+import { TableHeads } from '../table-heads.ts'
 import type { Page } from './group-access.ts'
 import type { Query } from './group-wire.ts'
 import type { LocalGroup } from './local-group.ts'
@@ -22,6 +23,7 @@ export async function runQuery(group: LocalGroup, query: Query): Promise<Page> {
       return await fillPage(existingPairs(group, query.keys))
     case 'scan':
       checkKeys(group, [query.range.gte, query.range.lt])
+      if (TableHeads.covers(query.range)) return await fillPage([await group.kv.scan(query.range)])
       return await group.kv.stableRead((kv) => scanPage(kv, query.range))
     case 'retained':
       return await group.searchRetained(query.search)
@@ -53,7 +55,7 @@ async function scanPage(kv: Kv, range: KvRange): Promise<Page> {
   }
 }
 
-async function fillPage(steps: AsyncIterable<readonly KvPair[]>): Promise<Page> {
+async function fillPage(steps: AsyncIterable<readonly KvPair[]> | Iterable<readonly KvPair[]>): Promise<Page> {
   const pairs: KvPair[] = []
   let bytes = 0
   for await (const step of steps) {

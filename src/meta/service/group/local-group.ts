@@ -42,7 +42,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
       this.#written = {}
       this.loadCounters().catch(crash)
     }
-    this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(reloadAfterSnapshot)]
+    this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(reloadAfterSnapshot), this.kv.close]
   }
 
   get isLeader(): boolean {
