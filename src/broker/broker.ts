@@ -12,7 +12,7 @@ import { defaultTenantConfig } from '#base/config/tenant-config'
 import type { TopicRow } from '#base/config/topic-table'
 import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { ReaderSource } from '#contract/client/message-readers'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { RouteSource } from '#contract/http/route'
 import type { TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
@@ -240,7 +240,7 @@ export class Broker implements Component {
   }
 
   /** Reports the records that shared subscriptions and the consumers of each protocol still need. */
-  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
+  async reportRetentionHolds(sink: CachingHoldSink): Promise<void> {
     await this.shared.messaging.shares.reportRetentionHolds?.(sink)
     for (const protocol of this.protocols) await protocol.reportRetentionHolds?.(sink)
   }

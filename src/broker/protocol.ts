@@ -14,7 +14,7 @@ import type { WithRecords } from '#contract/client/message-client'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { PackedFormat } from '#contract/client/partition-client'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ManagementApi } from '#contract/http/management'
 import type { RouteSource } from '#contract/http/route'
@@ -100,7 +100,7 @@ export interface Protocol {
   /** Warns that the protocol's own topic of this name does not get what other protocols publish to it. */
   publishAdviceOf?(topic: string): string | undefined
   /** Reports the records that consumers still need, so that retention keeps them. */
-  reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
+  reportRetentionHolds?(sink: CachingHoldSink): Promise<void>
 }
 
 /** What the session routes need from the protocol that owns the sessions. */

@@ -191,6 +191,8 @@ export interface MetaClient {
   sharedMemberCounts(filters: readonly string[]): Promise<readonly SharedMemberCounts[]>
   /** Pages through sessions with their subscriptions and cursors. Empty only at the end. A full scan, meant for reclaiming disk space. */
   subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]>
+  /** Linearizable. Changes whenever a stored session, subscription or cursor does, and with other writes to their Raft groups. */
+  sessionsVersion(): Promise<string>
   /** All sessions, and shared groups under SHARE_TENANT, in pages by key. */
   sessions(after: SessionKey | undefined, count: number): Promise<readonly Session[]>
   /** Stores retained values, in order. */

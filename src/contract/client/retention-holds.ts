@@ -12,5 +12,10 @@ export interface RetentionHoldSink {
   inFlight(log: LogId, position: Position): void
 }
 
+export interface CachingHoldSink extends RetentionHoldSink {
+  /** Adds the holds that `read` reports, but reuses those of the previous report if `inputs`, on which alone they depend, are the same. */
+  cached(inputs: readonly unknown[], read: (sink: RetentionHoldSink) => Promise<void>): Promise<void>
+}
+
 /** Reports every hold. Records appended after the call starts need not be covered. */
-export type RetentionHoldSource = (sink: RetentionHoldSink) => Promise<void>
+export type RetentionHoldSource = (sink: CachingHoldSink) => Promise<void>

@@ -96,6 +96,7 @@ export class RetentionPlan implements RetentionRound {
     // The number of full replicas on this node may have changed.
     this.#apply()
     if (this.#keepsUnread) await this.#trimming.run(this.#trimmedLogs(), stopped)
+    else this.#trimming.clear()
     for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
     const untilMs = this.#ages?.hasLongLived ? this.#clock.monotonic() + RELOCATION_MS_MAX : Number.POSITIVE_INFINITY
     await this.#sharedFiles?.run(nowMs, () => stopped() || this.#clock.monotonic() > untilMs)

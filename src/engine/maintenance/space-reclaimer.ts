@@ -18,8 +18,9 @@ import type { TenantId } from '#contract/record/tenant'
 import type { LogPurger, RetentionHolds } from '../log/maintenance/log-purger.ts'
 import type { DiskState } from '../log/maintenance/queue-log-cleaner.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
+import type { HoldSources } from './hold-collector.ts'
 import { QueueBudget } from './queue-budget.ts'
-import { type HoldSources, RetentionHoldCache } from './retention-hold-cache.ts'
+import { RetentionHoldCache } from './retention-hold-cache.ts'
 
 const CHECK_MS = 1_000
 /** Check interval while appends are paused. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tells retention and purging where the holds of each running tenant come from.
 import type { LogTable } from '../catalogue/log-table.ts'
-import type { HoldSources } from '../maintenance/retention-hold-cache.ts'
+import type { HoldSources } from '../maintenance/hold-collector.ts'
 import type { TenantViews } from './tenant-views.ts'
 
 export const holdSourcesOf = (table: LogTable, views: () => TenantViews): HoldSources => ({

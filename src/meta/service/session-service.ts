@@ -59,6 +59,7 @@ import {
   readMemberCounts,
   readSession,
   readSubscribers,
+  readVersion,
   type SessionGroups,
   sharedSubscriptions,
   valuesUnder,
@@ -299,6 +300,10 @@ export class SessionService {
 
   subscribers(after: SessionKey | undefined, count: number, tenant = DEFAULT_TENANT): Promise<readonly StoredSession[]> {
     return readSubscribers(this.#groups, tenant, after, count, allSubscriptions)
+  }
+
+  version(): Promise<string> {
+    return readVersion(this.#groups)
   }
 
   async record(key: SessionKey): Promise<Session | undefined> {

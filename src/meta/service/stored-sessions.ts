@@ -6,6 +6,7 @@ import type { KvPair } from '#base/port/kv'
 import type { SharedMemberCounts, StoredSession } from '#contract/client/meta-client'
 import type { Cursor, Session, SessionKey, Subscription } from '#contract/record/session'
 import type { TenantId } from '#contract/record/tenant'
+import { decodeApplied } from '../codec/applied-codec.ts'
 import { decodeCursor } from '../codec/cursor-codec.ts'
 import { decodeMemberCounts, IndexKeys } from '../codec/index-codec.ts'
 import { type KeyRange, placementBytes, rangeOf, subscriberOf } from '../codec/key.ts'
@@ -76,6 +77,15 @@ export async function readSubscribers(
   }
   const members = await Promise.all(merge(pages).slice(0, count).map(complete))
   return members.filter((member) => member !== undefined)
+}
+
+/** The applied indexes of all groups that hold sessions or cursors. */
+export async function readVersion({ data, offset }: SessionGroups): Promise<string> {
+  const indexOf = async ({ kv, keys }: GroupClient): Promise<number> => {
+    const bytes = await kv.get(keys.applied)
+    return bytes === undefined ? 0 : decodeApplied(bytes).index
+  }
+  return (await Promise.all([data.readAll(indexOf), offset.readAll(indexOf)])).join(' ')
 }
 
 /** A session that a split is moving can appear in two pages, in one of them with only some of its subscriptions. */

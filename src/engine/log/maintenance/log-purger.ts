@@ -4,6 +4,7 @@
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
+import type { Series } from '../archived/series.ts'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
@@ -60,6 +61,8 @@ export class LogPurger {
   #lostTo: Position = 0
   /** The log's replacement count at the last scan; a change forces a rescan. */
   #replacements = 0
+  /** The log's series at the last scan. A new one can archive records that were held. */
+  #series: readonly Series[] | undefined
 
   constructor(machine: StripeMachine, metrics: StripeMetrics, sparesLongLived = false) {
     this.#sparesLongLived = sparesLongLived
@@ -158,10 +161,12 @@ export class LogPurger {
    * significant, and once per view of the holds.
    */
   #scanStart(holds: RetentionHolds, { movedBytesMax, dropsHeld }: PurgeGoal): Position {
-    const { entries, replacement } = this.#machine
+    const { entries, replacement, archive } = this.#machine
     const start = this.#start
     if (replacement.count !== this.#replacements) this.#scannedWith = undefined
+    if (archive.series !== this.#series) this.#movedTo = 0
     this.#replacements = replacement.count
+    this.#series = archive.series
     const isScanned =
       this.#scannedWith === holds || (this.#scannedWith !== undefined && entries !== undefined && this.#movedBytes <= movedBytesMax / 2)
     const dropsScanned = dropsHeld && (entries === undefined || this.#excessBytes > 0)

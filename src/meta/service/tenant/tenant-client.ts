@@ -174,6 +174,10 @@ export class TenantClient implements TenantMeta {
     return this.#sessions.subscribers(after, count)
   }
 
+  sessionsVersion(): Promise<string> {
+    return this.#sessions.version()
+  }
+
   sessionRecord(key: SessionKey): Promise<Session | undefined> {
     return this.#sessions.record(key)
   }

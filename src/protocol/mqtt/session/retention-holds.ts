@@ -4,7 +4,7 @@
 
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { CachingHoldSink, RetentionHoldSink } from '#contract/client/retention-holds'
 import type { Cursor, SessionKey, Subscription } from '#contract/record/session'
 import type { Consumer } from '#messaging'
 import type { MqttContext } from '../context.ts'
@@ -16,17 +16,20 @@ const PAGE = 100
 const SHARED = '$share/'
 
 /** A session that is being opened or closed counts as offline. That is safe, because stored cursors are never ahead. */
-export async function reportSessionHolds({ sessions, meta, config, sessionReader }: MqttContext, sink: RetentionHoldSink): Promise<void> {
+export async function reportSessionHolds({ sessions, meta, config, sessionReader }: MqttContext, sink: CachingHoldSink): Promise<void> {
   const connected = new Set<string>()
   for (const [clientId, session] of sessions.entries()) if (session.reportRetentionHolds(sink)) connected.add(clientId)
-  for await (const state of sessionReader.memoryStates()) reportOfflineHolds(state, config.storeQos0, sink)
-  let after: SessionKey | undefined
-  for (;;) {
-    const page = await meta.subscribers(after, PAGE)
-    if (page.length === 0) return
-    for (const subscriber of page) if (!connected.has(subscriber.session.clientId)) reportOfflineHolds(subscriber, config.storeQos0, sink)
-    after = page.at(-1)?.session
-  }
+  const { storeQos0 } = config
+  for await (const state of sessionReader.memoryStates()) reportOfflineHolds(state, storeQos0, sink)
+  await sink.cached([await meta.sessionsVersion(), storeQos0, ...connected], async (stored) => {
+    let after: SessionKey | undefined
+    for (;;) {
+      const page = await meta.subscribers(after, PAGE)
+      if (page.length === 0) return
+      for (const subscriber of page) if (!connected.has(subscriber.session.clientId)) reportOfflineHolds(subscriber, storeQos0, stored)
+      after = page.at(-1)?.session
+    }
+  })
 }
 
 interface ConnectedSession {

@@ -3,7 +3,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
-import { batchOf, EngineNode, settled } from '../engine-node.ts'
+import { TopicPolicy } from '#contract/topic/topic-policy'
+import { TopicResolver } from '#contract/topic/topic-resolver'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
+import { batchOf, EngineNode, STORED_LOGS, settled } from '../engine-node.ts'
 
 const SIZE = 1 << 20
 const SEGMENT = 2
@@ -128,4 +131,46 @@ test("readers' backlogs are queried less often when the query is slow", async ()
   await short(node)
   await short(node)
   assert.equal(asked, 2)
+})
+
+/** Unread records in 50 chunks of a log of type rocksdb, and a reader that can move on. */
+async function withBacklog(node: EngineNode) {
+  const { log } = STORED_LOGS.find(({ storage }) => storage === 'rocksdb') ?? assert.fail('there is such a log')
+  const reader = { next: 0 }
+  node.engine.defaultTenant.setHoldSource(async (sink) => sink.behind('owed', log, reader.next))
+  for (let at = 0; at < 50; at++) {
+    await node.write(log, [{ topic: 'owed', payload: 'o'.repeat(100) }])
+    await node.flush()
+  }
+  const readsWhileIdle = async (): Promise<number> => {
+    await short(node)
+    const before = node.kv.pairsRead
+    await short(node)
+    return node.kv.pairsRead - before
+  }
+  return { reader, readsWhileIdle, left: async () => (await node.readAll(log, ['owed'])).length }
+}
+
+test('while space stays low, a backlog is scanned again only after its reader has moved', async () => {
+  const disk = new SmallDisk()
+  const { reader, readsWhileIdle, left } = await withBacklog(await EngineNode.start({ tailBytes: 0, diskSpace: disk.room }))
+  disk.freeBytes = SIZE / 5
+  const reads = await readsWhileIdle()
+  assert.ok(reads < 50, `${reads} rows`)
+  reader.next = 30
+  await readsWhileIdle()
+  assert.equal(await left(), 20)
+})
+
+test('over a size limit that keeps unread records, a backlog is scanned again only after its reader has moved', async () => {
+  const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: 1_000 } })
+  const { inputs } = resolverOf([], { maxBytes: 1 }).policy
+  const quota = { bytes: SIZE, mode: 'keep-unread' } as const
+  node.engine.defaultTenant.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota }, new Set(), 'all')))
+  const { reader, readsWhileIdle, left } = await withBacklog(node)
+  const reads = await readsWhileIdle()
+  assert.ok(reads < 50, `${reads} rows`)
+  reader.next = 30
+  await readsWhileIdle()
+  assert.equal(await left(), 20)
 })

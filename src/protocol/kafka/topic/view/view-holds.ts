@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tells retention which messages Kafka views show.
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
-import type { RetentionHoldSource } from '#contract/client/retention-holds'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ViewRegistry } from '#messaging'
 
 /** As in a partition, all messages of a view count as unread (D-812). An engine's file may lack the brokers' views. */
-export function viewHolds(nodes: ClusterQueries, registry: Pick<ViewRegistry, 'all'>): RetentionHoldSource {
+export function viewHolds(nodes: ClusterQueries, registry: Pick<ViewRegistry, 'all'>): (sink: RetentionHoldSink) => Promise<void> {
   const views = nodes.share('kafkaViews', { filters: async () => registry.all('kafka').map(({ filter }) => filter) })
   const known = new Map<number, readonly string[]>()
   return async (sink) => {

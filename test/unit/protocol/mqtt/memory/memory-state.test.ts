@@ -83,12 +83,13 @@ test('retention holds include the connected and offline memory sessions of every
     }),
     at: async (node: number, _: string, request: PageRequest) => holders[node]?.held.page(...request),
   }
-  const meta = { subscribers: async () => [] }
+  const meta = { sessionsVersion: async () => '' }
   const sessionReader = new SessionReader(...([meta, queries, { self: 0 }] as unknown as ConstructorParameters<typeof SessionReader>))
   const context = { meta, sessionReader, sessions: new Map(), config: { storeQos0: false } } as unknown as MqttContext
 
   const holds: string[] = []
   await reportSessionHolds(context, {
+    cached: async () => {},
     behind: () => assert.fail('no session is behind'),
     inFlight: () => assert.fail('nothing is in flight'),
     offline: (filter, reached) => void holds.push(`${filter} ${reached.get(1)}`),
