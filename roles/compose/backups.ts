@@ -12,6 +12,7 @@ import {
   reportArchiveAlarms,
   SeriesMarks,
   Snapshots,
+  StateVersions,
 } from '#backup'
 import type { Alarms } from '#base/alarms'
 import { VERSION_FLOOR } from '#base/compatibility/releases'
@@ -78,6 +79,12 @@ export function composeBackups(
     (archive) => archiving.seriesMark(archive),
     () => [...peersOf(ports, cluster).keys()],
   )
+  const versions = new StateVersions(nodes, {
+    commitOf: (group) => host.localReplica(group)?.status().commit,
+    peers: () => [...peersOf(ports, cluster).keys()],
+    groups: () => collector.allGroups(),
+    root: { group: GROUP.metadata, changes: () => meta.rootChanges },
+  })
   // A node that waits for a quorum has not read the metadata yet.
   const clusterVersion = (): number => Math.max(VERSION_FLOOR, meta.compatibility.clusterVersion, cluster?.guard?.peers.clusterVersion ?? 0)
   const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, archives, {
@@ -87,6 +94,7 @@ export function composeBackups(
     mayDelete: (archive) => archiving.writer.mayDelete(archive),
     seriesMark: (archive) => marks.of(archive),
     records: () => collector.records('tables'),
+    stateVersion: async () => (meta.compatibility.allows('snapshotRenewals') ? await versions.current() : undefined),
     inventory: () => new MetaObjectCounter(),
     splits,
     clusterVersion,

@@ -26,5 +26,6 @@ export {
 } from './snapshot/cluster-discovery.ts'
 export { SeriesMarks } from './snapshot/series-marks.ts'
 export { Snapshots } from './snapshot/snapshots.ts'
+export { StateVersions } from './snapshot/state-versions.ts'
 export { type UnpackOptions, unpackBackup } from './unpack.ts'
 export { verifyBackup } from './verify.ts'

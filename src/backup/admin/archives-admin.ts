@@ -74,7 +74,7 @@ const ARCHIVE = z
     waitingSince: TIME.optional().describe('When the oldest unarchived message was stored.'),
     unpackedBytes: COUNT.describe('Payloads of external topics that are in intake objects, and not in packs yet.'),
     pinnedEpochs: COUNT.describe('Epochs whose intake objects some log still needs, in any archive.'),
-    snapshotAt: TIME.optional().describe('Time of the last snapshot.'),
+    snapshotAt: TIME.optional().describe('When the last snapshot was written, or last found to be current.'),
     snapshotBytes: COUNT.optional(),
   })
   .meta({ id: 'Archive' })
@@ -210,7 +210,7 @@ function toResponse(name: string, reports: readonly NodeReport[]): z.input<typeo
     ...(waiting.length > 0 && { waitingSince: formatRfc3339(Math.min(...waiting)) }),
     unpackedBytes: reports.reduce((sum, { unpackedBytes }) => sum + unpackedBytes, 0),
     pinnedEpochs: Math.max(...reports.map(({ pinnedEpochs }) => pinnedEpochs)),
-    ...(last !== undefined && { snapshotAt: formatRfc3339(last.createdAtMs), snapshotBytes: last.bytes }),
+    ...(last !== undefined && { snapshotAt: formatRfc3339(last.currentAtMs), snapshotBytes: last.bytes }),
   }
 }
 

@@ -88,7 +88,7 @@ export async function* snapshotPairs({ archive, stored }: LocatedSnapshot): Asyn
 
 async function isSuperseded(earlier: FoundCluster<unknown>, clusters: readonly FoundCluster<SnapshotVisitor>[]): Promise<boolean> {
   for (const { owner, snapshots, newest } of clusters) {
-    const isLater = (earlier.snapshots[0]?.stored.createdAtMs ?? 0) < (snapshots.at(-1)?.stored.createdAtMs ?? 0)
+    const isLater = Math.max(0, ...earlier.snapshots.map(({ stored }) => stored.currentAtMs)) < (snapshots.at(-1)?.stored.createdAtMs ?? 0)
     if (owner !== earlier.owner && isLater && (await newest?.visitor.continues(earlier.owner)) === true) return true
   }
   return false

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes snapshots to archives, so that a cluster can be rebuilt from an archive alone. One node is the writer. It finds the last
-// snapshot by listing the archive, so failover needs no coordination (D-951).
+// snapshot by listing the archive, so failover needs no coordination (D-951). While nothing changes, it renews the last snapshot instead
+// of writing another (D-3421).
 
 import { backoffMs } from '#base/async/backoff'
 import { PeriodicTask } from '#base/async/periodic-task'
@@ -13,7 +14,15 @@ import type { SplitExclusion } from '#contract/client/cluster/split-exclusion'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { type BackupHead, type BackupRecord, BackupWriter, decodePairs } from '../backup-format.ts'
 import type { Inventory } from '../inventory.ts'
-import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
+import {
+  bytesOf,
+  formatSnapshotName,
+  listSnapshots,
+  putSnapshot,
+  removeSnapshot,
+  renewSnapshot,
+  type StoredSnapshot,
+} from './stored-snapshots.ts'
 
 export interface SnapshotSource {
   readonly about: Omit<BackupHead, 'createdAt' | 'clusterVersion'>
@@ -28,13 +37,16 @@ export interface SnapshotSource {
   seriesMark(archive: string): number | undefined
   /** The metadata and log tables, including everything committed before the first record is requested. */
   records(): AsyncIterable<BackupRecord>
+  /** Differs from this node's earlier results if the records have changed since. Undefined if that is not known. */
+  stateVersion(): Promise<string | undefined>
   inventory(): Inventory
   readonly splits: SplitExclusion
 }
 
 /** Snapshot status of an archive, known only on the writer. */
 export interface SnapshotReport {
-  readonly last: { readonly createdAtMs: number; readonly bytes: number } | undefined
+  /** `currentAtMs` is the time at which it was written or renewed. */
+  readonly last: { readonly currentAtMs: number; readonly bytes: number } | undefined
   /** Why the last attempt has failed. */
   readonly failure: string | undefined
 }
@@ -47,6 +59,8 @@ interface Progress {
   known: { readonly last: StoredSnapshot | undefined } | undefined
   /** The series mark at this node's last snapshot. */
   mark: number | undefined
+  /** The names of this node's latest snapshots that have one version of the state. */
+  unchanged: { readonly version: string; readonly names: readonly string[] } | undefined
   /** Minimum time after a snapshot before a new series triggers another. */
   gapMs: number
   failure: { readonly reason: string; readonly count: number; readonly retryMs: number } | undefined
@@ -104,7 +118,7 @@ export class Snapshots implements Component {
   report(archive: string): SnapshotReport | undefined {
     const progress = this.#progress.get(archive)
     const last = progress?.known?.last
-    return progress && { last: last && { createdAtMs: last.createdAtMs, bytes: bytesOf(last) }, failure: progress.failure?.reason }
+    return progress && { last: last && { currentAtMs: last.currentAtMs, bytes: bytesOf(last) }, failure: progress.failure?.reason }
   }
 
   /** Writes a snapshot with all that was committed before the call to every archive. False when another node is the writer. Rejects with notReady when one could not be written. */
@@ -114,7 +128,7 @@ export class Snapshots implements Component {
       this.#archives.all().map(async (archive) => {
         while (this.#work.has(archive.name)) await this.#work.get(archive.name)
         const progress = this.#progressOf(archive)
-        await this.#attempt(archive, progress, () => this.#write(archive, progress))
+        await this.#attempt(archive, progress, () => this.#update(archive, progress, false))
         return progress.failure === undefined ? [] : [`no snapshot could be written to archive ${archive.name}: ${progress.failure.reason}`]
       }),
     )
@@ -132,7 +146,7 @@ export class Snapshots implements Component {
       const isPaused = archive.snapshotIntervalMs === Number.POSITIVE_INFINITY || this.#source.splits.isSplitting
       if (mark === undefined || isPaused) progress.failure = undefined
       else if (progress.known === undefined) void this.#attempt(archive, progress, () => this.#list(archive, progress))
-      else if (this.#isDue(archive, progress, mark)) void this.#attempt(archive, progress, () => this.#write(archive, progress))
+      else if (this.#isDue(archive, progress, mark)) void this.#attempt(archive, progress, () => this.#update(archive, progress, true))
     }
   }
 
@@ -140,12 +154,18 @@ export class Snapshots implements Component {
   #isDue({ snapshotIntervalMs }: Archive, progress: Progress, mark: number): boolean {
     const last = progress.known?.last
     if (last === undefined || progress.failure !== undefined) return true
-    const ageMs = Math.abs(this.#ports.clock.realtime() - last.createdAtMs)
+    const ageMs = Math.abs(this.#ports.clock.realtime() - last.currentAtMs)
     return ageMs >= snapshotIntervalMs || (mark !== progress.mark && ageMs >= progress.gapMs)
   }
 
   #progressOf({ name }: Archive): Progress {
-    const progress = this.#progress.get(name) ?? { known: undefined, mark: undefined, gapMs: GAP_MS_MIN, failure: undefined }
+    const progress = this.#progress.get(name) ?? {
+      known: undefined,
+      mark: undefined,
+      unchanged: undefined,
+      gapMs: GAP_MS_MIN,
+      failure: undefined,
+    }
     this.#progress.set(name, progress)
     return progress
   }
@@ -177,12 +197,23 @@ export class Snapshots implements Component {
     return stored
   }
 
-  async #write(archive: Archive, progress: Progress): Promise<void> {
+  /** Writes a snapshot, or renews the last one. */
+  async #update(archive: Archive, progress: Progress, mayRenew: boolean): Promise<void> {
     const { clock, random, logger } = this.#ports
     const { store } = archive
     const startedMs = clock.monotonic()
     const mark = this.#source.seriesMark(archive.name)
+    const version = await this.#source.stateVersion()
+    const unchanged = progress.unchanged?.version === version ? (progress.unchanged?.names ?? []) : []
     const earlier = await this.#list(archive, progress)
+    // Older snapshots are replaced first, because they still hold what was deleted since.
+    const [newest] = earlier
+    const isSame = (snapshot: StoredSnapshot): boolean => snapshot.isComplete && unchanged.includes(formatSnapshotName(snapshot))
+    if (mayRenew && newest !== undefined && earlier.length === SNAPSHOTS_KEPT && earlier.every(isSame)) {
+      progress.known = { last: await renewSnapshot(store, newest, Math.floor(clock.realtime())) }
+      progress.mark = mark
+      return
+    }
     const deletable = earlier.length > 0 && (await this.#source.mayDelete(archive)) ? earlier : []
     // Clean up first, so that repeated failures do not fill the archive.
     for (const snapshot of deletable) if (!snapshot.isComplete) await removeSnapshot(store, snapshot)
@@ -195,6 +226,8 @@ export class Snapshots implements Component {
     const last = await putSnapshot(store, name, this.#chunks(formatRfc3339(name.createdAtMs)), progress.failure?.count)
     if (progress.mark === undefined && archive.isEncrypted !== true) logger.log('warn', UNENCRYPTED, { archive: archive.name })
     progress.known = { last }
+    progress.unchanged =
+      version === undefined ? undefined : { version, names: [...unchanged, formatSnapshotName(last)].slice(-SNAPSHOTS_KEPT) }
     progress.mark = mark
     progress.gapMs = Math.max(GAP_MS_MIN, GAP_DURATION_FACTOR * (clock.monotonic() - startedMs))
     logger.log('info', 'wrote a snapshot', { archive: archive.name, bytes: bytesOf(last) })

@@ -101,8 +101,10 @@ export const FEATURES = {
   rocketmqTransactionHead: { since: 12, text: 'Listing the open RocketMQ transactions only after one of them has changed' },
   scrubProgress: { since: 12, text: "Resuming the scrubber's pass after a restart" },
   signingKeyWithTwoHashes: { since: 11, text: 'Both SCRAM mechanisms for a user with a RocketMQ signing key' },
+  snapshotRenewals: { since: 12, text: 'Skipping snapshots of unchanged metadata' },
   storedBirths: { since: 11, text: 'Storing the births of Sparkplug topics for connectors that decode them' },
   storedViews: { since: 11, text: 'Kafka views and RocketMQ topics that are created through the API' },
+  sweepProgress: { since: 12, text: "Resuming the search for an archive's unreferenced objects after a restart" },
   viewLayouts: { since: 11, text: 'Kafka views over topics with different storage' },
   willQueues: { since: 11, text: 'Several pending will messages for one session' },
 } as const satisfies Readonly<Record<string, Change>>

@@ -149,7 +149,13 @@ export class Archiving {
       startJob: (name, work) => this.#startJob(name, work),
       onReleased: () => this.#sweeper.listSoon(),
     })
-    this.#sweeper = new Sweeper(context, { lost, writer: this.writer, removedLogs, catchUp: deps.catchUp })
+    this.#sweeper = new Sweeper(context, {
+      lost,
+      writer: this.writer,
+      compatibility: options.compatibility,
+      removedLogs,
+      catchUp: deps.catchUp,
+    })
     this.#series = new SeriesReconciler(context, this.#sweeper)
     this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper), options.compatibility)
     this.#payloads = new PackPayloads(context, deps.payloads)
@@ -339,8 +345,8 @@ export class Archiving {
   }
 
   /** Schedules deletion of the removed log's packs. */
-  onLogRemoved({ archive }: StripeMachine): void {
-    if (archive.series.length > 0) this.#sweeper.listSoon()
+  onLogRemoved({ archive, log }: StripeMachine): void {
+    if (archive.series.length > 0 && !this.#isStopping) this.#startJob(`sweep log ${log}`, () => this.#sweeper.addLog(log))
   }
 
   /**

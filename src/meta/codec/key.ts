@@ -515,6 +515,17 @@ const GROUP_FOUNDERS = Buffer.from(`${prefixOfTable(GROUP_CATALOGUE_TABLE)}found
 /** A restored session might be one that was revoked after the backup. */
 const SSO_SESSIONS = Buffer.from(prefixOfTable('sso-sessions'))
 
+/** The rows that an idle cluster keeps rewriting: its time, the heartbeats of its archives, and the epoch of intake objects. */
+const HEARTBEATS = [prefixOfTable('clock-checkpoint'), 'archive-writer/', 'intake/epoch']
+const BOOKKEEPING: readonly number[] = [TABLE.applied, TABLE.kvHead, TABLE.kvEvents]
+
+/** Whether a write to this key of the root group is only a heartbeat, or accompanies every write. */
+export function isRoutineKey(key: Buffer): boolean {
+  if (!isPairKey(key)) return BOOKKEEPING.includes(key[PREFIX_BYTES - 1] as number)
+  const name = keyOfPair(key).toString('latin1')
+  return HEARTBEATS.some((prefix) => name.startsWith(prefix))
+}
+
 /** Whether a restore must omit the key: the old cluster's node addresses, generated identifiers and logins. */
 export function isClusterSpecificKey(key: Buffer): boolean {
   if (key[0] !== LAYER) return false

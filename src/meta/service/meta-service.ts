@@ -16,6 +16,7 @@ import type { LogCatalogueClient, RetainedWrite } from '#contract/client/meta-cl
 import type { InspectedMeta, TenantMeta } from '#contract/client/tenant-meta'
 import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
+import { isRoutineKey } from '../codec/key.ts'
 import type { ClusterVersions } from '../cluster-versions.ts'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
 import { type ProgramVersion, THIS_PROGRAM } from '../program-version.ts'
@@ -98,6 +99,7 @@ export class MetaService implements LogCatalogueClient, Component {
   readonly #views = new Set<TenantMeta>()
   readonly #watches: readonly { stop(): void }[]
   #state: 'new' | 'started' | 'stopping' = 'new'
+  #rootWrites = 0
   #timer: Timer | undefined
   /** The garbage collection in progress. */
   #collecting: Promise<void> = Promise.resolve()
@@ -122,7 +124,10 @@ export class MetaService implements LogCatalogueClient, Component {
     this.#leftovers = new Leftovers(data, offset, new GarbageScans(indexes, 'receipts'))
     this.#exclusiveScans = new GarbageScans(indexes, 'exclusiveClaims')
     this.#eraser = new TenantEraser({ root, data, offset })
-    this.#watches = [kv, nodes, indexes, logDirectory, shards]
+    const stop = root.signal.observeWrites((writes) => {
+      if (!writes.every(({ key }) => isRoutineKey(key))) this.#rootWrites++
+    })
+    this.#watches = [kv, nodes, indexes, logDirectory, shards, { stop }]
     ports.metrics.gauge('robustmq_meta_retained_messages', 'Retained messages, including expired ones that are not deleted yet.', () =>
       countAllRetained(indexes),
     )
@@ -131,6 +136,11 @@ export class MetaService implements LogCatalogueClient, Component {
   /** The key-value store with the prefixed keys of all tenants, for other nodes. */
   get kvOfAllTenants(): KvService {
     return this.#services.kv
+  }
+
+  /** Grows with every change of the local root replica, except for the heartbeats of an idle cluster. */
+  get rootChanges(): number {
+    return this.#rootWrites + this.#services.root.signal.replacements
   }
 
   get #groups(): readonly GroupClient[] {

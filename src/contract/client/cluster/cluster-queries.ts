@@ -74,6 +74,7 @@ export const QUERY_SERVICES = Object.freeze([
   'archives',
   'archiveClaims',
   'archiveSeries',
+  'groupCommits',
   'configEffects',
 ] as const)
 export type QueryServiceName = (typeof QUERY_SERVICES)[number]

@@ -85,7 +85,7 @@ export class PackRewriter {
         pack,
       })
     } finally {
-      for (const candidate of [old.name, name]) this.#sweeper.addCandidate(series.archive, candidate)
+      await this.#sweeper.addCandidates(series.archive, [old.name, name])
     }
   }
 }

@@ -119,7 +119,7 @@ export class Packer {
         lane.bytesMax = Math.max(RESIZING.bytesMin, pack.bytes * RESIZING.onFailure)
       }
     } finally {
-      if (!isAccepted) this.#sweeper.addCandidate(series.archive, name)
+      if (!isAccepted) await this.#sweeper.addCandidates(series.archive, [name])
     }
     probe.reached(isAccepted ? 'engine.archive.packed' : 'engine.archive.pack-abandoned')
     this.written.packs += Number(isAccepted)

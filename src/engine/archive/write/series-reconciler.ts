@@ -146,7 +146,8 @@ export class SeriesReconciler {
   async #drop(stripe: Stripe, series: Series, revision: number, packs: readonly Pack[], start: Position): Promise<boolean> {
     const dropped = packs.map(({ to, bytes, records }) => ({ to, bytes, records }))
     if (!(await stripe.changeArchive({ kind: 'drop', series: series.id, revision, start, packs: dropped }))) return false
-    for (const { name } of packs) this.#sweeper.addCandidate(series.archive, name)
+    const names = packs.map(({ name }) => name)
+    await this.#sweeper.addCandidates(series.archive, names)
     return true
   }
 

@@ -2,21 +2,30 @@
 // Deletes objects that no log lists: expired packs, packs of a deposed leader, and packs of removed logs. Safety does not depend on
 // clocks: once a series has advanced past an object without listing it, the group can never accept it. The delay only protects readers
 // of an expired pack. Every engine sweeps the logs that it hosts; only the catalogue can tell that a log was removed.
+//
+// Most orphans are known when they arise. A daily listing of all packs verifies that none was missed, as after a crash (D-3420).
 import { must } from '#base/assert'
+import type { Compatibility } from '#base/compatibility/compatibility'
+import { ignoreFailure } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
 import { custodianOf, type LostLog, type LostLogs } from '../lost/lost-logs.ts'
-import { type PackName, packPrefixOf, parsePackName, revisionOf } from '../pack-name.ts'
+import { logPrefixOf, type PackName, packPrefixOf, parsePackName, revisionOf } from '../pack-name.ts'
 import type { SoleWriter } from '../sole-writer.ts'
+import { SweepState } from './sweep-state.ts'
 
-/** Deletion candidates per archive. The next listing finds any overflow. */
-const CANDIDATES_MAX = 100_000
 const DELETED_AT_ONCE = 256
 /** Listing interval as a multiple of `delete_after`: daily by default. */
 const LISTING_FACTOR = 96
+/** A step of the listing ends with the page that reaches this many objects. */
+const STEP_OBJECTS = 1000
+/** The pause after a step: 200 objects a second, or 83 minutes for a million. */
+const PAUSE_MS_PER_OBJECT = 5
+/** Followed by a log's id, the candidate that stands for all packs of that log. */
+const WHOLE_LOG = 'log '
 
 /** 'open' means that the series may still accept the object. */
 type Verdict = 'listed' | 'open' | 'orphan'
@@ -32,6 +41,7 @@ interface LogFates {
 export interface SweeperDeps {
   readonly lost: LostLogs
   readonly writer: SoleWriter
+  readonly compatibility: Compatibility
   /** Asks the catalogue which logs were removed. */
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
   /** Resolves when this node has all that was committed to the log. */
@@ -41,10 +51,10 @@ export interface SweeperDeps {
 export class Sweeper {
   readonly #context: ArchiveContext
   readonly #deps: SweeperDeps
-  /** Deletion candidates by archive, oldest first, with the monotonic time at which they were added. */
-  readonly #candidates = new Map<string, Map<string, number>>()
-  /** By archive, monotonic. */
-  readonly #listingDueMs = new Map<string, number>()
+  /** By archive. */
+  readonly #states = new Map<string, Promise<SweepState>>()
+  /** The archives whose listing is to begin again. */
+  readonly #outdated = new Set<string>()
   /** Objects deleted since the start. */
   deleted = 0
 
@@ -53,47 +63,77 @@ export class Sweeper {
     this.#deps = deps
   }
 
-  /** The object is deleted after `delete_after`, if it is an orphan then. */
-  addCandidate(archive: string, name: string): void {
-    const candidates = this.#candidates.get(archive) ?? new Map<string, number>()
-    this.#candidates.set(archive, candidates)
-    if (candidates.size < CANDIDATES_MAX && !candidates.has(name)) candidates.set(name, this.#context.clock.monotonic())
+  /** The objects are deleted after `delete_after`, if they are orphans then. */
+  async addCandidates(archive: string, names: readonly string[]): Promise<void> {
+    await (await this.#stateOf(archive)).add(names)
   }
 
-  /** Brings the next listing forward, to find the packs of a removed log. */
+  /** Lists the packs of a removed log after `delete_after`. */
+  async addLog(log: LogId): Promise<void> {
+    for (const { name } of this.#context.archives.all()) await this.addCandidates(name, [WHOLE_LOG + log])
+  }
+
+  /** Brings the next listing of all packs forward. */
   listSoon(): void {
-    this.#listingDueMs.clear()
+    for (const { name } of this.#context.archives.all()) this.#outdated.add(name)
   }
 
   /** Runs due deletions and listings. Calls for one archive must not overlap. */
   async run(archive: Archive): Promise<void> {
-    const { clock } = this.#context
-    if (this.#deps.writer.conflictIn(archive.name) !== undefined) return
-    await this.#deleteDue(archive)
-    const dueMs = this.#listingDueMs.get(archive.name) ?? clock.monotonic() + archive.deleteAfterMs
-    this.#listingDueMs.set(archive.name, dueMs)
-    if (clock.monotonic() < dueMs) return
-    this.#listingDueMs.set(archive.name, clock.monotonic() + archive.deleteAfterMs)
-    await this.#list(archive)
-    if (this.#listingDueMs.has(archive.name))
-      this.#listingDueMs.set(archive.name, clock.monotonic() + LISTING_FACTOR * archive.deleteAfterMs)
+    const { clock, owner } = this.#context
+    const { name, deleteAfterMs } = archive
+    if (this.#deps.writer.conflictIn(name) !== undefined) return
+    const state = await this.#stateOf(name)
+    await this.#deleteDue(archive, state)
+    const intervalMs = LISTING_FACTOR * deleteAfterMs
+    if (this.#outdated.delete(name) || state.dueMs === undefined) return await state.schedule(undefined, deleteAfterMs)
+    // The clock may have been set back while the node was down, or `delete_after` lowered.
+    state.dueMs = Math.min(state.dueMs, clock.monotonic() + intervalMs)
+    if (clock.monotonic() < state.dueMs) return
+    // Holds if the step fails.
+    state.dueMs = clock.monotonic() + deleteAfterMs
+    const rest = await this.#list(name, packPrefixOf(await owner()), state.after, STEP_OBJECTS)
+    if (rest === undefined) await state.schedule(undefined, intervalMs)
+    else await state.schedule(rest.after, PAUSE_MS_PER_OBJECT * rest.count, this.#deps.compatibility.allows('sweepProgress'))
   }
 
-  async #list({ name: archive }: Archive): Promise<void> {
-    const { access, owner, isStopping } = this.#context
-    const prefix = packPrefixOf(await owner())
+  #stateOf(archive: string): Promise<SweepState> {
+    const state = this.#states.get(archive) ?? this.#load(archive)
+    this.#states.set(archive, state)
+    return state
+  }
+
+  async #load(archive: string): Promise<SweepState> {
+    const state = new SweepState(this.#context.kv, this.#context.clock, archive)
+    // Without the saved state, a new listing finds the same orphans.
+    await state.load().catch(ignoreFailure)
+    return state
+  }
+
+  /** Makes candidates of the objects that no log lists. Unless it reaches the end, resolves with its last object and their number. */
+  async #list(
+    archive: string,
+    prefix: string,
+    from: string | undefined,
+    countMin: number,
+  ): Promise<{ readonly after: string | undefined; readonly count: number } | undefined> {
+    const { access, isStopping } = this.#context
     const fates = await this.#readFates()
-    for (let after: string | undefined; !isStopping(); ) {
+    let [after, count] = [from, 0]
+    while (count < countMin && !isStopping()) {
       const objects = await access.use(archive, 'deleting', ({ store }) => store.list(prefix, after))
-      if (objects.length === 0) return
+      if (objects.length === 0) return undefined
+      const unlisted: string[] = []
       for (const { name } of objects) {
-        const verdict = await this.#classify(name, fates)
-        if (verdict === 'listed') continue
+        if ((await this.#classify(name, fates)) === 'listed') continue
         if (await this.#isAhead(name)) await this.#deps.writer.reportAhead(archive, name)
-        this.addCandidate(archive, name)
+        unlisted.push(name)
       }
+      await this.addCandidates(archive, unlisted)
       after = objects.at(-1)?.name
+      count += objects.length
     }
+    return { after, count }
   }
 
   /** A pack holds only committed records, so one that ends after its log is another writer's. */
@@ -106,16 +146,19 @@ export class Sweeper {
     return isAhead()
   }
 
-  async #deleteDue({ name: archive, deleteAfterMs }: Archive): Promise<void> {
-    const { clock, probe, isStopping } = this.#context
-    const candidates = this.#candidates.get(archive)
-    while (candidates !== undefined && !isStopping()) {
+  async #deleteDue({ name: archive, deleteAfterMs }: Archive, state: SweepState): Promise<void> {
+    const { clock, probe, owner, isStopping } = this.#context
+    while (!isStopping()) {
       const due: string[] = []
-      for (const [name, sinceMs] of candidates) {
+      for (const [name, sinceMs] of state.candidates) {
         if (due.length === DELETED_AT_ONCE || clock.monotonic() - sinceMs < deleteAfterMs) break
         due.push(name)
       }
       if (due.length === 0) return
+      for (const name of due.filter((one) => one.startsWith(WHOLE_LOG))) {
+        const prefix = logPrefixOf(await owner(), Number(name.slice(WHOLE_LOG.length)))
+        if ((await this.#list(archive, prefix, undefined, Number.POSITIVE_INFINITY)) !== undefined) return
+      }
       const fates = await this.#readFates()
       const verdicts: Verdict[] = []
       for (const name of due) verdicts.push(await this.#classify(name, fates))
@@ -125,8 +168,8 @@ export class Sweeper {
         probe.reached('engine.archive.swept')
       }
       this.deleted += orphans.length
-      for (const name of due) candidates.delete(name)
-      for (const [at, name] of due.entries()) if (verdicts[at] === 'open') this.addCandidate(archive, name)
+      state.postpone(due.filter((_, at) => verdicts[at] === 'open'))
+      await state.remove(due.filter((_, at) => verdicts[at] !== 'open'))
     }
   }
 

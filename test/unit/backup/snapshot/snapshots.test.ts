@@ -32,7 +32,13 @@ class Bucket {
   }
 
   async node(owner: string, isEncrypted = false) {
-    const state = { isWriter: true, mayDelete: true, mark: 1 as number | undefined, values: ['first'] as (string | Buffer)[] }
+    const state = {
+      version: undefined as string | undefined,
+      isWriter: true,
+      mayDelete: true,
+      mark: 1 as number | undefined,
+      values: ['first'] as (string | Buffer)[],
+    }
     const limits = { packBytes: 1, packAgeMs: 1, maxAgeMs: 1, deleteAfterMs: 1, snapshotIntervalMs: HOUR_MS }
     const archive = { name: 'cold', store: this.store, ...limits, flushBytes: 8 << 20, flushIntervalMs: 5, isEncrypted }
     const snapshots = new Snapshots(
@@ -49,6 +55,7 @@ class Bucket {
           for (const value of state.values)
             yield { kind: 'pairs', bytes: encodePairs([{ key: Buffer.from('k'), value: Buffer.from(value) }]) }
         },
+        stateVersion: async () => state.version,
         inventory: () => ({ count: () => {}, result: () => ({ sessions: 0 }) }),
         splits: this.splits,
       },
@@ -109,6 +116,40 @@ test('snapshots are taken on first use, on a new series and at the interval, and
   node.mayDelete = false
   await bucket.pass(HOUR_MS)
   assert.deepEqual(await bucket.numbers('a'), [5, 4, 3, 2], 'none is deleted beside another writer')
+})
+
+test('once all three snapshots have the current state, the last is renewed instead, until the state or the archive changes', async () => {
+  const bucket = new Bucket()
+  const node = await bucket.node('a')
+  const after = async (hours: number): Promise<readonly number[]> => {
+    for (let hour = 0; hour < hours; hour++) await bucket.pass(HOUR_MS)
+    return await bucket.numbers('a')
+  }
+  node.version = 'first'
+  assert.deepEqual([await after(6), bucket.store.objects.size], [[3, 2, 1], 4])
+  assert.ok(bucket.clock.realtime() - (node.snapshots.report('cold')?.last?.currentAtMs ?? 0) < MINUTE_MS)
+  assert.deepEqual((await bucket.choose()).newest?.visitor.all, ['first'])
+  node.version = 'second'
+  assert.deepEqual([await after(3), bucket.store.objects.size], [[6, 5, 4], 3])
+  assert.deepEqual(await after(2), [6, 5, 4])
+  bucket.store.objects.delete([...bucket.store.objects.keys()].findLast((name) => name.endsWith('.end')) ?? '')
+  assert.deepEqual(await after(1), [7, 5, 4])
+  await node.snapshots.writeNow()
+  assert.equal((await bucket.numbers('a'))[0], 8)
+})
+
+test('an idle cluster that runs beside its restored copy is not superseded', async () => {
+  const bucket = new Bucket()
+  const old = await bucket.node('a')
+  old.version = 'idle'
+  for (let hour = 0; hour < 3; hour++) await bucket.pass(HOUR_MS)
+  const restored = await bucket.node('b')
+  restored.values = ['of a']
+  await bucket.pass()
+  assert.equal((await bucket.choose()).owner, 'b')
+  await bucket.pass(HOUR_MS)
+  assert.deepEqual(await bucket.numbers('a'), [3, 2, 1])
+  await assert.rejects(bucket.choose(), /name one with --cluster/)
 })
 
 test('another node continues the snapshot sequence, even if its clock is behind', async () => {
