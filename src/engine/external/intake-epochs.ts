@@ -8,7 +8,8 @@
 import { keyAfter, prefixEnd } from '#base/binary/bytes'
 import { isPlatformError } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
-import type { KvClient, KvReadOptions, KvRevision } from '#contract/client/kv-client'
+import type { KvClient, KvItem, KvReadOptions, KvRevision } from '#contract/client/kv-client'
+import { SpanCache } from '#contract/client/span-cache'
 import { OWNER_BYTES } from '#contract/record/external-record'
 
 const EPOCH_KEY = Buffer.from('intake/epoch')
@@ -19,7 +20,7 @@ const EMPTY = Buffer.alloc(0)
 /** Reads the local replica, so it needs no quorum. */
 export const STALE: KvReadOptions = { consistency: 'stale' }
 
-export type EpochKv = Pick<KvClient, 'get' | 'range' | 'compareAndSet' | 'transaction'>
+export type EpochKv = Pick<KvClient, 'get' | 'range' | 'compareAndSet' | 'transaction' | 'watch'>
 
 /** The cluster's object name prefix. */
 interface OwnerSource {
@@ -50,15 +51,22 @@ export const intakeOwnerOf = (archiveOwner: string): string => archiveOwner.slic
 
 const pinKey = ({ epoch, log }: Pin): Buffer => Buffer.from(`${PIN_PREFIX}${String(epoch).padStart(10, '0')}/${log}`)
 
+function pinOf({ key }: KvItem): Pin {
+  const [epoch, log] = key.toString('latin1', PIN_PREFIX.length).split('/')
+  return { epoch: Number(epoch), log: Number(log) }
+}
+
 /** Methods reject while the meta service is unavailable. */
 export class IntakeEpochs {
   readonly #kv: EpochKv
   readonly #owner: OwnerSource
+  readonly #pins: SpanCache<Pin>
   #latest: IntakeEpoch | undefined
 
   constructor(kv: EpochKv, owner: OwnerSource) {
     this.#kv = kv
     this.#owner = owner
+    this.#pins = new SpanCache(kv, PIN_PREFIX, pinOf)
   }
 
   async owner(): Promise<string> {
@@ -107,15 +115,17 @@ export class IntakeEpochs {
     await this.#kv.transaction({ compares: [], success: [{ kind: 'delete', key: pinKey(pin) }], failure: [] })
   }
 
-  /** In the order of epochs. */
-  async pins(options?: KvReadOptions): Promise<readonly Pin[]> {
+  /** From memory, so they may lag. */
+  async cachedPins(): Promise<readonly Pin[]> {
+    return [...(await this.#pins.get()).values()]
+  }
+
+  /** Linearizable, in the order of epochs. */
+  async pins(): Promise<readonly Pin[]> {
     const pins: Pin[] = []
     for (let gte: Buffer | undefined = Buffer.from(PIN_PREFIX); gte !== undefined; ) {
-      const { items, more } = await this.#kv.range({ gte, lt: PINS_END, keysOnly: true }, options)
-      for (const { key } of items) {
-        const [epoch, log] = key.toString('latin1', PIN_PREFIX.length).split('/')
-        pins.push({ epoch: Number(epoch), log: Number(log) })
-      }
+      const { items, more } = await this.#kv.range({ gte, lt: PINS_END, keysOnly: true })
+      pins.push(...items.map(pinOf))
       const last: Buffer | undefined = items.at(-1)?.key
       gte = more && last !== undefined ? keyAfter(last) : undefined
     }

@@ -74,8 +74,8 @@ const INJECTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-is-never-listed',
     file: 'src/engine/archive/write/sweeper.js',
-    from: 'await this.#list(archive);',
-    to: '',
+    from: 'if (clock.monotonic() < state.dueMs)',
+    to: 'if (true)',
     expected: ['liveness'],
   },
   {

@@ -85,7 +85,7 @@ export class IntakeLifecycle {
     if (counter === undefined) return
     if (counter.revision !== this.#counter?.revision) this.#counter = { ...counter, sinceMs: clock.monotonic() }
     if (this.isCoordinator && clock.monotonic() - this.#counter.sinceMs >= epochMs) startJob('advance epoch', () => this.#advance(counter))
-    const pins = await epochs.pins(STALE)
+    const pins = await epochs.cachedPins()
     this.pinnedEpochs = new Set(pins.map(({ epoch }) => epoch)).size
     const sealed = pins.filter(({ epoch }) => epoch < sealedBefore(counter))
     for (const [log, ofLog] of groupBy(sealed, (pin) => pin.log)) {

@@ -65,13 +65,13 @@ export class Adoption {
     this.#deps.startJob(`admit ${log}`, async () => this.#admit(stripe, await this.#deps.lost.all(STALE)))
   }
 
-  /** Stale rows are enough to start work: a row precedes its successor in the same Raft log. */
+  /** Cached rows are enough to start work. To admit a log takes those of the local replica, where a row precedes its successor. */
   async round(isCoordinator: boolean): Promise<void> {
     const { archives, logs, owner } = this.#context
     const { lost, startJob } = this.#deps
     const waiting = logs.all.filter(({ machine }) => machine.archive.awaitsAdoption)
     // A node without archives would find no packs, and so declare them orphans.
-    const all = archives.all().length === 0 ? new Map<LogId, LostLog>() : await lost.all(STALE)
+    const all = archives.all().length === 0 ? new Map<LogId, LostLog>() : await (waiting.length > 0 ? lost.all(STALE) : lost.cached())
     for (const stripe of waiting) this.#admit(stripe, all)
     const problems: string[] = []
     for (const row of all.values()) {
@@ -105,13 +105,16 @@ export class Adoption {
       state === 'waiting' && catalogue.idOf(storage, name) === undefined
     if (clock.monotonic() - this.#reviewedAtMs < REVIEW_MS && ![...stale.values()].some(needsSuccessor)) return
     const isRemoved = await removedLogs()
-    const all = await lost.all()
+    const isDeleted = ({ successor }: LostLog, rows: ReadonlyMap<LogId, LostLog>): boolean =>
+      successor !== undefined && isRemoved(successor) && !rows.has(successor)
+    let isDue = [...stale.values()].some((row) => isDeleted(row, stale) || needsSuccessor(row))
+    for (const row of stale.values()) isDue ||= row.state === 'stranded' && !(await this.#hasPacks(withPredecessors(stale, row)))
+    const all = isDue ? await lost.all() : new Map<LogId, LostLog>()
     for (const row of all.values()) {
-      const isDeleted = row.successor !== undefined && isRemoved(row.successor) && !all.has(row.successor)
       const isUnserved = row.state === 'stranded' || (needsSuccessor(row) && isRemoved(row.id))
-      if (isDeleted || (isUnserved && (await this.#packsOf(withPredecessors(all, row))).length === 0)) await lost.forget(row.id)
+      if (isDeleted(row, all) || (isUnserved && !(await this.#hasPacks(withPredecessors(all, row))))) await lost.forget(row.id)
       else if (isUnserved && needsSuccessor(row)) await catalogue.createSuccessor(row)
-      if (isDeleted) onReleased()
+      if (isDeleted(row, all)) onReleased()
     }
     this.#reviewedAtMs = clock.monotonic()
   }
@@ -161,7 +164,12 @@ export class Adoption {
       await stripe.changeArchive({ kind: 'adopt', series, definition, revision, packs })
   }
 
-  async #packsOf(sources: readonly LostLog[]): Promise<readonly FoundPack[]> {
+  async #hasPacks(sources: readonly LostLog[]): Promise<boolean> {
+    return (await this.#packsOf(sources, 1)).length > 0
+  }
+
+  /** Stops listing a log's packs once `countMax` are found. */
+  async #packsOf(sources: readonly LostLog[], countMax = Number.POSITIVE_INFINITY): Promise<readonly FoundPack[]> {
     const { access, archives } = this.#context
     const owner = await this.#context.owner()
     const packs: FoundPack[] = []
@@ -170,7 +178,7 @@ export class Adoption {
         await access.use(archive, 'reading', async ({ store }) => {
           for await (const object of listAllObjects(store, logPrefixOf(owner, id))) {
             const parsed = parsePackName(object.name)
-            if (parsed !== undefined) packs.push({ ...parsed, ...object, archive })
+            if (parsed !== undefined && packs.push({ ...parsed, ...object, archive }) >= countMax) return
           }
         })
     return packs

@@ -6,7 +6,8 @@
 import { keyAfter, prefixEnd } from '#base/binary/bytes'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import type { KvClient, KvReadOptions } from '#contract/client/kv-client'
+import type { KvClient, KvItem, KvReadOptions } from '#contract/client/kv-client'
+import { SpanCache } from '#contract/client/span-cache'
 
 const PREFIX = 'lost-log/'
 const END = prefixEnd(Buffer.from(PREFIX))
@@ -24,13 +25,18 @@ export interface LostLog {
 }
 
 const keyOf = (log: LogId): Buffer => Buffer.from(`${PREFIX}${log}`)
+const rowOf = ({ value }: KvItem): LostLog => JSON.parse(value.toString())
+
+type LostLogKv = Pick<KvClient, 'range' | 'transaction' | 'watch'>
 
 /** Methods reject while the meta service is unavailable. */
 export class LostLogs {
-  readonly #kv: Pick<KvClient, 'range' | 'transaction'>
+  readonly #kv: LostLogKv
+  readonly #cache: SpanCache<LostLog>
 
-  constructor(kv: Pick<KvClient, 'range' | 'transaction'>) {
+  constructor(kv: LostLogKv) {
     this.#kv = kv
+    this.#cache = new SpanCache(kv, PREFIX, rowOf)
   }
 
   /** Call before the log leaves the catalogue. */
@@ -48,11 +54,16 @@ export class LostLogs {
     await this.#kv.transaction({ compares: [], success: [{ kind: 'delete', key: keyOf(log) }], failure: [] })
   }
 
+  /** From memory. May lag even behind the local replica. */
+  async cached(): Promise<ReadonlyMap<LogId, LostLog>> {
+    return new Map(Array.from((await this.#cache.get()).values(), (lost) => [lost.id, lost]))
+  }
+
   async all(options?: KvReadOptions): Promise<ReadonlyMap<LogId, LostLog>> {
     const all = new Map<LogId, LostLog>()
     for (let gte: Buffer | undefined = Buffer.from(PREFIX); gte !== undefined; ) {
       const { items, more } = await this.#kv.range({ gte, lt: END }, options)
-      for (const lost of items.map(({ value }): LostLog => JSON.parse(value.toString()))) all.set(lost.id, lost)
+      for (const lost of items.map(rowOf)) all.set(lost.id, lost)
       const last: Buffer | undefined = items.at(-1)?.key
       gte = more && last !== undefined ? keyAfter(last) : undefined
     }

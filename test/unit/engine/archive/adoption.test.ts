@@ -52,3 +52,20 @@ test('before format 10 the packs are kept and reported, and the partition starts
   await node.pass(61 * SECOND)
   assert.deepEqual(node.archives.warnings(), [])
 })
+
+test('rounds read neither the lost logs nor the pins again', async () => {
+  const log = await ExternalLog.partition()
+  const { node } = log
+  await packAndLose(log, textsOf(0, 3))
+  await log.send(['pinned'])
+  await node.pass(20 * SECOND)
+  // The sweepers read linearizably, once in each `delete_after`.
+  const stale: unknown[] = []
+  const range = node.root.range.bind(node.root)
+  node.root.range = (request, options?: { readonly consistency?: string }) => {
+    if (options?.consistency === 'stale') stale.push(String(request.gte))
+    return range(request)
+  }
+  await node.pass(10 * SECOND)
+  assert.deepEqual([stale, node.root.keys('lost-log/').length, node.archives.report()[0]?.pinnedEpochs], [[], 1, 1])
+})

@@ -2,11 +2,22 @@
 // The root key-value store in memory, as far as archiving uses it.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvCompareAndSetReply, KvItem, KvRangeRequest, KvTransaction } from '#contract/client/kv-client'
+import type {
+  KvCompareAndSetReply,
+  KvEvent,
+  KvItem,
+  KvRangeRequest,
+  KvTransaction,
+  KvWatch,
+  KvWatchRequest,
+} from '#contract/client/kv-client'
 import type { EpochKv } from '../../../../src/engine/external/intake-epochs.ts'
 
 export class RootKv implements EpochKv {
   readonly #items = new Map<string, KvItem>()
+  /** One per revision. Undefined where the pairs were replaced, which ends the watches. */
+  readonly #events: (KvEvent | undefined)[] = []
+  readonly #waiters: (() => void)[] = []
   /** The number of writes. */
   revision = 0
   isDown = false
@@ -19,7 +30,7 @@ export class RootKv implements EpochKv {
 
   /** Forgets what a restore omits. */
   restoreAs(owner: string): void {
-    for (const key of this.keys('intake/')) this.#items.delete(key)
+    for (const key of this.keys('intake/')) this.#set(Buffer.from(key), undefined)
     this.#set(Buffer.from('archive-owner'), Buffer.from(owner))
   }
 
@@ -29,6 +40,7 @@ export class RootKv implements EpochKv {
     return () => {
       this.#items.clear()
       for (const [key, item] of items) this.#items.set(key, item)
+      this.#record(undefined)
     }
   }
 
@@ -47,6 +59,18 @@ export class RootKv implements EpochKv {
     const items = all.filter(({ key }) => key.compare(gte) >= 0 && (lt === undefined || key.compare(lt) < 0))
     // Short pages exercise the caller's paging.
     return { revision: this.revision, items: items.slice(0, 2), more: items.length > 2 }
+  }
+
+  watch({ gte, lt, fromRevision = this.revision + 1 }: KvWatchRequest): KvWatch {
+    let revision = fromRevision - 1
+    const next: KvWatch['next'] = async () => {
+      while (revision >= this.revision) await new Promise<void>((resolve) => this.#waiters.push(resolve))
+      const event = this.#events[revision++]
+      if (event === undefined) return undefined
+      const isInSpan = event.item.key.compare(gte) >= 0 && (lt === undefined || event.item.key.compare(lt) < 0)
+      return isInSpan ? { kind: 'events', revision, events: [event] } : { kind: 'progress', revision }
+    }
+    return { next, close: () => {} } as KvWatch
   }
 
   async compareAndSet(key: Buffer, expected: number, value: Buffer | undefined): Promise<KvCompareAndSetReply> {
@@ -69,9 +93,16 @@ export class RootKv implements EpochKv {
   }
 
   #set(key: Buffer, value: Buffer | undefined): void {
-    const modRevision = ++this.revision
+    const modRevision = this.revision + 1
+    const item = { key, value: value ?? Buffer.alloc(0), createRevision: modRevision, modRevision, version: 1 }
     if (value === undefined) this.#items.delete(key.toString())
-    else this.#items.set(key.toString(), { key, value, createRevision: modRevision, modRevision, version: 1 })
+    else this.#items.set(key.toString(), item)
+    this.#record({ kind: value === undefined ? 'delete' : 'put', item, previous: undefined })
+  }
+
+  #record(event: KvEvent | undefined): void {
+    this.revision = this.#events.push(event)
+    for (const wake of this.#waiters.splice(0)) wake()
   }
 
   #requireUp(): void {
