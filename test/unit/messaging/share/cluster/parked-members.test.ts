@@ -6,6 +6,7 @@ import { must } from '#base/assert'
 import { EXPIRY_NEVER } from '#contract/record/session'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
 import { PARK_AFTER_MS } from '../../../../../src/messaging/share/member-parking.ts'
+import { TenantClient } from '../../../../../src/meta/service/tenant/tenant-client.ts'
 import { until } from '../../../../cluster/eventually.ts'
 import { client, NOW_MS, opening } from '../../../meta/meta-node.ts'
 import { LOG, ShareCluster, TestMember } from './share-cluster.ts'
@@ -87,7 +88,7 @@ test('the group ends with its last parked member', async (t) => {
 test('parked members are not counted again while only other sessions change', async (t) => {
   const { service, goOffline, passDelay } = await start(t)
   await goOffline()
-  const counts = t.mock.method(service.defaultTenant, 'sharedMemberCounts')
+  const counts = t.mock.method(TenantClient.prototype, 'sharedMemberCounts')
   await service.defaultTenant.openSession(opening('other'))
   await passDelay()
   assert.equal(counts.mock.callCount(), 0)
