@@ -216,7 +216,7 @@ function composeMoves(ports: Ports, config: Config, groups: PlacedGroups, table:
   const directory = new ClusterReplicas(ports.clock, queries, storage, rate, { table })
   const members = async () =>
     (await nodes.known(groups.meta()[0]?.hearsLeader === true)).map((known) => ({ ...known, zone: nodes.zoneOf(known.node) }))
-  const view = { replicas: directory, members, logBytes: () => logBytesOf(storage) }
+  const view = { replicas: directory, members, logBytes: () => logBytesOf(storage), indexBytes: storage.indexBytes }
   return { rate, disks, directory, view, survey: disks, backfillRate: () => rate.backfillRate() }
 }
 

@@ -18,6 +18,7 @@ const CONTENTS = Object.freeze({ metadata: 'cluster metadata', offset: 'cursors'
 
 export interface LocalStorage extends LocalGroups {
   readonly logSizes: () => LocalLogSizes
+  readonly indexBytes: () => Promise<number>
 }
 
 /** A meta-only node has no `engine`. */
@@ -38,6 +39,7 @@ export function localStorageOf(host: RaftHost, engine: EngineService | undefined
       return log === undefined ? CONTENTS[groupKind(group)] : contentOf(log)
     },
     storedBytes,
+    indexBytes: async () => (await engine?.indexBytes()) ?? 0,
     receivedBytes: (group) => host.receivedSnapshotBytes(group),
     isPartial: (group, node) => group >= GROUP.log && (engine?.replicaModeOf(group - GROUP.log, node) ?? 'full') !== 'full',
     logSizes: () =>
@@ -69,6 +71,7 @@ export function standalonePlacement(
   return {
     replicas: new ClusterReplicas(clock, nodes, local, { bytesPerSecond: config.engine.moveRate }),
     logBytes: () => logBytesOf(local),
+    indexBytes: local.indexBytes,
   }
 }
 

@@ -29,7 +29,8 @@ export function composeStorage(ports: Ports, alarms: Alarms, isProbed: boolean, 
   const { clock } = ports
   const spare = new SpareFile(ports, (sizeBytes) => reserve?.appendsWaitBelow(sizeBytes) ?? 0)
   const onFull = (): Promise<void> => spare.onFull()
-  const monitor = new DiskMonitor(clock, alarms, () => spare.isOutOfSpace)
+  const isCorrupt = (): boolean => ports.kv.knownFlaw?.() !== undefined
+  const monitor = new DiskMonitor(clock, alarms, () => spare.isOutOfSpace, isCorrupt)
   const monitored = new MonitoredDisk(ports.disk, monitor)
   return {
     disk: new RetryingDisk(monitored, clock, onFull),

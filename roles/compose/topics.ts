@@ -5,7 +5,9 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { Broker, BrokerDeps } from '#broker'
 import type { ChangeHolder } from '#contract/change/held-change'
+import { bestEffort, ESTIMATE_MS_MAX } from '#contract/http/preview'
 import type { TopicFacts } from '#contract/topic/explanation'
+import type { SizeScope } from '#contract/topic/lifetime'
 import { Placements, planOf } from '#contract/topic/placement'
 import { storageQuotaOf } from '#contract/topic/storage-quota'
 import type { TopicPolicy } from '#contract/topic/topic-policy'
@@ -96,6 +98,13 @@ export function composeTopics(
     hasOneStripe: order.stripes() === 1,
     isForcedDurable: broker.shared.messaging.router.isForcedDurable(topic),
   })
+  const lifetimesOf = async (topic: string, { partitions, isForcedDurable }: TopicFacts, scopes: readonly SizeScope[]) => {
+    const resolved = settings.resolver.resolve(topic)
+    const [storage, model] = [resolved.value('storage'), resolved.value('model')]
+    if (partitions === undefined && !isForcedDurable && (storage === 'memory' || !resolved.value('offline'))) return []
+    const place = partitions === undefined ? ({ storage: storage === 'rocksdb' ? storage : 'segment', model } as const) : 'partitions'
+    return await bestEffort(ports.clock, ESTIMATE_MS_MAX.dryRun, engine.lifetimesOf(topic, place, scopes))
+  }
   const estimator = new LossEstimator(ports.clock, engine)
   return {
     rollout,
@@ -115,7 +124,7 @@ export function composeTopics(
     routes: [
       () => topicSettingsRoutes(editor, estimator),
       () => handoverRoutes(handovers),
-      () => explainRoute(settings, changes, factsOf),
+      () => explainRoute({ settings, changes, factsOf, lifetimesOf }),
       () => changeRoutes(changes, estimator),
     ],
   }

@@ -89,8 +89,8 @@ export interface NodeView {
   readonly onRoutes?: (routes: readonly ApiRoute[]) => void
 }
 
-/** The cluster's nodes and replicas. A standalone node has only `replicas` and `logBytes`. */
-export interface PlacementView extends Pick<NodeInfo, 'members' | 'logBytes'> {
+/** The cluster's nodes and replicas. A standalone node has only `replicas` and the sizes. */
+export interface PlacementView extends Pick<NodeInfo, 'members' | 'logBytes' | 'indexBytes'> {
   readonly replicas: ReplicaDirectory
   readonly openChanges?: ((timeoutMs: number) => MembershipChanges) | undefined
 }

@@ -87,7 +87,7 @@ export interface IndexGauges {
 
 export function registerIndexGauges(metrics: Metrics, gauges: IndexGauges): void {
   for (const storage of ['rocksdb', 'segment'] as const) {
-    const help = 'Size of the record index, as of the last scrub.'
+    const help = 'Approximate disk space of the indexes of logs, in RocksDB and in index files.'
     metrics.gauge('robustmq_engine_index_bytes', help, () => gauges.indexBytes(storage), { storage })
   }
   metrics.gauge('robustmq_engine_entry_hits_total', 'Segment log entries served from the cache.', () => gauges.batchHits())

@@ -39,6 +39,10 @@ export abstract class ForwardingKv implements Kv {
     return (await this.#kv.scrub?.(cursor)) ?? []
   }
 
+  knownFlaw(): string | undefined {
+    return this.#kv.knownFlaw?.()
+  }
+
   salvage(range: KvRange): SalvageIterator {
     return must(this.#kv.salvage?.(range), 'only a store with corrupt files is salvaged')
   }
@@ -49,6 +53,10 @@ export abstract class ForwardingKv implements Kv {
 
   tableBytes(): number {
     return this.#kv.tableBytes?.() ?? 0
+  }
+
+  async rangeBytes(range: KvRange): Promise<number> {
+    return (await this.#kv.rangeBytes?.(range)) ?? 0
   }
 
   close(): Promise<void> {

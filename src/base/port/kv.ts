@@ -52,12 +52,16 @@ export interface Kv {
   iterate(range: KvRange): KvIterator
   /** Verifies the store's files from the cursor on, and describes each corrupt part. Absent if the store has no files. */
   scrub?(cursor: ScrubCursor): Promise<readonly string[]>
+  /** Describes a corrupt part of a file that a read or a scrub has met. It is forgotten only when a whole scrub finds none. */
+  knownFlaw?(): string | undefined
   /** Like `iterate`, but leaves out the corrupt parts of the files. Needs disk space for a copy of each corrupt file. */
   salvage?(range: KvRange): SalvageIterator
   /** Reclaims the space of deleted keys. May be slow, and needs space for the surviving data. Absent if the store needs no compaction. */
   compact?(range: KvRange): Promise<void>
   /** Approximate size on disk. */
   tableBytes?(): number
+  /** The approximate part of `tableBytes` that a range takes. Reads no pair. */
+  rangeBytes?(range: KvRange): Promise<number>
   close(): Promise<void>
 }
 

@@ -15,6 +15,7 @@ interface Setting {
 export interface ExplanationReply {
   readonly settings: readonly Setting[]
   readonly limits: readonly (Setting & { readonly removes: string; readonly heldBy?: string })[]
+  readonly lifetime?: { readonly limit: string; readonly ms: number; readonly isEstimate: boolean }
 }
 
 export interface ChangeReply {
@@ -24,7 +25,7 @@ export interface ChangeReply {
   readonly effects: readonly Effect[]
 }
 
-export function explanationText({ settings, limits }: ExplanationReply): string {
+export function explanationText({ settings, limits, lifetime }: ExplanationReply): string {
   const settingRows = settings.map(({ name, value, source }) => [name, value, source])
   const limitRows = limits.map(({ name, value, removes, source, heldBy }) => [
     name,
@@ -32,7 +33,15 @@ export function explanationText({ settings, limits }: ExplanationReply): string 
     removes,
     heldBy === undefined ? source : `${source}, while change ${heldBy} is held`,
   ])
-  return `${tableText(['SETTING', 'VALUE', 'SOURCE'], settingRows)}\n${tableText(['LIMIT', 'VALUE', 'REMOVES', 'SOURCE'], limitRows)}`
+  const tables = [tableText(['SETTING', 'VALUE', 'SOURCE'], settingRows), tableText(['LIMIT', 'VALUE', 'REMOVES', 'SOURCE'], limitRows)]
+  return [...tables, ...(lifetime === undefined ? [] : [lifetimeText(lifetime)])].join('\n')
+}
+
+function lifetimeText({ limit, ms, isEstimate }: NonNullable<ExplanationReply['lifetime']>): string {
+  const [name, duration] = [printable(limit), cellText(ms / 1000, 'seconds', 0)]
+  return isEstimate
+    ? `At the recent write rate, the limit '${name}' will delete messages after about ${duration}.\n`
+    : `The limit '${name}' is reached, and deletes messages after about ${duration}.\n`
 }
 
 export function changeText({ id, summary, heldUntil, effects }: ChangeReply): string {

@@ -2,6 +2,7 @@
 // What applies to one topic, and why. It asks the resolver the same questions as retention does, so the two cannot disagree.
 import { snakeCase } from '#base/config/schema'
 import { STRIPE_REPLICAS } from '../client/stripe-set.ts'
+import { SIZE_LIMITS } from './lifetime.ts'
 import { describeSource, formatLimit, type Limit, type SettingKey, type Unit } from './limit.ts'
 import { formatOrderBy, orderKeyOf } from './order-key.ts'
 import { canArchive, type LogKind, type PartitionedTopic, type ResolvedTopic, retentionLimitOf } from './topic-policy.ts'
@@ -135,7 +136,7 @@ function storageLimits(resolver: TopicResolver, topic: string, { partitions, isF
     const size: Limit = { value: partitions.retentionBytes, source: { kind: 'kafka', key: 'retention.bytes' } }
     if (local === 'messages' && age.source.kind !== 'kafka')
       limits.push(...ifLimited('retention.ms', local, 'ms', retentionLimitOf(partitions)))
-    limits.push(...ifLimited('size of each partition', local, 'bytes', size))
+    limits.push(...ifLimited(SIZE_LIMITS.partition, local, 'bytes', size))
   } else if (!isExternal) {
     limits.push(...sizeLimits(resolver, topic, local))
   }
@@ -151,16 +152,20 @@ function sizeLimits(resolver: TopicResolver, topic: string, removes: ExplainedLi
     ...explained(name, quota === undefined ? removes : 'consumed-messages', 'bytes', limit),
     heldBy: limit.heldBy ?? quota?.heldBy,
   })
-  if (model === 'independent') return [ofLog('size', size, resolver.unreadQuota(topic))]
-  const [own, joint, quota] = [ifLimited('size', removes, 'bytes', size), resolver.sharedLimit('maxBytes'), resolver.unreadQuota()]
-  if (removes !== 'messages' || !resolver.isLongLived(topic)) return [...own, ofLog('size of the shared logs', joint, quota)]
-  return quota === undefined ? [...own, ofLog('size of all messages kept beyond the default limits', joint, quota)] : own
+  if (model === 'independent') return [ofLog(SIZE_LIMITS.topic, size, resolver.unreadQuota(topic))]
+  const [own, joint, quota] = [
+    ifLimited(SIZE_LIMITS.topic, removes, 'bytes', size),
+    resolver.sharedLimit('maxBytes'),
+    resolver.unreadQuota(),
+  ]
+  if (removes !== 'messages' || !resolver.isLongLived(topic)) return [...own, ofLog(SIZE_LIMITS.shared, joint, quota)]
+  return quota === undefined ? [...own, ofLog(SIZE_LIMITS.kept, joint, quota)] : own
 }
 
 function quotaLimits({ policy }: TopicResolver): readonly ExplainedLimit[] {
   const { quota } = policy.inputs
   const removes = quota?.mode === 'drop-oldest' ? 'messages' : 'nothing'
-  return ifLimited('size of the tenant', removes, 'bytes', quota && { value: quota.bytes, source: { kind: 'quota' } })
+  return ifLimited(SIZE_LIMITS.tenant, removes, 'bytes', quota && { value: quota.bytes, source: { kind: 'quota' } })
 }
 
 /** Messages stay where they were stored, so those from before a change of archive can have another age. */

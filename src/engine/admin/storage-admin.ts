@@ -22,6 +22,8 @@ interface LogReport {
   readonly start: number
   readonly end: number
   readonly bytes: number
+  readonly indexBytes: number
+  readonly indexFileBytes?: number
   readonly topics: number
   readonly sequences: number
   readonly damaged: readonly { readonly from: number; readonly to: number }[]
@@ -30,6 +32,8 @@ interface LogReport {
 
 export interface Storage {
   storage(): readonly LogReport[]
+  /** Also updates the index sizes that `storage` reports. */
+  indexBytes(): Promise<number>
   removeCorrupt(log: number, from: number, to: number, relocates?: boolean): Promise<number>
 }
 
@@ -50,6 +54,16 @@ const LOG = z
     firstOffset: z.number().int(),
     endOffset: z.number().int(),
     bytes: z.number().int(),
+    indexBytes: z
+      .number()
+      .int()
+      .optional()
+      .describe('Approximate disk space of the index, which `bytes` leaves out. Absent on older nodes.'),
+    indexFileBytes: z
+      .number()
+      .int()
+      .optional()
+      .describe('The part of `indexBytes` that is in index files. The rest is in RocksDB, and no size limit counts it.'),
     topics: z.number().int(),
     unreleased: z.number().int().describe('QoS 2 messages whose packet id is not released yet.'),
     damaged: z.array(RANGE),
@@ -58,7 +72,12 @@ const LOG = z
   .meta({ id: 'Log' })
 
 export function storageRoutes(nodes: ClusterQueries, storage: Storage): readonly ApiRoute[] {
-  const reports = nodes.share('logs', { list: async () => storage.storage() })
+  const reports = nodes.share('logs', {
+    list: async (): Promise<readonly LogReport[]> => {
+      await storage.indexBytes()
+      return storage.storage()
+    },
+  })
   return [
     route(
       {
@@ -142,6 +161,9 @@ const toResponse = (node: number, report: LogReport): z.input<typeof LOG> => ({
   firstOffset: report.start,
   endOffset: report.end,
   bytes: report.bytes,
+  // Older nodes send a figure of another meaning, without `indexFileBytes`.
+  indexBytes: report.indexFileBytes === undefined ? undefined : report.indexBytes,
+  indexFileBytes: report.indexFileBytes,
   topics: report.topics,
   unreleased: report.sequences,
   damaged: report.damaged.map(({ from, to }) => ({ from, to })),

@@ -70,6 +70,7 @@ import { StoredBytes } from '../tenant/stored-bytes.ts'
 import type { MessagingEngine, TenantEngine } from '../tenant/tenant-engine.ts'
 import { eraseLogs } from '../tenant/tenant-erasure.ts'
 import { TenantViews } from '../tenant/tenant-views.ts'
+import { defineLifetimeQuery } from '../tenant/topic-lifetimes.ts'
 import { hashingRisks } from '../topic/hashing-risks.ts'
 import { defineTopicQueries } from '../topic/topic-list.ts'
 import { type CommitListeners, createCommitListeners } from './commit-listeners.ts'
@@ -357,6 +358,11 @@ export class EngineService implements Component {
     return { isShort: this.#diskSpace?.isShort === true, blocksQueues: this.#diskSpace?.queueBudget.reason !== undefined }
   }
 
+  /** The disk space of all logs' indexes. */
+  indexBytes(): Promise<number> {
+    return this.#maintenance.indexBytes()
+  }
+
   /** Reports on every full replica of this node. */
   storage(): readonly LogReport[] {
     const kept = this.#serving().filter(({ machine }) => !machine.isPartial)
@@ -524,6 +530,14 @@ export class EngineService implements Component {
         externalTopics: this.externalTopics,
         handoverQueries: defineHandoverQueries(queries, async (log) => await this.#cluster?.requireCaughtUp([log])),
         topicQueries: defineTopicQueries(queries, this.#reader),
+        lifetimes: defineLifetimeQuery(queries, {
+          table: this.#table,
+          retention: this.#retention,
+          maintenance: this.#maintenance,
+          partitions: this.#partitionRegistry,
+          sharedPartitions: this.#sharedPartitions,
+          quotas: this.#quotas,
+        }),
         removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
         forgetOrigins: defineForgetOrigins(queries),
         abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
@@ -631,7 +645,7 @@ export class EngineService implements Component {
     return new ResolvingReader(
       { ...this.#ports, logger },
       {
-        reads: cluster === undefined ? local : new ClusterLogReader(this.#table, cluster, local),
+        reads: cluster === undefined ? local : new ClusterLogReader(this.#table, cluster, local, this.#maintenance),
         payloads: this.payloads,
         unpacker: this.#unpacker,
         epochs: this.intakeEpochs,

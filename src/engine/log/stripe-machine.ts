@@ -3,7 +3,6 @@
 // written to the store in the background (store/state-writer.ts).
 
 import { assert, must } from '#base/assert'
-import type { CorrectedClock } from '#base/clock-correction'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
@@ -106,7 +105,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly log: LogId
   readonly storage: StorageType
   /** For the ages of the log's records. */
-  readonly clock: CorrectedClock
+  readonly clock: Pick<StripePorts['clock'], 'realtime' | 'expiry'>
   readonly tables: Tables
   readonly tail: Tail
   readonly retained: RetainedView

@@ -11,10 +11,12 @@ import { PrefixRelocation } from '../log/maintenance/prefix-relocation.ts'
 import { LedgerCache } from '../log/maintenance/run-ledgers.ts'
 import { RunRemoval } from '../log/maintenance/run-removal.ts'
 import { Scrubber, type ScrubberPorts, type ScrubTargets } from '../log/maintenance/scrubber.ts'
+import type { SizeBudget } from '../log/maintenance/size-budget.ts'
 import { NO_LIMITS, type TopicLimits, TopicRetention } from '../log/maintenance/topic-retention.ts'
 import { type BlockedReader, BlockedReaders } from '../log/read/blocked-readers.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { type IndexSizePorts, IndexSizes } from './index-sizes.ts'
 import { PrefixProblems } from './prefix-problems.ts'
 
 /** Blocked readers listed in a warning. */
@@ -44,6 +46,7 @@ interface MaintainedLog {
 
 export class Maintenance {
   readonly scrubber: Scrubber
+  readonly indexSizes: IndexSizes
   readonly #stripes: RetentionRound
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Stored logs only. */
@@ -59,7 +62,7 @@ export class Maintenance {
   /** `stripes` applies retention to all stripes. */
   constructor(
     stripes: RetentionRound,
-    ports: MaintenancePorts,
+    ports: MaintenancePorts & IndexSizePorts,
     metricsOf: (storage: StorageType) => StripeMetrics,
     targets: ScrubTargets,
     topicCacheBytes: number,
@@ -68,6 +71,7 @@ export class Maintenance {
     this.#stripes = stripes
     this.#metricsOf = metricsOf
     this.scrubber = new Scrubber(targets, ports, createScrubberMetrics(ports.metrics))
+    this.indexSizes = new IndexSizes(ports, () => Array.from(this.#logs.values(), ({ machine }) => machine))
     this.#blocked = new BlockedReaders(ports.clock)
     this.#prefixProblems = new PrefixProblems(ports.clock, ports.logger)
     registerCorruptionGauges(ports.metrics, {
@@ -76,7 +80,11 @@ export class Maintenance {
       places: () => this.scrubber.otherFindings.length,
     })
     registerIndexGauges(ports.metrics, {
-      indexBytes: (storage) => this.#sum((machine) => (machine.storage === storage ? this.scrubber.indexBytes(machine.log) : 0)),
+      indexBytes: (storage) => {
+        // A gauge cannot wait, so the next scrape gets the result.
+        void this.indexSizes.refresh()
+        return this.#sum((machine) => (machine.storage === storage ? this.indexSizes.of(machine) : 0))
+      },
       batchHits: () => this.#sum(({ entries }) => entries?.hits ?? 0),
       batchMisses: () => this.#sum(({ entries }) => entries?.misses ?? 0),
     })
@@ -109,6 +117,7 @@ export class Maintenance {
   async stop(): Promise<void> {
     this.#stopping = true
     await this.scrubber.stop()
+    await this.indexSizes.stop()
     await this.#last
   }
 
@@ -138,6 +147,15 @@ export class Maintenance {
       await Promise.all(rounds)
     }
     await stripes.run(nowMs, stopped)
+  }
+
+  async indexBytes(): Promise<number> {
+    await this.indexSizes.refresh()
+    return this.#sum((machine) => this.indexSizes.of(machine))
+  }
+
+  async budgetOfTopic(log: LogId, topic: string): Promise<SizeBudget | undefined> {
+    return await this.#logs.get(log)?.topics.budgetOf(topic)
   }
 
   removeTopic(log: LogId, topic: string): Promise<void> {
@@ -180,9 +198,7 @@ export class Maintenance {
   /** If the read hits corruption, scrubs that position at once and records the blocked reader. */
   watch({ log, from, reader }: Pick<ReadRequest, 'log' | 'from' | 'reader'>, reading: Promise<unknown>): void {
     reading.then(
-      () => {
-        if (reader !== undefined) this.#blocked.clear(reader, log)
-      },
+      () => this.unblock(reader, log),
       (error: unknown) => {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) return
         if (reader !== undefined) this.#blocked.record(reader, log, from)
@@ -190,6 +206,11 @@ export class Maintenance {
         if (error.detail['archive'] === undefined) this.scrubber.examine(log, from)
       },
     )
+  }
+
+  /** Notes that a reader has been served, here or by another replica. */
+  unblock(reader: string | undefined, log: LogId): void {
+    if (reader !== undefined) this.#blocked.clear(reader, log)
   }
 
   /** Readers blocked by corruption, in one log or in all. */

@@ -9,6 +9,7 @@ import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits, UNLIMITED } from '../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../log/maintenance/segment-retention.ts'
+import { budgetOfFiles, budgetOfLogs, type SizeBudget } from '../log/maintenance/size-budget.ts'
 import { NO_LIMITS, type TopicLimits } from '../log/maintenance/topic-retention.ts'
 import type { KeptPrefix, TopicAges } from '../log/store/kept-prefix.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -23,6 +24,7 @@ const RELOCATION_MS_MAX = 30_000
 interface DedicatedLimits extends Mutable<RetentionLimits> {
   readonly topic: string
   readonly machine: StripeMachine
+  readonly files: SegmentStore | undefined
   /** Replaces `maxBytes` if only consumed records may go. */
   consumedBytes?: number | undefined
 }
@@ -40,7 +42,7 @@ export class RetentionPlan implements RetentionRound {
   #keepsUnread = false
   #topics = NO_LIMITS
   #ages: TopicAges | undefined
-  readonly #prefixes = new Map<LogId, { readonly storage: StorageType; readonly prefix: KeptPrefix; readonly records: OldestRecords }>()
+  readonly #prefixes = new Map<LogId, { readonly machine: StripeMachine; readonly prefix: KeptPrefix; readonly records: OldestRecords }>()
   /** Limits per rocksdb stripe. */
   readonly #rocksdb: Mutable<RetentionLimits> = { ...UNLIMITED }
   /** Limits per segment stripe. Their size is limited jointly instead. */
@@ -49,6 +51,7 @@ export class RetentionPlan implements RetentionRound {
   readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
   /** Undefined unless the segment stripes share their files. */
   readonly #sharedFiles: SegmentRetention | undefined
+  readonly #segments: SegmentStore | undefined
   /** The segment stripes that have files of their own. */
   readonly #ownFiles = new Map<
     LogId,
@@ -61,6 +64,7 @@ export class RetentionPlan implements RetentionRound {
     this.#metricsOf = deps.metricsOf
     this.#clock = deps.clock
     this.#trimming = new ConsumedTrimming(tenant, deps)
+    this.#segments = segments
     this.#sharedFiles = segments && new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)
   }
 
@@ -105,7 +109,7 @@ export class RetentionPlan implements RetentionRound {
     for (const { round } of stripes) await round.run(nowMs, stopped)
     // The kept prefixes have the size limit to themselves, so that neither kind of topic displaces the other (D-2841).
     for (const type of ['rocksdb', 'segment']) {
-      const prefixes = [...this.#prefixes.values()].filter(({ storage }) => storage === type)
+      const prefixes = [...this.#prefixes.values()].filter(({ machine }) => machine.storage === type)
       await this.#limitSize(prefixes, stopped)
     }
   }
@@ -124,7 +128,7 @@ export class RetentionPlan implements RetentionRound {
     const retention = new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, metrics)
     const { prefix } = machine.stored
     prefix.ages = this.#ages
-    this.#prefixes.set(log, { storage, prefix, records: new OldestRecords(machine, metrics, 'prefix') })
+    this.#prefixes.set(log, { machine, prefix, records: new OldestRecords(machine, metrics, 'prefix') })
     if (files === undefined) this.#stripes[storage].set(log, retention)
     else {
       const round = new SegmentRetention(files, new Map([[log, retention]]), () => 0)
@@ -137,7 +141,7 @@ export class RetentionPlan implements RetentionRound {
   /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
   add(machine: StripeMachine, topic: string, segments: SegmentStore | undefined): RetentionRound | undefined {
     if (machine.stored === undefined) return undefined
-    const limits: DedicatedLimits = { topic, machine, ...UNLIMITED }
+    const limits: DedicatedLimits = { topic, machine, files: segments, ...UNLIMITED }
     this.#dedicated.set(machine.log, limits)
     this.#resolve(limits)
     if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
@@ -170,6 +174,33 @@ export class RetentionPlan implements RetentionRound {
       return { maxAgeMs: dedicated.maxAgeMs, maxBytes: zeroIfNone(dedicated.consumedBytes ?? dedicated.maxBytes) }
     if (storage === 'memory') return UNLIMITED
     return storage === 'rocksdb' && !this.#keepsUnread ? this.#rocksdb : this.#cluster
+  }
+
+  /** The size limit that a stripe is under, with the stripes that share it. The `budgetOf` methods return undefined without a limit. */
+  async budgetOfStripes(machine: StripeMachine): Promise<SizeBudget | undefined> {
+    const { maxBytes } = this.#cluster
+    if (maxBytes === 0 || this.#keepsUnread) return undefined
+    if (machine.storage === 'rocksdb') return await budgetOfLogs([machine], 'rest', this.#rocksdb.maxBytes)
+    const sharing = this.#ownFiles.has(machine.log) ? this.#ownFiles : this.#stripes.segment
+    const machines = this.#stripesOf('segment').filter(({ log }) => sharing.has(log))
+    const files = this.#ownFiles.has(machine.log) ? undefined : this.#segments
+    return await (files === undefined ? budgetOfLogs(machines, 'rest', maxBytes) : budgetOfFiles(machines, files, maxBytes))
+  }
+
+  async budgetOfPrefixes(storage: StorageType): Promise<SizeBudget | undefined> {
+    const { maxBytes } = this.#cluster
+    return maxBytes === 0 || this.#keepsUnread ? undefined : await budgetOfLogs(this.#stripesOf(storage), 'prefix', maxBytes)
+  }
+
+  async budgetOfDedicated(log: LogId): Promise<SizeBudget | undefined> {
+    const limits = this.#dedicated.get(log)
+    if (limits === undefined || limits.maxBytes === 0) return undefined
+    const { machine, files, maxBytes } = limits
+    return await (files === undefined ? budgetOfLogs([machine], 'all', maxBytes) : budgetOfFiles([machine], files, maxBytes))
+  }
+
+  #stripesOf(storage: StorageType): readonly StripeMachine[] {
+    return [...this.#prefixes.values()].flatMap(({ machine }) => (machine.storage === storage && !machine.isPartial ? machine : []))
   }
 
   #apply(): void {

@@ -8,6 +8,7 @@ import type { CorruptRange } from '../log/maintenance/scrubber.ts'
 import type { BlockedReader } from '../log/read/blocked-readers.ts'
 import type { ReadPlan } from '../log/read/catch-up-reader.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
+import { indexFileBytesOf } from './index-sizes.ts'
 import type { Maintenance } from './maintenance.ts'
 
 export interface LogReport {
@@ -27,8 +28,9 @@ export interface LogReport {
   readonly end: Position
   /** Uncompressed size of the records. */
   readonly bytes: number
-  /** Index size as of the last scrub; 0 before the first. */
+  /** The disk space of the index, and the part of it that is in index files. */
   readonly indexBytes: number
+  readonly indexFileBytes: number
   /** Entry cache statistics of a segment log. */
   readonly entries: { readonly hits: number; readonly misses: number }
   /** Size of recent batches in memory, whether stored or not. */
@@ -66,7 +68,8 @@ export function reportLog(
     start: first,
     end,
     bytes: stored?.writer.storedBytes ?? tail.sizeBytes,
-    indexBytes: maintenance.scrubber.indexBytes(log),
+    indexBytes: maintenance.indexSizes.of(machine),
+    indexFileBytes: indexFileBytesOf(machine),
     entries: { hits: machine.entries?.hits ?? 0, misses: machine.entries?.misses ?? 0 },
     tailBytes: tail.sizeBytes,
     topics: stored?.writer.topicCount ?? 0,

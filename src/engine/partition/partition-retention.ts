@@ -10,6 +10,7 @@ import type { PartitionRetentionPolicy } from '#contract/client/partition-client
 import type { PurgeGoal, RetentionHolds } from '../log/maintenance/log-purger.ts'
 import { Retention, type RetentionLimits, UNLIMITED } from '../log/maintenance/retention.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
+import { budgetOfLogs, type SizeBudget } from '../log/maintenance/size-budget.ts'
 import type { TimestampIndex } from '../log/search/timestamp-index.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeStore } from '../log/stripe-machine.ts'
@@ -61,6 +62,16 @@ export class PartitionRetention implements RetentionRound {
   get limits(): RetentionLimits {
     const { maxAgeMs = 0, maxBytes = 0 } = this.#deps.policy() ?? {}
     return { maxAgeMs, maxBytes }
+  }
+
+  /** Undefined without a size limit. */
+  async budget(): Promise<SizeBudget | undefined> {
+    const { maxBytes } = this.limits
+    if (maxBytes === 0) return undefined
+    // The measurement has the framing of existing records only.
+    const isFull = this.#measured.limit === maxBytes && this.#store.writer.storedBytes >= this.#measured.storedBytes
+    const storedBytesMax = isFull ? this.#measured.storedBytes : maxBytes / (await this.#sizes.recentShare())
+    return await budgetOfLogs([this.#stripe.machine], 'all', storedBytesMax)
   }
 
   /** Whether low disk space may drop records. Never for a compacted partition or one with unlimited retention. */

@@ -49,6 +49,15 @@ export class PayloadSizes {
     return limit + Math.ceil(framing)
   }
 
+  /** The share of payload in the newest chunk. 1 if that is unknown. */
+  async recentShare(): Promise<number> {
+    const { start, tail } = this.#machine
+    const chunk = start < tail.storedEnd ? await this.#store.log.chunkUpTo(tail.storedEnd) : undefined
+    const span = { end: 0, bytes: 0, sampledBytes: 0, sampledPayload: 0 }
+    if (chunk !== undefined) await this.#sample(span, [chunk])
+    return span.sampledPayload === 0 ? 1 : span.sampledPayload / span.sampledBytes
+  }
+
   async #measure(limit: number): Promise<void> {
     const { start, tail, replacement } = this.#machine
     const isCurrent = this.#basis.replacements === replacement.count && this.#basis.limit === limit

@@ -13,6 +13,7 @@ import type { RemoteLog } from '../cluster/feed/remote-log.ts'
 import type { LogReads } from '../cluster/remote-reads.ts'
 import { FilterSet } from '../log/read/filter-set.ts'
 import { RecordSelection } from '../log/read/record-selection.ts'
+import type { Maintenance } from '../maintenance/maintenance.ts'
 
 export type ClientReads = Omit<LogReads, 'readAll'>
 
@@ -22,12 +23,14 @@ export class ClusterLogReader implements ClientReads {
   readonly #table: LogTable
   readonly #cluster: EngineCluster
   readonly #local: ClientReads
+  readonly #maintenance: Pick<Maintenance, 'unblock'>
   readonly #selection = new RecordSelection()
 
-  constructor(table: LogTable, cluster: EngineCluster, local: ClientReads) {
+  constructor(table: LogTable, cluster: EngineCluster, local: ClientReads, maintenance: Pick<Maintenance, 'unblock'>) {
     this.#table = table
     this.#cluster = cluster
     this.#local = local
+    this.#maintenance = maintenance
   }
 
   read(request: ReadRequest): Promise<ReadResult> {
@@ -39,7 +42,11 @@ export class ClusterLogReader implements ClientReads {
   }
 
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
-    return this.#table.acrossSwitches(log, (remote) => this.#readsOf(remote).fetch(remote?.log ?? log, positions))
+    return this.#table.acrossSwitches(log, (remote) =>
+      remote === undefined
+        ? this.#readHosted(log, (reads) => reads.fetch(log, positions))
+        : this.#cluster.reads.fetch(remote.log, positions),
+    )
   }
 
   positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
@@ -54,24 +61,26 @@ export class ClusterLogReader implements ClientReads {
   }
 
   async #readPage(
-    { log, from, asStored }: Pick<ReadRequest, 'log' | 'from' | 'asStored'>,
+    { log, from, asStored, reader }: Pick<ReadRequest, 'log' | 'from' | 'asStored' | 'reader'>,
     read: (reads: ClientReads, log: LogId) => Promise<ReadResult>,
   ): Promise<ReadResult> {
     const end = (): Position => (asStored === true ? this.#table.offsetsOf(log) : this.#table.extent(log)).end
     const page = await this.#table.acrossSwitches(log, async (remote) => {
-      if (remote === undefined) {
-        try {
-          return await read(this.#local, log)
-        } catch (error) {
-          if (!this.#isCorruptReplica(log, error)) throw error
-          return await read(this.#cluster.reads, log).catch(() => Promise.reject(error))
-        }
-      }
+      if (remote === undefined) return await this.#readHosted(log, (reads) => read(reads, log), reader)
       if (from >= end()) return { batches: [], next: from, atEnd: true, from }
       this.#cluster.expectGrowth(remote.log)
       return await read(this.#cluster.reads, remote.log)
     })
     return this.#cutAt(page, end())
+  }
+
+  #readHosted<Result>(log: LogId, read: (reads: ClientReads) => Promise<Result>, reader?: string): Promise<Result> {
+    return read(this.#local).catch(async (error: unknown) => {
+      if (!this.#isCorruptReplica(log, error)) throw error
+      const result = await read(this.#cluster.reads).catch(() => Promise.reject(error))
+      this.#maintenance.unblock(reader, log)
+      return result
+    })
   }
 
   /** Whether another host should serve the read: it hit a corrupt table, or corruption in a partition that the scrubber repairs. */

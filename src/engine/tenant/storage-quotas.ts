@@ -12,6 +12,7 @@ import type { LogTable } from '../catalogue/log-table.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { EnginePorts } from '../engine-options.ts'
 import { type DroppableLog, dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
+import { budgetOfLogs, type SizeBudget } from '../log/maintenance/size-budget.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { advanceMarks } from '../maintenance/create-space-reclaimer.ts'
@@ -89,6 +90,18 @@ export class StorageQuotas {
     return isNear(quota) && quota?.dropsOldest === false && retention.hasSettings(tenant) && retention.of(tenant).hasOversizedTopic
   }
 
+  /** This node's allowance for a tenant that drops its oldest records, less what its queues take. */
+  async budgetOf(tenant: TenantId): Promise<SizeBudget | undefined> {
+    const quota = this.#quotas.get(tenant)
+    if (quota?.dropsOldest !== true) return undefined
+    const size = this.#deps.bytes.totalOf(tenant)
+    const allowance = allowanceOf(quota, size)
+    if (allowance === undefined) return undefined
+    const machines = this.#droppableStripes(tenant).map(({ machine }) => machine)
+    const budget = await budgetOfLogs(machines, 'all', allowance)
+    return { ...budget, maxBytes: Math.max(0, allowance - Math.max(0, size - budget.bytes)) }
+  }
+
   forget(tenant: TenantId): void {
     this.#quotas.delete(tenant)
     this.#roundsAtMs.delete(tenant)
@@ -136,13 +149,18 @@ export class StorageQuotas {
   }
 
   async #dropExcess(tenant: TenantId): Promise<void> {
-    const { table, bytes, maintenance } = this.#deps
+    const { bytes, maintenance } = this.#deps
     const quota = this.#quotas.get(tenant)
     if (quota?.dropsOldest !== true) return
     const size = bytes.totalOf(tenant)
-    const isDroppable = (log: LogId): boolean => maintenance.has(log) && !table.holdsQueues(log) && table.remote(log) === undefined
-    const logs = table.replicasOf(tenant).flatMap((stripe) => (isDroppable(stripe.machine.log) ? this.#droppableOf(stripe) : []))
+    const logs = this.#droppableStripes(tenant).map((stripe) => this.#droppableOf(stripe))
     await dropOldest(logs, size - (allowanceOf(quota, size) ?? size), maintenance.isStopping)
+  }
+
+  #droppableStripes(tenant: TenantId): readonly Stripe[] {
+    const { table, maintenance } = this.#deps
+    const isDroppable = (log: LogId): boolean => maintenance.has(log) && !table.holdsQueues(log) && table.remote(log) === undefined
+    return table.replicasOf(tenant).filter(({ machine }) => isDroppable(machine.log))
   }
 
   #droppableOf(stripe: Stripe): DroppableLog {

@@ -11,6 +11,7 @@ import type { QueueClient } from '#contract/client/queue-client'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareClient } from '#contract/client/share-client'
+import type { ScopedLifetime, SizeScope } from '#contract/topic/lifetime'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { TopicPlace } from '../topic/topic-locator.ts'
 
@@ -25,6 +26,8 @@ export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   hasSubscribers(topic: string): boolean
   /** The logs of a topic or filter, for operators. */
   locate(filter: string, place: TopicPlace): Promise<readonly LogLocation[]>
+  /** How long these size limits let a topic's new messages live, in each of its logs. Rejects with notReady if a log does not answer. */
+  lifetimesOf(topic: string, place: TopicPlace | 'partitions', scopes: readonly SizeScope[]): Promise<readonly ScopedLifetime[]>
   /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
   removeTopic(storage: StorageType, topic: string): Promise<boolean>
   /** Logs whose local replica is partial. */

@@ -34,6 +34,7 @@ import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/s
 import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import type { ScopedLifetime, SizeScope } from '#contract/topic/lifetime'
 import type { Placements } from '#contract/topic/placement'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { DynamicLogs } from '../catalogue/dynamic-logs.ts'
@@ -66,10 +67,11 @@ import { queriedLogs } from '../read/queried-logs.ts'
 import type { ResolvingReader } from '../read/resolving-reader.ts'
 import type { StripeSplits } from '../split/stripe-splits.ts'
 import { TopicList, type TopicQueries } from '../topic/topic-list.ts'
-import { locateTopic, type TopicLocatorDeps, type TopicPlace } from '../topic/topic-locator.ts'
+import { currentLogOf, locateTopic, type TopicLocatorDeps, type TopicPlace } from '../topic/topic-locator.ts'
 import { ClusterInterest, type Registration } from './cluster-interest.ts'
 import type { TenantEngine } from './tenant-engine.ts'
 import { type NodePartitions, tenantPartitions } from './tenant-partitions.ts'
+import type { LifetimeQuery } from './topic-lifetimes.ts'
 
 const CONCURRENT_QUERIES = 32
 
@@ -89,6 +91,7 @@ export interface NodeLogs extends NodePartitions {
   readonly backupHolds: BackupHolds
   readonly handoverQueries: HandoverQueries
   readonly topicQueries: TopicQueries
+  readonly lifetimes: LifetimeQuery
   readonly removeTopic: LogQuery<[topic: string], boolean>
   readonly forgetOrigins: LogQuery<[publisher: number], boolean>
   readonly openQueues: (tenant: TenantId) => QueueService
@@ -227,6 +230,24 @@ export class TenantView implements TenantEngine, TenantScope {
       setOf: (topic) => this.handover.placements.of(topic).set,
     }
     return locateTopic(deps, filter, place)
+  }
+
+  async lifetimesOf(topic: string, place: TopicPlace | 'partitions', scopes: readonly SizeScope[]): Promise<readonly ScopedLifetime[]> {
+    const setOf = () => this.handover.placements.of(topic).set
+    const logs =
+      place === 'partitions'
+        ? queriedLogs(this.#node, this.tenant, topic).flatMap(({ id, partition, holdsPartitions }) =>
+            partition || holdsPartitions ? id : [],
+          )
+        : [currentLogOf({ tenant: this.tenant, table: this.#table, setOf }, topic, place) ?? []].flat()
+    // A tenant's quota cuts all its logs at the same time, so one of them answers for it.
+    const scopesOf = (log: LogId) => scopes.filter((scope) => scope !== 'tenant' || log === logs[0])
+    const lifetimes: ScopedLifetime[] = []
+    const asked = logs.filter((log) => scopesOf(log).length > 0)
+    for (const slice of slicesOf(asked, CONCURRENT_QUERIES))
+      for (const found of await Promise.all(slice.map((log) => this.#node.lifetimes(log, topic, scopesOf(log)))))
+        lifetimes.push(...(found ?? []))
+    return lifetimes
   }
 
   partialLogs(): readonly LogId[] {

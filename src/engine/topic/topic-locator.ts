@@ -46,7 +46,12 @@ export async function locateTopic(deps: TopicLocatorDeps, filter: string, place:
   return [{ log: current, isCurrent: true, isInMemory }, ...(await Promise.all(others)).flat()]
 }
 
-function currentLogOf({ tenant, table, setOf }: TopicLocatorDeps, topic: string, place: TopicPlace): LogId | undefined {
+/** Undefined if the log does not exist yet. */
+export function currentLogOf(
+  { tenant, table, setOf }: Pick<TopicLocatorDeps, 'tenant' | 'table' | 'setOf'>,
+  topic: string,
+  place: TopicPlace,
+): LogId | undefined {
   const set = setOf(topic)
   const storage = set.archive === undefined ? place.storage : 'segment'
   if (place.model === 'independent') return table.idOf(storage, qualified(tenant, topic))

@@ -5,6 +5,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
 import { explainTopic, REMOVALS, type TopicFacts } from '#contract/topic/explanation'
+import { decidingLifetime, type ScopedLifetime, type SizeScope, sizeScopesOf } from '#contract/topic/lifetime'
 import type { HeldChanges } from './held-changes.ts'
 import type { TopicSettings } from './topic-settings.ts'
 
@@ -27,10 +28,30 @@ const EXPLANATION = z
     kind: z.enum(['topic', 'kafka']),
     settings: z.array(SETTING).readonly(),
     limits: z.array(LIMIT).describe('The first that is reached acts. `age` is always listed.'),
+    lifetime: z
+      .object({
+        limit: z.string().describe('The `name` of the size limit.'),
+        ms: z.number().describe('How long messages live. For a Kafka topic, in its busiest partition.'),
+        isEstimate: z
+          .boolean()
+          .describe(
+            'True before the limit is reached: `ms` follows from the recent write rate. Afterwards it is the age of the oldest message.',
+          ),
+      })
+      .optional()
+      .describe('Set if a size limit deletes messages before they reach their age limit. Also absent if a log cannot tell.'),
   })
   .meta({ id: 'TopicExplanation' })
 
-export const explainRoute = (settings: TopicSettings, changes: HeldChanges, factsOf: (topic: string) => TopicFacts): ApiRoute =>
+export interface ExplainDeps {
+  readonly settings: TopicSettings
+  readonly changes: HeldChanges
+  readonly factsOf: (topic: string) => TopicFacts
+  /** Undefined if a log does not answer in time, or cannot tell. */
+  readonly lifetimesOf: (topic: string, facts: TopicFacts, scopes: readonly SizeScope[]) => Promise<readonly ScopedLifetime[] | undefined>
+}
+
+export const explainRoute = ({ settings, changes, factsOf, lifetimesOf }: ExplainDeps): ApiRoute =>
   tenantRoute(
     {
       method: 'get',
@@ -46,6 +67,7 @@ export const explainRoute = (settings: TopicSettings, changes: HeldChanges, fact
       const explanation = explainTopic(settings.resolver, topic, facts)
       const ends = new Map<string | undefined, string>(changes.list().map(({ id, untilMs }) => [id, formatRfc3339(untilMs)]))
       const limits = explanation.limits.map((limit) => ({ ...limit, heldUntil: ends.get(limit.heldBy) }))
-      return { topic, kind: facts.partitions === undefined ? ('topic' as const) : ('kafka' as const), ...explanation, limits }
+      const lifetime = decidingLifetime(limits, (await lifetimesOf(topic, facts, sizeScopesOf(limits))) ?? [])
+      return { topic, kind: facts.partitions === undefined ? ('topic' as const) : ('kafka' as const), ...explanation, limits, lifetime }
     },
   )

@@ -28,10 +28,19 @@ export interface DiskHealth {
   readonly isHung: boolean
   /** Whether writes wait for space. That time does not count as latency. */
   readonly isFull: boolean
+  /** Whether the store has a corrupt table, which will stall its writes and fail its snapshots. */
+  readonly isCorrupt: boolean
 }
 
 /** Stands in for a disk that is not monitored. */
-export const HEALTHY_DISK: DiskHealth = Object.freeze({ latencyMs: 0, isSlow: false, isOverdue: false, isHung: false, isFull: false })
+export const HEALTHY_DISK: DiskHealth = Object.freeze({
+  latencyMs: 0,
+  isSlow: false,
+  isOverdue: false,
+  isHung: false,
+  isFull: false,
+  isCorrupt: false,
+})
 
 /** The unfinished operations that began between two ticks. */
 class Cohort {
@@ -52,6 +61,7 @@ export class DiskMonitor implements Component, DiskHealth {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>
   readonly #alarms: Pick<Alarms, 'report'>
   readonly #isFull: () => boolean
+  readonly #isCorrupt: () => boolean
   #current = new Cohort()
   /** Oldest first. */
   #earlier: Cohort[] = []
@@ -64,10 +74,11 @@ export class DiskMonitor implements Component, DiskHealth {
   #armedAtMs = 0
   #isStopped = false
 
-  constructor(clock: Pick<Clock, 'after' | 'monotonic'>, alarms: Pick<Alarms, 'report'>, isFull: () => boolean) {
+  constructor(clock: Pick<Clock, 'after' | 'monotonic'>, alarms: Pick<Alarms, 'report'>, isFull: () => boolean, isCorrupt: () => boolean) {
     this.#clock = clock
     this.#alarms = alarms
     this.#isFull = isFull
+    this.#isCorrupt = isCorrupt
   }
 
   async start(): Promise<void> {}
@@ -95,6 +106,10 @@ export class DiskMonitor implements Component, DiskHealth {
 
   get isFull(): boolean {
     return this.#isFull()
+  }
+
+  get isCorrupt(): boolean {
+    return this.#isCorrupt()
   }
 
   unready(): string | undefined {

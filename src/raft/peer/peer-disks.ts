@@ -8,7 +8,7 @@
 // A full disk counts as the slowest possible one (D-1800). Its node hands over the groups that it can, but is stalled only while all its
 // groups have a quorum without it: otherwise its consumers are needed to free space.
 //
-// A node that is far behind in any group also reports itself as slow, and hands over to the peers that do not (D-2881).
+// A node that is far behind in any group, or has a corrupt table, also reports itself as slow, and hands over to the peers that do not (D-2881).
 import type { Logger } from '#base/port/logger'
 import { hasVote, membersOf } from '../core/conf-change.ts'
 import type { ConfState, NodeId } from '../core/message.ts'
@@ -78,7 +78,7 @@ export class PeerDisks {
     return this.#stall === 'full' || (this.#stall === 'slow' && this.#fasterPeers.length > 0 && this.#options.local.isHung)
   }
 
-  /** The peers that should lead instead of this node. Empty unless it is stalled, full or far behind. */
+  /** The peers that should lead instead of this node. Empty unless it is stalled, full, far behind or corrupt. */
   get fasterPeers(): readonly NodeId[] {
     return this.#fasterPeers
   }
@@ -119,7 +119,13 @@ export class PeerDisks {
   }
 
   get #isSlow(): boolean {
-    return this.#options.local.isSlow || this.#options.local.isFull || this.isBehind
+    return this.#options.local.isSlow || this.#isImpaired
+  }
+
+  /** Whether any peer that is not slow should lead instead, whatever its latency. */
+  get #isImpaired(): boolean {
+    const { isFull, isCorrupt } = this.#options.local
+    return isFull || isCorrupt || this.isBehind
   }
 
   get #latencyMs(): number {
@@ -154,14 +160,14 @@ export class PeerDisks {
       else logger.log('warn', `${STALLS[stall]}: handing over leadership`, { latency_ms: local.latencyMs })
     }
     this.#stall = stall
-    this.#fasterPeers = stall !== undefined || local.isFull || this.isBehind ? faster : NO_NODES
+    this.#fasterPeers = stall !== undefined || this.#isImpaired ? faster : NO_NODES
     if (this.#fasterPeers.some((node) => !before.includes(node))) onFasterPeer()
   }
 
   #isFaster(node: NodeId): boolean {
     const { local } = this.#options
     const report = this.#reports.get(node)
-    return report !== undefined && (local.isFull || this.isBehind ? !report.isSlow : report.latencyMs * FASTER_FACTOR <= local.latencyMs)
+    return report !== undefined && (this.#isImpaired ? !report.isSlow : report.latencyMs * FASTER_FACTOR <= local.latencyMs)
   }
 
   #stallBeside(faster: readonly NodeId[]): Stall | undefined {

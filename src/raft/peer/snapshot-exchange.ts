@@ -2,7 +2,7 @@
 // Transfers snapshots between nodes, and stages received ones on disk until their group installs them. Concurrent transfers are
 // limited per node, across all groups.
 
-import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
+import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
 import type { Disk } from '#base/port/disk'
@@ -26,9 +26,6 @@ const RECEIVES_MAX = 2
 /** This much of each snapshot is not throttled, since a node may need thousands of small ones. */
 const UNTHROTTLED_BYTES = 256 * 1024
 
-/** How long a leader that cannot read its state tries to transfer leadership. */
-const YIELD_TICKS = 20
-
 /** A group as the exchange sees it. */
 export interface SnapshotGroup {
   readonly id: GroupId
@@ -39,7 +36,6 @@ export interface SnapshotGroup {
   continueSnapshot(offer: SnapshotOffer, bytes: number): boolean
   /** Reports the index that the peer installed, or undefined after a failure. */
   snapshotDone(to: NodeId, index: LogIndex | undefined): void
-  yieldLeadership(ticksMax: number): Promise<void>
   /** Whether this replica needs the snapshot. */
   wouldInstall(offer: SnapshotOffer): boolean
   /** Steps the offer of a staged or unneeded snapshot, which answers the leader. Resolves when any installation is complete. */
@@ -218,8 +214,6 @@ export class SnapshotExchange {
         to,
         reason: messageOf(error),
       })
-      // Every further attempt would fail too, so another replica has to send it.
-      if (isCorruptTable(error) && this.#isRunning(group)) group.yieldLeadership(YIELD_TICKS).catch(ignoreFailure)
       return undefined
     } finally {
       await snapshot?.close()

@@ -57,6 +57,7 @@ declare module 'level-rocksdb' {
       batch(): ChainedBatch
       iterator(options: RangeOptions): HandleIterator
       compactRange(start: Buffer, end: Buffer, callback: Done): void
+      approximateSize(start: Buffer, end: Buffer, callback: (error: Error | null | undefined, bytes: number) => void): void
       getProperty(name: string): string
     }
 

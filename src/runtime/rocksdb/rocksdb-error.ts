@@ -4,7 +4,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
 const ADVICE =
-  'keep a copy of the directory, check the disk, and restore the data of this node from a backup, or remove the node from its cluster and let it join as a new one'
+  'keep a copy of the directory, check the disk, and restore the data of this node from a backup, or in a cluster replace its data with robustmq ctl cluster rejoin'
 const SALVAGE_ADVICE = 'Without a backup, robustmq recover rebuilds a stopped standalone node from everything else'
 
 /** `found` describes the corruption. */
@@ -16,7 +16,7 @@ export function storeCorrupt(directory: string, found: string, cause?: Error): P
 /** `found` describes a corrupt part of a table file. */
 export function tableCorrupt(directory: string, found: string, cause?: Error): PlatformError {
   const message = `${storeCorrupt(directory, found).message}. ${SALVAGE_ADVICE}`
-  return new PlatformError(ERROR_CODES.dataDamaged, message, { detail: { directory, isTable: true }, cause })
+  return new PlatformError(ERROR_CODES.dataDamaged, message, { detail: { directory, isTable: true, found }, cause })
 }
 
 /** `operation` completes 'cannot …'. */

@@ -8,9 +8,18 @@ import * as path from 'node:path'
 import type level from 'level-rocksdb'
 import { assert, must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
-import { isPlatformError } from '#base/error'
+import { isPlatformError, type PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification, SalvageIterator } from '#base/port/kv'
+import {
+  isCorruptTable,
+  type Kv,
+  type KvIterator,
+  type KvOperation,
+  type KvPair,
+  type KvRange,
+  type KvVerification,
+  type SalvageIterator,
+} from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { type ScrubCursor, unpacedCursor } from '#base/port/scrub'
 import { DetachableIterator } from './detachable-iterator.ts'
@@ -99,6 +108,7 @@ export class RocksdbKv implements Kv {
   /** Set while the handle must not be used. Never rejects. */
   #reopening: Promise<void> | undefined
   #tableBytes = 0
+  #knownFlaw: string | undefined
   #compaction: Promise<void> | undefined
   #isProbing = false
   #closed: Promise<void> | undefined
@@ -183,7 +193,19 @@ export class RocksdbKv implements Kv {
   async scrub(cursor: ScrubCursor): Promise<readonly string[]> {
     if (this.#reopening !== undefined) await this.#reopening
     this.#requireUsable()
-    return (await this.#tables.scrub(cursor)).map((flaw) => describeFlaw(flaw, this.#options))
+    const isWhole = cursor.position === 0
+    const flaws = (await this.#tables.scrub(cursor)).map((flaw) => describeFlaw(flaw, this.#options))
+    if (isWhole || flaws.length > 0) this.#knownFlaw = flaws[0]
+    return flaws
+  }
+
+  knownFlaw(): string | undefined {
+    return this.#knownFlaw
+  }
+
+  #noteFlaw(error: PlatformError): PlatformError {
+    if (isCorruptTable(error)) this.#knownFlaw ??= String(error.detail['found'])
+    return error
   }
 
   salvage(range: KvRange): SalvageIterator {
@@ -219,7 +241,7 @@ export class RocksdbKv implements Kv {
         const directory = this.#directory
         const error =
           cause instanceof Error ? storeError(directory, 'read', cause) : tableCorrupt(directory, describeFlaw(cause, this.#options))
-        return isFatal && error.code === ERROR_CODES.dataDamaged ? this.#guard.fail(error) : error
+        return isFatal && error.code === ERROR_CODES.dataDamaged ? this.#guard.fail(error) : this.#noteFlaw(error)
       },
     }
   }
@@ -245,6 +267,14 @@ export class RocksdbKv implements Kv {
     this.#requireUsable()
     if (this.#reopening === undefined) this.#tableBytes = Number(this.#handle.getProperty('rocksdb.total-sst-files-size')) || 0
     return this.#tableBytes
+  }
+
+  async rangeBytes({ gte, lt }: KvRange): Promise<number> {
+    if (this.#reopening !== undefined) await this.#reopening
+    this.#requireUsable()
+    return await new Promise((resolve, reject) => {
+      this.#handle.approximateSize(gte, lt, (error, bytes) => (error ? reject(this.#guard.error('measure', error)) : resolve(bytes)))
+    })
   }
 
   /** Waits for in-flight calls. Idempotent. */
@@ -318,7 +348,7 @@ export class RocksdbKv implements Kv {
     return new Promise((resolve, reject) => {
       this.#handle.getMany(keys, (error, found) => {
         this.#guard.end(slot)
-        if (error) reject(this.#guard.error('read', error, keys))
+        if (error) reject(this.#noteFlaw(this.#guard.error('read', error, keys)))
         else resolve(found)
       })
     })

@@ -72,6 +72,8 @@ export interface NodeInfo extends Omit<ProcessView, 'settings' | 'sourceOf' | 'c
   readonly members?: (() => Promise<readonly (KnownNode & { readonly zone: string | undefined })[]>) | undefined
   /** The size of the local replicas of logs. */
   readonly logBytes?: (() => number) | undefined
+  /** The disk space of their indexes. */
+  readonly indexBytes?: (() => Promise<number>) | undefined
 }
 
 /** A second query tells a node that is slow from one where nothing listens. */
@@ -145,6 +147,7 @@ const MEMBER = z
     commit: COMMIT,
     build: BUILD_ID.optional(),
     logBytes: z.number().int().optional().describe('Uncompressed size of the replicas of logs on the node.'),
+    indexBytes: z.number().int().optional().describe('Approximate disk space of their indexes, which `logBytes` leaves out.'),
     roles: z.array(z.string()).optional(),
     zone: ZONE,
     startedAt: TIME.optional(),
@@ -218,6 +221,7 @@ export function memberLister(nodes: ClusterQueries, info: NodeInfo, clock: Clock
         groupsLed,
         groups: groups.length,
         logBytes: info.logBytes?.(),
+        indexBytes: await info.indexBytes?.(),
         openFiles: files !== undefined && files.used > 0 && Number.isFinite(files.max) ? files : undefined,
       }
     },

@@ -110,12 +110,12 @@ async function unlessStalled(server: ServerProcess, reading: Promise<void>): Pro
       throw new Error('the reader is stalled')
 }
 
-/** Whether the node exits, or stays ready and reports corrupt records. It scans for them once a reader has hit one. */
+/** Whether the node exits, or stays ready and reports corrupt records or a corrupt table, which a start may not have verified. */
 async function reactionOf(server: ServerProcess): Promise<'ends' | 'quarantines' | 'none'> {
   const ended = server.exited.then(() => true)
   for (const endMs = performance.now() + REACTION_MS_MAX; performance.now() < endMs; ) {
     const { status, text } = await fetchText(server, '/health/ready').catch(() => ({ status: 0, text: '' }))
-    if (status === 200 && text.includes('are corrupt and not served')) return 'quarantines'
+    if (status === 200 && /are corrupt and not served|RocksDB tables: .*\.sst/.test(text)) return 'quarantines'
     if (await Promise.race([ended, pause(20, false)])) return 'ends'
   }
   return 'none'

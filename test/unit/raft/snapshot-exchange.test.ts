@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
 import { BROKER_NODES_FROM } from '#base/node-kind'
 import type { SnapshotOffer } from '../../../src/raft/core/message.ts'
 import { CatchUpThrottle } from '../../../src/raft/peer/catch-up-throttle.ts'
@@ -30,7 +28,6 @@ test("R40 a replica that already has a snapshot's state tells the leader, which 
     offer: () => undefined,
     continueSnapshot: () => true,
     snapshotDone: () => {},
-    yieldLeadership: async () => {},
     wouldInstall: () => false,
     offered: async (offer) => void answered.push(offer),
   }
@@ -55,7 +52,6 @@ test('a snapshot that arrives after its replica was replaced is discarded, and n
     offer: () => OFFER,
     continueSnapshot: () => true,
     snapshotDone: () => {},
-    yieldLeadership: async () => {},
     wouldInstall: () => true,
     offered: async () => void calls.push('offered'),
   })
@@ -78,26 +74,6 @@ test('a snapshot that arrives after its replica was replaced is discarded, and n
   await exchange.receive(1, encodeSnapshotHeader({ group: 1, offer: OFFER }), chunks)
   exchange.send(dropped, 1, OFFER.start.conf)
   assert.deepEqual([calls, disk.paths()], [[], []])
-})
-
-test('a leader whose snapshot meets a corrupt table transfers leadership, so that another replica sends it', async () => {
-  const corrupt = new PlatformError(ERROR_CODES.dataDamaged, 'a block is corrupt', { detail: { isTable: true } })
-  const calls: string[] = []
-  const group: SnapshotGroup = {
-    id: 1,
-    machine: Object.assign(new RecordingMachine(), { snapshot: () => Promise.reject(corrupt) }),
-    offer: () => OFFER,
-    continueSnapshot: () => true,
-    snapshotDone: (_to, index) => void calls.push(`done ${index}`),
-    yieldLeadership: async () => void calls.push('yield'),
-    wouldInstall: () => false,
-    offered: async () => {},
-  }
-  const throttle = new CatchUpThrottle(new HandClock())
-  const ports = { ...fakePorts().ports, nodeId: 1, transport: new Wire().transport(1), disk: new SimDisk(), throttle }
-  new SnapshotExchange(ports, () => group).send(group, 2, OFFER.start.conf)
-  await new Promise(setImmediate)
-  assert.deepEqual(calls, ['yield', 'done undefined'])
 })
 
 const CHUNK = Buffer.alloc(256 * 1024)
@@ -126,7 +102,6 @@ function openSender() {
       offer: () => OFFER,
       continueSnapshot: () => true,
       snapshotDone: (to) => void done.push(`${id} to ${to}`),
-      yieldLeadership: async () => {},
       wouldInstall: () => false,
       offered: async () => {},
     }),

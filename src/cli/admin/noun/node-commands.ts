@@ -97,6 +97,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       'STORAGE storage',
       'MODEL model',
       'SIZE bytes bytes',
+      'INDEX indexBytes bytes',
       'TOPICS topics number',
       'FIRST firstOffset number',
       'END endOffset number',
@@ -212,6 +213,7 @@ export const NODE_COMMANDS: readonly Command[] = [
       'DISK resources.diskUsedBytes bytes',
       'DISK_TOTAL resources.diskTotalBytes bytes',
       'LOGS logBytes bytes',
+      'INDEXES indexBytes bytes',
     ),
   }),
   command('nodes history', 'GET /history', 'Show past traffic and resource usage, summed over all nodes; ALL covers every protocol', {

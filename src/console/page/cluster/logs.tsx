@@ -23,6 +23,7 @@ const COLUMNS: readonly Column<Log>[] = [
     render: ({ firstOffset, endOffset }) => `${formatCount(firstOffset)} – ${formatCount(endOffset)}`,
   },
   { title: 'Size', kind: 'number', render: ({ bytes }) => formatBytes(bytes) },
+  { title: 'Index', kind: 'number', isWide: true, render: ({ indexBytes }) => (indexBytes === undefined ? '–' : formatBytes(indexBytes)) },
   {
     title: 'Corrupt',
     kind: 'number',

@@ -4,7 +4,7 @@ import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { TopicExplanation } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Failure } from '../../component/failure.tsx'
-import { formatTime } from '../../component/format.ts'
+import { formatDuration, formatTime } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { linkTo } from '../route.ts'
 
@@ -41,12 +41,24 @@ const SETTING_COLUMNS: readonly Column<TopicExplanation['settings'][number]>[] =
   { title: 'Source', kind: 'text', render: ({ source }) => source },
 ]
 
+function Lifetime({ limit, ms, isEstimate }: NonNullable<TopicExplanation['lifetime']>) {
+  const duration = formatDuration(ms / 1000)
+  return (
+    <p class="notice warn">
+      {isEstimate
+        ? `At the recent write rate, the limit “${limit}” will delete messages after about ${duration}.`
+        : `The limit “${limit}” is reached, and deletes messages after about ${duration}.`}
+    </p>
+  )
+}
+
 export function TopicExplanationTables({ api, topic }: { readonly api: AdminApi; readonly topic: string }) {
   const path = `/topics/${segmentOf(topic)}/explain`
   const { value, failure } = usePolled(path, 5000, () => api.get<TopicExplanation>(path))
   return (
     <>
       <Failure of={failure} />
+      {value?.lifetime && <Lifetime {...value.lifetime} />}
       {value && <Table label="Limits" entries={value.limits} keyOf={({ name }) => name} columns={LIMIT_COLUMNS} />}
       {value && <Table label="Effective settings" entries={value.settings} keyOf={({ name }) => name} columns={SETTING_COLUMNS} />}
       <p>

@@ -29,6 +29,7 @@ export const NodeCards = ({ nodes, actionsOf }: NodeCardsProps) => (
           <dl>
             {node.resources && <Resources {...node.resources} />}
             {(node.logBytes ?? 0) > 0 && <Stat name="Logs" value={formatBytes(node.logBytes ?? 0)} />}
+            {(node.indexBytes ?? 0) > 0 && <Stat name="Log indexes" value={formatBytes(node.indexBytes ?? 0)} />}
             <Stat name="Connections" value={formatCount(node.totalConnections ?? node.connections ?? 0)} />
             <Stat name="Groups led" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
             <Stat name="Uptime" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />

@@ -20,6 +20,13 @@ export interface DroppableLog {
 /** The whole log, its kept prefix, or the records after that. Dropping from the 'rest' spares long-lived topics. */
 export type LogPart = 'all' | 'prefix' | 'rest'
 
+/** 0 for a partial replica. */
+export function bytesOfPart({ stored, isPartial }: StripeMachine, part: LogPart): number {
+  if (stored === undefined || isPartial) return 0
+  const { writer, prefix } = stored
+  return { all: writer.storedBytes, prefix: prefix.bytes, rest: writer.storedBytes - prefix.bytes }[part]
+}
+
 export class OldestRecords implements DroppableLog {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
@@ -35,12 +42,8 @@ export class OldestRecords implements DroppableLog {
     this.#retention = new Retention(machine, this.#limits, metrics)
   }
 
-  /** 0 for a partial replica. */
   get bytes(): number {
-    const { writer, prefix } = this.#store
-    return this.#machine.isPartial
-      ? 0
-      : { all: writer.storedBytes, prefix: prefix.bytes, rest: writer.storedBytes - prefix.bytes }[this.#part]
+    return bytesOfPart(this.#machine, this.#part)
   }
 
   async chunks(from = this.#machine.first): Promise<readonly Chunk[]> {

@@ -29,20 +29,15 @@ export class RunLedgers {
     return ledger
   }
 
-  /** Reads a topic's runs in [from, to). Undefined if one is corrupt; the scrubber reports that. */
+  /** Undefined if the topic has no ledger, or it was evicted. */
+  get(id: number): RunLedger | undefined {
+    return this.#cache.of(this).get(id)
+  }
+
+  /** Replaces an evicted ledger. See `readLedger`. */
   async rebuild(log: StoredLog, id: number, from: Position, to: Position): Promise<RunLedger | undefined> {
-    const ledger = new RunLedger()
-    try {
-      for (let next = from; next < to; ) {
-        const shares = await sharesOfTopic(log, id, next, to, RUNS_STEP)
-        for (const { base, bytes } of shares) ledger.add(base, bytes)
-        next = (shares[RUNS_STEP - 1]?.base ?? to) + 1
-      }
-    } catch (error) {
-      if (isPlatformError(error, ERROR_CODES.dataDamaged)) return undefined
-      throw error
-    }
-    return this.#keep(id, ledger)
+    const ledger = await readLedger(log, id, from, to)
+    return ledger && this.#keep(id, ledger)
   }
 
   #ledgers(): Map<number, RunLedger> {
@@ -57,6 +52,22 @@ export class RunLedgers {
     this.#idMax = Math.max(this.#idMax, id)
     return ledger
   }
+}
+
+/** Reads a topic's runs in [from, to). Undefined if one is corrupt; the scrubber reports that. */
+export async function readLedger(log: StoredLog, id: number, from: Position, to: Position): Promise<RunLedger | undefined> {
+  const ledger = new RunLedger()
+  try {
+    for (let next = from; next < to; ) {
+      const shares = await sharesOfTopic(log, id, next, to, RUNS_STEP)
+      for (const { base, bytes } of shares) ledger.add(base, bytes)
+      next = (shares[RUNS_STEP - 1]?.base ?? to) + 1
+    }
+  } catch (error) {
+    if (isPlatformError(error, ERROR_CODES.dataDamaged)) return undefined
+    throw error
+  }
+  return ledger
 }
 
 /** Holds a bounded number of ledgers, and is emptied when it is full. */
@@ -88,6 +99,19 @@ export class RunLedger {
   #bases: Position[] = []
   #sizes: number[] = []
   #bytes = 0
+  /** Whether the size limit has removed a run since the ledger was made. */
+  hasHadExcess = false
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** The fewest newest runs that have `bytesMin` together, or all: the base of the first of them, and their size. */
+  newest(bytesMin: number): { readonly base: Position; readonly bytes: number } {
+    let [at, bytes] = [this.#bases.length, 0]
+    while (at > 0 && bytes < bytesMin) bytes += this.#sizes[--at] as number
+    return { base: this.#bases[at] ?? 0, bytes }
+  }
 
   add(base: Position, sizeBytes: number): void {
     this.#bases.push(base)
@@ -107,6 +131,7 @@ export class RunLedger {
     }
     this.#bases.splice(0, dropped)
     this.#sizes.splice(0, dropped)
+    this.hasHadExcess ||= excess.length > 0
     return excess
   }
 }

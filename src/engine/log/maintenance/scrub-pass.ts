@@ -31,7 +31,6 @@ interface Progress {
   position: number
   /** For a key range: where to continue, in hexadecimal. `position` counts the finished ranges. */
   key: string
-  bytes: number
   /** The time that the rate limit has charged. */
   costMs: number
 }
@@ -90,8 +89,7 @@ export class ScrubPass {
     await this.#kv.write([{ key: PROGRESS_KEY, value: undefined }], { sync: false })
   }
 
-  readonly cursorOf = (name: string): PassCursor =>
-    this.#cursors.get(name) ?? this.#add(name, { position: 0, key: '', bytes: 0, costMs: 0 })
+  readonly cursorOf = (name: string): PassCursor => this.#cursors.get(name) ?? this.#add(name, { position: 0, key: '', costMs: 0 })
 
   #add(name: string, progress: Progress): PassCursor {
     const cursor: PassCursor = { ...progress, pace: (bytes, items) => this.#pace(cursor, bytes, items) }
@@ -124,7 +122,6 @@ export class ScrubPass {
     const rate = this.bytesPerSecond
     const charged = Math.max(bytes, items * Math.min(ITEM_BYTES, rate / ITEM_BYTES))
     const costMs = (1000 * charged) / rate
-    cursor.bytes += bytes
     cursor.costMs += costMs
     this.#costMs += costMs
     this.#unsavedMs += costMs

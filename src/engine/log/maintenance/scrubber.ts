@@ -29,7 +29,7 @@ const KEY_BYTES_SHOWN = 32
 const TABLES = 'RocksDB tables'
 /** RocksDB cannot drop a corrupt block, and stalls all writes once a compaction reaches it. */
 const TABLE_ADVICE = {
-  replicated: 'rejoin this node, which replaces its data from the other replicas',
+  replicated: 'stop this node and run robustmq ctl cluster rejoin, which replaces its data from the other replicas',
   alone: 'restore a backup, or take one with --as-it-is, which leaves out the corrupt part, and restore that',
 } as const
 
@@ -74,7 +74,7 @@ export interface ScrubberMetrics {
 }
 
 export interface ScrubberPorts {
-  readonly kv: Pick<Kv, 'get' | 'write' | 'verify' | 'scrub'>
+  readonly kv: Pick<Kv, 'get' | 'write' | 'verify' | 'scrub' | 'knownFlaw'>
   readonly clock: Clock
   readonly logger: Logger
   readonly crash: (reason: Error) => void
@@ -91,7 +91,6 @@ export class Scrubber {
   /** Descriptions of the corruption outside records that the last round found, by target. */
   readonly #otherFindings = new Map<string, readonly string[]>()
   readonly #positions = new Map<LogId, Position>()
-  readonly #indexBytes = new Map<LogId, number>()
   /** Chunk verifications in flight. */
   readonly #verifications = new Set<Promise<unknown>>()
   /** Logs with an on-demand search in flight. */
@@ -139,7 +138,6 @@ export class Scrubber {
     this.#machines.splice(this.#machines.indexOf(machine), 1)
     this.#corruptRanges.delete(machine.log)
     this.#positions.delete(machine.log)
-    this.#indexBytes.delete(machine.log)
     this.#otherFindings.delete(`index of log ${machine.log}`)
     await Promise.allSettled(this.#verifications)
   }
@@ -160,18 +158,23 @@ export class Scrubber {
 
   /** One description for each corrupt file or non-record value. */
   get otherFindings(): readonly string[] {
-    return [...this.#otherFindings.values()].flat()
+    const found = [...this.#otherFindings.values()].flat()
+    return this.#knownFlaw === undefined || this.#otherFindings.has(TABLES) ? found : [...found, this.#knownFlaw]
+  }
+
+  /** A read may meet a corrupt table long before the pass does. */
+  get #knownFlaw(): string | undefined {
+    const flaw = this.#ports.kv.knownFlaw?.()
+    return flaw && `${TABLES}: ${this.#withAdvice(flaw)}`
+  }
+
+  #withAdvice(flaw: string): string {
+    return `${flaw}: ${TABLE_ADVICE[this.#targets.hasPeers() ? 'replicated' : 'alone']}`
   }
 
   /** A cluster member with a corrupt SST file reports unready, so that clients fail over to other nodes. */
   unready(): string | undefined {
-    const [flaw] = this.#otherFindings.get(TABLES) ?? []
-    return flaw !== undefined && this.#targets.hasPeers() ? flaw : undefined
-  }
-
-  /** The size of a log's index as of the last pass; 0 before the first. */
-  indexBytes(log: LogId): number {
-    return this.#indexBytes.get(log) ?? 0
+    return this.#knownFlaw !== undefined && this.#targets.hasPeers() ? this.#knownFlaw : undefined
   }
 
   /** The position up to which the current pass has verified the log. */
@@ -222,12 +225,12 @@ export class Scrubber {
   /** Verifies whatever the current pass has not covered yet. */
   async #round(): Promise<void> {
     const { cursorOf } = this.#pass
-    await this.#pass.prepareRound(this.#otherFindings.size > 0 || this.damaged.length > 0)
+    await this.#pass.prepareRound(this.otherFindings.length > 0 || this.damaged.length > 0)
     for (const { name, range } of this.#targets.ranges) await this.#report(name, (await this.#verify([range], cursorOf(name))).map(nameOf))
     const flaws = (await this.#ports.kv.scrub?.(cursorOf(TABLES))) ?? []
     await this.#report(
       TABLES,
-      flaws.map((flaw) => `${flaw}: ${TABLE_ADVICE[this.#targets.hasPeers() ? 'replicated' : 'alone']}`),
+      flaws.map((flaw) => this.#withAdvice(flaw)),
     )
     // Later records wait for the next round, or a log that grows faster than the rate limit would never let this one end (D-3170).
     const ends = new Map(this.#machines.map(({ log, tail }) => [log, tail.storedEnd]))
@@ -324,7 +327,7 @@ export class Scrubber {
     )
     for (const { from, to, topics } of ranges) {
       if (known.some((range) => range.from === from && range.to === to)) continue
-      const remedy = 'restore them from a copy, or remove the corrupt range'
+      const remedy = this.unready() === undefined ? 'restore them from a copy, or remove the corrupt range' : TABLE_ADVICE.replicated
       this.#ports.logger.log('error', 'stored records are corrupt and are not served', { log, from, to, topics: topics.join(' '), remedy })
     }
   }
@@ -340,7 +343,6 @@ export class Scrubber {
       if (chunk !== undefined) await this.#verifyChunk(machine, chunk)
     }
     await this.#report(`index of log ${log}`, corrupt.filter((key) => !isRunKey(key)).map(nameOf))
-    this.#indexBytes.set(log, cursor.bytes)
   }
 
   /** Verifies the values of key ranges once in each pass, and returns the corrupt keys. The tables' blocks cover later writes. */

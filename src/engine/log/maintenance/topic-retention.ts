@@ -9,8 +9,9 @@ import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import { sharesOf } from '../topic/topic-share.ts'
 import { DueChunks } from './due-chunks.ts'
-import { type LedgerCache, type RunLedger, RunLedgers } from './run-ledgers.ts'
+import { type LedgerCache, type RunLedger, RunLedgers, readLedger } from './run-ledgers.ts'
 import type { RunRemoval } from './run-removal.ts'
+import { RECENT_PART, recordAgeOf, type SizeBudget } from './size-budget.ts'
 
 /** Chunks scanned in one step. */
 const CHUNKS_STEP = 64
@@ -80,6 +81,28 @@ export class TopicRetention {
    */
   removeTopic(name: string): Promise<void> {
     return this.#machine.replacement.runExclusive(() => this.#removeTopic(name))
+  }
+
+  /** The topic's own size limit, as of the last round. Undefined if it has none, or no records. */
+  async budgetOf(name: string): Promise<SizeBudget | undefined> {
+    const machine = this.#machine
+    const { log } = this.#store
+    const maxBytes = this.#limits.maxBytes(name)
+    const topic = maxBytes === 0 ? undefined : await machine.findTopic(name)
+    if (topic === undefined) return undefined
+    const ledger = this.#ledgers.get(topic.id) ?? (await readLedger(log, topic.id, machine.start, this.#countedTo))
+    if (ledger === undefined) return undefined
+    const { bytes, hasHadExcess } = ledger
+    const [uncounted] = await log.chunks(this.#countedTo, machine.tail.storedEnd, 1)
+    const countedAgoMs = uncounted === undefined ? 0 : recordAgeOf(machine, uncounted.appendTimeMs)
+    const [all, recent] = [ledger.newest(bytes), ledger.newest(bytes * RECENT_PART)]
+    const [oldest, first] = [...(await log.chunks(all.base, all.base + 1, 1)), ...(await log.chunks(recent.base, recent.base + 1, 1))]
+    if (oldest === undefined || first === undefined) return undefined
+    const ages = {
+      oldestAgeMs: recordAgeOf(machine, oldest.appendTimeMs),
+      recentAgeMs: recordAgeOf(machine, first.appendTimeMs) - countedAgoMs,
+    }
+    return { bytes, maxBytes, samples: [{ bytes, hasLostRecords: hasHadExcess, recentBytes: recent.bytes, ...ages }] }
   }
 
   async #removeTopic(name: string): Promise<void> {

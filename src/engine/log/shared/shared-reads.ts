@@ -9,6 +9,7 @@ import type { LastProduced } from '#contract/client/partition-client'
 import type { Offset, SharedBatch, SharedPage } from '#contract/client/shared-partition-client'
 import { sequenceAfter } from '#contract/record/packed-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { RECENT_PART, recordAgeOf, type WriteSample } from '../maintenance/size-budget.ts'
 import { decodeProducer, PRODUCERS_MAX } from '../state/producer-table.ts'
 import { corruptLog } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
@@ -88,6 +89,22 @@ export class SharedReads {
         const { firstSequence, count } = must(batches.at(-1), 'a producer that is remembered has a batch')
         return { producer: id, epoch, sequence: sequenceAfter(firstSequence, count - 1), appendTimeMs }
       })
+    })
+  }
+
+  /** Undefined for an empty partition. */
+  sampleOf(partition: PartitionId): Promise<WriteSample | undefined> {
+    return this.#withState(partition, undefined, async ({ first, end, bytesBefore, bytesEnd }) => {
+      const [oldest] = await this.#rows(partition, first, end, 1)
+      const [recent] = await this.#rows(partition, end - Math.ceil((end - first) * RECENT_PART), end, 1)
+      if (oldest === undefined || recent === undefined) return undefined
+      return {
+        bytes: bytesEnd - bytesBefore,
+        hasLostRecords: first > 0,
+        oldestAgeMs: recordAgeOf(this.#machine, oldest.appendTimeMs),
+        recentBytes: bytesEnd - recent.bytesEnd + recent.size,
+        recentAgeMs: recordAgeOf(this.#machine, recent.appendTimeMs),
+      }
     })
   }
 

@@ -7,6 +7,7 @@ import { ageCutoff } from '#base/clock-correction'
 import { slicesOf } from '#base/collection/slices'
 import type { Position } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
+import { recordAgeOf, type SizeBudget } from '../maintenance/size-budget.ts'
 import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
 import type { Chunk } from '../store/key-layout.ts'
 import type { Stripe } from '../stripe.ts'
@@ -16,6 +17,7 @@ import type { BatchRow, PartitionState } from './shared-rows.ts'
 
 const TRIMS_PER_ENTRY = 1024
 const CONCURRENT_SEARCHES = 32
+const BUSIEST_PARTITIONS = 8
 /** The size limit that keeps no record. */
 const KEEPS_NOTHING = 1
 
@@ -74,6 +76,22 @@ export class SharedRetention {
       const trims = found.filter((trim) => trim !== undefined)
       if (trims.length > 0) await this.#stripe.executeAsLeader(encodeTrims(trims))
     }
+  }
+
+  /** The size limits of a topic's busiest partitions, whose messages have the shortest lives. */
+  async budgetsOf(name: string): Promise<readonly SizeBudget[]> {
+    const { machine } = this.#stripe
+    const { topics, deleted } = machine.tables.sharedPartitions
+    const topic = [...topics.values()].find((candidate) => candidate.name === name && !deleted.has(candidate))
+    const maxBytes = (topic && this.#deps.policyOf({ topic: name, topicId: topic.id, index: 0 })?.maxBytes) ?? 0
+    if (topic === undefined || maxBytes === 0) return []
+    const rates = Array.from(topic.partitions, ([index, { bytesBefore, bytesEnd, oldestMs }]) => ({
+      index,
+      rate: (bytesEnd - bytesBefore) / Math.max(1, recordAgeOf(machine, oldestMs)),
+    }))
+    const busiest = rates.sort((a, b) => b.rate - a.rate).slice(0, BUSIEST_PARTITIONS)
+    const samples = await Promise.all(busiest.map(({ index }) => this.#deps.reads.sampleOf({ topicId: topic.id, index })))
+    return samples.flatMap((sample) => (sample === undefined ? [] : { bytes: sample.bytes, maxBytes, samples: [sample] }))
   }
 
   #dueOf(topic: SharedTopic, { maxAgeMs, maxBytes }: PartitionRetentionPolicy, cutoffMs: number): number[] {

@@ -258,6 +258,15 @@ export class LogKeys {
     ]
   }
 
+  /** All keys except the runs. */
+  get withoutRuns(): readonly KvRange[] {
+    const { gte, lt } = keysOfLog(logOfKey(this.state))
+    return [
+      { gte, lt: this.#run },
+      { gte: prefixEnd(this.#run), lt },
+    ]
+  }
+
   get topics(): KvRange {
     return { gte: this.#topic, lt: prefixEnd(this.#topic) }
   }

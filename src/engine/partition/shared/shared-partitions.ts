@@ -27,6 +27,7 @@ import { nameOfSharedLog } from '../../catalogue/partition-name.ts'
 import type { EngineCluster, EngineClusterOptions } from '../../cluster/engine-cluster.ts'
 import type { EnginePorts } from '../../engine-options.ts'
 import { deferCallback } from '../../log/append/append.ts'
+import type { SizeBudget } from '../../log/maintenance/size-budget.ts'
 import type { SharedRequest, SharedResult } from '../../log/shared/shared-appends.ts'
 import { encodeTopicDeletion, encodeTrims } from '../../log/shared/shared-partition-table.ts'
 import type { PartitionId } from '../../log/shared/shared-rows.ts'
@@ -133,6 +134,10 @@ export class SharedPartitions {
 
   dropThrough(log: LogId, chunk: Chunk): void {
     this.#replicas.get(log)?.dropThrough(chunk)
+  }
+
+  async budgetsOf(log: LogId, topic: string): Promise<readonly SizeBudget[]> {
+    return (await this.#replicas.get(log)?.budgetsOf(topic)) ?? []
   }
 
   /** Call when a log no longer exists. */

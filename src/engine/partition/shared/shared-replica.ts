@@ -7,6 +7,7 @@ import type { Ports } from '#base/port/ports'
 import type { Position } from '#contract/client/engine-client'
 import type { RetentionLookup } from '#contract/client/partition-client'
 import { Retention, UNLIMITED } from '../../log/maintenance/retention.ts'
+import type { SizeBudget } from '../../log/maintenance/size-budget.ts'
 import { SharedAppends } from '../../log/shared/shared-appends.ts'
 import { SharedCleaner } from '../../log/shared/shared-cleaner.ts'
 import { SharedReads } from '../../log/shared/shared-reads.ts'
@@ -72,6 +73,10 @@ export class SharedReplica implements RetentionRound {
     this.#dropping ??= this.#inBackground(() => this.#retention.dropThrough(chunk, this.#stopped)).then(() => {
       this.#dropping = undefined
     })
+  }
+
+  budgetsOf(topic: string): Promise<readonly SizeBudget[]> {
+    return this.#retention.budgetsOf(topic)
   }
 
   /** Resolves when nothing more is written to the store. */

@@ -9,7 +9,12 @@ import { ManualClock } from '../log/manual-clock.ts'
 function setUp() {
   const clock = new ManualClock()
   const alarm: { problem: string | undefined } = { problem: undefined }
-  const monitor = new DiskMonitor(clock, { report: (_name, problem) => Object.assign(alarm, { problem }) }, () => false)
+  const monitor = new DiskMonitor(
+    clock,
+    { report: (_name, problem) => Object.assign(alarm, { problem }) },
+    () => false,
+    () => false,
+  )
   const pass = (durationMs: number): void => {
     for (let passedMs = 0; passedMs < durationMs; passedMs += 100) clock.advance(100)
   }

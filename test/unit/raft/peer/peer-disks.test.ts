@@ -17,7 +17,7 @@ function setUp() {
   const root = confOf([1], [2, 3, 4])
   const sent: string[] = []
   const nodes = [1, 2, 3, 4].map((node) => {
-    const local = { latencyMs: 0, isSlow: false, isOverdue: false, isHung: false, isFull: false }
+    const local = { latencyMs: 0, isSlow: false, isOverdue: false, isHung: false, isFull: false, isCorrupt: false }
     const disks: PeerDisks = new PeerDisks({
       node,
       local,
@@ -39,7 +39,8 @@ function setUp() {
     for (let done = 0; done < count; done++) for (const { disks } of nodes) disks.tick()
   }
   const setFull = (node: number, isFull: boolean): void => void Object.assign(at(node).local, { isFull })
-  return { sent, setLatency, setFull, tick, of: (node: number) => at(node).disks }
+  const corrupt = (node: number): void => void Object.assign(at(node).local, { isCorrupt: true })
+  return { sent, setLatency, setFull, corrupt, tick, of: (node: number) => at(node).disks }
 }
 
 test('a slow engine yields to the other engines until it recovers, and all members know that it is slow', () => {
@@ -93,6 +94,14 @@ test('a full engine gives up its clients only while the others form a quorum wit
   tick()
   assert.deepEqual(stateOf(2), [undefined, false, []])
   assert.deepEqual(stateOf(3), [FULL, true, [2, 4]])
+})
+
+test('an engine with a corrupt table hands over to the healthy ones, which give it no group', () => {
+  const { corrupt, tick, of } = setUp()
+  corrupt(2)
+  corrupt(3)
+  tick()
+  assert.deepEqual([of(2).fasterPeers, of(2).isHung, of(4).isSlow(2)], [[4], false, true])
 })
 
 test('a slow engine does not hand over to full ones', () => {

@@ -2,7 +2,7 @@
 // Corruption of a table file under a running store, which the binding's iterators do not notice.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -42,9 +42,11 @@ test(`E6: after each of ${FLIPS} bit flips, every scan is complete or fails, and
     outcomes.push(...stdout.split('\n').slice(0, -1))
     if (status === 0) continue
     assert.match(stderr, /rocksdb.*Assertion/, `seed ${outcomes.length}: ${stderr}`)
+    await assert.rejects(openSample(`${sample}.${outcomes.length}`), /is corrupt \(\d+\.sst: .*rejoin.*robustmq recover/)
     outcomes.push('aborted')
   }
   const count = (wanted: string): number => outcomes.filter((outcome) => outcome === wanted).length
+  context.diagnostic(['served', 'partly served', 'refused', 'aborted'].map((outcome) => `${outcome}: ${count(outcome)}`).join(', '))
   assert.ok(count('partly served') > FLIPS / 3 && count('aborted') <= FLIPS / 25, outcomes.join())
 })
 
@@ -71,6 +73,23 @@ test('L29: a scrub resumes at its cursor, which never passes a corrupt table', a
   assert.deepEqual(await kv.scrub(cursor), [])
   cursor.position = 0
   for (let round = 0; round < 2; round++) assert.equal((await kv.scrub(cursor)).length, 2)
+  await kv.close()
+})
+
+test('the store knows of a flaw that a scan or a lookup has met, until a whole scrub finds none', async (context) => {
+  const { kv, oldest } = await running(context)
+  const intact = readFileSync(oldest)
+  const keys = Array.from({ length: ROWS }, (_, row) => keyOf(row))
+  for (const read of [() => kv.getMany(keys), () => readAll(kv.iterate(ALL))]) {
+    flipBit(oldest, middleKey, 4)
+    await assert.rejects(read(), isCorruptTable)
+    assert.match(String(kv.knownFlaw()), /\d+\.sst/)
+    await kv.scrub({ ...unpacedCursor(), position: Number.MAX_SAFE_INTEGER })
+    assert.ok(kv.knownFlaw())
+    writeFileSync(oldest, intact, { flag: 'r+' })
+    await kv.scrub(unpacedCursor())
+    assert.equal(kv.knownFlaw(), undefined)
+  }
   await kv.close()
 })
 

@@ -195,11 +195,10 @@ describe('scrubber of metadata and indexes', () => {
     assert.deepEqual(node.engine.warnings(), [], 'what is whole again is told no more')
   })
 
-  test('a round reports the index size, and reads are counted as cache hits or misses', async () => {
+  test('reads are counted as cache hits or misses', async () => {
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE })
     for (const { log } of STORED_LOGS) await oneRecordEach(node, log, 'a', 'b')
     await rounds(node)
-    for (const { log } of STORED_LOGS) assert.ok((node.engine.storage()[log]?.indexBytes ?? 0) > 50)
     for (let read = 0; read < 2; read++) await node.readAll(SEGMENT_LOG, ['a'])
     assert.deepEqual(node.engine.storage()[SEGMENT_LOG]?.entries, { hits: 1, misses: 1 })
   })
@@ -300,11 +299,18 @@ describe('passes of the scrubber', () => {
 
   for (const hasPeers of [true, false])
     test(`a corrupt table ${hasPeers ? 'takes a member of a cluster out of service' : 'tells a standalone node what to do'}`, async () => {
-      const kv = Object.assign(new ModelKv(), { scrub: async () => ['000007.sst: a block is corrupt'] })
+      const flaw = '000007.sst: a block is corrupt'
+      const kv = Object.assign(new ModelKv(), { scrub: async () => [flaw], knownFlaw: () => flaw })
       const node = await EngineNode.start({ kv, scrubRate: RATE, scrubbed: Object.assign(new FakePlaces(), { hasPeers: () => hasPeers }) })
       await settled()
       const [warning = ''] = node.engine.warnings()
-      assert.match(warning, hasPeers ? /000007\.sst.*rejoin this node/ : /000007\.sst.*--as-it-is/)
+      assert.match(warning, hasPeers ? /000007\.sst.*ctl cluster rejoin/ : /000007\.sst.*--as-it-is/)
       assert.equal(node.engine.unready(), hasPeers ? warning : undefined)
     })
+
+  test('a corrupt table that a read has met is reported without a pass', async () => {
+    const kv = Object.assign(new ModelKv(), { knownFlaw: () => '000007.sst: a block is corrupt' })
+    const node = await EngineNode.start({ kv, scrubRate: 0 })
+    assert.match(node.engine.warnings().join(), /^RocksDB tables: 000007\.sst.*--as-it-is/)
+  })
 })
