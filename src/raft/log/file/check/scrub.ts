@@ -9,6 +9,8 @@ import { bufferedFrame, inspectFrame, inspectSegmentHeader, isFlaw, ReadWindow }
 
 /** The cursor advances after this many frames or bytes. */
 const STEP = { frames: 128, bytes: 128 * 1024 } as const
+/** Opening and reading a closed segment and its index takes about as much CPU time as this many frames. */
+const FILE_ITEMS = 64
 
 export interface FileFlaw {
   /** The full path, for the operator. */
@@ -55,7 +57,7 @@ export async function scrubIndex(segment: Segment, path: string, pages: IndexPag
   const { index, base, size, headerCrc } = segment
   if (index === undefined) return undefined
   const bytes = await index.read(0, await index.size())
-  await pace(bytes.length, 1)
+  await pace(bytes.length, FILE_ITEMS)
   const groups = decodeIndexHead(bytes, { base, size, headerCrc, chain: segment.endCrc })
   if (groups === undefined) return { path, offset: 0, text: 'the index is corrupt; it is rebuilt at the next start' }
   for (const group of groups)

@@ -81,6 +81,20 @@ test('L29: a scrub reads only what its cursor has not covered, the active file i
   await (await opened(disk.kill(), 1000)).close()
 })
 
+test('a scrub charges for each closed file, however little it holds', async () => {
+  const itemsWith = async (segmentBytes: number): Promise<number> => {
+    const store = await opened(new SimDisk(), segmentBytes)
+    await append(store, 1, 21)
+    let items = 0
+    const pace = async (_bytes: number, more: number): Promise<void> => {
+      items += more
+    }
+    await store.scrub(() => ({ position: 0, pace }))
+    return items
+  }
+  assert.ok((await itemsWith(1)) > 20 * (await itemsWith(1 << 20)))
+})
+
 test('a start after a clean stop reads neither the entries nor their index pages', async () => {
   const disk = new SimDisk()
   const store = await opened(disk, 1 << 20)
