@@ -10,7 +10,7 @@ import { type ProtocolFactory, TenantTable } from '#broker'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
 import { ClockCheckpoints, ClusterClock, splitRoutes, upgradeRoutes } from '#meta'
-import { DiskReserve, FileLogStore, type LogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
+import { BoundedDisk, DiskReserve, FileLogStore, type LogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
 import { AllNodes, withoutLimits } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
@@ -38,6 +38,8 @@ const WAL_FILE_BYTES_MAX = 64 * 1024 * 1024
 
 /** Directory of the logs of type segment. */
 export const SEGMENT_DIRECTORY = 'segments'
+/** With the default limits, all its files and their indexes stay open. */
+const SEGMENT_IDLE_FILES_MAX = 96
 
 /** `cluster` is undefined for a standalone node without workers. */
 export function composeNode(
@@ -62,7 +64,7 @@ export function composeNode(
   const wal = new FileLogStore(ports.disk, ports.clock, { directory: WAL_DIRECTORY, ...walBounds, ...shared })
   const { segmentBytes } = config.engine
   const segmentOptions = { directory: SEGMENT_DIRECTORY, segmentBytes, checksumOf: checksumOfEntry, ...shared }
-  const segments = new FileLogStore(ports.disk, ports.clock, segmentOptions)
+  const segments = new FileLogStore(new BoundedDisk(ports.disk, SEGMENT_IDLE_FILES_MAX), ports.clock, segmentOptions)
   const host = new RaftHost(
     { ...ports, disk: storage.bulkDisk },
     { durable: wal, ephemeral: new MemoryLogStore(), ...(keepsRecords && { retained: segments }) },

@@ -4,9 +4,11 @@ import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DiskFile } from '#base/port/disk'
-import { BoundedDisk } from '#raft'
+import { BoundedDisk, FileLogStore } from '#raft'
 import { SimDisk } from '../../../sim/port/disk.ts'
 import { diskSuite } from '../../../suite/disk.ts'
+import { entry } from './log-model.ts'
+import { ManualClock } from './manual-clock.ts'
 
 /** Counts the files that are open. */
 class CountingDisk extends SimDisk {
@@ -45,6 +47,17 @@ async function filled(disk: BoundedDisk, count: number): Promise<readonly DiskFi
 }
 
 describe('BoundedDisk', () => {
+  it('a log keeps no descriptor for each segment that it has closed', async () => {
+    const counting = new CountingDisk()
+    const store = new FileLogStore(new BoundedDisk(counting, 4), new ManualClock(), { directory: 'log', segmentBytes: 1 })
+    await store.open()
+    const entries = Array.from({ length: 50 }, (_, at) => entry(at + 1, 1, bytes(String(at))))
+    for (const one of entries) await store.write([{ group: 1, entries: [one] }], { sync: true })
+    assert.deepEqual(await store.read(1, 1, 51, 1 << 20), entries)
+    await settled()
+    assert.equal(counting.openFiles, 4)
+  })
+
   it('few files stay open when many are used in turn, and each reads back correctly', async () => {
     const disk = new CountingDisk()
     const files = await filled(new BoundedDisk(disk, 2), 9)

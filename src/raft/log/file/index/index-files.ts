@@ -41,9 +41,11 @@ export class IndexFiles {
     const file = await this.#disk.open(this.#newPath, 'create')
     await file.write(0, [bytes])
     await file.sync()
+    // A BoundedDisk could never release the descriptor of a file that was renamed while open.
+    await file.close()
     await this.#disk.rename(this.#newPath, segment.indexPath)
     await segment.index?.close()
-    segment.index = file
+    segment.index = await this.#disk.open(segment.indexPath, 'open')
     segment.indexSize = bytes.length
   }
 
