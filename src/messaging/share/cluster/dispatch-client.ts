@@ -43,6 +43,8 @@ export class DispatchClient implements DuplexListener {
   readonly #incarnation: () => BrokerIdentity
   readonly #stream: RpcDuplex
   readonly #onEnd: (client: DispatchClient) => void
+  /** Groups that the owner may forget. A member that returns joins under a new number, so the next join reports them. */
+  readonly #unused: number[] = []
   readonly #dispatchers = new Map<number, RemoteDispatcher>()
   /** The group of each membership number. */
   readonly #receivers = new Map<number, DispatchReceiver>()
@@ -73,7 +75,8 @@ export class DispatchClient implements DuplexListener {
 
   /** Returns 'refused' if the broker does not own the group, and 'gone' if the stream has ended. */
   async join(group: DispatchReceiver): Promise<Dispatcher | 'refused' | 'gone'> {
-    const reply = await this.request({ call: 'join', group: group.number, name: group.shared.name })
+    const unused = this.#unused.splice(0).filter((number) => number !== group.number && !this.#dispatchers.has(number))
+    const reply = await this.request({ call: 'join', group: group.number, name: group.shared.name, ...(unused.length > 0 && { unused }) })
     if (reply === undefined) return 'gone'
     if (reply.record === undefined) return 'refused'
     const dispatcher = new RemoteDispatcher(this, group, reply.record)
@@ -121,7 +124,10 @@ export class DispatchClient implements DuplexListener {
   }
 
   removeDispatcher(dispatcher: RemoteDispatcher): void {
-    if (this.#dispatchers.get(dispatcher.group.number) === dispatcher) this.#dispatchers.delete(dispatcher.group.number)
+    const { number } = dispatcher.group
+    if (this.#dispatchers.get(number) !== dispatcher) return
+    this.#dispatchers.delete(number)
+    this.#unused.push(number)
   }
 
   close(): void {

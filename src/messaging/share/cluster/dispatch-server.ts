@@ -247,8 +247,9 @@ class DispatchStream implements DuplexListener, RemoteSink {
     }
   }
 
-  async #join({ id, group: number, name }: Extract<MemberCall, { readonly call: 'join' }>): Promise<void> {
+  async #join({ id, group: number, name, unused = [] }: Extract<MemberCall, { readonly call: 'join' }>): Promise<void> {
     const { shares } = this.#services
+    for (const old of unused) if (this.#groups.get(old)?.isIdle === true) this.#groups.delete(old)
     const known = this.#services.isTaking(name) ? undefined : shares.named(name)
     const group = known && (await shares.pin(known.shared, true).catch(ignoreFailure))
     if (group === undefined || this.#isEnded) {

@@ -16,6 +16,10 @@ export class MemberFence {
     this.#isOfNode = isOfNode
   }
 
+  get isEmpty(): boolean {
+    return this.#epochs.size === 0
+  }
+
   /** Whether the node may add the member: false if a newer connection is known. Older versions send no epoch. */
   admits(uid: number, epoch: number | undefined): boolean {
     if (epoch !== undefined) {

@@ -153,6 +153,12 @@ export class RemoteMembers {
     }
   }
 
+  /** Whether a new instance could take this one's place. */
+  get isIdle(): boolean {
+    const holdsRecords = this.#held.records().length > 0 || this.#unconfirmed.records().length > 0
+    return !this.#isPinned && this.#members.size === 0 && this.#fence.isEmpty && !holdsRecords
+  }
+
   /** Adopts the pin of a repeated join. Returns false if already pinned; the caller then releases the extra pin. */
   repin(): boolean {
     const isNew = !this.#isPinned

@@ -34,8 +34,11 @@ type WireSessionRecord = readonly [uid: number, log: LogId, position: Position]
 export type MemberCall =
   /** The first call of each incarnation. `boot` is the caller's boot epoch. */
   | { readonly call: 'hello'; readonly boot: number }
-  /** The reply has `record`, or `refused` if the broker does not own the group. */
-  | { readonly call: 'join'; readonly id: number; readonly group: number; readonly name: string }
+  /**
+   * The reply has `record`, or `refused` if the broker does not own the group. `unused` lists the groups that the caller has detached
+   * from since its last join. Older versions omit it.
+   */
+  | { readonly call: 'join'; readonly id: number; readonly group: number; readonly name: string; readonly unused?: readonly number[] }
   /** The caller has reported all its members and records. */
   | { readonly call: 'settled'; readonly group: number }
   /** Releases the caller's pin on the group. */
@@ -114,7 +117,7 @@ const MEMBER = { group: isCount, uid: isCount, epoch: optional(isCount) }
 
 const isCall = unionOf<MemberCall['call']>('call', {
   hello: { boot: isCount },
-  join: { id: isCount, group: isCount, name: isString },
+  join: { id: isCount, group: isCount, name: isString, unused: optional(arrayOf(isCount)) },
   settled: { group: isCount },
   part: { group: isCount },
   seat: { ...MEMBER, seat: isCount, clientId: isString, persistent: isBoolean, qos: isCount, window: isCount, held: isRecords },
