@@ -4,6 +4,7 @@ import { must } from '#base/assert'
 import { Semaphore } from '#base/async/semaphore'
 import { untilAborted } from '#base/async/until-aborted'
 import { crc32c } from '#base/binary/crc32c'
+import { unpinned } from '#base/binary/unpinned'
 import { groupBy } from '#base/collection/group-by'
 import { IdleKeys } from '#base/collection/idle-keys'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -71,7 +72,7 @@ export class PayloadResolver implements Payloads {
 
   /** Caches an object that this node has uploaded. `bytes` must not change afterwards. */
   remember(object: IntakeObject, bytes: Buffer): void {
-    this.#keep(keyOf(object.archive, intakeNameOf(object)), [{ offset: 0, bytes }])
+    this.#keep(keyOf(object.archive, intakeNameOf(object)), [{ offset: 0, bytes: unpinned(bytes) }])
   }
 
   cached(batch: RecordBatch): RecordBatch | undefined {
@@ -190,7 +191,7 @@ export class PayloadResolver implements Payloads {
     })
     this.#ports.probe.reached('engine.external.fetched')
     for (const { length } of ranges) this.#readBytes.add(length)
-    return ranges.map(({ offset }, at) => ({ offset, bytes: buffers[at] as Buffer }))
+    return ranges.map(({ offset }, at) => ({ offset, bytes: unpinned(buffers[at] as Buffer) }))
   }
 
   /** Converts an error of the store into one of `resolve`. */

@@ -2,6 +2,7 @@
 // The recent batches of a log, in memory. A stored log's tail always holds the batches that have not been written yet; an in-memory
 // log has nothing else. Tails that share a budget evict the oldest batch first, whichever log it belongs to.
 import { assert } from '#base/assert'
+import { pinsMore } from '#base/binary/unpinned'
 import { partitionPoint } from '#base/collection/binary-search'
 import { Heap } from '#base/collection/heap'
 import { Ring } from '#base/collection/ring'
@@ -220,14 +221,19 @@ export class Tail {
     this.#budget.trim()
   }
 
-  /** Takes entry indexes. Packed batches are left alone, because their consumers read them from the tail. */
+  /**
+   * Takes entry indexes. Under load, packed batches are left alone, because their consumers read them from the tail. At a low rate every
+   * batch would keep a slab or a frame alive that it shares with no other, so all such batches are copied.
+   */
   #compact(from: number, end: number): void {
-    const small: TailEntry[] = []
+    const isSparse = end - from < COMPACTION.countMin
+    const copied: TailEntry[] = []
     for (let at = from; at < end; at++) {
       const entry = this.#entries.at(at) as TailEntry
-      if (entry.batch.bytes.length <= COMPACTION.batchBytesMax && !entry.batch.hasPacked) small.push(entry)
+      const { bytes, hasPacked } = entry.batch
+      if (isSparse ? pinsMore(bytes) : bytes.length <= COMPACTION.batchBytesMax && !hasPacked) copied.push(entry)
     }
-    if (small.length >= COMPACTION.countMin) TailEntry.compact(small)
+    if (copied.length >= (isSparse ? 1 : COMPACTION.countMin)) TailEntry.compact(copied)
   }
 
   oldestEvictable(): TailEntry | undefined {

@@ -2,6 +2,7 @@
 // Serves the local change history of the key-value table to watchers. Recent revisions are read once and cached; a lagging watcher
 // reads pages from the store. Nothing is queued per watcher, and a slow one blocks nobody.
 import { must } from '#base/assert'
+import { unpinned } from '#base/binary/unpinned'
 import type { KvEvent, KvRevision } from '#contract/client/kv-client'
 import type { AppliedSignal } from '../../applied-signal.ts'
 import { type GroupKeys, revisionOfEvents } from '../../codec/key.ts'
@@ -149,7 +150,7 @@ export class KvHistory {
     for (const { key, value } of await this.#kv.scan(range)) {
       const found = revisionOfEvents(key)
       if (found !== revision + changes.length) break
-      changes.push({ revision: found, events: decodeEvents(found, value), bytes: value.length })
+      changes.push({ revision: found, events: decodeEvents(found, unpinned(value)), bytes: value.length })
     }
     return changes
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // An in-memory log store, for ephemeral groups and tests.
 import { assert, must } from '#base/assert'
+import { unpinned } from '#base/binary/unpinned'
 import { Ring } from '#base/collection/ring'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -39,7 +40,7 @@ class MemoryLog {
   append(entry: Entry): void {
     assert(entry.index > this.#startIndex && entry.index <= this.last + 1, 'entries follow on the log without a gap')
     while (this.last >= entry.index) this.bytes -= costOf(this.#entries.pop()!)
-    this.#entries.push(entry)
+    this.#entries.push({ ...entry, data: unpinned(entry.data) })
     this.bytes += costOf(entry)
   }
 

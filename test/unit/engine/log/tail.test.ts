@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { RecordBatch } from '#contract/record/record-batch'
 import { Tail, TailBudget } from '../../../../src/engine/log/tail.ts'
 import { packedBatch } from '../packed-samples.ts'
 
@@ -30,6 +31,15 @@ test('the oldest stored batch is evicted first, also after a tail has dropped ba
   unstored.storedTo(1)
   appendStored(b)
   assert.deepEqual([unstored.first, a.first, b.first], [1, 1, 1])
+})
+
+test('a batch that is stored by itself does not keep the frame alive in which it arrived', () => {
+  const [tail] = tailsOf(1, 4) as [Tail]
+  const frame = Buffer.alloc(64 * 1024)
+  tail.append(RecordBatch.parse(frame.subarray(0, BATCH.seal().bytes.copy(frame))), 0, 1)
+  tail.storedTo(1)
+  const { bytes } = tail.oldestEvictable()?.batch ?? assert.fail('the tail keeps the batch')
+  assert.deepEqual([bytes, bytes.buffer.byteLength], [BATCH.bytes, BATCH.bytes.length])
 })
 
 test('an eviction does not visit every tail', (context) => {

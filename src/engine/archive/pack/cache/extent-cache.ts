@@ -2,6 +2,7 @@
 // Fetches pieces with coalesced requests and caches the raw bytes. An extent is a run of adjacent pieces from one request. It is
 // either in flight, or cached in memory, on disk or both.
 import { assert } from '#base/assert'
+import { unpinned } from '#base/binary/unpinned'
 import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { ByteRange } from '#contract/client/pack-store'
@@ -135,7 +136,7 @@ export class ExtentCache {
     const known = this.#spans.get(span)
     if (known !== undefined) return known.bytes
     assert(location !== undefined && this.#files !== undefined, 'an extent that is neither in flight nor in memory is on the disk')
-    const bytes = this.#files.read(location, span.offset - offset, span.length)
+    const bytes = this.#files.read(location, span.offset - offset, span.length).then((read) => read && unpinned(read))
     // A longer span is one piece, and pieces are kept once they are decoded.
     if (span.length <= SPAN_BYTES) this.#spans.set(span, { length: span.length, bytes })
     return bytes
@@ -162,7 +163,7 @@ export class ExtentCache {
     const bytes = await inFlight.catch(ignoreFailure)
     extent.inFlight = undefined
     if (bytes === undefined) return this.#releaseIfEvicted(extent)
-    extent.memory = bytes
+    extent.memory = unpinned(bytes)
     if (this.#files !== undefined && !source.isMemoryOnly) void this.#write(this.#files, extent, bytes)
     this.#inMemory.set(extent, extent)
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A page cache for the indexes of closed segments. Readers are sequential, so they soon need the following rows.
 import { must } from '#base/assert'
+import { unpinned } from '#base/binary/unpinned'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Segment } from '../segment.ts'
@@ -54,7 +55,7 @@ export class IndexPages {
     this.misses++
     const read = async (): Promise<Buffer | undefined> => {
       const bytes = await must(segment.index, 'a closed segment has an index').read(offset, length)
-      return bytes.length === length && isPageValid(bytes, segment.base, offset) ? bytes : undefined
+      return bytes.length === length && isPageValid(bytes, segment.base, offset) ? unpinned(bytes) : undefined
     }
     const page = (await read()) ?? ((await this.repair(segment, stored)) ? await read() : undefined)
     if (page === undefined)
