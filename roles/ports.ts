@@ -159,6 +159,7 @@ export async function openPorts(
     logger,
     metrics: new PrometheusMetrics(),
     probe: new NoProbe(),
+    counterStart: 0,
     crash,
     // Reread under the store's lock, because another process may have initialized the directory concurrently.
     identity: await readIdentity(),

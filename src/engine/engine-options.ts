@@ -53,7 +53,7 @@ export interface EngineOptions {
   readonly scrubbed: ScrubTargets
 }
 
-export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe'>
+export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe' | 'counterStart'>
 
 /**
  * A log whose Raft group the caller creates: in the write-ahead log for rocksdb, in the segment files for segment. An in-memory log

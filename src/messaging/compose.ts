@@ -118,7 +118,7 @@ export function composeMessaging(
       lagTracker,
     ),
     saver,
-    shares: shareDeps === undefined ? shares : new ClusterShares(shares, meta, services, shareDeps),
+    shares: shareDeps === undefined ? shares : new ClusterShares(shares, meta, services, shareDeps, ports.counterStart),
     views: new ViewRegistry(config, meta, router, random.stream('views')),
   }
 }

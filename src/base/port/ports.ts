@@ -52,6 +52,8 @@ export interface Ports {
   readonly logger: Logger
   readonly metrics: Metrics
   readonly probe: Probe
+  /** Where the in-memory counters begin that wrap at 2^32 between nodes. 0 in production; the simulator also starts near the limit. */
+  readonly counterStart: number
   /** Logs the reason and exits immediately, for failures after which durability is unknown. The caller's work does not continue. */
   readonly crash: (reason: Error) => void
 }

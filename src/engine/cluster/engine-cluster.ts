@@ -141,7 +141,11 @@ export class EngineCluster {
   /** The barrier that calls of `subscribed` can still join. */
   #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<readonly LogId[]> } | undefined
 
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LocalLogs) {
+  constructor(
+    { clock, metrics, counterStart }: Pick<Ports, 'clock' | 'metrics' | 'counterStart'>,
+    options: EngineClusterOptions,
+    logs: LocalLogs,
+  ) {
     const { node, incarnations, client, server, isInZone } = options
     this.#clock = clock
     this.#options = options
@@ -175,7 +179,7 @@ export class EngineCluster {
       replicaOf: logs.replicaOf,
       whenForwarded: (topics, done, log) => this.forwarding.whenForwarded(tenantOf(logs.table.describe(log) ?? {}), topics, done),
     })
-    this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory)
+    this.forwarding = new Forwarding({ clock, metrics, counterStart }, client, logs.inMemory)
     const peers = (): readonly NodeId[] => this.#peers().filter((peer) => !isBrokerNode(peer))
     this.#lag = new ReplicaLag(client, clock, { node, groups: this.#groups, peers, onChange: () => this.feed.reviewSources() })
     const zone = isInZone && { includes: isInZone, laggingOf: this.#lag.of.bind(this.#lag) }

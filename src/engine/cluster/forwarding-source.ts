@@ -36,6 +36,7 @@ export class ForwardingSource implements DuplexListener {
   readonly #node: NodeId
   readonly #clock: Clock
   readonly #sink: ForwardingSink
+  readonly #counterStart: number
   #stream: RpcDuplex | undefined
   #timer: Timer | undefined
   readonly #backoff = new Backoff(REOPEN_BACKOFF)
@@ -50,11 +51,12 @@ export class ForwardingSource implements DuplexListener {
   /** For each topic, the probe whose echo marks the end of its overtaken messages. */
   readonly #overtaken = new Map<string, number>()
 
-  constructor(client: RpcClient, node: NodeId, clock: Clock, sink: ForwardingSink) {
+  constructor(client: RpcClient, node: NodeId, clock: Clock, sink: ForwardingSink, counterStart: number) {
     this.#client = client
     this.#node = node
     this.#clock = clock
     this.#sink = sink
+    this.#counterStart = counterStart
     this.#silentSinceMs = clock.monotonic()
     this.#open()
   }
@@ -153,7 +155,7 @@ export class ForwardingSource implements DuplexListener {
 
   /** Waiters carry over to the new stream, whose first frames contain all filters. */
   #open(): void {
-    this.#change = 0
+    this.#change = this.#counterStart
     this.#stream = this.#client.duplex(this.#node, `${LOG_SERVICE}/${FORWARDING_STREAM}`, this)
     const filters = [...this.#sink.wanted()]
     this.sendFilters('adds', filters)

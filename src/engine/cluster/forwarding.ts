@@ -30,6 +30,7 @@ export interface MemoryLogs {
 
 export class Forwarding {
   readonly #clock: Clock
+  readonly #counterStart: number
   readonly #client: RpcClient
   readonly #logs: MemoryLogs
   readonly #dropped: Counter
@@ -40,8 +41,9 @@ export class Forwarding {
   readonly filters = new LocalFilters()
   readonly serve: DuplexHandler
 
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs) {
+  constructor({ clock, metrics, counterStart }: Pick<Ports, 'clock' | 'metrics' | 'counterStart'>, client: RpcClient, logs: MemoryLogs) {
     this.#clock = clock
+    this.#counterStart = counterStart
     this.#client = client
     this.#logs = logs
     this.#dropped = metrics.counter(
@@ -74,7 +76,7 @@ export class Forwarding {
       whenCommitted: (done) => this.#logs.whenCommitted(done),
     }
     for (const node of nodes) {
-      if (!this.#sources.has(node)) this.#sources.set(node, new ForwardingSource(this.#client, node, this.#clock, sink))
+      if (!this.#sources.has(node)) this.#sources.set(node, new ForwardingSource(this.#client, node, this.#clock, sink, this.#counterStart))
     }
   }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The ports that only a real process, a tenant or an embedded node has.
+// The ports that only a real process, a tenant, an embedded node or an aged run has.
 import type { Ports } from '#base/port/ports'
 
 export const ABSENT_PORTS = {
@@ -12,4 +12,5 @@ export const ABSENT_PORTS = {
   backends: undefined,
   authorizer: undefined,
   environment: {},
+  counterStart: 0,
 } as const satisfies Partial<Ports>

@@ -167,7 +167,7 @@ export class EngineNode {
     const { maxAgeMs = 0, maxBytes = 0, intervalMs = 60_000, topics = [] } = options.retention ?? {}
     const rows = topics.map((limits) => ({ filter: limits.filter, maxAge: limits.maxAgeMs, maxBytes: limits.maxBytes }))
     this.engine = new EngineService(
-      { kv: this.kv, clock: this.clock, logger, metrics, crash, probe },
+      { kv: this.kv, clock: this.clock, logger, metrics, crash, probe, counterStart: 0 },
       {
         node: 1,
         stripes: options.stripes ?? 1,

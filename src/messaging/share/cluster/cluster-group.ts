@@ -12,11 +12,11 @@ import type { SharedFilter } from '../share-filter.ts'
 import type { DispatcherWatch, JoinedGroup, SessionMember } from '../share-group.ts'
 import type { DispatchReceiver } from './dispatch-client.ts'
 import type { Dispatcher, Membership } from './dispatcher.ts'
+import type { WireNumbers } from './wire-numbers.ts'
 
 /** Services shared by the groups of a node. */
 export interface ClusterGroupDeps {
-  /** Allocates a membership number. */
-  nextMemberNumber(): number
+  readonly memberNumbers: WireNumbers
   /** Members whose client is connected to this node, over all groups. */
   readonly connectedMembers: { count: number }
   hasExpired(expiryMs: number): boolean
@@ -233,7 +233,7 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
   addMember(member: SessionMember, target: Target): void {
     let membership = this.#memberships.get(member.uid)
     if (membership === undefined) {
-      membership = { number: this.#deps.nextMemberNumber(), member, target, qosMax: target.qos, waiting: [] }
+      membership = { number: this.#deps.memberNumbers.take(), member, target, qosMax: target.qos, waiting: [] }
       this.#memberships.set(member.uid, membership)
       this.#byNumber.set(membership.number, membership)
       this.#deps.connectedMembers.count++
@@ -263,6 +263,7 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
     if (membership === undefined) return
     this.#memberships.delete(uid)
     this.#byNumber.delete(membership.number)
+    this.#deps.memberNumbers.release(membership.number)
     this.#waiting.delete(membership)
     this.#deps.connectedMembers.count--
     const held = membership.member.holds(this.number)

@@ -27,6 +27,7 @@ import { endedMembers } from './ended-members.ts'
 import { ShareOwners } from './share-owners.ts'
 import { EMPTY_STATE, type HoldingsReport, holdingsHandler, ShareRecovery, withoutSessions } from './share-recovery.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
+import { WireNumbers } from './wire-numbers.ts'
 
 /** The cluster services that shared subscriptions need. */
 export interface ClusterShareDeps {
@@ -50,6 +51,7 @@ const ORPHANED_MS = 3_000
 
 export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
   readonly connectedMembers = { count: 0 }
+  readonly memberNumbers: WireNumbers
   readonly #shares: ShareGroups
   readonly #meta: ClusterMeta
   readonly #services: RegistryServices
@@ -74,14 +76,13 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
   readonly #awaitingDispatcher = new WeakSet<ShareGroup>()
   /** The groups recalled by each resuming session, by uid. */
   readonly #recalled = new Map<number, Set<ClusterGroup>>()
-  #lastGroup = 0
-  #lastMemberNumber = 0
+  readonly #groupNumbers: WireNumbers
   #orphanTimer: Timer | undefined
   #isStarted = false
   #isStopped = false
 
   /** `shares` holds the groups that this broker owns. */
-  constructor(shares: ShareGroups, meta: ClusterMeta, services: RegistryServices, deps: ClusterShareDeps) {
+  constructor(shares: ShareGroups, meta: ClusterMeta, services: RegistryServices, deps: ClusterShareDeps, counterStart: number) {
     const { clock, logger, saver } = services
     const { liveness, client, server, others } = deps
     this.#shares = shares
@@ -90,6 +91,8 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
     this.#deps = deps
     this.#clock = clock
     this.#logger = logger
+    this.memberNumbers = new WireNumbers(counterStart)
+    this.#groupNumbers = new WireNumbers(counterStart)
     this.#owners = new ShareOwners(meta, liveness)
     const isTaking = (name: string): boolean => this.#taking.has(name)
     this.#server = new DispatchServer({ shares, saver, clock, liveness, isTaking, missed: (name) => void this.#disown(name) })
@@ -249,10 +252,6 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
 
   // ---- ClusterGroupDeps
 
-  nextMemberNumber(): number {
-    return ++this.#lastMemberNumber
-  }
-
   hasExpired(expiryMs: number): boolean {
     return hasExpired(this.#clock, expiryTime(this.#clock), expiryMs)
   }
@@ -304,11 +303,12 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
     if (this.#byName.get(group.shared.name) !== group) return
     this.#byName.delete(group.shared.name)
     this.#byNumber.delete(group.number)
+    this.#groupNumbers.release(group.number)
     if (group.recordUid !== undefined) this.#byUid.delete(group.recordUid)
   }
 
   #create(shared: SharedFilter): ClusterGroup {
-    const group = new ClusterGroup(++this.#lastGroup, shared, this)
+    const group = new ClusterGroup(this.#groupNumbers.take(), shared, this)
     this.#byName.set(shared.name, group)
     this.#byNumber.set(group.number, group)
     return group

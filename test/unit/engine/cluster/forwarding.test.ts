@@ -64,8 +64,8 @@ async function setUp() {
     source = listener
     return up
   }
-  const sender = new Forwarding({ clock, metrics: METRICS }, {} as RpcClient, new Logs())
-  const receiver = new Forwarding({ clock, metrics: METRICS }, { duplex } as RpcClient, logs)
+  const sender = new Forwarding({ clock, metrics: METRICS, counterStart: 0 }, {} as RpcClient, new Logs())
+  const receiver = new Forwarding({ clock, metrics: METRICS, counterStart: 0 }, { duplex } as RpcClient, logs)
   const target = sender.serve(down, { nodeId: 2, bootEpoch: 1 })
   const delivered: string[] = []
   logs.onCommitted = (batch) => {

@@ -12,8 +12,8 @@ const SHARED = { name: NAME, group: 'g', filter: 't' }
 const range = (count: number, from = 0): readonly number[] => Array.from({ length: count }, (_, at) => from + at)
 const sorted = (members: readonly TestMember[]): readonly number[] => members.flatMap(({ got }) => got).sort((a, b) => a - b)
 
-async function startWith(nodes: readonly number[], about: ConstructorParameters<typeof TestMember>[1] = {}) {
-  const cluster = await ShareCluster.start(3)
+async function startWith(nodes: readonly number[], about: ConstructorParameters<typeof TestMember>[1] = {}, counterStart = 0) {
+  const cluster = await ShareCluster.start(3, {}, counterStart)
   const members = nodes.map((_, at) => new TestMember(at + 1, about))
   await Promise.all(members.map((member, at) => cluster.node(nodes[at] as number).join(NAME, member)))
   const owner = [...cluster.nodes.values()].find(({ own }) => own.named(NAME) !== undefined)
@@ -23,6 +23,15 @@ async function startWith(nodes: readonly number[], about: ConstructorParameters<
 }
 
 suite('a shared subscription across nodes', { timeout: 120_000 }, () => {
+  test('members receive and finish messages after the numbers of members and groups have passed 2^32', async () => {
+    const { cluster, members } = await startWith([1, 1, 2, 2], { qos: 1 }, 2 ** 32 - 1)
+    cluster.publish(300, 1)
+    await until(() => sorted(members).length >= 300)
+    assert.deepEqual(sorted(members), range(300))
+    for (const { got } of members) assert.ok(got.length > 0)
+    cluster.stop()
+  })
+
   for (const qos of [0, 1, 2]) {
     test(`members that join concurrently on three nodes receive each QoS ${qos} message once`, async () => {
       const { cluster, members } = await startWith([1, 2, 3], { qos, persistent: true })

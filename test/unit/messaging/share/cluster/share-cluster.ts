@@ -133,17 +133,19 @@ export class ShareCluster {
   readonly fencedListeners: (() => void)[] = []
   readonly services = new Map<number, Map<string, RpcService>>()
   readonly meta: MetaNode
+  readonly counterStart: number
   #wires: Wire[] = []
 
-  static async start(nodes: number, settings: Partial<ShareSettings> = {}): Promise<ShareCluster> {
-    const cluster = new ShareCluster(await createMetaNode({ program: { version: 1, floor: 1, commandsSince: new Map() } }))
+  static async start(nodes: number, settings: Partial<ShareSettings> = {}, counterStart = 0): Promise<ShareCluster> {
+    const cluster = new ShareCluster(await createMetaNode({ program: { version: 1, floor: 1, commandsSince: new Map() } }), counterStart)
     for (let node = 1; node <= nodes; node++) cluster.nodes.set(node, new ShareNode(cluster, node, settings))
     for (const node of cluster.nodes.values()) await node.shares.start()
     return cluster
   }
 
-  private constructor(meta: MetaNode) {
+  private constructor(meta: MetaNode, counterStart: number) {
     this.meta = meta
+    this.counterStart = counterStart
   }
 
   node(id: number): ShareNode {
@@ -328,12 +330,13 @@ export class ShareNode {
       watch: ({ fenced }: { fenced(): void }) => void cluster.fencedListeners.push(fenced),
     }
     const others = (): readonly number[] => [...cluster.nodes.keys()].filter((node) => node !== id)
-    this.shares = new ClusterShares(this.own, meta.defaultTenant, services, {
-      liveness,
-      server,
-      client: cluster.clientOf(id),
-      others,
-    })
+    this.shares = new ClusterShares(
+      this.own,
+      meta.defaultTenant,
+      services,
+      { liveness, server, client: cluster.clientOf(id), others },
+      cluster.counterStart,
+    )
   }
 
   async join(name: string, member: TestMember): Promise<JoinedGroup> {
