@@ -84,9 +84,17 @@ process.on('SIGUSR2', () => {
   collect()
   collect()
   const { renameSync, writeFileSync } = require('node:fs')
-  writeFileSync(__dirname + '/draft', JSON.stringify(process.memoryUsage()))
+  const usage = process.memoryUsage()
+  const code = require('node:v8').getHeapCodeStatistics()
+  const codeBytes = code.code_and_metadata_size + code.bytecode_and_metadata_size
+  writeFileSync(__dirname + '/draft', JSON.stringify({ ...usage, codeBytes }))
   renameSync(__dirname + '/draft', __dirname + '/collected')
 })`
+
+export interface LiveMemory extends NodeJS.MemoryUsage {
+  /** The part of `heapUsed` that is bytecode and optimized code. */
+  readonly codeBytes: number
+}
 
 /** Triggers garbage collection in a server, so that only live memory is measured. */
 export class GarbageCollection {
@@ -104,11 +112,11 @@ export class GarbageCollection {
   }
 
   /** Resolves with the memory usage of the server, or its worker `pid`, right after the collection, before new garbage appears. */
-  async collect(server: ServerProcess, pid = server.pid): Promise<NodeJS.MemoryUsage> {
+  async collect(server: ServerProcess, pid = server.pid): Promise<LiveMemory> {
     const mark = join(this.#directory, 'collected')
     rmSync(mark, { force: true })
     process.kill(pid, 'SIGUSR2')
     while (!existsSync(mark)) await fetchText(server, '/health/live')
-    return JSON.parse(readFileSync(mark, 'utf8')) as NodeJS.MemoryUsage
+    return JSON.parse(readFileSync(mark, 'utf8')) as LiveMemory
   }
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { stringify } from 'smol-toml'
 import { ConnectorApi, PASSWORD } from '../cluster/connector-api.ts'
 import { FaultySync } from '../cluster/disk/fault-disk.ts'
-import { GarbageCollection } from '../cluster/process-figures.ts'
+import { GarbageCollection, type LiveMemory } from '../cluster/process-figures.ts'
 import { freePortsFrom, ServerProcess, type TestScope } from '../cluster/server-process.ts'
 
 export interface SoakScope extends TestScope {
@@ -120,7 +120,7 @@ export class SoakNode {
   }
 
   /** Memory use after a full garbage collection. */
-  liveMemory(): Promise<NodeJS.MemoryUsage> {
+  liveMemory(): Promise<LiveMemory> {
     return this.#collection.collect(this.process)
   }
 

@@ -60,11 +60,11 @@ export class ResourceUse {
     }
     for (const role of ['meta', 'engine', 'broker'] as const) {
       const node = this.#deployment.stable(role)
-      const { heapUsed, arrayBuffers } = await node.liveMemory()
+      const { heapUsed, codeBytes, arrayBuffers } = await node.liveMemory()
       const descriptors = readdirSync(`/proc/${node.process.pid}/fd`).length
       const logBytes = filesBelow(node.dataPath).reduce((sum, { name, bytes }) => sum + (/\/kv\/\d+\.log$/.test(name) ? bytes : 0), 0)
       record(role, {
-        'heap, MiB': heapUsed / MIB,
+        'heap, MiB': (heapUsed - codeBytes) / MIB,
         'buffers, MiB': arrayBuffers / MIB,
         descriptors,
         'disk, MiB': (bytesBelow(node.dataPath) - logBytes) / MIB,

@@ -35,8 +35,8 @@ export class Device {
   }
 
   /** Sends `count` messages in one write. One of QoS 2 is never released. */
-  async publish(topic: string, qos: 0 | 1 | 2, { retain = false, count = 1 } = {}): Promise<void> {
-    const message = { cmd: 'publish', topic, payload: PAYLOAD, qos, retain, dup: false } as const
+  async publish(topic: string, qos: 0 | 1 | 2, { retain = false, count = 1, payload = PAYLOAD } = {}): Promise<void> {
+    const message = { cmd: 'publish', topic, payload, qos, retain, dup: false } as const
     this.#send(...Array.from({ length: count }, () => ({ ...message, messageId: ++this.#packetId })))
     if (qos > 0) await this.#reply()
   }

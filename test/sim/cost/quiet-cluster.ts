@@ -24,10 +24,11 @@ export async function startQuietCluster(
   voters: number,
   adjustPorts: NonNullable<BrokerConfiguration['adjustPorts']>,
   settings: readonly string[] = [],
+  adapt = (quiet: BrokerConfiguration, _: World) => quiet,
 ): Promise<ReplicaCluster> {
   const world = new World({ seed: 1 })
   const drawn = drawBrokerConfiguration(world.random.stream('nodes'))
-  const cluster = new ReplicaCluster(world, {
+  const quiet: BrokerConfiguration = {
     ...drawn,
     voters,
     brokers: 0,
@@ -48,7 +49,8 @@ export async function startQuietCluster(
       amqp: { ...config.amqp, port: config.mqtt.tcpPort + PORT_OFFSETS.amqp },
     }),
     adjustPorts,
-  })
+  }
+  const cluster = new ReplicaCluster(world, adapt(quiet, world))
   await cluster.run.start()
   await world.runFor(SETTLE_MS)
   return cluster
