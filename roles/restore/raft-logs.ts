@@ -65,7 +65,7 @@ export const inconsistentGroup = (group: number): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, `the log and the state of raft group ${group} are inconsistent: use another node, or a backup`)
 
 export async function withLogStore<Result>(
-  { disk, clock }: DataPorts,
+  { disk, clock }: Pick<DataPorts, 'disk' | 'clock'>,
   directory: string,
   use: (store: LogStore, groups: readonly RecoveredGroup[]) => Promise<Result>,
 ): Promise<Result> {

@@ -62,6 +62,7 @@ export const CORE = [
   'sim/link/link-smoke',
   'sim/operation/operation-smoke',
   'sim/upgrade/',
+  'sim/aged/',
   'sim/settings/settings-smoke',
   'sim/retention/',
 ]

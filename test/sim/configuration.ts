@@ -2,6 +2,7 @@
 // The configuration of one seed, in which every parameter is randomized (swarm testing, T7). About a quarter of the seeds have no faults at
 // all; in the others each kind of fault is either off or has a random rate.
 
+import type { Age } from './aged/age.ts'
 import type { NodeConditions } from './node.ts'
 import type { NetworkConditions } from './port/network.ts'
 import type { FaultRates } from './port/probe.ts'
@@ -66,6 +67,8 @@ export interface SimConfiguration {
   readonly settings: readonly string[]
   /** Absent for a new installation. */
   readonly upgrade?: Upgrade
+  /** Absent where the counters begin at 0. */
+  readonly age?: Age | undefined
 }
 
 /** A client that acts less often would also reconnect less often. */

@@ -8,6 +8,7 @@ import type { Ports } from '#base/port/ports'
 import { NodeCompression } from '#runtime'
 import { Node } from '../../roles/node.ts'
 import type { ServerHistory } from './client/client-observer.ts'
+import type { DataCopy } from './cluster/cluster-node.ts'
 import { ABSENT_PORTS } from './port/absent-ports.ts'
 import { type ClockOptions, SimClock } from './port/clock.ts'
 import { type DiskOperation, SimDisk } from './port/disk.ts'
@@ -61,6 +62,7 @@ export class SimNode implements ServerHistory {
   #disk: SimDisk
   #incarnation: Incarnation
   #process: Node | undefined
+  #components: readonly Component[] = []
   #metrics = new SimMetrics()
   #serving = false
   #deaths = 0
@@ -107,8 +109,22 @@ export class SimNode implements ServerHistory {
     return this.#metrics
   }
 
-  /** Fills the key-value store before the first start. */
-  preload(stored: SortedMap): void {
+  /** Of the current process. */
+  get components(): readonly Component[] {
+    return this.#components
+  }
+
+  get stored(): SortedMap {
+    return this.#kv.view()
+  }
+
+  copyData(): DataCopy {
+    return { disk: this.#disk.clone(), stored: this.stored.fork() }
+  }
+
+  /** Sets the data that the next start finds. */
+  preload(stored: SortedMap, disk = this.#disk): void {
+    this.#disk = disk
     this.#kv.restore(stored)
   }
 
@@ -124,7 +140,8 @@ export class SimNode implements ServerHistory {
     const process = new Node(ports.clock, ports.logger)
     this.#process = process
     this.#run(incarnation, async () => {
-      await process.start(this.#compose(ports, () => process.unready()))
+      this.#components = this.#compose(ports, () => process.unready())
+      await process.start(this.#components)
       this.#serving = true
       this.note('serving')
     })

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // One run of a single node and its clients: under faults, then healed until every delivery guarantee is met (T9).
-import type { Component } from '#base/component'
 import type { ApiRoute } from '#contract/http/route'
 import { EngineService } from '#engine'
+import { ageInstallation } from './aged/ageing.ts'
 import { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { drawConfiguration, type SimConfiguration } from './configuration.ts'
 import { FinalChecks } from './final-checks.ts'
@@ -57,7 +57,6 @@ export class Simulation {
   readonly #clientPool: ClientPool
   readonly #upgrade: UpgradeOperator<AdminNode> | undefined
   #routes: readonly ApiRoute[] = []
-  #components: readonly Component[] = []
   #faults: FaultSchedule | undefined
 
   constructor({ seed, compose, recording = false, shares = false, ...options }: SimulationOptions) {
@@ -72,11 +71,7 @@ export class Simulation {
     const onRoutes = (routes: readonly ApiRoute[]): void => {
       this.#routes = routes
     }
-    const composeNode = compose(this.configuration, onRoutes)
-    this.#node = new SimNode(1, dependencies, this.configuration.node, (ports, unready) => {
-      this.#components = composeNode(ports, unready)
-      return this.#components
-    })
+    this.#node = new SimNode(1, dependencies, this.configuration.node, compose(this.configuration, onRoutes))
     this.#oracle = new DeliveryOracle(this.#node, () => world.nowMs)
     const { workload, upgrade } = this.configuration
     if (upgrade !== undefined) this.#node.preload(storeBefore(upgrade, 1))
@@ -90,6 +85,11 @@ export class Simulation {
     const { world, configuration } = this
     this.#node.start()
     await this.#until('the node serves', 60_000, () => this.#node.serving)
+    if (configuration.age !== undefined) {
+      await ageInstallation({ world, probe: this.#probe, nodes: [this.#node], halt: () => this.#stop() }, configuration.age)
+      this.#node.start()
+      await this.#until('the aged node serves', 60_000, () => this.#node.serving)
+    }
     if (this.#upgrade !== undefined) await this.#upgrade.prepare()
     this.#clientPool.createClients(world.random.stream('clients'))
     if (this.#shares) {
@@ -136,7 +136,7 @@ export class Simulation {
       },
       note: (text: string) => node.note(text),
     }
-    const viewOf = () => this.#components.find((component) => component instanceof EngineService)?.defaultTenant
+    const viewOf = () => node.components.find((component) => component instanceof EngineService)?.defaultTenant
     const describe = (): string => `the node is ${node.serving ? 'serving' : 'not serving'}`
     return {
       world: this.world,

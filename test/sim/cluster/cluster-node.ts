@@ -145,6 +145,10 @@ export class ClusterNode<P extends Program> {
     return this.#incarnation.alive ? this.#program : undefined
   }
 
+  get components(): readonly Component[] {
+    return this.program?.components ?? []
+  }
+
   /** The contents of the key-value store, whether or not a process is running. */
   get stored(): SortedMap {
     return this.#kv.view()
@@ -179,8 +183,9 @@ export class ClusterNode<P extends Program> {
     return must(this.#process, 'only a running node reloads').reload(config)
   }
 
-  /** Fills the key-value store before the first start. */
-  preload(stored: SortedMap): void {
+  /** Sets the data that the next start finds. */
+  preload(stored: SortedMap, disk = this.#disk): void {
+    this.#disk = disk
     this.#kv.restore(stored)
   }
 

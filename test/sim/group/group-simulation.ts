@@ -62,6 +62,7 @@ export class GroupSimulation {
     await run.start()
     if (this.#operator !== undefined) await this.#operator.prepare()
     await run.finish('the groups are set up', workload.prepare(this.#operator?.admin))
+    await this.cluster.age()
     const consumers = workload.consume().catch((error: unknown) => this.world.fail(error))
     await run.finish('the first jobs are stored', workload.calmRound())
     await this.#drain(workload, WAIT_MS_MAX.calm)

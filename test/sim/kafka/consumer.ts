@@ -52,7 +52,7 @@ export async function fetchCommitted(client: KafkaClient, partition: Partition, 
   return page
 }
 
-/** Waits until no transaction has a pending offset for the partition. Resolves with 0 if none is committed. */
+/** Waits until no transaction has a pending offset for the partition. Resolves with the first offset if none is committed. */
 export async function committedOffset(client: KafkaClient, groupId: string, { topic, index }: Partition): Promise<number> {
   const { offset } = await client.call({
     api: OFFSET_FETCH,
@@ -61,7 +61,7 @@ export async function committedOffset(client: KafkaClient, groupId: string, { to
     body: { groupId, topics: [{ name: topic, partitions: [index] }], requiresStable: true },
     result: (response) => (response.error === KAFKA_ERROR.none ? onlyPartition(response) : { error: response.error, offset: -1 }),
   })
-  return Math.max(0, offset)
+  return offset < 0 ? client.context.ledger.startOf({ topic, index }) : offset
 }
 
 export interface Membership {

@@ -71,6 +71,8 @@ export class KafkaLedger {
   readonly #seen = new Map<SentRecord, number>()
   /** When each page was read. */
   readonly #pages = new Map<Page, number>()
+  /** The first offsets of aged partitions, by name. */
+  readonly starts = new Map<string, number>()
   readonly #nowMs: () => number
 
   constructor(nowMs: () => number) {
@@ -127,9 +129,13 @@ export class KafkaLedger {
     }
   }
 
+  startOf(partition: Partition): number {
+    return this.starts.get(nameOf(partition)) ?? 0
+  }
+
   /** The offset after the last record that is known to be stored. */
   endOf(partition: Partition): number {
-    return Math.max(0, ...recordsIn(partition, [...this.#sent.values()]).map(({ offset = -1 }) => offset + 1))
+    return Math.max(this.startOf(partition), ...recordsIn(partition, [...this.#sent.values()]).map(({ offset = -1 }) => offset + 1))
   }
 
   /** `stored` has the committed records of all partitions, each partition in offset order. */

@@ -68,6 +68,10 @@ export class KafkaRun {
     await run.start()
     if (this.#operator !== undefined) await this.#operator.prepare()
     await run.finish('the topics are created', workload.createTopics())
+    if (cluster.configuration.age !== undefined) {
+      await cluster.age()
+      await run.finish('the first offsets are known', workload.findStarts())
+    }
     subscriber.connect()
     await run.until('the MQTT client is subscribed', () => subscriber.isSubscribed)
     await run.underFaults(workload, this.#context.configuration.durationMs, () => this.#disturb(), this.#operator)

@@ -4,6 +4,7 @@
 
 import { must } from '#base/assert'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
+import { LIST_OFFSETS } from '../../../src/protocol/kafka/fetch/fetch-api.ts'
 import { OFFSET_COMMIT } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { within } from '../checker/subscription-model.ts'
@@ -21,6 +22,7 @@ const INPUTS = PARTITIONS.map((index): Partition => ({ topic: 'input', index }))
 const OUTPUTS = PARTITIONS.map((index): Partition => ({ topic: 'output', index }))
 const RESTART_MS = 50
 const POLL_MS = 200
+const EARLIEST = -2
 
 interface ConsumerGroup {
   readonly groupId: string
@@ -67,6 +69,16 @@ export class KafkaWorkload {
     client.close()
   }
 
+  async findStarts(): Promise<void> {
+    const client = this.#client('admin')
+    for (const partition of [...INPUTS, ...OUTPUTS]) {
+      const body = { topics: [{ name: partition.topic, partitions: [{ index: partition.index, timeMs: EARLIEST }] }] }
+      const { offset } = await client.call({ api: LIST_OFFSETS, version: 5, to: partition, body, result: (all) => onlyPartition(all) })
+      client.context.ledger.starts.set(nameOf(partition), offset)
+    }
+    client.close()
+  }
+
   /** Resolves when all input has been processed after `stop`. */
   run(): Promise<void> {
     return this.#applications.run((restored) => this.#runClients(restored))
@@ -94,9 +106,10 @@ export class KafkaWorkload {
   /** Reads every partition up to its high watermark, which a hanging transaction prevents. */
   async readAll(): Promise<readonly SentRecord[]> {
     const client = this.#client('auditor')
+    const { ledger } = this.#context
     const records: SentRecord[] = []
     for (const partition of [...INPUTS, ...OUTPUTS]) {
-      for (let from = 0, end = this.#context.ledger.endOf(partition); from < end; ) {
+      for (let from = ledger.startOf(partition), end = ledger.endOf(partition); from < end; ) {
         const page = await fetchCommitted(client, partition, from)
         records.push(...page.records)
         from = page.to
@@ -131,7 +144,8 @@ export class KafkaWorkload {
     const client = this.#client('admin')
     for (const input of INPUTS) {
       await committedOffset(client, TRANSFORMER_GROUP, input)
-      while ((await commit(client, TRANSFORMER_GROUP, input, 0, { handles: MEMBERSHIP_ERRORS })).error !== KAFKA_ERROR.none)
+      const start = client.context.ledger.startOf(input)
+      while ((await commit(client, TRANSFORMER_GROUP, input, start, { handles: MEMBERSHIP_ERRORS })).error !== KAFKA_ERROR.none)
         await pause(client.context, POLL_MS)
     }
     client.close()
@@ -155,10 +169,10 @@ export class KafkaWorkload {
   /** After a restart, the consumer must get its last acknowledged offset, or one whose commit may have arrived late. */
   async #consume(partition: Partition, restored: RestorePoint | undefined): Promise<void> {
     const client = this.#client('consumer')
-    const { world } = client.context
+    const { world, ledger } = client.context
     const group = within(this.#groups, partition.index, () => ({ groupId: client.name, commits: [], strays: new Set<number>() }))
     const { groupId, commits, strays } = group
-    let position = restored === undefined ? 0 : await restoredPosition(client, group, partition, restored)
+    let position = restored === undefined ? ledger.startOf(partition) : await restoredPosition(client, group, partition, restored)
     for (; !this.#isDone(); await pause(client.context, POLL_MS)) {
       const { to: offset } = await fetchCommitted(client, partition, position)
       if (offset > position) {
@@ -197,11 +211,12 @@ function commit(
 async function restoredPosition(client: KafkaClient, group: ConsumerGroup, partition: Partition, point: RestorePoint): Promise<number> {
   const { groupId, commits, strays } = group
   const position = await committedOffset(client, groupId, partition)
-  const lowest = commits.findLast(({ acknowledgedMs }) => acknowledgedMs < point.fromMs)?.offset ?? 0
-  const highest = commits.findLast(({ sentMs }) => sentMs <= point.toMs)?.offset ?? 0
+  const start = client.context.ledger.startOf(partition)
+  const lowest = commits.findLast(({ acknowledgedMs }) => acknowledgedMs < point.fromMs)?.offset ?? start
+  const highest = commits.findLast(({ sentMs }) => sentMs <= point.toMs)?.offset ?? start
   if (position > highest || (position < lowest && !strays.has(position)))
     throw new KafkaViolation('offsets', `${groupId} had committed ${lowest} to ${highest} during the backup, and got ${position}`)
   if (point.kind !== 'survivor') return position
-  await commit(client, groupId, partition, 0, {})
-  return 0
+  await commit(client, groupId, partition, start, {})
+  return start
 }

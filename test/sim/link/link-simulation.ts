@@ -124,6 +124,7 @@ export class LinkSimulation {
   /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     await this.#run.start()
+    await this.#cluster.age()
     await (this.#operator === undefined ? this.#runWithSplits() : this.#runOperated(this.#operator))
     await this.#run.until('all nodes serve', () => this.#cluster.isServing)
     const inputs = await this.#untilCopied()

@@ -70,7 +70,7 @@ export class OperationSimulation implements InspectableRun {
   async run(): Promise<ReadonlyMap<string, number>> {
     const { workload, tenant = 'default' } = this.configuration
     await this.#run.run()
-    const probes = [...this.#run.cluster.probe.counts()].filter(([name]) => /^(operation|upgrade)\.|handover\./.test(name))
+    const probes = [...this.#run.cluster.probe.counts()].filter(([name]) => /^(aged|operation|upgrade)\.|handover\./.test(name))
     return new Map([...probes, [`run.${workload}.${tenant}`, 1]])
   }
 }

@@ -80,6 +80,7 @@ export class QueueSimulation {
     await this.#run.start()
     if (this.#operator !== undefined) await this.#operator.prepare()
     await this.#run.finish('the queues are declared', this.#clients.declareAll())
+    await this.#cluster.age()
     await this.#run.underFaults(this.#clients, this.configuration.durationMs, () => this.#disturbQueueLog(), this.#operator)
     this.#ledger.verify()
     // Afterwards nothing comes from memory.

@@ -86,6 +86,6 @@ export class StripeSplitSimulation implements InspectableRun {
     operator.stop()
     if (!(await world.reaches(FINISH_MS_MAX, POLL_MS, () => operator.isDone)))
       throw new LivenessBroken(`the split has not finished\n  ${cluster.describe()}`)
-    return new Map([...probe.counts()].filter(([name]) => name.includes('stripe-split') || /^(run|upgrade)\./.test(name)))
+    return new Map([...probe.counts()].filter(([name]) => name.includes('stripe-split') || /^(aged|run|upgrade)\./.test(name)))
   }
 }

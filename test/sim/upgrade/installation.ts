@@ -9,6 +9,7 @@ import { encodeClusterVersion } from '../../../src/meta/codec/cluster-version-co
 import { GroupKeys } from '../../../src/meta/codec/key.ts'
 import { encodeKvHead, encodePair } from '../../../src/meta/codec/kv-codec.ts'
 import { encodeNode } from '../../../src/meta/codec/node-codec.ts'
+import { Age } from '../aged/age.ts'
 import { EPOCH_MS } from '../port/clock.ts'
 import { SortedMap } from '../port/sorted-map.ts'
 import type { SimRandom } from '../world/random.ts'
@@ -32,13 +33,14 @@ export interface Upgrade extends History {
 }
 
 export interface InstallationOptions {
-  /** The seed also draws an installation, and whether MQTT clients use Sparkplug topics. Without it the installation is new. */
+  /** The seed also draws an installation, its age, and whether MQTT clients use Sparkplug topics. Without it the installation is new. */
   readonly drawsInstallation?: boolean
 }
 
 interface Installed {
   /** Absent for a new installation. */
   readonly upgrade?: Upgrade
+  readonly age?: Age | undefined
   readonly workload: { readonly usesSparkplug?: boolean }
 }
 
@@ -57,12 +59,15 @@ export function withInstallation<Drawn extends Installed>(drawn: Drawn, root: Si
   if (options.drawsInstallation !== true) return drawn
   const random = root.stream('installation')
   const isNew = random.chance(NEW_RATIO)
-  const workload = { ...drawn.workload, usesSparkplug: random.chance(isNew ? SPARKPLUG_RATIO.new : SPARKPLUG_RATIO.upgraded) }
-  if (isNew) return { ...drawn, workload }
+  const age = Age.draw(root)
+  // Sparkplug topics get their stripes on first use, too late to be aged.
+  const usesSparkplug = random.chance(isNew ? SPARKPLUG_RATIO.new : SPARKPLUG_RATIO.upgraded) && age === undefined
+  const workload = { ...drawn.workload, usesSparkplug }
+  if (isNew) return { ...drawn, workload, age }
   // The oldest installation differs most from a new one.
   const history = random.pick([...HISTORIES, ...HISTORIES.slice(0, 1)])
   const finalizes = random.pick(['before the load', 'under load', 'under load', 'never'] as const)
-  return { ...drawn, workload, upgrade: { ...history, finalizes } }
+  return { ...drawn, workload, age, upgrade: { ...history, finalizes } }
 }
 
 export const needsFinalizing = (upgrade: Upgrade | undefined, features: readonly Feature[]): upgrade is Upgrade =>

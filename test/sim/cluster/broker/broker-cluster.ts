@@ -5,8 +5,12 @@ import { isBrokerNode } from '#base/node-kind'
 import type { NodeId, PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { runCtl } from '#cli'
+import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessagingEngine } from '#engine'
 import { RpcAdminClient } from '#meta'
+import { GROUP } from '../../../../roles/wiring/group-ids.ts'
+import { ageInstallation } from '../../aged/ageing.ts'
+import { createPartitionLogs } from '../../aged/partition-logs.ts'
 import type { ServerHistory } from '../../client/client-observer.ts'
 import type { LogCollector } from '../../port/logger.ts'
 import type { SimNetwork } from '../../port/network.ts'
@@ -17,6 +21,7 @@ import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { FaultTarget } from '../cluster-faults.ts'
 import { type ClusterDependencies, ClusterNode, type DataCopy, type WriteObserver } from '../cluster-node.ts'
+import { waitUntil } from '../liveness.ts'
 import { GroupStatuses } from '../meta/group-statuses.ts'
 import { calmRpc } from '../meta/meta-configuration.ts'
 import { addressOf, SimAddressBook } from '../meta/meta-program.ts'
@@ -72,6 +77,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly #removed = new Set<NodeId>()
   /** The node that each client has connected to last. */
   readonly #homes = new Map<string, BrokerNode>()
+  #agedGroups: ReadonlySet<number> = new Set()
   #disturbedAtUs = Number.NEGATIVE_INFINITY
   #isInFaultPhase = false
 
@@ -127,6 +133,28 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const node = this.#createNode(this.#nodes.length + 1)
     this.#nodes.push(node)
     return node
+  }
+
+  /** Ages the stored data if the seed has drawn that, and resolves when the nodes are ready again. Call it before messages are sent. */
+  async age(): Promise<void> {
+    const { age, archivesOf, host } = this.configuration
+    // An archive would lack the records that a log seems to have had.
+    if (age === undefined || archivesOf !== undefined) return
+    await this.world.runUntil(createPartitionLogs(this.servers()[0]?.components ?? []))
+    const halt = async (): Promise<void> => {
+      for (const node of this.#nodes) node.kill()
+      this.freeze(this.#nodes)
+    }
+    this.#agedGroups = await ageInstallation({ world: this.world, probe: this.probe, nodes: this.#nodes, halt }, age)
+    this.thaw()
+    const isReady = (): boolean => this.isServing && this.servers().every(({ unready }) => unready.length === 0)
+    await waitUntil(this.world, host, 'the aged nodes are ready', isReady, () => this.describe())
+  }
+
+  /** The position of a log's first record. */
+  startOf(log: LogId): Position {
+    const { age } = this.configuration
+    return age !== undefined && this.#agedGroups.has(GROUP.log + log) ? age.startOf('position', GROUP.log + log) : 0
   }
 
   /** Destroys every node, and puts a standalone node with this data in their place. */

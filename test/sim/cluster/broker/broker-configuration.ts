@@ -5,6 +5,7 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { ProtocolFactory } from '#broker'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
+import type { Age } from '../../aged/age.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
 import type { NetworkConditions } from '../../port/network.ts'
 import type { Upgrade } from '../../upgrade/installation.ts'
@@ -43,6 +44,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly scaling?: Scaling
   /** Absent for a new installation. */
   readonly upgrade?: Upgrade
+  /** Absent where the counters begin at 0. */
+  readonly age?: Age | undefined
   /** Absent where no topic has an archive. */
   readonly archivesOf?: (incarnation: Incarnation) => NodeArchives
   /** Changes a node's configuration after validation, for example to scale sizes below their minimum. */

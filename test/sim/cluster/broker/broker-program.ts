@@ -12,6 +12,7 @@ import { EngineService, type TenantEngine } from '#engine'
 import { type GroupStatus, RaftHost } from '#raft'
 import { composeNode } from '../../../../roles/compose/node.ts'
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
+import { watchingCounters } from '../../aged/wire-counters.ts'
 import type { Incarnation } from '../../world/incarnation.ts'
 import { SimFailure } from '../../world/world.ts'
 import type { Program } from '../cluster-node.ts'
@@ -50,8 +51,10 @@ export function composeBrokerNode(
   world: HandshakeWorld,
 ): BrokerProgram {
   const metrics = { contentType: 'text/plain', exposition: async () => '' }
-  const cluster = clusterParts(incarnation, configuration.host, world)
-  const { adjust, archivesOf, voters } = configuration
+  const { adjust, age, archivesOf, voters } = configuration
+  const parts = clusterParts(incarnation, configuration.host, world)
+  const cluster = age === undefined ? parts : { ...parts, client: watchingCounters(parts.client, age, ports.probe) }
+  const own = age === undefined ? ports : { ...ports, counterStart: age.startOf('process', incarnation.node) }
   const config = configOf(incarnation.node, configuration)
   const routes: ApiRoute[] = []
   const view = {
@@ -62,7 +65,7 @@ export function composeBrokerNode(
     onRoutes: (all: readonly ApiRoute[]) => void routes.push(...all),
   }
   const components = composeNode(
-    configuration.adjustPorts?.(ports, incarnation) ?? ports,
+    configuration.adjustPorts?.(own, incarnation) ?? own,
     adjust?.(config) ?? config,
     view,
     voters === 1 ? undefined : cluster,

@@ -138,6 +138,7 @@ export class BrokerSimulation {
     const upgrade = UpgradeOperator.of(this.#cluster)
     if (upgrade !== undefined) await upgrade.prepare()
     if (this.#operator !== undefined) await this.#operator.prepare()
+    if (configuration.age !== undefined) await this.#cluster.age()
     this.#clientPool.createClients(world.random.stream('clients'))
     const { scaling, faults, workload } = configuration
     const plan = this.#splitPlan
@@ -181,7 +182,7 @@ export class BrokerSimulation {
       .nodes()
       .flatMap(({ id, program }) => (program?.hasLogs !== true ? [] : [{ node: id, engine: program.engine.defaultTenant }]))
     const stored = await world.runUntil(compareReplicas(replicas))
-    if (this.#cluster.fullReplicas !== undefined) checkBeginnings(replicas)
+    if (this.#cluster.fullReplicas !== undefined) checkBeginnings(replicas, (log) => this.#cluster.startOf(log))
     return {
       hash: this.hash(),
       events: world.events,

@@ -12,11 +12,11 @@ interface Replica {
 }
 
 /** If nothing has expired, every log must be readable from its first record, even on a node that dropped its replica. */
-export function checkBeginnings(replicas: readonly Replica[]): void {
+export function checkBeginnings(replicas: readonly Replica[], startOf: (log: LogId) => number): void {
   for (const { node, engine } of replicas)
     for (const { id, storage } of engine.logs()) {
       const { first } = engine.extent(id)
-      if (storage !== 'memory' && first > 0)
+      if (storage !== 'memory' && first > startOf(id))
         throw new SimFailure(`node ${node} says that log ${id} begins at ${first}, and nobody has removed anything`)
     }
 }
