@@ -38,7 +38,7 @@ const WAL_FILE_BYTES_MAX = 64 * 1024 * 1024
 
 /** Directory of the logs of type segment. */
 export const SEGMENT_DIRECTORY = 'segments'
-/** With the default limits, all its files and their indexes stay open. */
+/** Its files and their indexes that stay open. With the default limits, that is all of them. */
 const SEGMENT_IDLE_FILES_MAX = 96
 
 /** `cluster` is undefined for a standalone node without workers. */
@@ -64,7 +64,7 @@ export function composeNode(
   const wal = new FileLogStore(ports.disk, ports.clock, { directory: WAL_DIRECTORY, ...walBounds, ...shared })
   const { segmentBytes } = config.engine
   const segmentOptions = { directory: SEGMENT_DIRECTORY, segmentBytes, checksumOf: checksumOfEntry, ...shared }
-  const segments = new FileLogStore(new BoundedDisk(ports.disk, SEGMENT_IDLE_FILES_MAX), ports.clock, segmentOptions)
+  const segments = new FileLogStore(segmentDisk(ports.disk, config.engine), ports.clock, segmentOptions)
   const host = new RaftHost(
     { ...ports, disk: storage.bulkDisk },
     { durable: wal, ephemeral: new MemoryLogStore(), ...(keepsRecords && { retained: segments }) },
@@ -134,4 +134,10 @@ function composeStandalone(
     ...health.components,
     upgrade,
   ]
+}
+
+/** Bounding the descriptors adds to the cost of every commit, so it is left out where retention bounds the files. */
+function segmentDisk(disk: Ports['disk'], { segmentBytes, retention }: Config['engine']): Ports['disk'] {
+  const hasFewFiles = retention.maxBytes > 0 && (2 * retention.maxBytes) / segmentBytes <= SEGMENT_IDLE_FILES_MAX
+  return hasFewFiles ? disk : new BoundedDisk(disk, SEGMENT_IDLE_FILES_MAX)
 }
