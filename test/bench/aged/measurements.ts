@@ -165,11 +165,10 @@ export class AgedNode {
   /** A second copy of the directory becomes a cluster, which an empty engine joins. */
   async addReplica(): Promise<void> {
     await this.#server.kill()
-    const cluster = await MetaCluster.start(this.#scope, {
-      nodes: 1,
-      settingsOf: (node) => [node === 1 ? 'roles=meta,broker,engine' : 'roles=engine'],
-      prepare: async (directory) => cpSync(this.#source, directory, { recursive: true }),
-    })
+    const settingsOf = (node: number): readonly string[] => [node === 1 ? 'roles=meta,broker,engine' : 'roles=engine']
+    const cluster = await MetaCluster.plan(this.#scope, { nodes: 1, settingsOf })
+    cpSync(this.#source, cluster.directoryOf(1), { recursive: true })
+    await (await cluster.spawn(1)).untilReady(WAIT)
     const nodes = [cluster.process(1), await cluster.spawnJoiner(2, 1)]
     await nodes[1]?.untilWritten('waiting to be made a member')
     const logs = (await cluster.status(1)).filter(({ votesMax }) => votesMax > 0)
