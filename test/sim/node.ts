@@ -109,7 +109,7 @@ export class SimNode implements ServerHistory {
     return this.#metrics
   }
 
-  /** Of the current process. */
+  /** The components of the node's current incarnation. */
   get components(): readonly Component[] {
     return this.#components
   }

@@ -26,7 +26,7 @@ const STEP_MS = 100
 const MESSAGES_PER_STEP = (DEVICES * STEP_MS) / 1000
 /** Written beyond the count, so that retention deletes as many. */
 const EXPIRED_SHARE = 0.25
-/** Of each kind, this many exist at any time. One more is created, and the oldest deleted, every so many steps. */
+/** `live` is the steady-state count of each object type. Every `steps` steps, one object is created and the oldest is deleted. */
 const CHURN = {
   retained: { live: DEVICES, steps: 10 },
   sessions: { live: DEVICES, steps: 25 },

@@ -21,7 +21,7 @@ const POLL_MS = 50
 const WATCH_MS = 500
 
 export interface AgeingNode {
-  /** Of the running process. */
+  /** The components of the node's running process. */
   readonly components: readonly Component[]
   readonly stored: SortedMap
   copyData(): DataCopy

@@ -34,7 +34,7 @@ const EXCLUDED =
 /** What only these hold, such as the callbacks of timers, is counted last, under the role `simulator` and without buffers. */
 const SIMULATOR = /^(Sim[A-Z]\w*|World|Incarnation|Endpoint|Duplex\w+|Peer(Link|Network)|RpcNetwork|ClusterNode|BrokerCluster)$/
 const BOUNDED = /^(BoundedMap|Lru)$/
-/** Their content belongs to whoever holds them. */
+/** Generic containers, whose retained size is attributed to the field that references them. */
 const CONTAINERS = /^(Object|Array|Map|Set|Weak\w+|Promise|\w*Buffer|\w+Array|DataView|Ring|Heap|IdleKeys|RecordBatch|TailEntry|system .*)$/
 
 class MeasuredRoots {}
