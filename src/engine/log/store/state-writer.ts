@@ -21,6 +21,8 @@ const FLUSH_BYTES = 256 * 1024
 const WRITE_BYTES_MAX = 256 * 1024
 /** The most that a packed batch counts towards a write if it stays in the Raft log, so that only a reference is stored. */
 const PACKED_BYTES_MAX = 2048
+/** An entry's objects take about a kilobyte however small its batch is, so a limit on bytes alone does not bound the backlog's memory. */
+export const BACKLOG_ENTRIES_MAX = 50_000
 
 /** A change to the topic dictionary, which runs while its write is encoded. */
 export interface TopicUpdate {
@@ -224,8 +226,12 @@ export class StateWriter {
 
   /** Undefined while the backlog is within its limit; otherwise a promise that resolves when it is again. */
   backpressure(): Promise<void> | undefined {
-    if (this.#backlogBytes <= this.#backlog.bytesMax) return undefined
+    if (!this.#isBackedUp) return undefined
     return new Promise((resolve) => this.#backlogWaiters.push(resolve))
+  }
+
+  get #isBackedUp(): boolean {
+    return this.#backlogBytes > this.#backlog.bytesMax || this.#queue.length > BACKLOG_ENTRIES_MAX
   }
 
   #written(sync: boolean): Promise<number> {
@@ -282,7 +288,7 @@ export class StateWriter {
     this.#source.onStored(end)
     this.#waiters = this.#waiters.filter((waiter) => !covered.includes(waiter))
     for (const waiter of covered) waiter.done(index)
-    if (this.#backlogBytes <= this.#backlog.bytesMax) for (const resolve of this.#backlogWaiters.splice(0)) resolve()
+    if (!this.#isBackedUp) for (const resolve of this.#backlogWaiters.splice(0)) resolve()
   }
 
   #countOfNext(): number {
