@@ -374,7 +374,7 @@ export class EngineService implements Component {
   }
 
   async #removeFromReplica(stripe: Stripe, topic: string): Promise<boolean> {
-    const { log } = stripe.machine
+    const { log, end } = stripe.machine
     const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
     // Other replicas may still have copies that this one has evicted.
     if (!wasArchived && (await stripe.machine.findTopic(topic)) === undefined) return false
@@ -382,6 +382,8 @@ export class EngineService implements Component {
     // replica that is added later replays the topic's batches.
     if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)
     await this.#maintenance.removeTopic(log, topic)
+    // A dedicated log's files hold nothing else, so they need not wait for retention.
+    if (this.#table.describe(log)?.topic !== undefined) await stripe.trim(end)
     return true
   }
 
@@ -529,7 +531,7 @@ export class EngineService implements Component {
         intake: this.#intake,
         externalTopics: this.externalTopics,
         handoverQueries: defineHandoverQueries(queries, async (log) => await this.#cluster?.requireCaughtUp([log])),
-        topicQueries: defineTopicQueries(queries, this.#reader),
+        topicQueries: defineTopicQueries(queries, this.#reader, async (log) => await this.#cluster?.catchUpReplica(log)),
         lifetimes: defineLifetimeQuery(queries, {
           table: this.#table,
           retention: this.#retention,

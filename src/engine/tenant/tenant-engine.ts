@@ -28,7 +28,10 @@ export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   locate(filter: string, place: TopicPlace): Promise<readonly LogLocation[]>
   /** How long these size limits let a topic's new messages live, in each of its logs. Rejects with notReady if a log does not answer. */
   lifetimesOf(topic: string, place: TopicPlace | 'partitions', scopes: readonly SizeScope[]): Promise<readonly ScopedLifetime[]>
-  /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
+  /**
+   * Deletes a topic's stored records, and its dedicated log unless that has unreleased sequences. Concurrent appends may survive. False
+   * if no log has the topic.
+   */
   removeTopic(storage: StorageType, topic: string): Promise<boolean>
   /** Logs whose local replica is partial. */
   partialLogs(): readonly LogId[]

@@ -213,9 +213,8 @@ export class TenantView implements TenantEngine, TenantScope {
   }
 
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {
-    const { logs, removeTopic } = this.#node
-    const name = this.#dedicatedNameOf(topic)
-    let isRemoved = name !== undefined && (await logs.remove(storage, name))
+    const { removeTopic } = this.#node
+    let isRemoved = await this.#removeDedicated(storage, topic)
     for (const log of this.#table.stripeIdsOf(this.tenant, storage, topic)) isRemoved = (await removeTopic(log, topic)) || isRemoved
     return isRemoved
   }
@@ -425,6 +424,16 @@ export class TenantView implements TenantEngine, TenantScope {
       },
       catchUp: { read: (request) => this.read({ ...request, log }), fetch: (positions) => this.fetch(log, positions) },
     }
+  }
+
+  /** A log with unreleased sequences is only emptied, because without them a publisher's retransmission would be stored again. */
+  async #removeDedicated(storage: StorageType, topic: string): Promise<boolean> {
+    const { logs, topicQueries, removeTopic } = this.#node
+    const name = this.#dedicatedNameOf(topic)
+    if (name === undefined) return false
+    const log = this.#table.idOf(storage, name)
+    if (log !== undefined && (await topicQueries.locate(log, topic))?.hasSequences) return (await removeTopic(log, topic)) ?? false
+    return await logs.remove(storage, name)
   }
 
   /** Undefined if a new subscription can start at the end that this node knows. */

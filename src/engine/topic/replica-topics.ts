@@ -127,10 +127,17 @@ async function withExternalPayloads(machine: StripeMachine, name: string, size: 
   return { ...size, bytes, isMore: size.isMore || from < to }
 }
 
+export interface TopicPresence {
+  readonly isStored: boolean
+  /** Whether the log has unreleased publisher sequences. Releases before 0.4.0 do not send this. */
+  readonly hasSequences?: boolean
+}
+
 /** Undefined if the topic is neither in the dictionary nor covered by an archive. A fully archived topic has left the dictionary. */
-export async function locateTopic(stripe: Stripe, name: string): Promise<{ readonly isStored: boolean } | undefined> {
+export async function locateTopic(stripe: Stripe, name: string): Promise<TopicPresence | undefined> {
+  const { archive, tables } = stripe.machine
   const isStored = (await findTopic(stripe, name)) !== undefined
-  return isStored || stripe.machine.archive.includes(name) ? { isStored } : undefined
+  return isStored || archive.includes(name) ? { isStored, hasSequences: tables.sequences.size > 0 } : undefined
 }
 
 /** Looks at up to `countMax` topics from an id on, and returns those that match, by ascending id. `followingId` is that of the next topic. */

@@ -31,13 +31,17 @@ interface ListedEngine {
   removeTopic(storage: StorageType, topic: string): Promise<boolean>
 }
 
-export const defineTopicQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>) => ({
+/** `catchUp` waits, for a limited time, until the local replica has everything committed before the call. */
+export const defineTopicQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>, catchUp: (log: LogId) => Promise<unknown>) => ({
   list: queries.define('listTopics', [isString, isCount, isCount, isCount], listTopics),
   level: queries.define('listLevel', [isString, isString, isCount], listLevel),
   last: queries.define('readLastMessage', [isString], (stripe, name: string) => readLastMessage(stripe, name, engine)),
   find: queries.define('findTopic', [isString], findTopic),
   measure: queries.define('measureTopic', [isString], measureTopic),
-  locate: queries.define('locateTopic', [isString], locateTopic),
+  locate: queries.define('locateTopic', [isString], async (stripe, name: string) => {
+    await catchUp(stripe.machine.log)
+    return await locateTopic(stripe, name)
+  }),
 })
 
 export type TopicQueries = ReturnType<typeof defineTopicQueries>

@@ -159,6 +159,27 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
     await verifyAll(['first'], [DEFAULT_TENANT, GLOBEX])
   })
 
+  it(`${layout}: a QoS 2 message that is resent after the deletion of its independent topic is not stored again`, async () => {
+    const cluster = await TenantCluster.start(layout)
+    const publish = (view: MessagingEngine, payload: string, sequence: number) =>
+      append(view, view.logOf('segment', 'once', 'independent'), [{ topic: 'once', payload, qos: 2, publisher: PUBLISHER, sequence }])
+    const logsOfTopic = (view: MessagingEngine) => view.logs().filter(({ topic }) => topic === 'once')
+    await cluster.as(ACME, cluster.client, async (view) => {
+      await publish(view, 'first', 1)
+      assert.equal(await view.topics.deleteTopic('once'), true)
+      assert.deepEqual(await stored(view, 'once'), [])
+      await publish(view, 'first', 1)
+      await publish(view, 'second', 2)
+    })
+    await cluster.restart()
+    await cluster.as(ACME, cluster.client, async (view) => {
+      assert.deepEqual(await stored(view, 'once'), ['second'])
+      for (const sequence of [1, 2]) assert.equal(await view.release(PUBLISHER, sequence, undefined), true)
+      assert.equal(await view.topics.deleteTopic('once'), true)
+      assert.deepEqual(logsOfTopic(view), [])
+    })
+  })
+
   it(`${layout}: subscribers get the stored and unstored messages of their tenant alone, until their view is closed`, async () => {
     const cluster = await TenantCluster.start(layout)
     const seen = new Map<TenantId, string[]>([

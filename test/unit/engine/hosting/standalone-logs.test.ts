@@ -396,6 +396,7 @@ describe('removal', () => {
     const { node, log } = await withLog('rocksdb')
     const commit = node.meta.catalogue.hold()
     const removed = node.engine.defaultTenant.removeTopic('rocksdb', 'a')
+    await settled()
     const meanwhile = node.append(log, batchOf([sample('a', '1')]))
     await settled()
     assert.deepEqual(meanwhile.outcome, { kind: 'rejected', reason: 'busy' })
