@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The final phase of an archive run, after healing: packing catches up, local copies are deleted, every node reads all required records,
 // and the backends keep only listed packs.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { EngineService } from '#engine'
@@ -35,8 +37,7 @@ export class FinalPhase {
     const cluster = this.#cluster
     await cluster.allServe()
     await cluster.until('all calls end', () => this.#calls.waiting)
-    const [program] = cluster.serving().flatMap((node) => node.program ?? [])
-    const entries = program === undefined ? [] : await cluster.world.runUntil(settingsOf(program).list())
+    const entries = await this.#storedTables()
     const rows = [...entries.map(({ table }) => table), ...cluster.configuration.tables].map(rowOf)
     const isLeaving =
       ({ archive }: StripeMachine): IsLeaving =>
@@ -73,6 +74,17 @@ export class FinalPhase {
     await this.#cluster.until('late puts land', () => [...backends].filter(([, { isSettled }]) => !isSettled).map(([name]) => name))
     await this.#cluster.until('orphans are deleted', () => packs.orphans(logs()))
     for (const log of logs()) packs.checkListed(log)
+  }
+
+  /** The network may report a connection that it lost before it healed, which fails the calls in flight. */
+  async #storedTables() {
+    const cluster = this.#cluster
+    const [program] = cluster.serving().flatMap((node) => node.program ?? [])
+    if (program === undefined) return []
+    const list = () => settingsOf(program).list()
+    return await cluster.world.runUntil(
+      list().catch((error) => (isPlatformError(error, ERROR_CODES.notLeader) ? list() : Promise.reject(error))),
+    )
   }
 
   #each(problemOf: (node: BrokerNode, machine: StripeMachine) => string | undefined): readonly string[] {

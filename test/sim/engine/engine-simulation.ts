@@ -113,7 +113,8 @@ export class EngineSimulation {
     for (let at = 1; at <= workload.readers; at++)
       this.#readers.push(new ReaderActor(dependencies, random.stream(`reader ${at}`), workload.actionMs))
     this.#actors.push(...this.#readers, new FollowerActor(dependencies, random.stream('follower')))
-    if (workload.removalMs !== undefined) this.#actors.push(new RemoverActor(dependencies, random.stream('remover'), workload.removalMs))
+    if (workload.removalMs !== undefined)
+      this.#actors.push(new RemoverActor(dependencies, random.stream('remover'), workload.removalMs, workload.sequencers > 0))
   }
 
   /** Checks every log in full. Only the engine's background work may still be running. */

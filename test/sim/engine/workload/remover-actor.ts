@@ -9,9 +9,12 @@ import { type ActorDependencies, EngineActor } from './engine-actor.ts'
 export class RemoverActor extends EngineActor {
   #asked: { readonly process: EngineProcess; readonly giveUp: () => void } | undefined
   #removals = 0
+  /** A dedicated log is only emptied while it has unreleased sequences. */
+  readonly #hasSequences: boolean
 
-  constructor(dependencies: ActorDependencies, random: SimRandom, periodMs: number) {
+  constructor(dependencies: ActorDependencies, random: SimRandom, periodMs: number, hasSequences: boolean) {
     super(dependencies, random, periodMs)
+    this.#hasSequences = hasSequences
   }
 
   get settled(): boolean {
@@ -51,7 +54,8 @@ export class RemoverActor extends EngineActor {
     const end = (outcome: 'done' | 'nothing' | 'doubtful'): void => {
       this.#asked = undefined
       if (outcome === 'done') this.#removals++
-      if (outcome === 'done' && own !== undefined) own.isRemoved = true
+      if (outcome === 'done' && own !== undefined)
+        own.isRemoved = !this.#hasSequences || engine.defaultTenant.describe(own.log) === undefined
       // In-memory stripes have no topic index, so only a per-topic log can be deleted.
       rules.removalEnds(removal, this.node.nowMs, storage === 'memory' ? 'nothing' : outcome)
     }
