@@ -40,8 +40,11 @@ export class RemoverActor extends EngineActor {
     const id = engine.defaultTenant.logOf(storage, topic)
     const log = must(this.node.log(process, id), 'stripes are there for good')
     const { rules } = this.node
-    const removal = rules.removalBegins(log, topic, this.node.nowMs)
-    this.#asked = { process, giveUp: () => rules.removalEnds(removal, this.node.nowMs, 'doubtful') }
+    const removals = [rules.removalBegins(log, topic, this.node.nowMs)]
+    const endRemovals = (outcome: 'done' | 'nothing' | 'doubtful'): void => {
+      for (const removal of removals) rules.removalEnds(removal, this.node.nowMs, outcome)
+    }
+    this.#asked = { process, giveUp: () => endRemovals('doubtful') }
     // Deletion spares records that the retained view lacks, so the view must catch up first.
     const settled = storage === 'memory' ? Promise.resolve() : engine.defaultTenant.retainedUpTo(id, engine.defaultTenant.extent(id).end)
     let own: LogChecker | undefined
@@ -49,6 +52,7 @@ export class RemoverActor extends EngineActor {
       const ownId = engine.defaultTenant.logs().find((other) => other.storage === storage && other.topic === topic)?.id
       own = ownId === undefined ? undefined : this.node.log(process, ownId)
       if (own !== undefined) own.mayVanish = true
+      if (own !== undefined && this.#hasSequences) removals.push(rules.removalBegins(own, topic, this.node.nowMs))
       return engine.defaultTenant.removeTopic(storage, topic)
     })
     const end = (outcome: 'done' | 'nothing' | 'doubtful'): void => {
@@ -57,7 +61,7 @@ export class RemoverActor extends EngineActor {
       if (outcome === 'done' && own !== undefined)
         own.isRemoved = !this.#hasSequences || engine.defaultTenant.describe(own.log) === undefined
       // In-memory stripes have no topic index, so only a per-topic log can be deleted.
-      rules.removalEnds(removal, this.node.nowMs, storage === 'memory' ? 'nothing' : outcome)
+      endRemovals(storage === 'memory' ? 'nothing' : outcome)
     }
     const done = (known: boolean): void => end(known ? 'done' : 'nothing')
     this.after(process, call, done, () => end('doubtful'))
