@@ -382,8 +382,8 @@ export class EngineService implements Component {
     // replica that is added later replays the topic's batches.
     if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)
     await this.#maintenance.removeTopic(log, topic)
-    // A dedicated log's files hold nothing else, so they need not wait for retention.
-    if (this.#table.describe(log)?.topic !== undefined) await stripe.trim(end)
+    // A dedicated log's files hold nothing else, so they need not wait for retention. Retained values that meta lacks must stay.
+    if (this.#table.describe(log)?.topic !== undefined) await stripe.trim(Math.min(end, stripe.machine.retainedUpTo))
     return true
   }
 

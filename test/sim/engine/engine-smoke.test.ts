@@ -9,6 +9,7 @@ const SEEDS = 12
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [50_094, 'a disk fault that has fired ends the process, even if another is cancelled'],
+  [112_150_839, 'emptying the log of a deleted topic spares the retained values that meta lacks'],
 ]
 
 const run = async (seed: number): Promise<void> => {
