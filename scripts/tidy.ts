@@ -7,7 +7,15 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { checkCores, checkDataPath, checkDefaultExports, checkDependencies, checkEffects, checkModuleState } from './tidy/code-rules.ts'
+import {
+  checkCores,
+  checkDataPath,
+  checkDefaultExports,
+  checkDependencies,
+  checkEffects,
+  checkModuleState,
+  checkRetentionDefaults,
+} from './tidy/code-rules.ts'
 import { checkCycles, checkUnused } from './tidy/graph-rules.ts'
 import { checkImports } from './tidy/import-rules.ts'
 import { checkFileLengths, checkFunctionLengths } from './tidy/size-rules.ts'
@@ -23,6 +31,7 @@ const CHECKS: readonly Check[] = [
   checkEffects,
   checkCores,
   checkDataPath,
+  checkRetentionDefaults,
   checkModuleState,
   checkDependencies,
   checkDefaultExports,

@@ -21,6 +21,7 @@ import {
 import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
+import { shortestAgeIn } from '#contract/topic/backlog-age'
 import type { MessagingEngine } from '#engine'
 import type { TenantMeta } from '#meta'
 import { decompress } from '#protocol'
@@ -57,6 +58,10 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     connectionsOf: (protocol, clientId) => broker.directory.idsOf(protocol, clientId),
     scopes: broker.shared.scopes,
     quota: broker.shared.quota,
+    retentionIn: (id, filters) => {
+      const log = engine.describe(id)
+      return log === undefined ? Number.POSITIVE_INFINITY : shortestAgeIn(router.topics, log, filters, () => broker.partitionedTopics())
+    },
     schemas: broker.catalog,
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   }

@@ -22,7 +22,7 @@ import type { NodeArchives } from './archives.ts'
 import { composeFormerBehaviours } from './former-behaviours.ts'
 import { composeStack } from './stack.ts'
 import type { RunningTenant } from './tenant.ts'
-import { barrierOfAll, composeTenants } from './tenants.ts'
+import { barrierOfAll, type ComposedTenants, composeTenants } from './tenants.ts'
 
 /** In start order. AMQP's bindings and RocketMQ's groups decide which MQTT messages are stored, so they are loaded first. */
 export const PROTOCOLS: readonly ProtocolFactory[] = [amqpProtocol, rocketmqProtocol, mqttProtocol, kafkaProtocol]
@@ -64,11 +64,12 @@ export function composeMessaging(
     alarms,
     archives,
     auditFeed: audit.feed,
+    tenantChanges: () => Array.from(others.instances.running(), ([, { name, stack }]) => [name, stack.changes]),
     tenancy: { kind: 'default', tenants, destinations, engine },
   })
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat(engine.placement))
-  const others = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
+  const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   const behaviours = composeFormerBehaviours(config, { clock: ports.clock, meta, engine: engine.defaultTenant, tenants, stack, others })
   return {
@@ -83,7 +84,10 @@ export function composeMessaging(
     transactionBarrier: transactionBarrier && barrierOfAll(transactionBarrier, tenants, others),
     locators: locatorsOf(broker, engine),
     openTenant,
-    previewConfig: async (change) => [...configEffects(stack.topics, change, tenants.size > 0), ...(await others.previewConfig(change))],
+    previewConfig: {
+      topics: async (change) => [...configEffects(stack.topics, change, tenants.size > 0), ...(await others.previewConfig(change))],
+      access: async (change) => [...(await broker.accessPreviews.ofConfig(change)), ...(await others.previewAccess(change))],
+    },
     eraseWith: (step) => others.eraser.addStep(step),
   }
 }

@@ -13,14 +13,14 @@ import type { RegistryRoute } from '#contract/http/registry-route'
 import type { RouteSource } from '#contract/http/route'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engine'
-import type { ConfigFacts, TopicSettings } from '#messaging'
+import type { ConfigFacts, HeldChanges, TenantChanges, TopicSettings } from '#messaging'
 import type { TenantMeta } from '#meta'
 import { Searches } from '#search'
 import type { NodeArchives } from './archives.ts'
 import { composeConnectors } from './connectors.ts'
 import { composeTopics } from './topics.ts'
 
-export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics' | 'searches'> {
+export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics' | 'searches' | 'isSet'> {
   readonly meta: TenantMeta
   readonly engine: MessagingEngine
   readonly protocols: readonly ProtocolFactory[]
@@ -28,11 +28,13 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
   /** Only `default` has archives. */
   readonly archives: NodeArchives | undefined
   readonly facts: ConfigFacts
+  readonly tenantChanges: TenantChanges
 }
 
 export interface Stack {
   readonly broker: Broker
   readonly topics: TopicSettings
+  readonly changes: HeldChanges
   /** The settings that decide how messages are stored. They start before the engine. */
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
@@ -44,7 +46,7 @@ export interface Stack {
   readonly transactionBarrier: TransactionBarrier | undefined
 }
 
-export function composeStack(config: Config, { protocols, auditFeed, archives, facts, ...deps }: StackDeps): Stack {
+export function composeStack(config: Config, { protocols, auditFeed, archives, facts, tenantChanges, ...deps }: StackDeps): Stack {
   const { ports, meta, engine, nodes, cluster } = deps
   const otherEngines = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
   const stored = clusterTopicDirectory(nodes, engine, otherEngines)
@@ -62,14 +64,15 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
     isBirthCovered: (topic, timeMs) => connectors.births.covers(topic, timeMs),
     quota,
   })
-  const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
+  const broker = new Broker({ ...deps, topics: stored, searches, isSet: facts.isSet }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
   const { connectors, sites, changes, routes, keptBehaviours } = composeConnectors(ports, config, services, cluster)
-  const topics = composeTopics(config, { ports, meta, engine, broker, nodes, archives, cluster, facts, tenancy: deps.tenancy }, [changes])
+  const topics = composeTopics(config, { ...deps, broker, archives, facts, tenantChanges }, [changes])
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
     broker,
     topics: topics.settings,
+    changes: topics.changes,
     settings: [broker.shared.messaging.views, topics.rollout, topics.settings, connectors.definitions, sites.definitions],
     components: [topics.handovers, connectors.connectionEvents, ...broker.components, holds, connectors, sites, searches, topics.changes],
     routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
@@ -77,7 +80,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
     management: broker.protocols.find((protocol) => protocol.management)?.management,
     keptBehaviours: async () => [...broker.keptBehaviours(), ...topics.keptBehaviours(), ...(await keptBehaviours())],
     ingest: connectors.ingest,
-    registry: registryRoutes(broker.schemas, broker.guards),
+    registry: registryRoutes(broker.schemas, broker.guards, broker.protections),
   }
 }
 

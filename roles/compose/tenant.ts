@@ -46,6 +46,7 @@ export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'aud
 }
 
 export interface RunningTenant extends TenantInstance, TenantRoutes {
+  readonly name: string
   readonly stack: Stack
   readonly quota: TenantQuota
   /** The alarms of the tenant's own quotas, connectors and links. */
@@ -68,7 +69,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const quota = host.quotas.open(id)
   const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node, quota } as const
   const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, audit: auditOf(host.audit, name) }
-  const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED, archives: undefined })
+  const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED, archives: undefined, tenantChanges: () => [] })
   host.watchers.set(id, () => stack.topics.onTenantChanged())
   const components = [...stack.settings, ...stack.components]
   const reporters = components.filter((component) => component.reportAlarms !== undefined)
@@ -84,6 +85,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     for (const stopped of onStopped) stopped()
   }
   return {
+    name,
     stack,
     quota,
     alarms,

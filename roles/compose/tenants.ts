@@ -3,6 +3,7 @@
 
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
+import { tenantConfig } from '#base/config/tenant-config'
 import { ignoreFailure } from '#base/error'
 import { qualifiedName } from '#base/tenant-name'
 import {
@@ -19,7 +20,8 @@ import {
   tenantRoutes,
   tenantUsage,
 } from '#broker'
-import type { ConfigPreview } from '#contract/change/config-change'
+import type { ConfigChange, ConfigPreview } from '#contract/change/config-change'
+import type { Effect } from '#contract/change/effect'
 import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
@@ -31,6 +33,8 @@ import { tenantTimers } from '../wiring/tenant-ports.ts'
 import { composeQuotas } from './quotas.ts'
 import { stoppedTenantRisks } from './stopped-tenant.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
+
+const TENANT_EFFECTS_MAX = 20
 
 export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers' | 'timers' | 'routeHints'> {
   /** The broker of `default`. */
@@ -48,6 +52,7 @@ export interface ComposedTenants {
   readonly routes: readonly ApiRoute[]
   readonly eraser: TenantEraser
   readonly previewConfig: ConfigPreview
+  readonly previewAccess: ConfigPreview
   /** The former behaviours that the tenants' own settings keep. */
   readonly keptBehaviours: () => readonly KeptBehaviour[]
 }
@@ -107,8 +112,21 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     routes: [...routes, usage.route],
     components,
     previewConfig: (change) => tableEffects(tenants, change, previewQuota),
+    previewAccess: (change) => accessEffectsIn(instances, change),
     keptBehaviours: () => tenantBehaviours({ table: tenants, isInFile: (name) => file.has(name), previewQuota }),
   }
+}
+
+/** Tenants inherit the node's defaults, and have rules of their own. */
+async function accessEffectsIn(instances: ComposedTenants['instances'], change: ConfigChange): Promise<readonly Effect[]> {
+  const effects: Effect[] = []
+  for (const [, { name, stack }] of [...instances.running()]) {
+    if (effects.length >= TENANT_EFFECTS_MAX) return [...effects, { kind: 'access-widens', message: 'further tenants were not checked' }]
+    const own = { ...change, before: tenantConfig(change.before, name), after: tenantConfig(change.after, name) }
+    for (const effect of await stack.broker.accessPreviews.ofConfig(own))
+      effects.push({ ...effect, message: `in tenant '${name}', ${effect.message}` })
+  }
+  return effects
 }
 
 function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {

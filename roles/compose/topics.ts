@@ -23,6 +23,7 @@ import {
   LossEstimator,
   OrderRollout,
   storageChanges,
+  type TenantChanges,
   TopicEditor,
   TopicHolds,
   TopicSettings,
@@ -42,15 +43,16 @@ interface TopicsDeps {
   readonly cluster: BrokerDeps['cluster']
   readonly facts: ConfigFacts
   readonly tenancy: BrokerDeps['tenancy']
+  readonly tenantChanges: TenantChanges
 }
 
 /** `holders` are the other components that hold changes. */
 export function composeTopics(
   config: Config,
-  { ports, meta, engine, broker, nodes, archives, cluster, facts, tenancy }: TopicsDeps,
+  { ports, meta, engine, broker, nodes, archives, cluster, facts, tenancy, tenantChanges }: TopicsDeps,
   holders: readonly ChangeHolder[],
 ) {
-  const partitionedTopics = () => broker.protocols.flatMap((protocol) => protocol.partitionedTopics?.() ?? [])
+  const partitionedTopics = () => broker.partitionedTopics()
   const placementsOf = (policy: TopicPolicy) => new Placements(planOf(policy, { isCluster: config.metaAddrs.length > 0 }))
   const apply = (resolver: TopicResolver): void => {
     // The engine comes first, because the broker then places its topics again.
@@ -87,11 +89,9 @@ export function composeTopics(
     storageChanges(handovers, placementsOf),
     (row) => broker.guards.exemptionOf(row),
   )
-  const changes = new HeldChanges([
-    new TopicHolds(settings, editor),
-    ...broker.protocols.flatMap(({ changeHolder }) => changeHolder ?? []),
-    ...holders,
-  ])
+  const estimator = new LossEstimator(ports.clock, engine)
+  const ofProtocols = broker.protocols.flatMap(({ changeHolder }) => changeHolder ?? [])
+  const changes = new HeldChanges([new TopicHolds(settings, editor), ...ofProtocols, ...holders], estimator, tenantChanges)
   const factsOf = (topic: string): TopicFacts => ({
     partitions: partitionedTopics().find(({ name }) => name === topic),
     isCluster: config.metaAddrs.length > 0,
@@ -105,7 +105,6 @@ export function composeTopics(
     const place = partitions === undefined ? ({ storage: storage === 'rocksdb' ? storage : 'segment', model } as const) : 'partitions'
     return await bestEffort(ports.clock, ESTIMATE_MS_MAX.dryRun, engine.lifetimesOf(topic, place, scopes))
   }
-  const estimator = new LossEstimator(ports.clock, engine)
   return {
     rollout,
     settings,
@@ -124,8 +123,8 @@ export function composeTopics(
     routes: [
       () => topicSettingsRoutes(editor, estimator),
       () => handoverRoutes(handovers),
-      () => explainRoute({ settings, changes, factsOf, lifetimesOf }),
-      () => changeRoutes(changes, estimator),
+      () => explainRoute({ settings, changes, factsOf, lifetimesOf, views: () => broker.shared.messaging.views.all() }),
+      () => changeRoutes(changes),
     ],
   }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Transfers a configuration between threads or processes in chunks, so that receiving a large one does not block the event loop.
 import type { LoadedConfig } from '#base/config/load'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { buildConfig } from '#base/config/schema'
 import type { Setting } from '#base/config/setting'
 import type { ConfigResult } from './configuration.ts'

@@ -9,10 +9,11 @@ import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
-import { accessEffects } from '#contract/change/access-effects'
 import type { ResolveConfig } from '#contract/change/config-change'
+import { changedKeys, declaredEffects } from '#contract/change/key-effects'
 import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ConfigResult } from './configuration.ts'
+import { hiddenEdits, hiddenValues } from './hidden-values.ts'
 import { RELOAD, reloadEntry } from './reload-entry.ts'
 
 /** Rereads the file, environment and arguments, and overlays the runtime settings. */
@@ -60,6 +61,7 @@ export class Reloader {
   complete(running: LoadedConfig, runtime: RuntimeValues): void {
     this.#running = running
     this.#runtime = runtime
+    for (const warning of hiddenValues(running)) this.#logger.log('warn', warning)
   }
 
   /** Enables reloads once the target is running, and performs any that was requested earlier. */
@@ -109,13 +111,15 @@ export class Reloader {
     const next = await this.#read(this.#running, this.#runtime)
     if (next.kind === 'refused') return this.#refuse(next.problems, isRequested)
     const { outcome, applied, deferred, fixed } = planReload(this.#running, next)
+    for (const warning of hiddenEdits(this.#running, next)) this.#logger.log('warn', warning)
     for (const path of deferred) this.#logger.log('warn', `${path} takes effect after a restart`)
     for (const path of fixed) this.#logger.log('warn', `${path} is fixed: the node will not restart with a different value`)
     if (outcome.kind === 'refused') return this.#refuse(outcome.problems.map(formatConfigError), isRequested)
     // Runtime settings have an entry of the request that set them, but they also make the node pick up an edited file.
     const edited = applied.filter((path) => [this.#running, outcome].every(({ settings }) => settings.get(path)?.source.kind !== 'runtime'))
     const change = isRequested || edited.length > 0 ? await this.audit?.begin(reloadEntry(this.#running, outcome, edited)) : undefined
-    for (const { kind, message } of accessEffects(this.#running.config, outcome.config)) this.#logger.log('warn', message, { effect: kind })
+    for (const { kind, message } of changedKeys(this.#running.config, outcome.config, applied).flatMap(declaredEffects))
+      this.#logger.log('warn', message, { effect: kind })
     this.#running = outcome
     // Runs even if no key changed, because referenced files such as certificates may have.
     const problems = await this.#target.reload(outcome.config)

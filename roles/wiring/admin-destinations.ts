@@ -5,6 +5,7 @@ import type { Destination } from '#server'
 
 /** Engines can serve these too, but only brokers are sure to have the users, connectors and Kafka settings of the configuration file. */
 const BROKER_RESOURCES: ReadonlySet<string> = new Set([
+  'access',
   'amqp',
   'anonymous-access',
   'backlogs',

@@ -12,7 +12,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { LoginThrottle, RefusalLog } from '#broker'
 import { commandLineOf } from '#cli'
-import type { ConfigPreview } from '#contract/change/config-change'
+import type { ConfigPreviews } from '#contract/change/config-change'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ReplicaDirectory } from '#contract/client/cluster/replica-directory'
@@ -120,7 +120,7 @@ export interface OtherApis {
   /** Resolves with the APIs of a tenant other than `default`, once it runs on this node. */
   readonly openTenant?: OpenTenant
   /** What runtime overrides do to topics and tenants. */
-  readonly previewConfig?: ConfigPreview
+  readonly previewConfig?: ConfigPreviews
   /** Adds a step to the erasure of deleted tenants. */
   readonly eraseWith?: (step: (id: TenantId) => Promise<boolean>) => void
 }

@@ -65,6 +65,7 @@ export const CORE = [
   'sim/aged/',
   'sim/settings/settings-smoke',
   'sim/retention/',
+  'sim/preview/',
 ]
 
 /** Files that run alone: they measure memory, or keep eight nodes busy. */

@@ -403,3 +403,10 @@ export const FUNCTION_LINES_MAX = 70
 
 /** Functions here construct components in order. They have no length limit, because they read best as one list. */
 export const WIRING = 'roles/compose/'
+
+/** The resolver's inputs, Kafka's broker defaults, and the estimate of a node's open files. */
+export const RETENTION_DEFAULTS_ALLOWED = [
+  'src/contract/topic/policy-inputs.ts',
+  'src/protocol/kafka/topic/setting/',
+  'roles/compose/node.ts',
+]

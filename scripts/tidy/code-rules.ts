@@ -1,7 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Code rules: side effects only where they are allowed, pure cores, no state in modules, no optional dependencies or default exports.
 import ts from 'typescript'
-import { BANNED_GLOBALS, BANNED_IN_PROTOCOLS, BANNED_MEMBERS, DEFAULT_EXPORT_DEMANDED, EFFECTS_ALLOWED, PAGES } from './architecture.ts'
+import {
+  BANNED_GLOBALS,
+  BANNED_IN_PROTOCOLS,
+  BANNED_MEMBERS,
+  DEFAULT_EXPORT_DEMANDED,
+  EFFECTS_ALLOWED,
+  PAGES,
+  RETENTION_DEFAULTS_ALLOWED,
+} from './architecture.ts'
 import { isGlobalReference } from './global-reference.ts'
 import { isProduct, lineOf, type Module, type Problem, type SourceTree, visit } from './source-tree.ts'
 
@@ -39,6 +47,24 @@ function dataPathObjection(node: ts.Node): string | undefined {
   if (!ts.isIdentifier(node)) return undefined
   const instead = BANNED_IN_PROTOCOLS.find(([names]) => names.test(node.text))?.[1]
   return instead && `${node.text} belongs to the broker's ClientScope; use ${instead}`
+}
+
+/** A topic's limits depend on its settings and on held changes, so the configured defaults are not for general use. */
+export function checkRetentionDefaults(tree: SourceTree): readonly Problem[] {
+  return tree.modules
+    .filter(({ path }) => isProduct(path) && !RETENTION_DEFAULTS_ALLOWED.some((place) => path.startsWith(place)))
+    .flatMap((module) => collect(module, 'retention-default', retentionDefaultObjection))
+}
+
+function retentionDefaultObjection(node: ts.Node): string | undefined {
+  if (!ts.isIdentifier(node) || (node.text !== 'maxAge' && node.text !== 'maxBytes')) return undefined
+  const { parent } = node
+  const owner = ts.isPropertyAccessExpression(parent)
+    ? parent.expression
+    : ts.isBindingElement(parent)
+      ? parent.parent.parent.initializer
+      : undefined
+  return owner !== undefined && /\bretention$/.test(owner.getText()) ? `${node.text} is only a default; ask the TopicResolver` : undefined
 }
 
 /** A folder named core is synchronous and knows no port: it is stepped, and returns what is to be done. */

@@ -3,6 +3,7 @@
 // and shutdown. The broker of `default` also owns the listeners and the node's resources. It never reads a packet: protocols plug in
 // through `ProtocolFactory`.
 
+import { type Alarms, summarize } from '#base/alarms'
 import { inTurns } from '#base/async/turns'
 import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
@@ -10,11 +11,12 @@ import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { defaultTenantConfig } from '#base/config/tenant-config'
 import type { TopicRow } from '#base/config/topic-table'
+import { ignoreFailure } from '#base/error'
 import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { RouteSource } from '#contract/http/route'
-import type { TopicPolicy } from '#contract/topic/topic-policy'
+import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { SchemaCatalog } from '#schema'
@@ -28,12 +30,14 @@ import { ProtocolConnections } from './protocol-connections.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
 import { schemaBehaviours } from './schema/schema-behaviours.ts'
 import { StoredSchemaCatalog } from './schema/schema-catalog.ts'
-import { AccessWarnings } from './security/access-warnings.ts'
+import { AccessPreviews, type AccessState } from './security/access-previews.ts'
+import { AccessWarnings, REFUSAL_IGNORED } from './security/access-warnings.ts'
 import { BanList } from './security/ban-list.ts'
-import { ManagedSecurity } from './security/managed-security.ts'
+import { IgnoredProtections } from './security/ignored-protections.ts'
+import { ManagedSecurity, mergeSecurity } from './security/managed-security.ts'
 import { PermissionService } from './security/permission-service.ts'
-import { type SecuritySettings, securitySettings } from './security/security.ts'
 import { securityBehaviours } from './security/security-behaviours.ts'
+import { type SecuritySettings, securitySettings } from './security/security-settings.ts'
 import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
 import { ExpiringBacklogs } from './service/expiring-backlogs.ts'
@@ -47,6 +51,8 @@ export class Broker implements Component {
   readonly schemas: SchemaServices['schemas']
   readonly guards: SchemaServices['guards']
   readonly catalog: SchemaCatalog
+  readonly accessPreviews: AccessPreviews
+  readonly protections: IgnoredProtections
   readonly protocols: readonly Protocol[]
   readonly directory: ConnectionDirectory
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
@@ -69,6 +75,8 @@ export class Broker implements Component {
   /** Undefined unless this broker starts and stops the node's resources. */
   readonly #ownNode: NodeResources | undefined
   #config: Config
+  /** The access settings at the last start or reload. */
+  #reloadedAccess: AccessState | undefined
   #stopWatchingAdoptions: (() => void) | undefined
 
   constructor(deps: BrokerDeps, config: Config, factories: readonly ProtocolFactory[]) {
@@ -90,7 +98,7 @@ export class Broker implements Component {
         : tenancy.node
     this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
     this.#accessWarnings = new AccessWarnings(ports.logger.scope('security'), tenancy.kind === 'default')
-    this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())
+    this.#managedSecurity = new ManagedSecurity(meta.tables, meta.compatibility, ports.clock, () => this.#applySecurity())
     if (this.#ownNode !== undefined) this.node.security.hasSignatureLogins = () => this.#managedSecurity.hasSignatureLogins
     const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
       logger,
@@ -107,9 +115,12 @@ export class Broker implements Component {
     engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 
     const handOvers = tenancy.kind === 'default' ? new HandOvers(tenancy.destinations, shared.network.connections) : undefined
+    const access = this.#securityServices()
+    this.accessPreviews = access.accessPreviews
+    this.protections = access.protections
     const services = {
       ...deps,
-      ...this.#securityServices(),
+      ...access,
       shared,
       node: this.node,
       handOvers,
@@ -146,6 +157,7 @@ export class Broker implements Component {
     if (this.#ownNode === undefined) this.node.security.watchers.add(this.#managedSecurity.scheduleApply)
     this.#stopWatchingAdoptions = meta.compatibility.watchAdoptions(this.#managedSecurity.scheduleApply)
     await this.#managedSecurity.applyNow()
+    this.#reloadedAccess = this.accessPreviews.state
     this.shared.scopes.deferredPermissions.start()
     await meta.duties.start()
     await delayed.start()
@@ -160,6 +172,9 @@ export class Broker implements Component {
     this.#operation.reload(config)
     this.#warnOfMissedRules()
     await this.#managedSecurity.applyNow()
+    const before = this.#reloadedAccess
+    this.#reloadedAccess = this.accessPreviews.state
+    if (before !== undefined && config.roles.includes('broker')) void this.#logAccessEffects(before)
   }
 
   async stop(): Promise<void> {
@@ -206,6 +221,14 @@ export class Broker implements Component {
     return ofUsers === undefined ? this.guards.warnings() : [...this.guards.warnings(), ofUsers]
   }
 
+  reportAlarms(alarms: Alarms): void {
+    const { allowAnonymous, isAnonymousRefused } = this.shared.scopes.security.policy.settings
+    alarms.report(
+      'ignored_setting',
+      summarize([...(allowAnonymous && isAnonymousRefused ? [REFUSAL_IGNORED] : []), ...this.protections.problems()]),
+    )
+  }
+
   rollbackRisks(): readonly RollbackRisk[] {
     const { users, refusesAnonymousPermanently } = this.#managedSecurity
     const opens = refusesAnonymousPermanently && users.entries.size === 0 && this.#config.security.allowAnonymous
@@ -217,7 +240,11 @@ export class Broker implements Component {
     const { security } = this.shared.scopes
     const state = { clock: this.#deps.ports.clock, config: this.#config, effective: this.#securitySettings(), security }
     const apply = (): Promise<void> => this.#managedSecurity.applyNow()
-    return [...securityBehaviours({ ...state, tenant: security.claims.own, apply }), ...schemaBehaviours(this.schemas)]
+    return [
+      ...securityBehaviours({ ...state, tenant: security.claims.own, apply }),
+      ...schemaBehaviours(this.schemas),
+      this.protections.keptBehaviour(),
+    ]
   }
 
   /** Applies topic settings to everything that is published from now on. */
@@ -227,6 +254,10 @@ export class Broker implements Component {
     this.shared.messaging.router.setTopics(topics)
     for (const protocol of this.protocols) protocol.setTopics?.(topics)
     this.#warnOfMissedRules()
+  }
+
+  partitionedTopics(): readonly PartitionedTopic[] {
+    return this.protocols.flatMap((protocol) => protocol.partitionedTopics?.() ?? [])
   }
 
   /** Returns an error message if the topic settings refer to an unknown or unusable schema, or do not suit a protocol's topic. */
@@ -257,17 +288,27 @@ export class Broker implements Component {
     return new ExpiringBacklogs({ ...ports, logger: ports.logger.scope('broker'), meta, backlogs, isResponsible })
   }
 
-  #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions'> {
-    const { ports } = this.#deps
+  #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions' | 'accessPreviews' | 'protections'> {
+    const { ports, meta } = this.#deps
     const managed = this.#managedSecurity
     const permissions = new PermissionService(managed)
-    const settings = () => this.#config.security
-    const { compatibility } = this.#deps.meta
+    const settings = () => this.#fileSecurity()
+    const { compatibility } = meta
     const hasOtherLogins = () => this.shared.scopes.security.hasOtherLogins
     const { claims } = this.shared.scopes.security
     const { hasSignatureLogins } = this.node.security
     const users = new UserService({ ports, managed, permissions, settings, compatibility, hasOtherLogins, hasSignatureLogins, claims })
-    return { managedSecurity: managed, permissions, users }
+    const accessPreviews = new AccessPreviews({
+      clock: ports.clock,
+      meta,
+      users,
+      managed,
+      security: this.shared.scopes.security,
+      config: () => this.#config,
+      settingsOf: (config, isSet) => this.#fileSecurity(config, isSet),
+      checkers: () => this.protocols.flatMap(({ accessChecker }) => accessChecker ?? []),
+    })
+    return { managedSecurity: managed, permissions, users, accessPreviews, protections: new IgnoredProtections(ports.clock, compatibility) }
   }
 
   /** A component of its own, so that a cluster's settings are in place when the broker starts and recovers shared subscriptions. */
@@ -280,9 +321,23 @@ export class Broker implements Component {
     return { name: 'broker configuration', start: async () => {}, stop: async () => {}, reload }
   }
 
+  /** The settings of the configuration alone. A tenant does not inherit security.allow_anonymous. */
+  #fileSecurity(config = this.#config, isSet = this.#deps.isSet): SecuritySettings {
+    const { meta, tenancy } = this.#deps
+    const isAnonymousSet = tenancy.kind === 'default' && isSet('security.allow_anonymous')
+    return securitySettings(config, this.shared.scopes.security.claims.own, meta.compatibility, isAnonymousSet)
+  }
+
   #securitySettings(): SecuritySettings {
-    const tenant = this.shared.scopes.security.claims.own
-    return this.#managedSecurity.mergeInto(securitySettings(this.#config, tenant, this.#deps.meta.compatibility))
+    return mergeSecurity(this.#fileSecurity(), this.#managedSecurity.stored)
+  }
+
+  /** A reload has nobody to answer to. */
+  async #logAccessEffects(before: AccessState): Promise<void> {
+    const after = this.accessPreviews.state
+    const logger = this.#deps.ports.logger.scope('security')
+    for (const { kind, message } of await this.accessPreviews.between({ ...before, stored: after.stored }, after))
+      logger.log('warn', message, { effect: kind })
   }
 
   /** Applies the users, ACL rules and bans of the configuration file together with those stored in the cluster. */
@@ -293,6 +348,10 @@ export class Broker implements Component {
     this.#ownNode?.security.setBans(own)
     const bans = this.#ownNode === undefined ? [...own, ...this.node.security.addressBans] : own
     security.setBans(new BanList(bans))
+    const { roles } = this.#config
+    // A broker-only node may start without the runtime overrides, and an engine's file need not have the key.
+    const isWitness = roles.includes('broker') && roles.includes('engine')
+    this.#managedSecurity.reconcileAnonymous(this.#fileSecurity(), isWitness).catch(ignoreFailure)
     const settings = this.#securitySettings()
     this.#accessWarnings.update(this.#config, settings, this.#managedSecurity.users.entries)
     const hasChanged = await security.reload(settings)

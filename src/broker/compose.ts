@@ -41,7 +41,8 @@ import type { NodeResources } from './node-resources.ts'
 import { SchemaGuards } from './schema/schema-guards.ts'
 import { SchemaRegistry } from './schema/schema-registry.ts'
 import { DeferredPermissions } from './security/deferred-permissions.ts'
-import { Security, securitySettings } from './security/security.ts'
+import { Security } from './security/security.ts'
+import { securitySettings } from './security/security-settings.ts'
 import { TenantClaims } from './security/tenant-claims.ts'
 import { AllClients } from './service/all-clients.ts'
 import { AllTraffic } from './service/all-traffic.ts'
@@ -77,6 +78,8 @@ export interface BrokerDeps {
   /** Undefined on a single node. */
   readonly cluster: ClusterDeps | undefined
   readonly tenancy: BrokerTenancy
+  /** Whether the file, the environment or a runtime override sets the key. */
+  readonly isSet: (path: string) => boolean
 }
 
 export interface SessionCounts {
@@ -179,7 +182,6 @@ export function composeShared(
     shareDeps: cluster,
     quota,
     settings: () => currentConfig().mqtt,
-    retentionMs: () => currentConfig().engine.retention.maxAge,
     logger,
     metrics,
     events: {

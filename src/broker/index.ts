@@ -42,6 +42,7 @@ export { tenantUsage } from './quota/usage-admin.ts'
 export { registryRoutes } from './registry/registry-routes.ts'
 export { SchemaRegistry } from './schema/schema-registry.ts'
 export { Access } from './security/access.ts'
+export type { AccessChecker, AccessRequest } from './security/access-checker.ts'
 export type { Principal } from './security/access-rule.ts'
 export {
   type AclBinding,
@@ -57,17 +58,23 @@ export { expandVariables, GrantIndex, Grants, type Permission, patternOf } from 
 export { type Dropped, type LoginClient, SLOW_LOGIN_MS } from './security/login-queue.ts'
 export { LoginThrottle } from './security/login-throttle.ts'
 export type { StoredRule } from './security/managed-security.ts'
-export { PERMISSIONS_ORDER, type PermissionRecord, type TopicPermission, type VhostPermission } from './security/permission-record.ts'
-export { type PermissionService, RECORD_BYTES_MAX, type UserPermission } from './security/permission-service.ts'
-export { escapeLevel, IMPLIED_QOS, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './security/resource-names.ts'
 export {
-  type AccountStatus,
-  type LoginStep,
-  type LoginVerdict,
-  Security,
-  type SecuritySettings,
-  securitySettings,
-} from './security/security.ts'
+  emptyRecord,
+  PERMISSIONS_ORDER,
+  type PermissionRecord,
+  type TopicPermission,
+  type VhostPermission,
+} from './security/permission-record.ts'
+export {
+  type PermissionService,
+  RECORD_BYTES_MAX,
+  type UserPermission,
+  withPermission,
+  withTopicPermission,
+} from './security/permission-service.ts'
+export { escapeLevel, IMPLIED_QOS, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './security/resource-names.ts'
+export { type AccountStatus, type LoginStep, type LoginVerdict, Security } from './security/security.ts'
+export { type SecuritySettings, securitySettings } from './security/security-settings.ts'
 export type { Claim, TenantClaims } from './security/tenant-claims.ts'
 export { splitTags, type User, type UserChange, type UserService } from './security/user-service.ts'
 export { type Account, signingKeyOfAccount, type UserEntry } from './security/user-table.ts'

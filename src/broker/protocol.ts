@@ -29,6 +29,9 @@ import type { LinkServer } from './link/link-client.ts'
 import type { ListenerTraffic } from './listener/listener-traffic.ts'
 import type { Limit } from './metric/operation-metrics.ts'
 import type { NodeResources } from './node-resources.ts'
+import type { AccessChecker } from './security/access-checker.ts'
+import type { AccessPreviews } from './security/access-previews.ts'
+import type { IgnoredProtections } from './security/ignored-protections.ts'
 import type { ManagedSecurity } from './security/managed-security.ts'
 import type { PermissionService } from './security/permission-service.ts'
 import type { UserService } from './security/user-service.ts'
@@ -47,6 +50,8 @@ export interface BrokerServices extends BrokerDeps {
   readonly users: UserService
   /** RabbitMQ's permissions, by virtual host and user. */
   readonly permissions: PermissionService
+  readonly accessPreviews: AccessPreviews
+  readonly protections: IgnoredProtections
   /** Serves the edges that connect to a WebSocket listener. Undefined on a node that is no hub. */
   readonly linkServer: () => LinkServer | undefined
   /** Passes on the connections of other tenants. Only the broker of `default` has it. */
@@ -75,6 +80,8 @@ export interface Protocol {
   readonly sessionAdmin?: SessionAdmin
   /** Describes and diagnoses the clients of any other protocol for operators. */
   readonly inspector?: ClientInspector
+  /** Answers `ctl access check`, and lets previews compare the protocol's decisions. */
+  readonly accessChecker?: AccessChecker
   /** Finds the logs behind a name of the protocol. Absent if its names are MQTT topics. */
   readonly locate?: Locator
   /** Says how far the protocol's groups or queues are with a message. Sessions are covered by `sessionAdmin`. */

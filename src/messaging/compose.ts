@@ -8,6 +8,7 @@ import type { Ports } from '#base/port/ports'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ShareClient } from '#contract/client/share-client'
+import { longestLocalAge } from '#contract/topic/backlog-age'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { CursorSaver } from './consumer/cursor-saver.ts'
 import { RetryingReads } from './consumer/retrying-reads.ts'
@@ -61,8 +62,6 @@ export interface MessagingHost {
   /** Releases the deduplication sequences of delayed messages. On a single node this is the store itself. */
   readonly sequences: Pick<ShardStore, 'release'>
   readonly settings: () => MessagingSettings
-  /** How long an empty shared subscription may be kept. */
-  readonly retentionMs: () => number
   readonly mayPublishDelayed: DelayedPermission
   readonly submitDelayed: SubmitMessage
   readonly guardOf: GuardOf
@@ -100,7 +99,8 @@ export function composeMessaging(
   const saver = new CursorSaver(meta, clock, logger)
   const services = { clock, logger, metrics, events, saver, durableLogs, onOpened: host.onShareOpened }
   const { shareDeps } = host
-  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, host.retentionMs, shareDeps !== undefined)
+  const backlogAgeOf = (filter: string): number => longestLocalAge(router.topics, filter)
+  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, backlogAgeOf, shareDeps !== undefined)
   return {
     store,
     reads: new RetryingReads(store, clock),

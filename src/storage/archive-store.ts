@@ -4,7 +4,7 @@
 
 import { sleep } from '#base/async/sleep'
 import { type ArchiveRow, CONNECTION_KEYS } from '#base/config/check/archive-check'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'

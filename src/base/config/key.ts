@@ -5,6 +5,7 @@ import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
 import type { Feature } from '../compatibility/table.ts'
 import { MASK } from '../secret/mask.ts'
+import type { KeyRisk } from './key-risk.ts'
 import { formatDuration, parseDuration } from './text/duration.ts'
 import { canonicalName, normalizeInput, splitList } from './text/normalize.ts'
 import { formatSize, parseSize } from './text/size.ts'
@@ -37,6 +38,7 @@ export interface Key<T> extends Kind<T> {
   readonly reload: boolean
   /** Recorded with the data at the first start. A later start with another value is refused. */
   readonly fixed: boolean
+  readonly risk: KeyRisk
 }
 
 export type Presence = 'required' | 'optional'
@@ -71,6 +73,7 @@ export interface Tables<C extends Columns = Columns> {
   readonly columns: C
   /** Whether a change takes effect on SIGHUP. */
   readonly reload: boolean
+  readonly risk: KeyRisk
 }
 
 /** By name in camelCase; files, environment and messages use snake_case. */
@@ -104,11 +107,12 @@ export const section = <const E extends Entries>(text: string, entries: E): Sect
 export const tables = <const C extends Columns>(
   text: string,
   columns: C,
-  { reload = false }: { readonly reload?: boolean } = {},
+  { reload = false, risk }: { readonly reload?: boolean; readonly risk: KeyRisk },
 ): Tables<C> => ({
   text,
   columns,
   reload,
+  risk,
 })
 
 export const optional = <T>(column: Column<T>): Column<T, 'optional'> => ({ ...column, presence: 'optional' })
@@ -137,6 +141,7 @@ export interface KeyOptions<V> {
   readonly default: V
   readonly reload?: boolean
   readonly fixed?: boolean
+  readonly risk: KeyRisk
 }
 
 export interface ColumnOptions<V> {
@@ -149,8 +154,8 @@ export function entry<T>(options: KeyOptions<unknown> | ColumnOptions<unknown>, 
   const { text } = options
   const accepted = (value: unknown): T => must(kind.parse(value), 'a default or example is a value that its own key accepts')
   if ('example' in options) return { ...kind, text, example: accepted(options.example), presence: 'required' }
-  const { reload = false, fixed = false } = options
-  return { ...kind, text, default: accepted(options.default), reload, fixed }
+  const { reload = false, fixed = false, risk } = options
+  return { ...kind, text, default: accepted(options.default), reload, fixed, risk }
 }
 
 interface TextRange {

@@ -15,6 +15,7 @@ import { LISTENER_SECTIONS } from './listener.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
 import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
 import type { RuntimeValues } from './runtime-keys.ts'
+import { isSame } from './same-value.ts'
 import { buildConfig, type Config, keysOf, rowPath, SCHEMA, type SchemaKey, snakeCase, tablesOf } from './schema.ts'
 import { type Setting, sourceInTable } from './setting.ts'
 import { nearest } from './text/nearest.ts'
@@ -91,8 +92,15 @@ export function exposureErrors({ config, settings }: LoadedConfig, reason: strin
 
 function errorOf(settings: Settings, { path, expected }: Conflict): ConfigError {
   const { value, source } = settingAt(settings, path)
-  return { path, value: shownAt(path, value), expected, nearest: undefined, source }
+  const others = (expected.match(/[a-z_]+(\.[a-z0-9_]+)+/g) ?? []).flatMap((other) => {
+    const given = settings.get(other)?.source
+    return other !== path && given !== undefined && isOverride(given) ? ` (${other}: ${formatSource(given)})` : []
+  })
+  return { path, value: shownAt(path, value), expected: expected + [...new Set(others)].join(''), nearest: undefined, source }
 }
+
+/** A value that an operator would look for in the file in vain. */
+const isOverride = ({ kind }: Source): boolean => kind === 'runtime' || kind === 'environment'
 
 /** Formats a value for an error message, masking secrets. Undefined for an omitted key. */
 function shownAt(path: string, value: unknown): string | undefined {
@@ -240,7 +248,7 @@ class Loader {
   #setTables(path: string, tables: Tables, value: unknown, sourceOf: SourceOf, lines?: TableLines): void {
     const { rows, problems, addedValues } = readTables(path, tables, value, sourceOf, this.#home)
     for (const problem of problems) this.problems.push(problem)
-    this.#settings.set(path, { value: rows, source: sourceOf(), lines, ...(addedValues.length > 0 && { addedValues }) })
+    this.#put(path, { value: rows, source: sourceOf(), lines, ...(addedValues.length > 0 && { addedValues }) })
   }
 
   /** Sets a key from its string form. */
@@ -272,8 +280,14 @@ class Loader {
 
   #set(path: string, value: unknown, written: unknown, source: Source): void {
     const key = KEYS_BY_PATH.get(path)?.key
-    if (value !== undefined) this.#settings.set(path, { value, source })
+    if (value !== undefined) this.#put(path, { value, source })
     else this.#refuse(path, key?.secret !== undefined ? HIDDEN : showValue(written), key?.explain?.(written) ?? key?.expected, source)
+  }
+
+  #put(path: string, setting: Setting): void {
+    const below = this.#settings.get(path)
+    const hidden = below?.source.kind === 'file' ? { value: below.value, source: below.source } : below?.hidden
+    this.#settings.set(path, hidden === undefined || isSame(hidden.value, setting.value) ? setting : { ...setting, hidden })
   }
 
   #refuse(path: string, value: string, expected: string | undefined, source: Source): void {

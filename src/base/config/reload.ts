@@ -3,6 +3,7 @@
 
 import { isInheritedCount } from './group-counts.ts'
 import { finalizeConfig, type LoadedConfig, type LoadOutcome } from './load.ts'
+import { isSame } from './same-value.ts'
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 
 export interface ReloadPlan {
@@ -40,13 +41,4 @@ export function planReload(running: LoadedConfig, next: LoadedConfig): ReloadPla
     [...next.settings].map(([path, setting]) => [path, waits.has(path) ? (running.settings.get(path) ?? setting) : setting]),
   )
   return { outcome: finalizeConfig(settings), applied: pathsOf('applied'), deferred: pathsOf('deferred'), fixed: pathsOf('fixed') }
-}
-
-/** Deep equality of setting values. */
-export function isSame(one: unknown, other: unknown): boolean {
-  if (one === other) return true
-  if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false
-  if (Array.isArray(one)) return Array.isArray(other) && one.length === other.length && one.every((part, at) => isSame(part, other[at]))
-  const names = Object.keys(one)
-  return names.length === Object.keys(other).length && names.every((name) => isSame(Reflect.get(one, name), Reflect.get(other, name)))
 }

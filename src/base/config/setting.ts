@@ -8,6 +8,8 @@ import { lineInTable, type TableLines } from './text/toml-lines.ts'
 export interface Setting {
   readonly value: unknown
   readonly source: Source
+  /** What the file says, if an override, a variable or an argument gives the key another value. */
+  readonly hidden?: Pick<Setting, 'value' | 'source'>
   /** Line numbers of the tables, for a list written with [[headers]]. */
   readonly lines?: TableLines | undefined
   /** The value before its secret references were resolved. It is shown in place of `value`. */

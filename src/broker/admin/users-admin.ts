@@ -180,6 +180,7 @@ export const anonymousRoutes = (managed: ManagedSecurity, previews: AccessPrevie
         preview: async () => previews.setAnonymous(isAllowed),
       },
       async () => {
+        if (isAllowed) managed.requireAllowable(previews.state.file)
         await managed.setAllowAnonymous(isAllowed)
         await managed.applyNow()
       },

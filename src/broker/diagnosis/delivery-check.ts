@@ -14,8 +14,9 @@ import { parseShared, type ShardStore } from '#messaging'
 import type { Finding } from '../connection/client-inspector.ts'
 import type { ClientHistory, DisconnectEntry, RefusalEntry } from '../metric/client-history.ts'
 import type { ConnectedClients } from '../network/connected-clients.ts'
+import { decideAccess, describeDecider } from '../security/access-decision.ts'
 import type { Principal } from '../security/access-rule.ts'
-import type { ManagedSecurity } from '../security/managed-security.ts'
+import { type ManagedSecurity, ruleNamesOf } from '../security/managed-security.ts'
 import type { Security } from '../security/security.ts'
 import type { DeliveryFacts, NearName, NodeFacts, PublishedFacts, SubscribePermission, TopicSubscriptions } from './delivery-facts.ts'
 import { findingsOf } from './findings.ts'
@@ -38,8 +39,8 @@ export interface DiagnosisDeps {
   readonly topics: Pick<TopicDirectory, 'topicPage'>
   readonly traffic: Traffic
   readonly store: Pick<ShardStore, 'read' | 'confirm'>
-  readonly security: Pick<Security, 'decideSubscribe'>
-  readonly managed: Pick<ManagedSecurity, 'ruleNameAt'>
+  readonly security: Pick<Security, 'policy'>
+  readonly managed: Pick<ManagedSecurity, 'stored'>
 }
 
 interface Traffic {
@@ -116,12 +117,11 @@ export class DeliveryCheck {
   }
 
   #rightOf(principal: Principal, filter: string): SubscribePermission {
-    const { allows, place, reason } = this.#deps.security.decideSubscribe(principal, parseShared(filter)?.filter ?? filter)
-    if (place === undefined) return { allows, by: 'security.acl_default' }
-    if (place === 'permissions') return { allows, by: `the RabbitMQ permissions of '${principal.userName}'`, reason }
-    if (place === 'binding') return { allows, by: 'a Kafka ACL' }
-    const name = this.#deps.managed.ruleNameAt(place)
-    return { allows, by: name === undefined ? 'a rule of the configuration file' : `rule '${name}'` }
+    const { policy } = this.#deps.security
+    const inner = parseShared(filter)?.filter ?? filter
+    const { allows, decider } = decideAccess(policy, principal, (_, access) => access.maySubscribe(inner, 0))
+    const reason = decider.kind === 'permissions' ? policy.accessOf(principal).grants?.explainSubscribe(inner, 0) : undefined
+    return { allows, by: describeDecider(decider, principal, ruleNamesOf(this.#deps.managed.stored)), reason }
   }
 
   async #published(topic: string, listenMs: number): Promise<PublishedFacts> {

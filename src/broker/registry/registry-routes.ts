@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Confluent-compatible schema registry API: assembles the routes and their shared error handling.
+
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
@@ -8,18 +9,21 @@ import { SUBJECT_NAME, SUBJECT_NAME_RULE } from '../schema/schema-identity.ts'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { lookupRoutes } from './lookup-routes.ts'
 import { CODES } from './responses.ts'
-import { settingRoutes } from './setting-routes.ts'
+import { type Protections, settingRoutes } from './setting-routes.ts'
 import { deleteRoutes, schemaBodyRoutes } from './subjects-admin.ts'
 
 const NOT_FOUND: readonly number[] = [CODES.subjectNotFound, CODES.versionNotFound, CODES.schemaNotFound]
 
-export const registryRoutes = (registry: SchemaRegistry, guards: SchemaGuards): readonly RegistryRoute[] =>
-  [...lookupRoutes(registry), ...schemaBodyRoutes(registry), ...deleteRoutes(registry, guards), ...settingRoutes(registry)].map(
-    (route) => ({
-      ...route,
-      handle: (request) => answerOf(registry, route, request).catch((error: unknown) => refusalOf(error, route)),
-    }),
-  )
+export const registryRoutes = (registry: SchemaRegistry, guards: SchemaGuards, protections: Protections): readonly RegistryRoute[] =>
+  [
+    ...lookupRoutes(registry),
+    ...schemaBodyRoutes(registry),
+    ...deleteRoutes(registry, guards),
+    ...settingRoutes(registry, protections),
+  ].map((route) => ({
+    ...route,
+    handle: (request) => answerOf(registry, route, request).catch((error: unknown) => refusalOf(error, route)),
+  }))
 
 async function answerOf(registry: SchemaRegistry, route: RegistryRoute, request: RegistryRequest): Promise<RegistryResponse> {
   if (!registry.isStarted) throw new PlatformError(ERROR_CODES.notReady, 'the node is starting: try again in a moment')
@@ -40,7 +44,8 @@ function refusalOf(error: unknown, { method }: RegistryRoute): RegistryResponse 
   const { code, message } = error
   if (code === ERROR_CODES.configInvalid) return refusal(CODES.invalidSchema, `Invalid schema: ${message}`)
   if (code === ERROR_CODES.tooLarge) return refusal(CODES.tooLarge, message)
-  if (code === ERROR_CODES.notPermitted || code === ERROR_CODES.quotaExceeded) return refusal(CODES.notPermitted, message)
+  if (code === ERROR_CODES.invalid || code === ERROR_CODES.notPermitted || code === ERROR_CODES.quotaExceeded)
+    return refusal(CODES.notPermitted, message)
   if (code !== ERROR_CODES.conflict) throw error
   if (method === 'delete') return refusal(CODES.referenceExists, message)
   return refusal(CODES.incompatible, `Schema being registered is incompatible with an earlier schema: ${message}`)

@@ -1,9 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registry routes for the global and per-subject configuration and mode.
+
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { ALL_SUBJECTS, type SchemaSetting } from '../schema/schema-setting.ts'
 import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './responses.ts'
+
+export interface Protections {
+  /** Called with a protection that a request asks for, and that cannot be applied. May throw invalid. */
+  refuse(protection: string): void
+}
 
 interface SettingField {
   readonly setting: SchemaSetting<string>
@@ -24,7 +30,7 @@ interface SettingForm {
   obstacleOf(request: RegistryRequest, value?: string): string | undefined
 }
 
-export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
+export function settingRoutes(registry: SchemaRegistry, protections: Protections): readonly RegistryRoute[] {
   return [
     ...routesOf({
       path: '/config',
@@ -36,7 +42,13 @@ export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[
       ...{ invalidCode: CODES.invalidCompatibility, notSetCode: CODES.compatibilityNotSet },
       // Some clients set it whenever they register the first version.
       action: 'register',
-      obstacleOf: (request) => void registry.demandWritable(subjectOf(request)),
+      obstacleOf: (request, value) => {
+        const subject = subjectOf(request)
+        registry.demandWritable(subject)
+        const scope = subject === ALL_SUBJECTS ? 'all subjects' : `subject '${subject}'`
+        if (value !== undefined) for (const member of protectionsIn(request.body)) protections.refuse(`${member} for ${scope}`)
+        return undefined
+      },
     }),
     ...routesOf({
       path: '/mode',
@@ -51,6 +63,18 @@ export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[
       },
     }),
   ]
+}
+
+/** The members of a configuration that make clients encrypt or validate fields, or that reserve fields. */
+function protectionsIn(body: unknown): readonly string[] {
+  const { defaultRuleSet, overrideRuleSet, validateFields } = (body ?? {}) as Readonly<Record<string, unknown>>
+  const hasRules = (ruleSet: unknown): boolean => Object.values(ruleSet ?? {}).some((rules) => Array.isArray(rules) && rules.length > 0)
+  const given = {
+    defaultRuleSet: hasRules(defaultRuleSet),
+    overrideRuleSet: hasRules(overrideRuleSet),
+    validateFields: validateFields === true,
+  }
+  return Object.entries(given).flatMap(([member, isGiven]) => (isGiven ? member : []))
 }
 
 const shownValue = (value: string): string | boolean => (value === 'true' || value === 'false' ? value === 'true' : confluentName(value))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The former behaviour that applies to a tenant's schema registry.
 import type { KeptBehaviour } from '#contract/change/kept-behaviour'
-import { listNames } from '#contract/change/rule-effects'
+import { listNames } from '#contract/change/name-list'
 import type { SchemaRegistry } from './schema-registry.ts'
 import { ALL_SUBJECTS } from './schema-setting.ts'
 

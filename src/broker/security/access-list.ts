@@ -3,25 +3,14 @@
 
 import { inTurns } from '#base/async/turns'
 import type { Config } from '#base/config/schema'
-import { filterLevels } from '#base/filter-relation'
 import type { Clock } from '#base/port/clock'
-import { hasWildcard } from '#base/topic-filter'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { type AclBinding, AclBindings } from './acl-bindings.ts'
-import { ClientPermissions, decidesSubscribe } from './client-permissions.ts'
+import { ClientPermissions } from './client-permissions.ts'
 import { GrantIndex, Grants } from './grants.ts'
 import type { PermissionRecord } from './permission-record.ts'
 import { RestrictedPermissions } from './restricted-permissions.ts'
 import { RuleIndex } from './rule-index.ts'
-
-/** Whether a client may subscribe to a filter, and which rule decided. */
-export interface SubscribeDecision {
-  readonly allows: boolean
-  /** The index among all active rules; 'binding' for a Kafka ACL; 'permissions' for RabbitMQ's; undefined when the default applies. */
-  readonly place: number | 'binding' | 'permissions' | undefined
-  /** Why the RabbitMQ permissions do not grant the subscription. */
-  readonly reason?: string | undefined
-}
 
 /** What only the cluster stores. */
 export interface ManagedAccess {
@@ -106,23 +95,12 @@ export class RuleSet {
     return new ClientPermissions(rules, this.allowsByDefault, this.#commonIndex)
   }
 
-  /** For diagnostics: the decision that `ClientPermissions` makes, with the deciding rule. */
-  decideSubscribe(principal: Principal, filter: string, qos: number): SubscribeDecision {
-    if (this.bindings.deniesSubscribe(principal, filter)) return { allows: false, place: 'binding' }
-    const levels = filterLevels(filter)
-    const grants = this.#grantsOf(principal)
-    for (const place of this.#ruleIndexesFor(principal)) {
+  /** The rules that apply to the client, in evaluation order, each with its index among all rules. */
+  rulesFor(principal: Principal): readonly { readonly place: number; readonly rule: ClientRule }[] {
+    return this.#ruleIndexesFor(principal).flatMap((place) => {
       const rule = this.#rules[place]?.forClient(principal)
-      if (rule === undefined || !decidesSubscribe(rule, levels, levels, qos)) continue
-      if (grants === undefined || !rule.allows || place < this.#overridingCount) return { allows: rule.allows, place }
-      break
-    }
-    if (grants === undefined) {
-      const isClosed = this.hasClosedTopics && !hasWildcard(filter) && this.bindings.isUnlisted(principal, 'read', filter)
-      return isClosed ? { allows: false, place: 'binding' } : { allows: this.allowsByDefault, place: undefined }
-    }
-    const reason = grants.explainSubscribe(filter, qos)
-    return { allows: reason === undefined, place: 'permissions', reason }
+      return rule === undefined ? [] : { place, rule }
+    })
   }
 
   #addGrants(record: PermissionRecord): void {
@@ -225,7 +203,8 @@ export class AccessList {
     return this.#rules.permissionsOf(principal, own)
   }
 
-  decideSubscribe(principal: Principal, filter: string, qos: number): SubscribeDecision {
-    return this.#rules.decideSubscribe(principal, filter, qos)
+  /** See `RuleSet.rulesFor`. */
+  rulesFor(principal: Principal): ReturnType<RuleSet['rulesFor']> {
+    return this.#rules.rulesFor(principal)
   }
 }

@@ -1,29 +1,58 @@
 // SPDX-License-Identifier: Apache-2.0
-// The effects of changing the users and ACL rules that the cluster stores. A preview changes nothing, and fails where its change would.
-import { DEFAULT_ADMISSION } from '#base/config/listener'
+// The effects of changing users, ACL rules and the configuration. Each preview builds the settings that its change would leave, and compares
+// them with the current ones. It changes nothing, and fails where its change would.
+import type { Compatibility } from '#base/compatibility/compatibility'
+import type { Config } from '#base/config/schema'
+import { readRule } from '#base/config/security-table'
+import type { Clock } from '#base/port/clock'
+import { userNameOf } from '#base/text/saslprep'
+import type { ConfigChange } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
-import { listNames, type RuleList, ruleEffects } from '#contract/change/rule-effects'
-import { widening } from '#contract/http/preview'
-import { PASSWORDS_UNCHECKED } from './access-warnings.ts'
-import { type ManagedSecurity, orderedRules, type StoredRule } from './managed-security.ts'
-import { PERMISSIONS_ORDER } from './permission-record.ts'
-import type { Security, SecuritySettings } from './security.ts'
+import { listNames } from '#contract/change/name-list'
+import type { MetaClient } from '#contract/client/meta-client'
+import { bestEffort, ESTIMATE_MS_MAX, widening } from '#contract/http/preview'
+import type { AccessChecker } from './access-checker.ts'
+import { AccessPolicy } from './access-policy.ts'
+import { ANONYMOUS_OVERRULED } from './access-warnings.ts'
+import { loginsOf } from './listener-logins.ts'
+import { loginEffects, privilegeEffects } from './login-effects.ts'
+import { type ManagedSecurity, mergeSecurity, ruleNamesOf, type StoredRule, type StoredSecurity } from './managed-security.ts'
+import type { PermissionRecord } from './permission-record.ts'
+import { shadowingEffects, wideningEffects } from './rule-effects.ts'
+import { spellingProblems } from './rule-spelling.ts'
+import type { Security } from './security.ts'
+import type { SecuritySettings } from './security-settings.ts'
+import { mayDenySubscriptions, subscriptionEffects, UNCHECKED_MEMORY_SESSIONS, UNCHECKED_SESSIONS } from './subscription-effects.ts'
 import { checkCredentials, hasCredentials, type UserChange, type UserService } from './user-service.ts'
+import type { UserEntry } from './user-table.ts'
 
 export interface AccessPreviewDeps {
+  readonly clock: Clock
+  readonly meta: Pick<MetaClient, 'subscribers'> & { readonly compatibility: Compatibility }
   readonly users: UserService
   readonly managed: ManagedSecurity
-  readonly security: Security
-  /** The settings of the configuration alone. */
-  readonly file: () => SecuritySettings
+  readonly security: Pick<Security, 'claims' | 'hasOtherLogins'>
+  readonly config: () => Config
+  /** The settings of a configuration alone. By default, those of the current one. */
+  readonly settingsOf: (config?: Config, isSet?: ConfigChange['isSet']) => SecuritySettings
+  readonly checkers: () => readonly AccessChecker[]
+}
+
+/** One side of a change. */
+export interface AccessState {
+  readonly config: Config
+  readonly file: SecuritySettings
+  readonly stored: StoredSecurity
 }
 
 const noEffect = (message: string): Effect => ({ kind: 'no-effect', message })
 
-const ANONYMOUS_ADMITTED = widening(
-  'clients can connect without credentials; a node that other machines can reach needs security.allow_anonymous = true to start again',
-)
-const PRIVILEGED_TAGS: readonly string[] = ['management', 'policymaker', 'monitoring', 'administrator', 'impersonator']
+const withEntry = <Value>(entries: ReadonlyMap<string, Value>, name: string, value: Value | undefined): ReadonlyMap<string, Value> => {
+  const changed = new Map(entries)
+  if (value === undefined) changed.delete(name)
+  else changed.set(name, value)
+  return changed
+}
 
 export class AccessPreviews {
   readonly #deps: AccessPreviewDeps
@@ -32,75 +61,123 @@ export class AccessPreviews {
     this.#deps = deps
   }
 
-  createUser(name: string, change: UserChange, allowAnonymous: boolean | undefined): readonly Effect[] {
-    const { users, security } = this.#deps
+  get state(): AccessState {
+    const { config, settingsOf, managed } = this.#deps
+    return { config: config(), file: settingsOf(), stored: managed.stored }
+  }
+
+  async createUser(name: string, change: UserChange, allowAnonymous: boolean | undefined): Promise<readonly Effect[]> {
+    const { users, managed } = this.#deps
     users.requireNew(name)
     checkCredentials(change)
-    const opens = allowAnonymous === true && !security.allowsAnonymous(DEFAULT_ADMISSION)
-    return [...(opens ? ANONYMOUS_ADMITTED : []), ...gainedPrivileges(name, {}, change)]
+    const { file, stored } = this.state
+    const isOverruled = allowAnonymous === true && managed.isAllowOverruled(file)
+    const allowsAnonymous = (isOverruled ? undefined : allowAnonymous) ?? managed.decisionForNewUsers
+    const effects = await this.#ofStored({ users: withUser(stored.users, { userName: userNameOf(name) }, change), allowsAnonymous })
+    return isOverruled ? [...effects, noEffect(ANONYMOUS_OVERRULED)] : effects
   }
 
   async updateUser(name: string, change: UserChange): Promise<readonly Effect[]> {
-    const { users } = this.#deps
+    const { users, managed } = this.#deps
     if (hasCredentials(change)) checkCredentials(change)
     const before = await users.stored(name)
-    if (users.get(name)?.source !== 'file') return [...gainedPrivileges(name, before, change)]
+    if (users.get(name)?.source !== 'file') return await this.#ofStored({ users: withUser(managed.users.entries, before, change) })
     return [noEffect(`the configuration file also has a user '${name}', whose password and role apply instead`)]
   }
 
   async deleteUser(name: string): Promise<readonly Effect[]> {
-    const { users, managed, security, file } = this.#deps
+    const { users, managed, security } = this.#deps
     await users.stored(name)
     if (users.get(name)?.source === 'file') return [noEffect(`the configuration file also has a user '${name}', who can still log in`)]
-    if (security.hasOtherLogins)
-      return widening(`a certificate or an authentication source that knows '${name}' can log in under that name`)
-    const isLast = managed.users.entries.size === 1 && file().users.length === 0
-    return isLast && file().allowAnonymous && managed.allowsAnonymous !== false ? widening(PASSWORDS_UNCHECKED) : []
+    const remaining = withEntry(managed.users.entries, userNameOf(name), undefined)
+    const effects = await this.#ofStored({ users: remaining, isRefusalPermanent: true })
+    if (!security.hasOtherLogins) return effects
+    return [...effects, ...widening(`a certificate or an authentication source that knows '${name}' can log in under that name`)]
   }
 
-  setAnonymous(isAllowed: boolean): readonly Effect[] {
-    const { managed, security, file } = this.#deps
-    if (!isAllowed) {
-      const { admissions, kafkaAdmissions } = file()
-      return Object.entries({ listener: admissions, 'kafka.listener': kafkaAdmissions }).flatMap(([list, rows]) => {
-        const open = rows.flatMap(({ name = '', allowAnonymous }) => (allowAnonymous === true ? name : []))
-        return open.length === 0 ? [] : [noEffect(`the [[${list}]] ${listNames(open)} still accepts anonymous clients`)]
-      })
-    }
-    if (security.allowsAnonymous(DEFAULT_ADMISSION)) return []
-    if (managed.users.entries.size > 0 || file().allowAnonymous) return ANONYMOUS_ADMITTED
-    return [noEffect('while the cluster stores no user, anonymous clients also need security.allow_anonymous = true')]
+  async setAnonymous(isAllowed: boolean): Promise<readonly Effect[]> {
+    const { managed, security } = this.#deps
+    const { config, file, stored } = this.state
+    if (isAllowed) managed.requireAllowable(file)
+    const change = { allowsAnonymous: isAllowed, isRefusalPermanent: true }
+    const settings = mergeSecurity(file, { ...stored, ...change })
+    if (isAllowed && !settings.allowAnonymous)
+      return [noEffect('while the cluster stores no user, anonymous clients also need security.allow_anonymous = true')]
+    if (isAllowed) return await this.#ofStored(change)
+    const open = loginsOf(config, new AccessPolicy({ ...settings, users: [], acl: [] }, security.claims)).filter(
+      (one) => one.allowsAnonymous,
+    )
+    return open.length === 0
+      ? []
+      : [noEffect(`the listener ${listNames(open.map(({ listener }) => listener.name))} still accepts anonymous clients`)]
   }
 
   /** `rule` is undefined for a deletion. */
-  setRule(name: string, rule: StoredRule | undefined): readonly Effect[] {
-    const { managed, security } = this.#deps
-    const { entries } = managed.rules
-    const changed = new Map(entries)
-    if (rule === undefined) changed.delete(name)
-    else changed.set(name, rule)
-    const hasPermissions = managed.permissions.entries.size > 0
-    const decidesOtherwise = managed.bindings.entries.size > 0 || security.hasOtherLogins
-    const effects = ruleEffects(this.#listOf(entries), this.#listOf(changed), {
-      mayAllow: security.allowsByDefault || decidesOtherwise || hasPermissions,
-      mayDeny: !security.allowsByDefault || decidesOtherwise,
-    })
-    const overrides = hasPermissions && rule?.table['permission'] === 'allow' && rule.order < PERMISSIONS_ORDER
-    return overrides && effects.length === 0 ? widening(`rule '${name}' also allows what RabbitMQ permissions do not grant`) : effects
+  async setRule(name: string, rule: StoredRule | undefined): Promise<readonly Effect[]> {
+    const { managed, users, security } = this.#deps
+    const reading = rule && readRule(rule.table)
+    const row = reading?.kind === 'read' ? reading.row : undefined
+    const misspelled = row === undefined ? [] : spellingProblems(row)
+    const isChecked = row?.permission === 'deny' && misspelled.length === 0 && !security.hasOtherLogins
+    const unknown = isChecked ? (row.users ?? []).filter((user) => users.get(user) === undefined) : []
+    return [
+      ...(await this.#ofStored({ rules: withEntry(managed.rules.entries, name, rule) })),
+      ...misspelled.map((problem) => noEffect(`rule '${name}' ${problem}`)),
+      ...(unknown.length === 0
+        ? []
+        : [noEffect(`rule '${name}' denies nothing to ${listNames(unknown)} yet, because there is no such user`)]),
+    ]
   }
 
-  #listOf(stored: ReadonlyMap<string, StoredRule>): RuleList {
-    const own = orderedRules(stored)
-    return {
-      rules: [...own.map(({ row }) => row), ...this.#deps.file().acl],
-      nameOf: (index) => (index < own.length ? `rule '${own[index]?.name}'` : `[[security.acl]] ${index - own.length + 1}`),
-    }
+  /** The subscriptions that other RabbitMQ permissions would deny. Patterns cannot be compared, so the caller reports what they grant. */
+  async setPermissions(records: readonly PermissionRecord[]): Promise<readonly Effect[]> {
+    const { file, stored, config } = this.state
+    const permissions = new Map([...stored.permissions, ...records.map((record) => [record.userName, record] as const)])
+    return await this.#ofSubscriptions(config, mergeSecurity(file, stored), mergeSecurity(file, { ...stored, permissions }))
+  }
+
+  async ofConfig({ after: config, isSet }: ConfigChange): Promise<readonly Effect[]> {
+    const before = this.state
+    const file = this.#deps.settingsOf(config, isSet)
+    const isOverruled = file.isAnonymousRefused && mergeSecurity(file, before.stored).allowAnonymous
+    const overruled = noEffect('anonymous clients stay accepted, as the cluster has stored; run robustmq ctl anonymous refuse')
+    return [...(await this.between(before, { ...before, config, file })), ...(isOverruled ? [overruled] : [])]
+  }
+
+  async between(before: AccessState, after: AccessState): Promise<readonly Effect[]> {
+    const { clock, security, checkers } = this.#deps
+    const { claims } = security
+    const [was, is] = [mergeSecurity(before.file, before.stored), mergeSecurity(after.file, after.stored)]
+    const withoutRules = (settings: SecuritySettings) =>
+      AccessPolicy.inTurns(clock, { ...settings, acl: [], bindings: [], permissions: [] }, claims)
+    const [usersBefore, usersAfter] = [await withoutRules(was), await withoutRules(is)]
+    const deps = { clock, claims, checkers: checkers() }
+    return [
+      ...loginEffects(loginsOf(before.config, usersBefore), loginsOf(after.config, usersAfter)),
+      ...(await privilegeEffects(clock, usersBefore, usersAfter)),
+      ...(await wideningEffects(deps, was, is)),
+      ...(await shadowingEffects(deps, was, is, ruleNamesOf(after.stored))),
+      ...(await this.#ofSubscriptions(after.config, was, is)),
+    ]
+  }
+
+  #ofStored(change: Partial<StoredSecurity>): Promise<readonly Effect[]> {
+    const before = this.state
+    return this.between(before, { ...before, stored: { ...before.stored, ...change } })
+  }
+
+  async #ofSubscriptions({ engine, mqtt }: Config, before: SecuritySettings, after: SecuritySettings): Promise<readonly Effect[]> {
+    const { clock, meta, security } = this.#deps
+    if (!mayDenySubscriptions(before, after)) return []
+    const holdMs = meta.compatibility.allows('suspendedSubscriptions') ? engine.retention.changeHold : 0
+    const scan = subscriptionEffects({ clock, meta, claims: security.claims, holdMs }, before, after)
+    const effects = (await bestEffort(clock, 2 * ESTIMATE_MS_MAX.change, scan)) ?? [UNCHECKED_SESSIONS]
+    const hasMemorySessions = mqtt.sessionStorage === 'memory' || mqtt.session.some(({ storage }) => storage === 'memory')
+    return hasMemorySessions ? [...effects, UNCHECKED_MEMORY_SESSIONS] : effects
   }
 }
 
-function* gainedPrivileges(name: string, before: Pick<UserChange, 'superuser' | 'link' | 'tags'>, change: UserChange): Generator<Effect> {
-  if (change.superuser === true && before.superuser !== true) yield* widening(`'${name}' bypasses all ACL rules and permissions`)
-  if (change.link === true && before.link !== true) yield* widening(`'${name}' can link an edge to this cluster`)
-  const tags = PRIVILEGED_TAGS.filter((tag) => change.tags?.includes(tag) === true && before.tags?.includes(tag) !== true)
-  if (tags.length > 0) yield* widening(`'${name}' has the privileges of RabbitMQ's ${listNames(tags)}`)
+function withUser(users: ReadonlyMap<string, UserEntry>, before: UserEntry, { superuser, link, tags }: UserChange) {
+  const user = { ...before, ...(superuser !== undefined && { superuser }), ...(link !== undefined && { link }), ...(tags && { tags }) }
+  return withEntry(users, before.userName, user)
 }

@@ -5,10 +5,15 @@ import { hasExternalSources } from '#base/config/authentication'
 import { allowsAuthenticator, isKafkaOn } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
-import { listNames } from '#contract/change/rule-effects'
-import type { SecuritySettings } from './security.ts'
+import { listNames } from '#contract/change/name-list'
+import type { SecuritySettings } from './security-settings.ts'
 
 export const PASSWORDS_UNCHECKED = 'no user is left, so a client with any name and password is admitted as anonymous'
+
+export const ANONYMOUS_OVERRULED =
+  'anonymous clients stay refused, because security.allow_anonymous is set to false; remove that setting first'
+export const REFUSAL_IGNORED =
+  'anonymous clients are accepted although security.allow_anonymous is false; run robustmq ctl anonymous refuse, or remove that setting'
 
 export class AccessWarnings {
   readonly #logger: Logger
@@ -46,8 +51,6 @@ export class AccessWarnings {
 
 function* anonymousWarnings({ security, defaultUser }: Config, effective: SecuritySettings, hasUsers: boolean): Generator<string> {
   const { allowAnonymous, certificateIdentity, admissions, kafkaAdmissions } = effective
-  if (allowAnonymous && !security.allowAnonymous)
-    yield 'the cluster accepts anonymous clients although security.allow_anonymous is false; run robustmq ctl anonymous refuse'
   if (allowAnonymous && security.allowAnonymous && defaultUser !== '')
     yield 'default_user is set, but clients can still connect without a password; remove security.allow_anonymous'
   if (allowAnonymous || hasUsers || certificateIdentity !== 'none' || admissions.length > 0) return

@@ -167,7 +167,7 @@ export class ClientPermissions {
 }
 
 /** Whether the rule matches the subscription. `whole` is the filter including its prefix. */
-export function decidesSubscribe(
+function decidesSubscribe(
   rule: ClientRule,
   levels: FilterLevels,
   whole: FilterLevels,

@@ -2,14 +2,18 @@
 // Users, permissions, ACL rules and bans that are managed at runtime. The cluster stores them, and every node watches them and merges them
 // with its configuration file.
 
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { readRule, readUser } from '#base/config/security-table'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import { SIGNING_KEY } from '#base/secret/signing-key'
 import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
+import { ANONYMOUS_OVERRULED } from './access-warnings.ts'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
 import { importedUserOf, PERMISSIONS_ORDER, type PermissionRecord, readPermissionRecord } from './permission-record.ts'
-import type { SecuritySettings } from './security.ts'
+import type { SecuritySettings } from './security-settings.ts'
 import type { UserEntry } from './user-table.ts'
 
 /** Keys and values as in a table of the configuration file. */
@@ -21,6 +25,18 @@ export interface StoredRule {
   readonly table: StoredTable
 }
 
+/** What the cluster stores about access. */
+export interface StoredSecurity {
+  readonly users: ReadonlyMap<string, UserEntry>
+  readonly permissions: ReadonlyMap<string, PermissionRecord>
+  readonly rules: ReadonlyMap<string, StoredRule>
+  readonly bindings: ReadonlyMap<string, AclBinding>
+  readonly allowsAnonymous: boolean | undefined
+  readonly isRefusalPermanent: boolean
+  /** Anonymous clients that the cluster allows stay allowed, even if the configuration refuses them explicitly. */
+  readonly allowOutranksFile: boolean
+}
+
 const DEBOUNCE_MS = 50
 
 export class ManagedSecurity {
@@ -29,18 +45,22 @@ export class ManagedSecurity {
   readonly bindings: SerialTable<AclBinding>
   readonly rules: ClusterTable<StoredRule>
   readonly bans: ClusterTable<Ban>
-  /** See `ANONYMOUS_KEY` and `PERMANENT_KEY`. */
+  /** See `ANONYMOUS_KEY`, `PERMANENT_KEY` and `SUBORDINATE_KEY`. */
   readonly #anonymousSetting: ClusterTable<boolean>
   /** Has an entry once a broker has served clients that log in by signature. */
   readonly #signatureLogins: ClusterTable<boolean>
   #servesSignatureLogins = false
+  /** This node has run without an explicit refusal, so one that it sees now is newer than the stored allow. */
+  #hasRunWithoutRefusal = false
+  readonly #compatibility: Compatibility
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   #timer: Timer | undefined
   #applying: Promise<void> = Promise.resolve()
 
   /** `changed` applies the current state. Calls never overlap. */
-  constructor(tables: ClusterTables, clock: Clock, changed: () => Promise<void>) {
+  constructor(tables: ClusterTables, compatibility: Compatibility, clock: Clock, changed: () => Promise<void>) {
+    this.#compatibility = compatibility
     this.users = tables.table('mqtt-users', readStoredUser)
     this.permissions = tables.versionedTable('rabbitmq-permissions', readPermissionRecord)
     this.bindings = tables.serialTable('kafka-acls', readBinding)
@@ -75,6 +95,48 @@ export class ManagedSecurity {
     if (!allowed) await this.makeRefusalPermanent()
   }
 
+  /** Whether allowing anonymous clients would have no effect under these settings of the file. */
+  isAllowOverruled({ isAnonymousRefused }: SecuritySettings): boolean {
+    return isAnonymousRefused && !this.#allowOutranksFile
+  }
+
+  /** Throws conflict if `isAllowOverruled`. */
+  requireAllowable(ofFile: SecuritySettings): void {
+    if (this.isAllowOverruled(ofFile)) throw new PlatformError(ERROR_CODES.conflict, ANONYMOUS_OVERRULED)
+  }
+
+  /** An allow applies only while the cluster has users. One that is left without them must not return with the next user. */
+  get decisionForNewUsers(): boolean | undefined {
+    return this.allowsAnonymous === true && this.users.entries.size === 0 ? undefined : this.allowsAnonymous
+  }
+
+  /** Call before adding users, with the request's decision about anonymous clients if it has one. */
+  async decideForNewUsers(allowAnonymous: boolean | undefined, ofFile: SecuritySettings): Promise<void> {
+    if (allowAnonymous === false || (allowAnonymous === true && !this.isAllowOverruled(ofFile)))
+      await this.setAllowAnonymous(allowAnonymous)
+    else if (this.decisionForNewUsers !== this.allowsAnonymous) await this.#anonymousSetting.remove(ANONYMOUS_KEY)
+  }
+
+  /**
+   * Replaces a stored allow that the configuration overrules, so that it cannot return later. `isWitness`: this node's configuration is
+   * complete from its start, and is that of a broker.
+   */
+  async reconcileAnonymous(ofFile: SecuritySettings, isWitness: boolean): Promise<void> {
+    this.#hasRunWithoutRefusal ||= isWitness && !ofFile.isAnonymousRefused
+    if (this.allowsAnonymous !== true) return
+    const isRecordDue = this.#hasRunWithoutRefusal && this.#predatesPrecedence && this.#compatibility.allows('anonymousPrecedence')
+    if (this.isAllowOverruled(ofFile)) await this.setAllowAnonymous(false)
+    else if (isRecordDue) await this.#anonymousSetting.put(SUBORDINATE_KEY, true)
+  }
+
+  get #predatesPrecedence(): boolean {
+    return this.#compatibility.keeps('storedAnonymousWins') && !this.#anonymousSetting.entries.has(SUBORDINATE_KEY)
+  }
+
+  get #allowOutranksFile(): boolean {
+    return this.#predatesPrecedence && !this.#hasRunWithoutRefusal
+  }
+
   get refusesAnonymousPermanently(): boolean {
     return this.allowsAnonymous === false && this.#anonymousSetting.entries.has(PERMANENT_KEY)
   }
@@ -101,28 +163,16 @@ export class ManagedSecurity {
     await this.#applying
   }
 
-  /** Returns the effective settings. A user in the file overrides a managed user of the same name. */
-  mergeInto(ofFile: SecuritySettings): SecuritySettings {
-    const settings = this.refusesAnonymousPermanently ? { ...ofFile, allowAnonymous: false } : ofFile
-    const { users, permissions, rules, bindings } = this
-    if ([users, permissions, rules, bindings].every(({ entries }) => entries.size === 0)) return settings
-    const named = new Set(settings.users.map(({ userName }) => userName))
-    const ownUsers = [...users.entries.values()].filter(({ userName }) => !named.has(userName))
-    const ownRules = orderedRules(rules.entries)
+  get stored(): StoredSecurity {
     return {
-      ...settings,
-      users: [...settings.users, ...ownUsers],
-      acl: [...ownRules.map(({ row }) => row), ...settings.acl],
-      overridingCount: ownRules.filter(({ order }) => order < PERMISSIONS_ORDER).length,
-      permissions: [...permissions.entries.values()],
-      bindings: [...bindings.entries.values()],
-      allowAnonymous: ownUsers.length === 0 ? settings.allowAnonymous : (this.allowsAnonymous ?? settings.allowAnonymous),
+      users: this.users.entries,
+      permissions: this.permissions.entries,
+      rules: this.rules.entries,
+      bindings: this.bindings.entries,
+      allowsAnonymous: this.allowsAnonymous,
+      isRefusalPermanent: this.#anonymousSetting.entries.has(PERMANENT_KEY),
+      allowOutranksFile: this.#allowOutranksFile,
     }
-  }
-
-  /** The name of the rule at an index of the effective ACL; undefined for a rule from the file. */
-  ruleNameAt(index: number): string | undefined {
-    return orderedRules(this.rules.entries)[index]?.name
   }
 
   /** The names of the rules that an earlier version made of imported permissions, by user. */
@@ -150,12 +200,49 @@ export class ManagedSecurity {
 const ANONYMOUS_KEY = 'allowed'
 /** Set if a refusal also holds without users. 0.2.0 left its refusal behind with the last user, and then admitted anonymous clients. */
 const PERMANENT_KEY = 'permanent'
+/** Set once an upgraded installation has had a stored allow without an explicit refusal in its configuration (D-3504). */
+const SUBORDINATE_KEY = 'subordinate'
+
+export function mergeSecurity(ofFile: SecuritySettings, stored: StoredSecurity): SecuritySettings {
+  const { users, permissions, rules, bindings } = stored
+  // A user in the file overrides a stored user of the same name.
+  const named = new Set(users.size === 0 ? [] : ofFile.users.map(({ userName }) => userName))
+  const ownUsers = [...users.values()].filter(({ userName }) => !named.has(userName))
+  const settings = { ...ofFile, ...anonymousAccessOf(ofFile, stored, ownUsers.length > 0) }
+  if ([users, permissions, rules, bindings].every(({ size }) => size === 0)) return settings
+  const ownRules = orderedRules(rules)
+  return {
+    ...settings,
+    users: [...settings.users, ...ownUsers],
+    acl: [...ownRules.map(({ row }) => row), ...settings.acl],
+    overridingCount: ownRules.filter(({ order }) => order < PERMISSIONS_ORDER).length,
+    permissions: [...permissions.values()],
+    bindings: [...bindings.values()],
+  }
+}
+
+/** Undefined if the configuration decides. */
+function anonymousAccessOf(
+  ofFile: SecuritySettings,
+  { allowsAnonymous, isRefusalPermanent, allowOutranksFile }: StoredSecurity,
+  hasUsers: boolean,
+) {
+  if (allowsAnonymous === undefined || (ofFile.isAnonymousRefused && !(allowsAnonymous && allowOutranksFile))) return undefined
+  if (!hasUsers && (allowsAnonymous || !isRefusalPermanent)) return undefined
+  return { allowAnonymous: allowsAnonymous, anonymousSetting: `robustmq ctl anonymous ${allowsAnonymous ? 'allow' : 'refuse'}` }
+}
+
+/** Names the rule at an index of the effective ACL. */
+export function ruleNamesOf({ rules }: StoredSecurity): (place: number) => string {
+  const own = orderedRules(rules)
+  return (place) => (place < own.length ? `rule '${own[place]?.name}'` : `[[security.acl]] ${place - own.length + 1}`)
+}
 
 export const byEvaluationOrder = ([nameA, a]: readonly [string, StoredRule], [nameB, b]: readonly [string, StoredRule]): number =>
   a.order - b.order || (nameA < nameB ? -1 : 1)
 
 /** The readable rules in evaluation order. */
-export const orderedRules = (rules: Iterable<readonly [string, StoredRule]>) =>
+const orderedRules = (rules: Iterable<readonly [string, StoredRule]>) =>
   [...rules].sort(byEvaluationOrder).flatMap(([name, { order, table }]) => {
     const row = rowOf(readRule(table))
     return row === undefined ? [] : { name, order, row }

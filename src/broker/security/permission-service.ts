@@ -18,6 +18,21 @@ const ATTEMPTS_MAX = 20
 
 export type UserPermission = VhostPermission & { readonly user: string }
 
+/** Replaces or, without `patterns`, removes the permission in a virtual host. */
+export const withPermission =
+  (vhost: string, patterns: Omit<VhostPermission, 'vhost'> | undefined) =>
+  (record: PermissionRecord): PermissionRecord => ({
+    ...record,
+    permissions: [...record.permissions.filter((one) => one.vhost !== vhost), ...(patterns ? [{ vhost, ...patterns }] : [])],
+  })
+
+export const withTopicPermission =
+  (permission: TopicPermission) =>
+  (record: PermissionRecord): PermissionRecord => ({
+    ...record,
+    topicPermissions: [...record.topicPermissions.filter(isOtherThan(permission.vhost, permission.exchange)), permission],
+  })
+
 export class PermissionService {
   readonly #managed: ManagedSecurity
   /** The changes of one node would only make each other retry. */
@@ -65,10 +80,7 @@ export class PermissionService {
   /** Returns whether the permission is new. Rejects with RequestProblem if a pattern is unsupported. */
   async put(vhost: string, user: string, { configure, write, read }: Omit<VhostPermission, 'vhost'>): Promise<boolean> {
     this.check(user, { configure, write, read })
-    const before = await this.#extend(user, (record) => ({
-      ...record,
-      permissions: [...record.permissions.filter((one) => one.vhost !== vhost), { vhost, configure, write, read }],
-    }))
+    const before = await this.#extend(user, withPermission(vhost, { configure, write, read }))
     return before?.permissions.some((one) => one.vhost === vhost) !== true
   }
 
@@ -81,10 +93,7 @@ export class PermissionService {
 
   async putTopic(vhost: string, user: string, { exchange, write, read }: Omit<TopicPermission, 'vhost'>): Promise<void> {
     this.check(user, { write, read })
-    await this.#extend(user, (record) => ({
-      ...record,
-      topicPermissions: [...record.topicPermissions.filter(isOtherThan(vhost, exchange)), { vhost, exchange, write, read }],
-    }))
+    await this.#extend(user, withTopicPermission({ vhost, exchange, write, read }))
   }
 
   /** Without `exchange`, deletes all of the user's topic permissions in the virtual host. Returns whether one existed. */

@@ -8,13 +8,14 @@ import type { Clock } from '#base/port/clock'
 import { userNameOf } from '#base/text/saslprep'
 import type { Effect } from '#contract/change/effect'
 import type { KeptBehaviour } from '#contract/change/kept-behaviour'
-import { listNames } from '#contract/change/rule-effects'
+import { listNames } from '#contract/change/name-list'
 import { Access } from './access.ts'
 import { AccessList } from './access-list.ts'
 import { includesListener } from './access-rule.ts'
 import type { AclBinding } from './acl-bindings.ts'
 import { IMPLIED_QOS } from './resource-names.ts'
-import type { Security, SecuritySettings } from './security.ts'
+import type { Security } from './security.ts'
+import type { SecuritySettings } from './security-settings.ts'
 
 /** The pairs of a user and a topic that a preview checks. */
 const CHECKS_MAX = 200_000

@@ -2,11 +2,9 @@
 // Authenticates clients against the active users, sources and bans, and revalidates connected clients when these or the ACL change.
 
 import { inTurns } from '#base/async/turns'
-import type { Compatibility } from '#base/compatibility/compatibility'
-import { orderOf, sourcesOfTenant } from '#base/config/authentication'
-import { admissionOf, allowsAuthenticator, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
-import { isSame } from '#base/config/reload'
-import type { Config } from '#base/config/schema'
+import { orderOf } from '#base/config/authentication'
+import { allowsAuthenticator, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
+import { isSame } from '#base/config/same-value'
 import { BUILT_IN_USERS } from '#base/config/section/authentication-schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -19,46 +17,25 @@ import { looksLikeToken, TOKEN_QUEUE_MAX } from '#base/token/token'
 import type { SessionUser, WillAuthor } from '#contract/record/session'
 import type { SecurityMetrics } from '../metric/security-metrics.ts'
 import { Access } from './access.ts'
-import { AccessList, type ManagedAccess, RuleSet, type SubscribeDecision } from './access-list.ts'
-import { AccessRule, type Principal, type RuleSettings } from './access-rule.ts'
+import { AccessList, RuleSet } from './access-list.ts'
+import { AccessPolicy } from './access-policy.ts'
+import { AccessRule, type Principal } from './access-rule.ts'
 import type { AclBindings } from './acl-bindings.ts'
 import type { Credentials, Exchange, ExchangeStep } from './authenticator.ts'
 import { AuthenticatorChain, type ChainVerdict } from './authenticator-chain.ts'
 import { type Ban, BanList } from './ban-list.ts'
 import { CallbackAccess } from './callback-access.ts'
 import { FailureLog } from './failure-log.ts'
+import { allowsAnonymous, identityOf, sourcesOf } from './listener-logins.ts'
 import type { Dropped, LoginClient, LoginQueue } from './login-queue.ts'
 import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './login-throttle.ts'
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
+import { spellingProblems } from './rule-spelling.ts'
 import { startScram } from './scram/scram-exchange.ts'
+import type { SecuritySettings } from './security-settings.ts'
 import { SourceSet } from './source/source-set.ts'
 import type { TenantClaims } from './tenant-claims.ts'
 import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
-
-export type SecuritySettings = Config['security'] &
-  ManagedAccess & {
-    /** Which name of a verified client certificate is the user name of its client. */
-    readonly certificateIdentity: Config['tls']['identity']
-    /** The overrides of the MQTT listeners. */
-    readonly admissions: readonly ListenerAdmission[]
-    /** The overrides of the Kafka listeners, whose clients leave no deferred messages. */
-    readonly kafkaAdmissions: readonly ListenerAdmission[]
-    readonly authentication: Config['authentication']
-  }
-
-export const securitySettings = (
-  { security, authentication, tls, listener, kafka }: Config,
-  tenant: string,
-  compatibility: Compatibility,
-): SecuritySettings => ({
-  ...security,
-  ...(security.kafkaAclScope === 'auto' && { kafkaAclScope: compatibility.keeps('kafkaAclsOnlyInKafka') ? 'kafka' : 'all' }),
-  ...(security.linkAuthenticators === 'auto' && { linkAuthenticators: compatibility.keeps('anyLinkAuthenticator') ? 'any' : 'listener' }),
-  certificateIdentity: tls.identity,
-  admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
-  kafkaAdmissions: kafka.listener.map(admissionOf),
-  authentication: sourcesOfTenant(authentication, tenant),
-})
 
 /** 'throttled': refused without a check because of earlier wrong passwords. */
 export type LoginVerdict = ChainVerdict | { readonly kind: 'throttled' }
@@ -191,8 +168,8 @@ export class Security {
     return this.#list.version
   }
 
-  allowsAnonymous({ allowAnonymous }: ListenerAdmission): boolean {
-    return allowAnonymous ?? this.#settings.allowAnonymous
+  allowsAnonymous(admission: ListenerAdmission): boolean {
+    return allowsAnonymous(this.#settings, admission)
   }
 
   /** Whether every client needs a password. A certificate is no substitute, because a browser presents it for any page. */
@@ -202,7 +179,7 @@ export class Security {
 
   /** Whether the listener has any source against which to verify a user name. */
   hasUsers(admission: ListenerAdmission): boolean {
-    return this.#orderOf(admission).some((name) => name !== BUILT_IN_USERS || this.#users.hasUsersOn(admission.name))
+    return sourcesOf({ settings: this.#settings, users: this.#users }, admission).length > 0
   }
 
   /** Whether the listener accepts a JWT as the password. */
@@ -372,10 +349,9 @@ export class Security {
     return new Access(this.#list, principal, account, admission)
   }
 
-  /** For diagnostics: what decides a QoS 0 subscription to the filter. */
-  decideSubscribe(principal: Principal, filter: string): SubscribeDecision {
-    const isSuperuser = principal.userName !== undefined && this.#users.find(principal.userName)?.superuser === true
-    return isSuperuser ? { allows: true, place: undefined } : this.#list.decideSubscribe(principal, filter, 0)
+  /** The active users and rules. An application's `authorizer` is not part of them. */
+  get policy(): AccessPolicy {
+    return new AccessPolicy(this.#settings, this.claims, this.#users, this.#list)
   }
 
   /** Revalidates a client's account, and updates `access` if the account has changed but is still valid. */
@@ -420,7 +396,7 @@ export class Security {
   }
 
   #identityOf(admission: ListenerAdmission): SecuritySettings['certificateIdentity'] {
-    return allowsAuthenticator(admission, 'certificate') ? (admission.identity ?? this.#settings.certificateIdentity) : 'none'
+    return identityOf(this.#settings, admission)
   }
 
   // A deferred message does not record its author's listener, so the most permissive listener applies.
@@ -476,9 +452,12 @@ export class Security {
         source: name,
       })
     }
-    const idle = unmatchableRules(this.#settings.acl)
-    if (idle.length > 0)
-      this.#logger.log('warn', 'ACL rules have topic filters that can never match', { count: idle.length, first: idle[0] })
+    const problems = this.#settings.acl.flatMap((rule, place) => spellingProblems(rule).map((problem) => `rule ${place + 1} ${problem}`))
+    if (problems.length > 0)
+      this.#logger.log('warn', 'ACL rules may never match; robustmq ctl acl-rules lists them in this order', {
+        count: problems.length,
+        first: problems[0],
+      })
   }
 }
 
@@ -511,19 +490,4 @@ function outcomeOf({ kind }: ChainVerdict | ExchangeStep): AttemptOutcome {
   if (kind === 'accepted') return 'right'
   if (kind === 'failed') return 'unanswered'
   return kind === 'refused' ? 'wrong' : 'undecided'
-}
-
-/** Lists the topics that are impossible for their rule's action, with the rule's number. */
-const unmatchableRules = (acl: readonly RuleSettings[]): readonly string[] =>
-  acl.flatMap(({ action, topics }, index) =>
-    (topics ?? []).flatMap((topic) => (isUnmatchable(topic, action) ? `[[security.acl]] ${index + 1}: ${topic}` : [])),
-  )
-
-function isUnmatchable(topic: string, action: RuleSettings['action']): boolean {
-  if (!topic.startsWith('$')) return false
-  const [prefix, , filter] = topic.split('/', 3)
-  if (prefix === '$delayed') return action === 'subscribe'
-  if (prefix === '$exclusive' || prefix === '$replay') return action === 'publish'
-  // A group name must come between '$share' and the filter.
-  return prefix === '$share' && (action === 'publish' || (filter === undefined && !topic.endsWith('#')))
 }

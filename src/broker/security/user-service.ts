@@ -3,7 +3,6 @@
 // `credentialsOf`, or is a SCRAM verifier, and passes `#entryOf`.
 
 import type { Compatibility } from '#base/compatibility/compatibility'
-import type { Config } from '#base/config/schema'
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,6 +14,7 @@ import {
   hashWithScrypt,
   parseStoredPassword,
   SALT_BYTES,
+  verifyPassword,
 } from '#base/password'
 import type { Ports } from '#base/port/ports'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
@@ -25,6 +25,7 @@ import { RequestProblem } from '#contract/http/route'
 import type { ManagedSecurity } from './managed-security.ts'
 import { emptyRecord } from './permission-record.ts'
 import type { PermissionService } from './permission-service.ts'
+import type { SecuritySettings } from './security-settings.ts'
 import type { TenantClaims } from './tenant-claims.ts'
 import type { UserEntry, UserSettings } from './user-table.ts'
 
@@ -69,7 +70,8 @@ export interface UserServiceDeps {
   readonly ports: Pick<Ports, 'hashing' | 'random'>
   readonly managed: ManagedSecurity
   readonly permissions: PermissionService
-  readonly settings: () => Pick<Config['security'], 'users' | 'passwordStorage' | 'scramIterations'>
+  /** The settings of the configuration alone. */
+  readonly settings: () => SecuritySettings
   readonly compatibility: Compatibility
   /** Whether a certificate or an external source can vouch for a name that has no password here. */
   readonly hasOtherLogins: () => boolean
@@ -152,18 +154,24 @@ export class UserService {
       throw new PlatformError(ERROR_CODES.conflict, 'this is the first user; create it with `robustmq ctl users create`')
     const user = this.#entryOf(userName, await this.credentialsOf(change), change)
     if (isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))
-    if (allowAnonymous !== undefined) await managed.setAllowAnonymous(allowAnonymous)
+    await this.decideAnonymous(allowAnonymous)
     if (!(await managed.users.add(userName, user))) throw taken(userName)
     await managed.applyNow()
     return this.#describe(user, 'cluster')
   }
 
-  /** Rejects with notFound. */
+  /** Call before adding users. An allow that the configuration overrules is left out. */
+  decideAnonymous(allowAnonymous: boolean | undefined): Promise<void> {
+    return this.#deps.managed.decideForNewUsers(allowAnonymous, this.#deps.settings())
+  }
+
+  /** A password that is the current one keeps the user's clients connected. Rejects with notFound. */
   async update(name: string, change: UserChange): Promise<User> {
     const { managed } = this.#deps
     const userName = userNameOf(name)
-    const credentials = hasCredentials(change) ? await this.credentialsOf(change) : undefined
+    const fresh = hasCredentials(change) ? await this.credentialsOf(change) : undefined
     const before = await this.stored(name)
+    const credentials = fresh && ((await this.#isCurrent(before, fresh, change)) ? { ...before, signingKey: fresh.signingKey } : fresh)
     const kept = change.signingKey === false ? { ...before, signingKey: undefined } : before
     const user = await this.store(userName, credentials ?? kept, change)
     await managed.applyNow()
@@ -215,6 +223,15 @@ export class UserService {
     const isRemoved = await managed.users.remove(userName)
     if (!isInFile && !hasOtherLogins()) await permissions.store(userName, () => undefined)
     return isRemoved
+  }
+
+  /** Whether `fresh` would only be the stored password with another salt. A hash of another kind or strength is replaced. */
+  async #isCurrent(before: UserEntry, fresh: StoredCredentials, { password }: UserChange): Promise<boolean> {
+    const kindOf = (hash = ''): string => hash.split('$').slice(0, -2).join()
+    const stored = parseStoredPassword(before.passwordHash ?? '')
+    const isAlike = kindOf(before.passwordHash) === kindOf(fresh.passwordHash) && kindOf(before.secondHash) === kindOf(fresh.secondHash)
+    if (password === undefined || stored === undefined || !(isAlike || before.passwordHash?.startsWith('rabbitmq_'))) return false
+    return await verifyPassword(this.#deps.ports.hashing, Buffer.from(password), stored)
   }
 
   async #hash(password: Buffer, isSigning: boolean): Promise<StoredCredentials> {

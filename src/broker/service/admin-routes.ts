@@ -5,6 +5,7 @@ import { LoopShare } from '#base/async/loop-share'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { RouteSource } from '#contract/http/route'
 import { TENANT } from '#contract/record/session'
+import { accessRoutes } from '../admin/access-admin.ts'
 import { banRoutes } from '../admin/bans-admin.ts'
 import { clientRoutes } from '../admin/clients-admin.ts'
 import { delayedRoutes } from '../admin/delayed-admin.ts'
@@ -33,8 +34,6 @@ import { LINK_PROTOCOL } from '../link/link-client.ts'
 import { moveRoutes } from '../move/moves-admin.ts'
 import type { BrokerServices, Protocol, SessionAdmin } from '../protocol.ts'
 import { schemaRoutes } from '../schema/schemas-admin.ts'
-import { AccessPreviews } from '../security/access-previews.ts'
-import { securitySettings } from '../security/security.ts'
 import { TopicTree } from '../topic-tree/topic-tree.ts'
 import { AllSharedGroups } from './all-shared-groups.ts'
 import { AllSlowDeliveries } from './all-slow-deliveries.ts'
@@ -64,8 +63,8 @@ export function brokerRoutes(
   const { allClients } = shared.network
   const messages = new OperatorMessages(shared.scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const readers = [sharedReaders(nodes, shares), ...protocols.flatMap(({ readers }) => readers ?? [])]
-  const file = () => securitySettings(config(), shared.scopes.security.claims.own, meta.compatibility)
-  const previews = new AccessPreviews({ users: services.users, managed, security: shared.scopes.security, file })
+  const previews = services.accessPreviews
+  const checkers = new Map(protocols.flatMap(({ name, accessChecker }) => (accessChecker ? [[name, accessChecker] as const] : [])))
   const tree = new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })
   const stats = new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))
   const sharedGroups = new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))
@@ -85,7 +84,8 @@ export function brokerRoutes(
     () => moveRoutes(shared.moves),
     () => schemaRoutes(schemas, guards, new LoopShare(clock)),
     () => userRoutes(services.users, previews, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
-    () => ruleRoutes(managed, shared.scopes.security, file, previews),
+    () => ruleRoutes(managed, shared.scopes.security, () => config().security, previews),
+    () => accessRoutes({ security: shared.scopes.security, managed, config, checkers, hasAuthorizer: ports.authorizer !== undefined }),
     () => anonymousRoutes(managed, previews),
     () => banRoutes(managed, shared.scopes.security, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>

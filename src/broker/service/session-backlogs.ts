@@ -11,6 +11,7 @@ import type { LogBacklog, QueuedPage } from '#contract/client/directory/session-
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { PageReader } from '#contract/client/page-reader'
+import { positionOf } from '#contract/record/backlog-start'
 import type { Subscription } from '#contract/record/session'
 import { isShared, ScanBudget, type ShardStore, startPositionIn } from '#messaging'
 import { type BacklogRange, countBacklogs, scanBacklog } from './log-backlog.ts'
@@ -118,8 +119,8 @@ export class SessionBacklogs {
     const cursorsByLog = new Map(cursors.map((cursor) => [cursor.log, cursor]))
     return logs.map((log) => {
       const cursor = cursorsByLog.get(log)
-      const startOf = ({ filter, since }: Subscription): Position =>
-        cursor?.replays?.find((replay) => replay.filter === filter)?.next ?? Math.max(cursor?.next ?? 0, startPositionIn(since, log))
+      const startOf = (subscription: Subscription): Position =>
+        Math.max(positionOf(subscription, cursor) ?? 0, startPositionIn(subscription.since, log))
       const includes = ({ topic, record: { expiryMs, position, publisher } }: PageReader): boolean =>
         !hasExpired(this.#clock, nowMs, expiryMs) &&
         durable.all(topic).some((subscription) => position >= startOf(subscription) && !(subscription.noLocal && publisher === session.uid))

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where sessions and shared subscriptions stand relative to one message.
+
 import { matches } from '#base/topic-filter'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { SubscriptionDirectory, SubscriptionPageCursor } from '#contract/client/directory/subscription-directory'
@@ -13,6 +14,7 @@ import {
   type ReaderState,
 } from '#contract/client/message-readers'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
+import { positionOf } from '#contract/record/backlog-start'
 import { TENANT } from '#contract/record/session'
 import { isShared, type ShareRegistry, startPositionIn } from '#messaging'
 
@@ -40,7 +42,7 @@ function sessionState({ session, subscriptions, cursors }: StoredSession, filter
   if (!place.isDurable) return 'untracked'
   if (position < startPositionIn(subscription.since, log)) return 'subscribed-later'
   if (place.qos === 0 || subscription.qos === 0) return 'untracked'
-  const next = cursor?.replays?.find((replay) => replay.filter === filter)?.next ?? cursor?.next ?? 0
+  const next = positionOf(subscription, cursor) ?? 0
   return position < next ? 'passed' : pendingState(place)
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the security of `default` decides for all tenants of a process.
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import type { Ban } from '../security/ban-list.ts'
 
 export class ClusterSecurity {

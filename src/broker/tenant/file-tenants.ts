@@ -3,7 +3,7 @@
 // tenant then belongs to the admin API.
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -113,7 +113,8 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   const found = commandOf(noun, verb, commands)
   if (found === undefined) {
     if (isHelp) return { kind: 'help', about: noun }
-    return invalidUsage(`ctl ${noun} ${verb} is not a command${verbHint(noun, verb ?? '')}`, noun)
+    if (verb === undefined) return invalidUsage(`ctl ${noun} needs a verb`, noun)
+    return invalidUsage(`ctl ${noun} ${verb} is not a command${verbHint(noun, verb)}`, noun)
   }
   if (isHelp) return { kind: 'help', about: verb === undefined ? noun : found.words }
   return parseCommand(found, verb === undefined || found.words === noun ? rest : afterVerb)
@@ -132,7 +133,9 @@ function takeVerb(noun: string, words: readonly string[], commands: readonly Com
 /** Without a verb, defaults to `list` or `show`. */
 function commandOf(noun: string, verb: string | undefined, commands: readonly Command[]): Command | undefined {
   if (commands[0]?.words === noun) return commands[0]
-  if (verb === undefined) return commands.find(({ words }) => /^\S+ (list|show)$/.test(words)) ?? commands[0]
+  // A noun alone never changes anything.
+  const isHarmless = ({ call, operands }: Command): boolean => call.startsWith('GET ') || operands.some(({ isOptional }) => !isOptional)
+  if (verb === undefined) return commands.find(({ words }) => /^\S+ (list|show)$/.test(words)) ?? commands.slice(0, 1).find(isHarmless)
   return commands.find(({ words }) => words === `${noun} ${verb}`)
 }
 

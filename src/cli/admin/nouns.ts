@@ -11,7 +11,7 @@ export const NOUNS_BY_TASK: ReadonlyMap<string, readonly string[]> = new Map(
     AMQP: 'queues exchanges bindings consumers policies vhosts definitions permissions topic-permissions',
     RocketMQ: 'rocketmq-topics rocketmq-groups',
     Pipelines: 'connectors links schemas',
-    Access: 'users acl-rules anonymous bans tenants operators api-keys sso-sessions audit',
+    Access: 'access users acl-rules anonymous bans tenants operators api-keys sso-sessions audit',
     Storage: 'topic-settings changes message-logs archive backup',
     Cluster: 'nodes config cluster locate raft-groups replica-moves',
   }).map(([task, nouns]) => [task, nouns.split(' ')]),

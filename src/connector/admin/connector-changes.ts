@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The effects of editing a connector, and the confirming and undoing of held edits.
 
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'

@@ -274,7 +274,7 @@ export class ConnectorSupervisor {
     if (definition.sink === undefined) return new BridgeRun(definition, identity, places, services)
     if (!isAuditFilter(definition.filters)) return new SinkRun(definition, places, services)
     const readStore = new AuditStore(this.#deps.audit, services.ports.clock)
-    return new SinkRun(definition, places, { ...services, readStore, isConfidential: true, retentionMs: Number.POSITIVE_INFINITY })
+    return new SinkRun(definition, places, { ...services, readStore, isConfidential: true, retentionIn: () => Number.POSITIVE_INFINITY })
   }
 
   /** Saves changed progress and renews the ownership lease. */

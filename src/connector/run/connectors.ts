@@ -85,6 +85,7 @@ export interface ConnectorHost {
   readonly compatibility: Compatibility
   readonly scopes: RunServices['scopes']
   readonly quota: RunServices['quota']
+  readonly retentionIn: RunServices['retentionIn']
   readonly schemas: RunServices['schemas']
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
@@ -123,7 +124,6 @@ export class Connectors implements Component {
   readonly #supervisors = new Map<string, ConnectorSupervisor>()
   /** The incarnation of a standalone node. Its boot epoch counts as fenced in a cluster that the node's data becomes part of. */
   readonly #ownIncarnation: BrokerIdentity
-  readonly #retentionMs: number
   readonly #messageBytesMax: number
   readonly #counters: RunCounters
   #events: ConnectionEvents | undefined
@@ -160,7 +160,6 @@ export class Connectors implements Component {
       isKnown: (name) => this.#known.has(name),
       ...this.#ownership(),
     })
-    this.#retentionMs = config.engine.retention.maxAge
     this.#messageBytesMax = config.mqtt.maxPacketSize
     const { metrics } = ports
     this.#counters = {
@@ -450,7 +449,7 @@ export class Connectors implements Component {
         retained,
         inflatedBatches: this.#inflatedBatches,
         storage: this.#storage,
-        retentionMs: this.#retentionMs,
+        retentionIn: this.#host.retentionIn,
         fileAppends: this.#fileAppends,
         counters: this.#counters,
         frame,

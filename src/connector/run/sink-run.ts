@@ -47,6 +47,8 @@ const DRAIN_MS_MAX = 3_000
 const CLOSE_MS_MAX = 1_000
 /** A backlog older than this fraction of the retention period is at risk. */
 const AT_RISK = 0.8
+/** The lowest max_age. A connector that keeps up need not look up its topics' limits. */
+const RETENTION_MS_MIN = 1_000
 /** How often a connector looks for its missing schema. */
 const SCHEMA_RETRY_MS = 1_000
 
@@ -97,8 +99,8 @@ export interface RunServices {
   readonly retained: RetainedStore
   /** Bounds the memory of the batches that links receive. */
   readonly inflatedBatches: Semaphore
-  /** The retention period. */
-  readonly retentionMs: number
+  /** The age at which retention takes the first of the matching messages in a log. */
+  readonly retentionIn: (log: LogId, filters: readonly string[]) => number
   readonly counters: RunCounters
   /** Memory for records that each connector may have now. */
   readonly bufferBytes: () => number
@@ -269,10 +271,17 @@ export class SinkRun implements Run, ReaderOwner {
       unread: this.#reader.unread,
       oldestMs,
       isHeld: oldestMs !== undefined && progress.some(({ heldSinceMs }) => heldSinceMs === oldestMs),
-      isAtRisk:
-        oldestMs !== undefined &&
-        (this.#reader.isAtRisk || this.#services.ports.clock.realtime() - oldestMs > this.#services.retentionMs * AT_RISK),
+      isAtRisk: oldestMs !== undefined && (this.#reader.isAtRisk || this.#isExpiring()),
     }
+  }
+
+  #isExpiring(): boolean {
+    const { ports, retentionIn } = this.#services
+    const nowMs = ports.clock.realtime()
+    return this.#reader.progress.some(({ log, oldest, heldSinceMs }) => {
+      const ageMs = nowMs - (oldest?.timeMs ?? heldSinceMs ?? nowMs)
+      return ageMs > RETENTION_MS_MIN * AT_RISK && ageMs > retentionIn(log, this.#definition.filters) * AT_RISK
+    })
   }
 
   accounts() {

@@ -89,6 +89,10 @@ export type User = AdminApiSchemas['User']
 export type Permission = AdminApiSchemas['Permission']
 export type TopicPermission = AdminApiSchemas['TopicPermission']
 export type Rule = AdminApiSchemas['Rule']
+export type ListenerAccess = AdminApiSchemas['ListenerAccess']
+
+export type AccessVerdict = AdminApiSchemas['AccessVerdict']
+
 export type Ban = AdminApiSchemas['Ban']
 export type Operator = AdminApiSchemas['Operator']
 export type ApiKey = AdminApiSchemas['ApiKey']

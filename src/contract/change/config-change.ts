@@ -15,5 +15,13 @@ export interface ConfigChange {
 
 export type ConfigPreview = (change: ConfigChange) => Promise<readonly Effect[]>
 
+/** The parts of a node that compare what a change does. A meta-only node has none. */
+export interface ConfigPreviews {
+  /** Topics and tenants. Only an engine's is used. */
+  readonly topics: ConfigPreview
+  /** Only a broker's is used. */
+  readonly access: ConfigPreview
+}
+
 /** This node's configuration now, and with other overrides. Rejects with configInvalid. */
 export type ResolveConfig = (values: RuntimeValues) => Promise<Omit<ConfigChange, 'paths'>>

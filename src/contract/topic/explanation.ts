@@ -14,6 +14,8 @@ import type { TopicResolver } from './topic-resolver.ts'
  */
 export const REMOVALS = ['messages', 'local-copies', 'deliveries', 'consumed-messages', 'nothing'] as const
 
+const VIEW_REGIONS_MAX = 50
+
 export interface ExplainedSetting {
   readonly name: string
   readonly value: string
@@ -47,6 +49,19 @@ export function explainTopic(resolver: TopicResolver, topic: string, facts: Topi
     settings: settingsOf(resolver, topic, facts),
     limits: [...storageLimits(resolver, topic, facts), ...quotaLimits(resolver), ...deliveryLimits(resolver, topic)],
   }
+}
+
+/** What applies to the topics under a view's filter, and the limits in which some of them differ. */
+export function explainView(resolver: TopicResolver, filter: string, facts: TopicFacts): Explanation {
+  const explain = (region: string): Explanation => explainTopic(resolver, region, { ...facts, isForcedDurable: true })
+  const { settings, limits } = explain(filter)
+  const regions = (resolver.regionsWithin([filter]) ?? []).filter((region) => region !== filter).slice(-VIEW_REGIONS_MAX)
+  const exceptions = regions.toReversed().flatMap((region) =>
+    explain(region)
+      .limits.filter((own) => !limits.some(({ name, value }) => name === own.name && value === own.value))
+      .map((own) => ({ ...own, name: `${own.name} under '${region}'` })),
+  )
+  return { settings: [{ name: 'filter', value: filter, source: 'the view' }, ...settings], limits: [...limits, ...exceptions] }
 }
 
 function settingsOf(

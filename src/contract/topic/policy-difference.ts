@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compares two versions of the topic settings. Intent is read from the difference alone, so that a request, a reload and a restart with
 // another file are all judged alike (D-2702).
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { covers, filterLevels } from '#base/filter-relation'
 import type { Limit } from './limit.ts'
 import type { PolicyRow } from './policy-inputs.ts'
@@ -37,6 +37,8 @@ export function isRequested(before: ResolvedTopic, previous: Limit, after: Resol
       if (before.policy.versionOf(row)?.[key] === row[key]) return false
       const isSameRow = (other: PolicyRow | undefined): boolean => other !== undefined && rowId(other) === rowId(row)
       if (previous.source.kind === 'row' && isSameRow(previous.source.row)) return true
+      // A Kafka topic's own config is more specific than a new limit whose filter does not spell out the topic's name.
+      if (previous.source.kind === 'kafka' && before.policy.versionOf(row)?.[key] === undefined && /^[#+]/.test(row.filter)) return false
       const overridden = [before.deciderOf(key), before.own('archive') === undefined ? undefined : before.deciderOf('archive')]
       return overridden.every((other) => !other || isSameRow(other) || covers(filterLevels(other.filter), filterLevels(row.filter)))
     }

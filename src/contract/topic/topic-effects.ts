@@ -2,7 +2,7 @@
 // Describes what a change of the topic settings does, by resolving each affected region before and after it. The cost depends on the
 // number of rows, not of topics.
 
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { snakeCase } from '#base/config/schema'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect, EffectKind } from '../change/effect.ts'
@@ -24,7 +24,7 @@ const TOO_MANY = 'the change affects too many overlapping filters to list its ef
 /** The stored messages that a shorter retention deletes. */
 export interface AgeLoss {
   readonly olderThanMs: number
-  readonly logs: 'partitions' | 'others' | 'all'
+  readonly logs: 'partitions' | 'others'
   /** False for a topic under the effect's filters that a narrower row exempts. */
   readonly includes: (topic: string) => boolean
 }
@@ -60,7 +60,7 @@ export function immediateEffects(
     ...sharedLosses(before, after),
     ...overruledQuota(before.policy, policy),
     ...regions.flatMap((filter) => [
-      ...lossesIn(filter, before, after, 'others'),
+      ...lossesIn(filter, before, after),
       ...weakenings(filter, before.resolve(filter), after.resolve(filter), isCluster),
       ...overruledIn(filter, after.resolve(filter), edited),
     ]),
@@ -72,16 +72,34 @@ export function immediateEffects(
   ])
 }
 
-/** What happens when a hold ends while `others` continue. If nothing does, the hold is not needed. */
-export function sideEffects(hold: HeldPolicy, policy: TopicPolicy, others: readonly HeldPolicy[] = []): readonly TopicEffect[] {
+/** Whether anything can happen when a hold ends while `others` continue. This must not depend on which Kafka topics a node knows of. */
+export const isHoldNeeded = (hold: HeldPolicy, policy: TopicPolicy, others: readonly HeldPolicy[] = []): boolean =>
+  effectsAtEnd(hold, policy, others, undefined).length > 0
+
+/** What happens when a hold ends. */
+export const sideEffects = (hold: HeldPolicy, policy: TopicPolicy, partitioned: readonly PartitionedTopic[]): readonly TopicEffect[] =>
+  effectsAtEnd(hold, policy, [], partitioned)
+
+/** Without `partitioned`, every possible Kafka topic counts. */
+function effectsAtEnd(
+  hold: HeldPolicy,
+  policy: TopicPolicy,
+  others: readonly HeldPolicy[],
+  partitioned: readonly PartitionedTopic[] | undefined,
+): readonly TopicEffect[] {
   const [during, after] = [new TopicResolver(policy, [...others, hold]), new TopicResolver(policy, others)]
   const regions = during.regionsWithin(changedFilters(hold.policy, policy))
   if (regions === undefined) return [{ kind: 'data-loss', message: TOO_MANY, filters: [] }]
   const findings = regions.flatMap((filter) => {
-    const losses = lossesIn(filter, during, after, 'all')
-    return losses.some(({ kind }) => kind === 'data-loss') ? losses : [...losses, ...lossesElsewhere(filter, during, after).slice(0, 1)]
+    const losses = lossesIn(filter, during, after)
+    const elsewhere = () => [
+      ...lossesElsewhere(filter, during, after),
+      ...(partitioned ? [] : lossesInAnyPartitions(filter, during, after)),
+    ]
+    return losses.some(({ kind }) => kind === 'data-loss') ? losses : [...losses, ...elsewhere().slice(0, 1)]
   })
-  return merge([...sharedLosses(during, after), ...findings])
+  const inPartitions = (partitioned ?? []).flatMap((topic) => partitionLosses(topic, during, after))
+  return merge([...sharedLosses(during, after), ...findings, ...inPartitions])
 }
 
 function lowered(kind: EffectKind, filter: string, subject: string, what: string, unit: Unit, was: Limit, is: Limit): readonly Finding[] {
@@ -111,7 +129,7 @@ function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
   ]
 }
 
-function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeLoss['logs']): readonly Finding[] {
+function lossesIn(filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] {
   const modelA = a.resolve(filter).value('model')
   // Stored messages stay in the log that they are in.
   const [was, is] = [a.age(filter, modelA), b.age(filter, modelA)]
@@ -122,7 +140,7 @@ function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeL
     lowered('backlog-loss', filter, 'topics', what, unit, a.deliveryLimit(filter, key), b.deliveryLimit(filter, key))
   return [
     ...(archive === undefined ? [] : [about(filter, 'archiving-ends', `messages no longer go to the archive '${archive}'`)]),
-    ...shorterAge(filter, 'topics', was, is, { logs, includes }),
+    ...shorterAge(filter, 'topics', was, is, { logs: 'others', includes }),
     ...lowered('data-loss', filter, 'topics', 'the size of each topic', 'bytes', a.size(filter, modelA), b.size(filter, modelA)),
     ...delivery("the length of an offline session's backlog", 'messages', 'maxMessages'),
     ...delivery('the expiry of new messages', 'ms', 'messageExpiry'),
@@ -131,17 +149,20 @@ function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeL
 
 /** Messages outside the logs that the region writes to now. A hold must not depend on whether this node knows of any. */
 function lossesElsewhere(filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] {
-  const kafkaTopics = overlaps(filterLevels(filter), ['+']) ? PARTITION_KINDS : []
   return [
     ...(['shared', 'independent'] as const).flatMap((log) =>
       lowered('data-loss', filter, `any ${log} logs of`, 'the size of each topic', 'bytes', a.size(filter, log), b.size(filter, log)),
     ),
-    ...kafkaTopics.flatMap((log) => shorterAge(filter, 'any Kafka topics matching', a.age(filter, log), b.age(filter, log))),
     ...b.policy.inputs.archives.flatMap(({ name }) =>
       shorterAge(filter, `any messages in the archive '${name}' of`, a.archivedAge(filter, name), b.archivedAge(filter, name)),
     ),
   ]
 }
+
+const lossesInAnyPartitions = (filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] =>
+  (overlaps(filterLevels(filter), ['+']) ? PARTITION_KINDS : []).flatMap((log) =>
+    shorterAge(filter, 'any Kafka topics matching', a.age(filter, log), b.age(filter, log)),
+  )
 
 export const about = (filter: string, kind: EffectKind, text: string): Finding => ({ kind, filter, subject: 'topics', text })
 
@@ -212,6 +233,9 @@ function overruledInPartitions(topic: PartitionedTopic, settings: ResolvedTopic,
   const [maxAge, maxBytes] = [editedLimit(settings, 'maxAge', edited), editedLimit(settings, 'maxBytes', edited)]
   const age = settings.age(topic)
   const texts = maxBytes === undefined ? [] : [`${describeSource(maxBytes.source)} does not apply; set retention.bytes`]
+  const storage = settings.sourceOf('storage')
+  if (storage.kind === 'row' && edited.has(storage.row) && storage.row.storage === 'memory')
+    texts.push(`${describeSource(storage)} does not apply, because Kafka topics are always stored on disk`)
   if (maxAge !== undefined && !topic.expires) texts.push(`${describeSource(maxAge.source)} does not apply with cleanup.policy=compact`)
   else if (maxAge !== undefined && age.value < maxAge.value) texts.push(actsFirst(age, maxAge, 'ms'))
   else if (maxAge !== undefined && age.value > maxAge.value)

@@ -5,7 +5,7 @@
 //             | storage ' *'                 the independent logs of the moved topics
 
 import { FilterList } from '#base/collection/filter-list'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { hasWildcard, INTERNAL_TOPIC_PREFIX } from '#base/topic-filter'
 import type { LogDescription } from '../client/engine-client.ts'

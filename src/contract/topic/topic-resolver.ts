@@ -15,7 +15,10 @@ import { canArchive, type LogKind, type Partitions, ResolvedTopic, retentionLimi
 
 export interface HeldPolicy {
   readonly id: string
+  /** The policy before the change. */
   readonly policy: TopicPolicy
+  /** The policy that the change has left, which limits the hold to its own side effects. By default the current one. */
+  readonly after?: TopicPolicy
 }
 
 /** The id of a change that this node has seen, and that is not recorded yet. */
@@ -63,7 +66,7 @@ export class TopicResolver {
 
   /** See `regionsOf`. */
   regionsWithin(filters: Iterable<string>): readonly string[] | undefined {
-    return regionsOf(filters, filtersOf(this.#policies))
+    return regionsOf(filters, filtersOf([...this.#policies, ...this.holds.flatMap(({ after }) => after ?? [])]))
   }
 
   /** `engine.retention`, which applies to a shared log as a whole, except for its long-lived topics. */
@@ -98,8 +101,8 @@ export class TopicResolver {
       return undefined
     const quotaOf = ({ inputs: { quota } }: TopicPolicy): Limit | undefined =>
       quota?.mode === 'keep-unread' ? { value: quota.bytes, source: { kind: 'quota' } } : undefined
-    const former = this.holds.flatMap(({ id, policy }) => {
-      const quota = quotaOf(policy)
+    const former = this.holds.flatMap(({ id, policy, after = this.policy }) => {
+      const quota = quotaOf(after) === undefined ? quotaOf(policy) : undefined
       return quota !== undefined && quota.value > this.policy.unmatched.defaultLimit('maxBytes').value ? { ...quota, heldBy: id } : []
     })
     return quotaOf(this.policy) ?? former.at(-1)
@@ -154,8 +157,10 @@ export class TopicResolver {
     const current = this.resolve(topic)
     let archive = current.own('archive')
     for (let at = this.holds.length - 1; at >= 0 && archive === undefined; at--) {
-      const held = this.holds[at]?.policy.resolve(topic)
-      if (held?.externalArchive === undefined || current.own('storage') === undefined) archive = held?.own('archive')
+      const { policy, after } = this.holds[at] as HeldPolicy
+      if (after?.resolve(topic).own('archive') !== undefined) continue
+      const held = policy.resolve(topic)
+      if (held.externalArchive === undefined || current.own('storage') === undefined) archive = held.own('archive')
     }
     return archive
   }
@@ -196,7 +201,7 @@ export class TopicResolver {
   without(behaviour: FormerBehaviour): TopicResolver {
     const kept = new Set([...this.policy.formerBehaviours].filter((other) => other !== behaviour))
     const adopt = ({ inputs, orderKeys }: TopicPolicy): TopicPolicy => new TopicPolicy(inputs, kept, orderKeys)
-    const holds = this.holds.map(({ id, policy }) => ({ id, policy: adopt(policy) }))
+    const holds = this.holds.map(({ id, policy, after }) => ({ id, policy: adopt(policy), ...(after && { after: adopt(after) }) }))
     return new TopicResolver(adopt(this.policy), holds, this.formerOneCopy)
   }
 
@@ -209,14 +214,17 @@ export class TopicResolver {
   }
 
   #limit(topic: string | undefined, limitOf: (settings: ResolvedTopic) => Limit): Limit {
-    const after = topic === undefined ? this.policy.unmatched : this.policy.resolve(topic)
-    const current = limitOf(after)
-    let limit = current
-    for (const { id, policy } of this.holds) {
-      const before = topic === undefined ? policy.unmatched : policy.resolve(topic)
+    const settingsIn = (policy: TopicPolicy): ResolvedTopic => (topic === undefined ? policy.unmatched : policy.resolve(topic))
+    const now = settingsIn(this.policy)
+    let limit = limitOf(now)
+    for (const { id, policy, after } of this.holds) {
+      const before = settingsIn(policy)
       const previous = limitOf(before)
       // Of equal limits, the newest hold's lasts longest.
-      if (previous.value > current.value && !isRequested(before, previous, after, current))
+      if (
+        isSideEffect(before, previous, now, limitOf) &&
+        (after === undefined || isSideEffect(before, previous, settingsIn(after), limitOf))
+      )
         limit = higher({ ...previous, heldBy: id }, limit)
     }
     return limit
@@ -231,4 +239,10 @@ export class TopicResolver {
     this.#heldArchiving = rules === undefined ? 'unknown' : isNeeded ? rules : []
     return this.#heldArchiving
   }
+}
+
+/** Whether `after` has a lower limit than the `previous` one, which the operator has not asked for. */
+function isSideEffect(before: ResolvedTopic, previous: Limit, after: ResolvedTopic, limitOf: (settings: ResolvedTopic) => Limit): boolean {
+  const current = limitOf(after)
+  return previous.value > current.value && !isRequested(before, previous, after, current)
 }

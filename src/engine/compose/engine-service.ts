@@ -152,7 +152,7 @@ export class EngineService implements Component {
     this.payloads = new PayloadResolver({ ...ports, logger }, this.externalStores)
     this.#unpacker = new Unpacker(ports.clock)
     this.#replicaCounts = cluster?.replicas
-    this.#partitionRegistry = new PartitionRegistry(ports.kv)
+    this.#partitionRegistry = new PartitionRegistry(ports.kv, (tenant) => this.#retention.of(tenant).resolver)
     const listeners = this.#createListeners(cluster !== undefined)
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
@@ -345,7 +345,8 @@ export class EngineService implements Component {
   }
 
   async rollbackRisks(): Promise<readonly RollbackRisk[]> {
-    return (await Promise.all([hashingRisks(this.#table, this.#hashing), this.archives?.rollbackRisks() ?? []])).flat()
+    const found = await Promise.all([hashingRisks(this.#table, this.#hashing), this.archives?.rollbackRisks() ?? []])
+    return [...found.flat(), ...this.#retention.rollbackRisks()]
   }
 
   reportAlarms(alarms: Alarms): void {

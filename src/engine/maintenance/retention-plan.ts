@@ -6,7 +6,7 @@ import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
 import { type Limit, NO_LIMIT, zeroIfNone } from '#contract/topic/limit'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
-import { dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
+import { bytesOfPart, dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits, UNLIMITED } from '../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { budgetOfFiles, budgetOfLogs, type SizeBudget } from '../log/maintenance/size-budget.ts'
@@ -43,12 +43,10 @@ export class RetentionPlan implements RetentionRound {
   #topics = NO_LIMITS
   #ages: TopicAges | undefined
   readonly #prefixes = new Map<LogId, { readonly machine: StripeMachine; readonly prefix: KeptPrefix; readonly records: OldestRecords }>()
-  /** Limits per rocksdb stripe. */
-  readonly #rocksdb: Mutable<RetentionLimits> = { ...UNLIMITED }
-  /** Limits per segment stripe. Their size is limited jointly instead. */
-  readonly #segment: Mutable<RetentionLimits> = { ...UNLIMITED }
+  /** The limits of each stripe. Their size is limited jointly instead. */
+  readonly #ofStripe: Mutable<RetentionLimits> = { ...UNLIMITED }
   readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
-  readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
+  readonly #rocksdbStripes = new Map<LogId, { readonly machine: StripeMachine; readonly records: OldestRecords }>()
   /** Undefined unless the segment stripes share their files. */
   readonly #sharedFiles: SegmentRetention | undefined
   readonly #segments: SegmentStore | undefined
@@ -83,6 +81,13 @@ export class RetentionPlan implements RetentionRound {
     )
   }
 
+  /** Whether a rocksdb stripe holds more than an equal part of the joint size limit. */
+  get hasStripeAboveShare(): boolean {
+    const { maxBytes } = this.#cluster
+    const stripes = this.#stripesOf('rocksdb')
+    return maxBytes > 0 && !this.#keepsUnread && stripes.some((machine) => bytesOfPart(machine, 'rest') > maxBytes / stripes.length)
+  }
+
   setTopics(resolver: TopicResolver): void {
     if (resolver === this.#resolver) return
     this.#resolver = resolver
@@ -91,17 +96,16 @@ export class RetentionPlan implements RetentionRound {
     this.#topics = topicLimitsOf(resolver)
     this.#ages = topicAgesOf(resolver)
     for (const { prefix } of this.#prefixes.values()) prefix.ages = this.#ages
-    this.#apply()
+    this.#ofStripe.maxAgeMs = this.#cluster.maxAgeMs
     for (const limits of this.#dedicated.values()) this.#resolve(limits)
   }
 
   /** One round for all stripes. */
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
-    // The number of full replicas on this node may have changed.
-    this.#apply()
     if (this.#keepsUnread) await this.#trimming.run(this.#trimmedLogs(), stopped)
     else this.#trimming.clear()
     for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
+    await this.#limitSize([...this.#rocksdbStripes.values()], stopped)
     const untilMs = this.#ages?.hasLongLived ? this.#clock.monotonic() + RELOCATION_MS_MAX : Number.POSITIVE_INFINITY
     await this.#sharedFiles?.run(nowMs, () => stopped() || this.#clock.monotonic() > untilMs)
     const stripes = [...this.#ownFiles.values()]
@@ -125,7 +129,7 @@ export class RetentionPlan implements RetentionRound {
     const { log, storage } = machine
     if (storage === 'memory' || machine.stored === undefined) return
     const metrics = this.#metricsOf(storage)
-    const retention = new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, metrics)
+    const retention = new Retention(machine, this.#ofStripe, metrics)
     const { prefix } = machine.stored
     prefix.ages = this.#ages
     this.#prefixes.set(log, { machine, prefix, records: new OldestRecords(machine, metrics, 'prefix') })
@@ -134,8 +138,7 @@ export class RetentionPlan implements RetentionRound {
       const round = new SegmentRetention(files, new Map([[log, retention]]), () => 0)
       this.#ownFiles.set(log, { machine, records: new OldestRecords(machine, metrics, 'rest'), round })
     }
-    if (storage === 'rocksdb') this.#rocksdbStripes.set(log, machine)
-    this.#apply()
+    if (storage === 'rocksdb') this.#rocksdbStripes.set(log, { machine, records: new OldestRecords(machine, metrics, 'rest') })
   }
 
   /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
@@ -164,7 +167,7 @@ export class RetentionPlan implements RetentionRound {
     this.#ownFiles.delete(log)
     this.#prefixes.delete(log)
     this.#rocksdbStripes.delete(log)
-    if (this.#stripes.rocksdb.delete(log)) this.#apply()
+    this.#stripes.rocksdb.delete(log)
   }
 
   /** For reports. */
@@ -172,15 +175,14 @@ export class RetentionPlan implements RetentionRound {
     const dedicated = this.#dedicated.get(log)
     if (dedicated !== undefined)
       return { maxAgeMs: dedicated.maxAgeMs, maxBytes: zeroIfNone(dedicated.consumedBytes ?? dedicated.maxBytes) }
-    if (storage === 'memory') return UNLIMITED
-    return storage === 'rocksdb' && !this.#keepsUnread ? this.#rocksdb : this.#cluster
+    return storage === 'memory' ? UNLIMITED : this.#cluster
   }
 
   /** The size limit that a stripe is under, with the stripes that share it. The `budgetOf` methods return undefined without a limit. */
   async budgetOfStripes(machine: StripeMachine): Promise<SizeBudget | undefined> {
     const { maxBytes } = this.#cluster
     if (maxBytes === 0 || this.#keepsUnread) return undefined
-    if (machine.storage === 'rocksdb') return await budgetOfLogs([machine], 'rest', this.#rocksdb.maxBytes)
+    if (machine.storage === 'rocksdb') return await budgetOfLogs(this.#stripesOf('rocksdb'), 'rest', maxBytes)
     const sharing = this.#ownFiles.has(machine.log) ? this.#ownFiles : this.#stripes.segment
     const machines = this.#stripesOf('segment').filter(({ log }) => sharing.has(log))
     const files = this.#ownFiles.has(machine.log) ? undefined : this.#segments
@@ -203,13 +205,6 @@ export class RetentionPlan implements RetentionRound {
     return [...this.#prefixes.values()].flatMap(({ machine }) => (machine.storage === storage && !machine.isPartial ? machine : []))
   }
 
-  #apply(): void {
-    const { maxAgeMs, maxBytes } = this.#cluster
-    this.#rocksdb.maxAgeMs = this.#segment.maxAgeMs = maxAgeMs
-    const fullReplicas = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
-    this.#rocksdb.maxBytes = this.#keepsUnread ? 0 : Math.ceil(maxBytes / Math.max(1, fullReplicas.length))
-  }
-
   #resolve(limits: DedicatedLimits): void {
     const [resolver, { topic }] = [this.#resolver, limits]
     if (resolver === undefined) return
@@ -219,7 +214,7 @@ export class RetentionPlan implements RetentionRound {
   }
 
   #trimmedLogs(): readonly LimitedLogs[] {
-    const stripes = [[...this.#rocksdbStripes.values()], Array.from(this.#ownFiles.values(), ({ machine }) => machine)]
+    const stripes = [this.#rocksdbStripes, this.#ownFiles].map((logs) => [...logs.values()].map(({ machine }) => machine))
     return [
       ...stripes.map((machines) => ({ machines, maxBytes: this.#cluster.maxBytes || NO_LIMIT.value })),
       ...Array.from(this.#dedicated.values(), ({ machine, consumedBytes = NO_LIMIT.value }) => ({

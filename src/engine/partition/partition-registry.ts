@@ -6,6 +6,7 @@ import type { LogId, PartitionName } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { TimestampIndex } from '../log/search/timestamp-index.ts'
 import type { Stripe } from '../log/stripe.ts'
@@ -26,11 +27,14 @@ export interface LocalPartition {
 
 export class PartitionRegistry {
   readonly #kv: Kv
+  readonly #settingsOf: (tenant: TenantId) => TopicResolver | undefined
   readonly #partitions = new Map<LogId, LocalPartition>()
   readonly #lookups = new Map<TenantId, Map<string, RetentionLookup>>()
 
-  constructor(kv: Kv) {
+  /** `settingsOf` returns undefined until a tenant's topic settings are loaded. */
+  constructor(kv: Kv, settingsOf: (tenant: TenantId) => TopicResolver | undefined) {
     this.#kv = kv
+    this.#settingsOf = settingsOf
   }
 
   setRetentionLookup(tenant: TenantId, lookup: RetentionLookup, owner: string): void {
@@ -51,7 +55,11 @@ export class PartitionRegistry {
     const times = new TimestampIndex(stripe.machine, this.#kv)
     const policy = (): PartitionRetentionPolicy | undefined => this.policyFor(tenant, partition)
     const retention = new PartitionRetention(stripe, { files, times, metrics, policy })
-    const walExit = files.wal && new WalExit(stripe.machine, files.wal)
+    const mayLeave = (): boolean => {
+      const settings = this.#settingsOf(tenant)?.resolve(partition.topic)
+      return settings !== undefined && settings.own('storage') !== 'rocksdb'
+    }
+    const walExit = files.wal && new WalExit(stripe.machine, files.wal, mayLeave)
     this.#partitions.set(stripe.machine.log, { machine: stripe.machine, policy, retention, times, files, walExit })
     return retention
   }

@@ -12,13 +12,16 @@ const WINDOW_MS = 10_000
 export class WalExit {
   readonly #machine: StripeMachine
   readonly #wal: WalResidence
+  readonly #mayLeave: () => boolean
   /** By append time, so that a replica that catches up does not look busy. */
   #windowStartMs = 0
   #windowBytes = 0
 
-  constructor(machine: StripeMachine, wal: WalResidence) {
+  /** `mayLeave` is false for a topic whose settings ask for RocksDB. */
+  constructor(machine: StripeMachine, wal: WalResidence, mayLeave: () => boolean) {
     this.#machine = machine
     this.#wal = wal
+    this.#mayLeave = mayLeave
   }
 
   /** Starts the move once the partition is busy, or large enough to fill a file. */
@@ -31,6 +34,7 @@ export class WalExit {
     }
     this.#windowBytes += bytes.length
     const { fileBytes } = this.#wal
-    if (this.#windowBytes >= fileBytes * BUSY_FRACTION || stored.writer.storedBytes >= fileBytes) void this.#wal.leave()
+    const isDue = this.#windowBytes >= fileBytes * BUSY_FRACTION || stored.writer.storedBytes >= fileBytes
+    if (isDue && this.#mayLeave()) void this.#wal.leave()
   }
 }

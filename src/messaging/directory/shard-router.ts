@@ -91,6 +91,10 @@ export class ShardRouter {
     return this.#version
   }
 
+  get topics(): TopicResolver {
+    return this.#topics
+  }
+
   /** Takes effect immediately, also for shards in use. Topics change their logs only with `setPlacements`. */
   setTopics(topics: TopicResolver): void {
     const { rows, policy } = topics

@@ -5,12 +5,13 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { HeldChange } from '#contract/change/held-change'
 import { EFFECTS } from '#contract/http/preview'
-import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, type Caller, TIME, tenantRoute } from '#contract/http/route'
 import { type HeldChanges, notHeld } from './held-changes.ts'
-import type { LossEstimator } from './loss-estimator.ts'
+
+const TENANT = z.string().describe("Set for another tenant's change, which only operators of the cluster see. Its id is TENANT+ID.")
 
 const CHANGE = z
-  .object({ id: z.string(), summary: z.string(), changedAt: TIME, heldUntil: TIME, effects: EFFECTS })
+  .object({ id: z.string(), tenant: TENANT.optional(), summary: z.string(), changedAt: TIME, heldUntil: TIME, effects: EFFECTS })
   .meta({ id: 'HeldChange' })
 
 const UNDONE = z.object({
@@ -19,9 +20,13 @@ const UNDONE = z.object({
   lines: z.string().optional().describe('What to restore in the configuration, as TOML.'),
 })
 
-export function changeRoutes(changes: HeldChanges, estimator: LossEstimator): readonly ApiRoute[] {
+export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
   const tag = 'Changes'
   const common = { tag, method: 'post', role: 'operator', params: z.object({ id: z.string().max(512) }) } as const
+  const find = async (given: string, caller: Caller) => {
+    const { changes: owner, id } = caller.tenant === undefined ? changes.ownerOf(given) : { changes, id: given }
+    return { ...(await owner.find(id)), estimator: owner.estimator }
+  }
   return [
     tenantRoute(
       {
@@ -32,18 +37,7 @@ export function changeRoutes(changes: HeldChanges, estimator: LossEstimator): re
         role: 'viewer',
         reply: z.object({ data: z.array(CHANGE) }),
       },
-      async () => {
-        await changes.catchUp()
-        const held = changes.list()
-        // One call, so that all changes share its time limit.
-        const effects = [
-          ...(await estimator.describe(
-            held.flatMap((change) => change.effects),
-            false,
-          )),
-        ]
-        return { data: held.map((change) => toResponse({ ...change, effects: effects.splice(0, change.effects.length) })) }
-      },
+      async ({ caller }) => ({ data: await listChanges(changes, caller) }),
     ),
     tenantRoute(
       {
@@ -53,14 +47,15 @@ export function changeRoutes(changes: HeldChanges, estimator: LossEstimator): re
         reply: z.object({ id: z.string() }),
         failures: [ERROR_CODES.notFound],
         risk: 'data-loss',
-        preview: async ({ params: { id }, isDryRun }) => {
-          const effects = await estimator.describe((await changes.find(id)).change.effects, isDryRun)
+        preview: async ({ params: { id }, caller, isDryRun }) => {
+          const { change, estimator } = await find(id, caller)
+          const effects = await estimator.describe(change.effects, isDryRun)
           return effects.map(({ heldUntil: _, ...effect }) => effect)
         },
       },
-      async ({ params: { id } }) => {
-        const { holder } = await changes.find(id)
-        if (!(await holder.confirmChange(id))) throw notHeld(id)
+      async ({ params: { id }, caller }) => {
+        const { holder, change } = await find(id, caller)
+        if (!(await holder.confirmChange(change.id))) throw notHeld(id)
         return { id }
       },
     ),
@@ -72,11 +67,14 @@ export function changeRoutes(changes: HeldChanges, estimator: LossEstimator): re
         reply: UNDONE,
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         risk: 'data-loss',
-        preview: async ({ params: { id }, isDryRun }) =>
-          await estimator.describe((await changes.find(id)).holder.effectsOfUndo?.(id) ?? [], isDryRun),
+        preview: async ({ params: { id }, caller, isDryRun }) => {
+          const { holder, change, estimator } = await find(id, caller)
+          return await estimator.describe(holder.effectsOfUndo?.(change.id) ?? [], isDryRun)
+        },
       },
-      async ({ params: { id } }) => {
-        const outcome = await (await changes.find(id)).holder.undoChange(id)
+      async ({ params: { id }, caller }) => {
+        const { holder, change } = await find(id, caller)
+        const outcome = await holder.undoChange(change.id)
         if (outcome === undefined) throw notHeld(id)
         return outcome.kind === 'restored' ? { id, isRestored: true } : { id, isRestored: false, lines: outcome.lines }
       },
@@ -84,10 +82,21 @@ export function changeRoutes(changes: HeldChanges, estimator: LossEstimator): re
   ]
 }
 
+async function listChanges(changes: HeldChanges, caller: Caller): Promise<z.input<typeof CHANGE>[]> {
+  await changes.catchUp()
+  const held = changes.list()
+  const ofAll = held.flatMap((change) => change.effects)
+  // One call, so that all changes share its time limit.
+  const effects = [...(await changes.estimator.describe(ofAll, false))]
+  const own = held.map((change) => toResponse({ ...change, effects: effects.splice(0, change.effects.length) }))
+  const others = caller.tenant === undefined ? changes.listOfTenants() : []
+  return [...own, ...others.map((change) => ({ ...toResponse(change), tenant: change.tenant }))]
+}
+
 const toResponse = ({ id, summary, changedMs, untilMs, effects }: HeldChange): z.input<typeof CHANGE> => ({
   id,
   summary,
   changedAt: formatRfc3339(changedMs),
   heldUntil: formatRfc3339(untilMs),
-  effects,
+  effects: effects.map(({ kind, message, estimate, heldUntil }) => ({ kind, message, estimate, heldUntil })),
 })

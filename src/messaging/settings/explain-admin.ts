@@ -4,8 +4,9 @@ import * as z from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
-import { explainTopic, REMOVALS, type TopicFacts } from '#contract/topic/explanation'
+import { explainTopic, explainView, REMOVALS, type TopicFacts } from '#contract/topic/explanation'
 import { decidingLifetime, type ScopedLifetime, type SizeScope, sizeScopesOf } from '#contract/topic/lifetime'
+import type { View } from '../view/view-registry.ts'
 import type { HeldChanges } from './held-changes.ts'
 import type { TopicSettings } from './topic-settings.ts'
 
@@ -26,6 +27,10 @@ const EXPLANATION = z
   .object({
     topic: z.string(),
     kind: z.enum(['topic', 'kafka']),
+    filter: z
+      .string()
+      .optional()
+      .describe('Set for a Kafka view or a RocketMQ topic that stores nothing itself: the topics that it shows.'),
     settings: z.array(SETTING).readonly(),
     limits: z.array(LIMIT).describe('The first that is reached acts. `age` is always listed.'),
     lifetime: z
@@ -46,12 +51,13 @@ const EXPLANATION = z
 export interface ExplainDeps {
   readonly settings: TopicSettings
   readonly changes: HeldChanges
+  readonly views: () => readonly View[]
   readonly factsOf: (topic: string) => TopicFacts
   /** Undefined if a log does not answer in time, or cannot tell. */
   readonly lifetimesOf: (topic: string, facts: TopicFacts, scopes: readonly SizeScope[]) => Promise<readonly ScopedLifetime[] | undefined>
 }
 
-export const explainRoute = ({ settings, changes, factsOf, lifetimesOf }: ExplainDeps): ApiRoute =>
+export const explainRoute = ({ settings, changes, views, factsOf, lifetimesOf }: ExplainDeps): ApiRoute =>
   tenantRoute(
     {
       method: 'get',
@@ -64,10 +70,16 @@ export const explainRoute = ({ settings, changes, factsOf, lifetimesOf }: Explai
     },
     async ({ params: { topic } }) => {
       const facts = factsOf(topic)
-      const explanation = explainTopic(settings.resolver, topic, facts)
+      const filter = facts.partitions === undefined ? views().find(({ name }) => name === topic)?.filter : undefined
+      const explanation =
+        filter === undefined ? explainTopic(settings.resolver, topic, facts) : explainView(settings.resolver, filter, facts)
       const ends = new Map<string | undefined, string>(changes.list().map(({ id, untilMs }) => [id, formatRfc3339(untilMs)]))
       const limits = explanation.limits.map((limit) => ({ ...limit, heldUntil: ends.get(limit.heldBy) }))
-      const lifetime = decidingLifetime(limits, (await lifetimesOf(topic, facts, sizeScopesOf(limits))) ?? [])
-      return { topic, kind: facts.partitions === undefined ? ('topic' as const) : ('kafka' as const), ...explanation, limits, lifetime }
+      const lifetime = decidingLifetime(
+        limits,
+        (await lifetimesOf(filter ?? topic, filter ? { ...facts, isForcedDurable: true } : facts, sizeScopesOf(limits))) ?? [],
+      )
+      const kind = facts.partitions === undefined ? ('topic' as const) : ('kafka' as const)
+      return { topic, kind, filter, ...explanation, limits, lifetime }
     },
   )

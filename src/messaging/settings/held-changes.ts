@@ -6,15 +6,24 @@ import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-ris
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ChangeHolder, HeldChange } from '#contract/change/held-change'
+import type { LossEstimator } from './loss-estimator.ts'
+
+/** The held changes of the other tenants that run, by tenant name. Only `default` sees any. */
+export type TenantChanges = () => Iterable<readonly [tenant: string, changes: HeldChanges]>
 
 export class HeldChanges implements Component {
   readonly name = 'held changes'
+  readonly estimator: LossEstimator
   readonly #holders: readonly ChangeHolder[]
+  readonly #tenants: TenantChanges
 
-  constructor(holders: readonly ChangeHolder[]) {
+  constructor(holders: readonly ChangeHolder[], estimator: LossEstimator, tenants: TenantChanges) {
     this.#holders = holders
+    this.estimator = estimator
+    this.#tenants = tenants
   }
 
   async start(): Promise<void> {}
@@ -24,6 +33,25 @@ export class HeldChanges implements Component {
   /** The oldest first. */
   list(): readonly HeldChange[] {
     return this.#holders.flatMap((holder) => holder.heldChanges()).sort((a, b) => a.changedMs - b.changedMs)
+  }
+
+  /** The changes of the other tenants, with ids of the form TENANT+ID. */
+  listOfTenants(): readonly (HeldChange & { readonly tenant: string })[] {
+    return [...this.#tenants()].flatMap(([tenant, changes]) =>
+      changes.list().map((change) => ({
+        ...change,
+        tenant,
+        id: qualifiedName(tenant, change.id),
+        summary: `in tenant '${tenant}', ${change.summary}`,
+      })),
+    )
+  }
+
+  /** Resolves an id of `list` or `listOfTenants`. */
+  ownerOf(id: string): { readonly changes: HeldChanges; readonly id: string } {
+    const { tenant, name = id } = splitQualifiedName(id) ?? {}
+    const changes = [...this.#tenants()].find(([other]) => other === tenant)?.[1]
+    return changes === undefined ? { changes: this, id } : { changes, id: name }
   }
 
   async catchUp(): Promise<void> {
@@ -41,7 +69,8 @@ export class HeldChanges implements Component {
   }
 
   reportAlarms(alarms: Alarms): void {
-    const problem = summarize(this.list().map(({ id, summary, untilMs }) => `${summary} (${id}, until ${formatRfc3339(untilMs)})`))
+    const changes = [...this.list(), ...this.listOfTenants()]
+    const problem = summarize(changes.map(({ id, summary, untilMs }) => `${summary} (${id}, until ${formatRfc3339(untilMs)})`))
     alarms.report('held_change', problem && `messages will be lost when a hold ends: ${problem}. See robustmq ctl changes`)
   }
 

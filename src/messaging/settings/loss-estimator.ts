@@ -92,7 +92,7 @@ export class LossEstimator {
   async #spansOf(filters: readonly string[], loss: AgeLoss, cutoffMs: number): Promise<readonly Span[] | undefined> {
     const logs = this.#logs
     const wanted = new FilterList(filters.map((filter) => ({ filter })))
-    const stored = logs.logs().filter((log) => log.storage !== 'memory' && (loss.logs === 'all' || loss.logs === kindOf(log)))
+    const stored = logs.logs().filter((log) => log.storage !== 'memory' && loss.logs === kindOf(log))
     const chosen = [
       ...spread(stored.filter(({ topic }) => topic === undefined)),
       ...spread(stored.filter(({ topic }) => topic !== undefined && wanted.first(topic) !== undefined)),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, confirms and undoes the held changes of topic settings.
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { topicTableOf } from '#base/config/topic-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -24,24 +24,26 @@ interface ChangedEntry {
 export class TopicHolds implements ChangeHolder {
   readonly #settings: TopicSettings
   readonly #editor: TopicEditor
-  /** The alarm asks every second. Each new state has new holds. */
-  readonly #described = new WeakMap<Hold, HeldChange>()
+  /** The alarm asks every second. Each new state has new holds, and each request may find other Kafka topics. */
+  #described = new WeakMap<Hold, HeldChange>()
 
   constructor(settings: TopicSettings, editor: TopicEditor) {
     this.#settings = settings
     this.#editor = editor
   }
 
+  /** Leaves out a hold that concerns only Kafka topics which do not exist. */
   heldChanges(): readonly HeldChange[] {
-    return this.#settings.holds.map((hold) => {
+    return this.#settings.holds.flatMap((hold) => {
       const change = this.#described.get(hold) ?? this.#describe(hold)
       this.#described.set(hold, change)
-      return change
+      return change.effects.length > 0 ? change : []
     })
   }
 
-  catchUp(): Promise<void> {
-    return this.#settings.record()
+  async catchUp(): Promise<void> {
+    await this.#settings.record()
+    this.#described = new WeakMap()
   }
 
   confirmChange(id: string): Promise<boolean> {

@@ -10,7 +10,7 @@ import { needsFinalizing } from '#base/compatibility/compatibility'
 import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { formatConfigError } from '#base/config/config-error'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import type { Config } from '#base/config/schema'
 import { readTopicTable } from '#base/config/topic-table'
 import { ignoreFailure } from '#base/error'
@@ -26,7 +26,7 @@ import { orderEffects } from '#contract/topic/order-effects'
 import { Placements, planOf } from '#contract/topic/placement'
 import { inputsOf, type PolicyInputs, type PolicyRow } from '#contract/topic/policy-inputs'
 import type { StorageQuota } from '#contract/topic/storage-quota'
-import { immediateEffects, sideEffects, type TopicEffect } from '#contract/topic/topic-effects'
+import { immediateEffects, isHoldNeeded, sideEffects, type TopicEffect } from '#contract/topic/topic-effects'
 import { type OrderKeys, type PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import { type HeldPolicy, PENDING, TopicResolver } from '#contract/topic/topic-resolver'
 import { moveEffects } from '../view/view-placement.ts'
@@ -149,7 +149,8 @@ export class TopicSettings implements Component {
   /** HeldChanges reports the recorded holds. A stopped tenant records none, so a change of its quota or of the defaults stays pending. */
   rollbackRisks(): readonly RollbackRisk[] {
     const { policy } = this.#resolver
-    const keptLonger = this.#deps.partitionedTopics().filter((topic) => {
+    const partitioned = this.#deps.partitionedTopics()
+    const keptLonger = partitioned.filter((topic) => {
       const settings = policy.resolve(topic.name)
       const hasCopies = settings.isArchivedIn(topic) && settings.externalArchive === undefined
       return topic.expires && !hasCopies && settings.age(topic).value > policy.unmatched.age(topic).value
@@ -158,11 +159,18 @@ export class TopicSettings implements Component {
     // A topic of any model may have earlier messages in shared logs.
     const longLived = policy.inputs.rows.filter(({ maxAge = 0, archive }) => maxAge > defaultMs && archive === undefined)
     const keepsMore = (this.#resolver.unreadQuota()?.value ?? 0) > this.#resolver.sharedLimit('maxBytes').value
+    const heldRetentions = partitioned.filter((topic) => {
+      const { heldBy, source } = this.#resolver.age(topic.name, topic)
+      return topic.expires && source.kind === 'kafka' && heldBy !== undefined && heldBy !== topic.held?.id
+    })
     const pending = this.#isEngine ? this.#resolver.holds.filter(({ id }) => id === PENDING) : []
     return [
       ...pending
-        .flatMap((hold) => sideEffects(hold, policy))
+        .flatMap((hold) => sideEffects(hold, policy, partitioned))
         .map(({ message }) => riskWithout('heldChanges', `a change that is not recorded yet would act at once: ${message}`)),
+      ...heldRetentions.map(({ name }) =>
+        riskWithout('kafkaRetentionHeld', `a held max_age would shorten the Kafka topic '${name}' at once`),
+      ),
       ...(keepsMore ? [riskWithout('unreadWithinQuota', UNREAD_BEYOND_MAX_BYTES)] : []),
       ...[
         ...longLived.map(
@@ -190,20 +198,21 @@ export class TopicSettings implements Component {
     const holds = this.holds.map((hold) => this.#heldPolicyOf(hold))
     const options = { isHeld: engine.retention.changeHold > 0, isCluster: metaAddrs.length > 0 }
     const heldUntil = formatRfc3339(this.#deps.ports.clock.realtime() + engine.retention.changeHold)
-    const held = options.isHeld ? sideEffects({ id: PENDING, policy: previous }, policy) : []
+    const partitioned = this.#deps.partitionedTopics()
+    const held = options.isHeld ? sideEffects({ id: PENDING, policy: previous }, policy, partitioned) : []
     const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, options))
     const ofViews = moveEffects(this.#deps.views(), placementsOf(previous), placementsOf(policy), this.#deps.meta.compatibility)
     return [
       ...held.map((effect) => ({ ...effect, heldUntil })),
-      ...immediateEffects(new TopicResolver(previous, holds), policy, options, this.#deps.partitionedTopics()),
+      ...immediateEffects(new TopicResolver(previous, holds), policy, options, partitioned),
       ...orderEffects(previous, policy, placementsOf, this.#deps.stripes() === 1),
       ...ofViews.map((effect) => ({ ...effect, filters: [] })),
     ]
   }
 
   /** What happens when a hold ends. */
-  sideEffectsOf(hold: Hold, version = this.version): readonly TopicEffect[] {
-    return sideEffects(this.#heldPolicyOf(hold), this.policyOf(version))
+  sideEffectsOf(hold: Hold): readonly TopicEffect[] {
+    return sideEffects(this.#heldPolicyOf(hold), this.policyOf(this.version), this.#deps.partitionedTopics())
   }
 
   /** Resolves when every change made before the call is recorded, with its hold. Rejects like MetaClient. */
@@ -243,8 +252,8 @@ export class TopicSettings implements Component {
     return hasExpired(clock, expiryTime(clock), untilMs)
   }
 
-  #heldPolicyOf({ id, before }: Pick<Hold, 'id' | 'before'>): HeldPolicy {
-    return { id, policy: this.policyOf(before) }
+  #heldPolicyOf({ id, before, after }: Pick<Hold, 'id' | 'before' | 'after'>): HeldPolicy {
+    return { id, policy: this.policyOf(before), after: this.policyOf(after) }
   }
 
   #read(entries: readonly TopicEntry[]): ReturnType<typeof readEntries> {
@@ -274,9 +283,10 @@ export class TopicSettings implements Component {
     const { archives, unset } = this.#isEngine || applied === undefined ? this.#file : applied.file
     const current = { file: this.#isEngine ? this.#file : { ...this.#file, archives, unset }, entries: this.#entries }
     const isPending = applied !== undefined && history.idOf(applied) !== history.idOf(current)
-    const holds = isPending ? [...this.holds, { id: PENDING, before: applied }] : this.holds
+    const holds = isPending ? [...this.holds, { id: PENDING, before: applied, after: current }] : this.holds
     const formerOneCopy = history.state?.formerOneCopy
-    const resolverId = [history.idOf(current), formerOneCopy, ...holds.map(({ id, before }) => id + history.idOf(before))].join()
+    const holdIds = holds.map(({ id, before, after }) => id + history.idOf(before) + history.idOf(after))
+    const resolverId = [history.idOf(current), formerOneCopy, ...holdIds].join()
     if (resolverId !== this.#resolverId) {
       this.#resolverId = resolverId
       const held = holds.map((hold) => this.#heldPolicyOf(hold))
@@ -330,15 +340,16 @@ export class TopicSettings implements Component {
     const running = state.holds.filter((hold) => !this.#hasEnded(hold))
     if (this.#history.idOf(applied) === this.#history.idOf(state.applied))
       return running.length === state.holds.length ? state : { ...state, holds: running }
-    const holds = running.filter((hold) => this.sideEffectsOf(hold, applied).length > 0)
-    const formerOneCopy = withFormerOneCopy(state.formerOneCopy ?? [], this.policyOf(state.applied), this.policyOf(applied))
+    const policy = this.policyOf(applied)
+    const holds = running.filter((hold) => isHoldNeeded(this.#heldPolicyOf(hold), policy))
+    const formerOneCopy = withFormerOneCopy(state.formerOneCopy ?? [], this.policyOf(state.applied), policy)
     const next = { ...state, applied, formerOneCopy }
     const changedMs = Math.floor(clock.realtime())
     const untilMs = changedMs + this.#config.engine.retention.changeHold
     const hold = { id: `topics-${state.count + 1}`, before: state.applied, after: applied, changedMs, untilMs }
-    if (untilMs === changedMs || this.sideEffectsOf(hold, applied).length === 0) return { ...next, holds }
+    if (untilMs === changedMs || !isHoldNeeded(this.#heldPolicyOf(hold), policy)) return { ...next, holds }
     const newest = holds.length < SEPARATE_HOLDS_MAX ? undefined : holds.at(-1)
-    if (newest === undefined || sideEffects(this.#heldPolicyOf(hold), this.policyOf(applied), [this.#heldPolicyOf(newest)]).length > 0)
+    if (newest === undefined || isHoldNeeded(this.#heldPolicyOf(hold), policy, [this.#heldPolicyOf({ ...newest, after: applied })]))
       return { ...next, holds: [...holds, hold], count: state.count + 1 }
     return { ...next, holds: holds.with(-1, { ...newest, after: applied, untilMs: Math.max(untilMs, newest.untilMs) }) }
   }

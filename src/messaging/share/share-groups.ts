@@ -86,7 +86,7 @@ export class ShareGroups implements ShareRegistry {
   readonly #random: Random
   readonly #settings: () => ShareSettings
   /** An empty group may be deleted after this time, when its backlog has expired. */
-  readonly #emptyMsMax: () => number
+  readonly #emptyMsMax: (filter: string) => number
   /** In a cluster each group has a record, by which the other brokers find it. */
   readonly #recordsAll: boolean
   readonly #byName = new Map<string, Entry>()
@@ -106,7 +106,7 @@ export class ShareGroups implements ShareRegistry {
     services: RegistryServices,
     random: Random,
     settings: () => ShareSettings,
-    emptyMsMax: () => number,
+    emptyMsMax: (filter: string) => number,
     recordsAll: boolean,
   ) {
     this.#recordsAll = recordsAll
@@ -429,7 +429,9 @@ export class ShareGroups implements ShareRegistry {
   #sweep(): void {
     const nowMs = expiryTime(this.#services.clock)
     for (const entry of [...this.#byName.values()]) {
-      if (entry.emptySinceMs !== undefined && ageOf(this.#services.clock, nowMs, entry.emptySinceMs) >= this.#emptyMsMax()) this.#end(entry)
+      const { emptySinceMs, group } = entry
+      if (emptySinceMs !== undefined && ageOf(this.#services.clock, nowMs, emptySinceMs) >= this.#emptyMsMax(group.shared.filter))
+        this.#end(entry)
     }
   }
 

@@ -3,7 +3,7 @@
 
 import { groupBy } from '#base/collection/group-by'
 import type { Compatibility } from '#base/compatibility/compatibility'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import type { Effect } from '#contract/change/effect'
 import type { StorageType } from '#contract/client/engine-client'
 import { stripeSetKeyOf } from '#contract/client/stripe-set'

@@ -31,6 +31,8 @@ const WILL_VERSION = 2
 const SUBSCRIPTION_VERSION = 1
 /** Adds the REPLAY flag. Written only when the flag is set. */
 const SUBSCRIPTION_REPLAY_VERSION = 2
+/** Adds the end of a suspension. Written only for a suspended subscription, and needs format 11. */
+const SUBSCRIPTION_SUSPENDED_VERSION = 3
 const NO_LOCAL = 1
 const RETAIN_AS_PUBLISHED = 2
 const REPLAY = 16
@@ -199,19 +201,22 @@ export function encodeSubscription(subscription: Subscription): Buffer {
     (subscription.exclusive ? EXCLUSIVE : 0) |
     (subscription.retainedAfter === undefined ? 0 : RETAINED_PENDING) |
     (subscription.replay ? REPLAY : 0)
-  const writer = new FieldWriter(subscription.replay ? SUBSCRIPTION_REPLAY_VERSION : SUBSCRIPTION_VERSION)
+  const { suspendedUntilMs } = subscription
+  const plainVersion = subscription.replay ? SUBSCRIPTION_REPLAY_VERSION : SUBSCRIPTION_VERSION
+  const writer = new FieldWriter(suspendedUntilMs === undefined ? plainVersion : SUBSCRIPTION_SUSPENDED_VERSION)
     .text(subscription.filter)
     .uint8(subscription.qos)
     .uint8(flags)
   writer.uint32(subscription.identifier).uint16(subscription.since.length)
   for (const { log, position } of subscription.since) writer.uint32(log).uint64(position)
   if (subscription.retainedAfter !== undefined) writer.text(subscription.retainedAfter)
+  if (suspendedUntilMs !== undefined) writer.uint64(suspendedUntilMs)
   return writer.take()
 }
 
 /** `before` is the previously decoded subscription. Equal start positions are shared with it to save memory. */
 export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscription {
-  const version = bytes[0] === SUBSCRIPTION_REPLAY_VERSION ? SUBSCRIPTION_REPLAY_VERSION : SUBSCRIPTION_VERSION
+  const version = bytes[0] === SUBSCRIPTION_REPLAY_VERSION || bytes[0] === SUBSCRIPTION_SUSPENDED_VERSION ? bytes[0] : SUBSCRIPTION_VERSION
   const reader = new FieldReader(bytes, version, 'a stored subscription')
   const filter = reader.text()
   const qos = reader.uint8()
@@ -221,12 +226,13 @@ export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscr
   for (let left = reader.uint16(); left > 0; left--) positions.push({ log: reader.uint32(), position: reader.uint64() })
   const since = before === undefined ? positions : internPositions(before.since, positions)
   const retained = (flags & RETAINED_PENDING) === 0 ? undefined : { retainedAfter: reader.text() }
+  const suspension = version === SUBSCRIPTION_SUSPENDED_VERSION ? { suspendedUntilMs: reader.uint64() } : undefined
   reader.end()
   const noLocal = (flags & NO_LOCAL) !== 0
   const subscription = { filter, qos, noLocal, retainAsPublished: (flags & RETAIN_AS_PUBLISHED) !== 0, identifier, since }
-  if ((flags & (RETAINED_PENDING | REPLAY | EXCLUSIVE)) === 0) return subscription
+  if ((flags & (RETAINED_PENDING | REPLAY | EXCLUSIVE)) === 0 && suspension === undefined) return subscription
   const replay = (flags & REPLAY) === 0 ? undefined : { replay: true }
-  return { ...subscription, ...retained, ...replay, ...((flags & EXCLUSIVE) === 0 ? undefined : { exclusive: true }) }
+  return { ...subscription, ...retained, ...suspension, ...replay, ...((flags & EXCLUSIVE) === 0 ? undefined : { exclusive: true }) }
 }
 
 /** The flags follow the version, the length-prefixed filter and the QoS. */

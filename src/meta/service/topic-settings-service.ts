@@ -7,7 +7,7 @@
 import { sleep } from '#base/async/sleep'
 import { keyAfter } from '#base/binary/bytes'
 import { formatConfigError } from '#base/config/config-error'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

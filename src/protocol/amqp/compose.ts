@@ -4,6 +4,7 @@
 import { BufferPool } from '#base/binary/buffer-pool'
 import { managementListenersOf, sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
+import { AMQP_ACCESS } from './admin/access-checker.ts'
 import { composeAdmin } from './admin/compose-admin.ts'
 import { queueLocator } from './admin/queue-locator.ts'
 import type { ChannelDeps } from './channel/host.ts'
@@ -48,6 +49,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
       ...admin.components,
     ],
     routes: admin.routes,
+    accessChecker: AMQP_ACCESS,
     inspector: admin.inspector,
     locate: queueLocator(topology),
     readers: { kind: 'amqp-queue', page: (...query) => forwarders.readersOf(...query) },

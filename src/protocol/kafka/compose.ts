@@ -33,6 +33,7 @@ import { ClientQuotas } from './quota/client-quotas.ts'
 import { quotaServices } from './quota/quota-services.ts'
 import { KafkaFormat } from './record/kafka-format.ts'
 import { recordLookup } from './record/record-details.ts'
+import { kafkaAccess } from './security/access-checker.ts'
 import { resourceKindsOf } from './security/acl-permissions.ts'
 import { aclServices } from './security/acl-services.ts'
 import { withAudit } from './security/audited-services.ts'
@@ -132,6 +133,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
       ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),
     ],
     frontend: servesKafka(context) ? createFrontend(context, brokers, audited, quotas, topics) : undefined,
+    accessChecker: kafkaAccess(topics),
     inspector: new KafkaInspector(context, topics, records.ends, groups.directory),
     readers: clusterReaders(nodes, 'kafkaReaders', 'kafka-group', async (...query) =>
       groups.deps === undefined ? { readers: [], next: undefined } : await groupReaders(groups.deps, shares, ...query),

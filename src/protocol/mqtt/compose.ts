@@ -17,6 +17,7 @@ import {
 } from '#broker'
 import { EXPIRY_NEVER } from '#contract/record/session'
 import { Draft, SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
+import { MQTT_ACCESS } from './access-checker.ts'
 import { LargePayloads, OutgoingPublish, PACKET_SIZE_MAX, PropertyCursor, prepareReplies, READER_LIMITS } from './codec/index.ts'
 import { Connection } from './connection/connection.ts'
 import { type MqttContext, type MqttSettings, PROTOCOL_NAME } from './context.ts'
@@ -76,6 +77,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     name: PROTOCOL_NAME,
     components: [lifecycle],
     routes: [],
+    accessChecker: MQTT_ACCESS,
     sessionAdmin: { sessions, expiry: offlineSessions, reader: context.sessionReader, traced },
     // A node without the broker role still publishes will messages and expires sessions.
     frontend: services.config().roles.includes('broker') ? createFrontend(services, context) : undefined,
@@ -201,10 +203,11 @@ function createFrontend(services: BrokerServices, context: MqttContext): Fronten
   }
 }
 
-const settingsOf = ({ mqtt, mqttOfflineMessage }: Config): MqttSettings => ({
+const settingsOf = ({ mqtt, mqttOfflineMessage, engine }: Config): MqttSettings => ({
   ...mqtt,
   maxPacketSize: Math.min(mqtt.maxPacketSize, PACKET_SIZE_MAX),
   storeQos0: mqttOfflineMessage.storeQos0,
+  changeHold: engine.retention.changeHold,
   offline: {
     maxAge: mqttOfflineMessage.maxAge,
     maxMessages: mqttOfflineMessage.maxMessages === 0 ? Number.POSITIVE_INFINITY : mqttOfflineMessage.maxMessages,

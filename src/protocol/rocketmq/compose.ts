@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the RocketMQ protocol on the broker's shared services. The server and grpc-js are loaded only if a port is set.
+
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import { sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Protocol } from '#broker'
 import type { View } from '#messaging'
+import { rocketmqAccess } from './admin/access-checker.ts'
 import { rocketmqGroupRoutes } from './admin/rocketmq-groups-admin.ts'
 import { RocketmqInspector } from './admin/rocketmq-inspector.ts'
 import { rocketmqLocator } from './admin/rocketmq-locator.ts'
@@ -22,6 +24,7 @@ export function rocketmqProtocol(services: BrokerServices): Protocol {
     name: PROTOCOL_NAME,
     components: [groups.store, ...components],
     routes: [...rocketmqTopicRoutes(context), ...rocketmqGroupRoutes(context, groups)],
+    accessChecker: rocketmqAccess(context),
     inspector: new RocketmqInspector(context, groups),
     locate: rocketmqLocator(context),
     readers: { kind: 'rocketmq-group', page: (...query) => groups.progress.readersOf(groups.store.subscriptions(), ...query) },

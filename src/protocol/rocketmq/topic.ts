@@ -22,7 +22,7 @@ export type TopicContext = Pick<RocketmqContext, 'shared'>
 type Action = 'publish' | 'subscribe'
 
 /** A topic, or a group by its name in ACL rules. */
-const RESOURCE: ResourceKind<Action> = {
+export const RESOURCE: ResourceKind<Action> = {
   decide: (access, action, name) =>
     action === 'publish' ? access.mayPublish(name, IMPLIED_QOS, false) : access.maySubscribe(name, IMPLIED_QOS),
 }
@@ -35,13 +35,15 @@ export function requirePermission(scope: ClientScope, action: Action, name: stri
   throw new StatusError('FORBIDDEN', `the ACL denies ${action === 'publish' ? 'publishing' : 'subscribing'} to '${name}'`)
 }
 
-export function resolveTopic({ shared }: TopicContext, name: string): Topic {
+export const filterOf = ({ shared }: TopicContext, name: string): string => shared.messaging.views.find('rocketmq', name)?.filter ?? name
+
+export function resolveTopic(context: TopicContext, name: string): Topic {
   if (!ROCKETMQ_TOPIC_NAME.pattern.test(name))
     throw new StatusError(
       'ILLEGAL_TOPIC',
       `a topic name has ${ROCKETMQ_TOPIC_NAME.expected}; name other topics with robustmq ctl rocketmq-topics or in [[rocketmq.topic]]`,
     )
-  return { name, filter: shared.messaging.views.find('rocketmq', name)?.filter ?? name }
+  return { name, filter: filterOf(context, name) }
 }
 
 export function readableTopic(context: TopicContext, scope: ClientScope, { name }: Resource): Topic {

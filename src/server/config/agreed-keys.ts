@@ -37,7 +37,7 @@ export const valueAt = (config: Config, path: string): unknown =>
   NAMES.get(path)?.reduce<unknown>((section, name) => Reflect.get(section as object, name), config)
 
 export const isEngine = ({ roles }: Config): boolean => roles.includes('engine')
-const isBroker = ({ roles }: Config): boolean => roles.includes('broker')
+export const isBroker = ({ roles }: Config): boolean => roles.includes('broker')
 const servesKafka = (config: Config): boolean => isBroker(config) && isKafkaOn(config)
 const servesRocketmq = (config: Config): boolean => isBroker(config) && (config.rocketmq.port > 0 || config.rocketmq.tlsPort > 0)
 

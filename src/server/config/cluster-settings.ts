@@ -4,7 +4,7 @@
 import { type Alarms, summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Logger } from '#base/port/logger'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The components that act on the cluster's settings. They never see a reload of the node's own configuration, not even briefly.
 import type { Component } from '#base/component'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import type { Config } from '#base/config/schema'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Derives the configuration that a member of a cluster acts on, from its own and from the state of each agreed key.
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { buildConfig, type Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'

@@ -2,6 +2,7 @@
 // The management API answers as that of RabbitMQ 4.2 does, in status codes, errors and the fields that tools read. So does rabbitmqadmin.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -351,6 +352,73 @@ const TAGGED_STEPS: readonly Step[] = [
   ['GET /definitions/shop'],
 ]
 
+/** A write that is repeated at once finds its own object. */
+const withRepetition = (step: Step): readonly Step[] => (/^(PUT|POST \/(bindings|definitions))/.test(step[0]) ? [step, step] : [step])
+
+function hashOf(password: string): object {
+  const salt = Buffer.from('salt')
+  const digest = createHash('sha256').update(salt).update(password).digest()
+  return { password_hash: Buffer.concat([salt, digest]).toString('base64'), hashing_algorithm: 'rabbit_password_hashing_sha256' }
+}
+
+const DURABLE = { durable: true, auto_delete: false, arguments: {} }
+
+const EXISTING: readonly Step[] = [
+  ['PUT /vhosts/NAME', '', { description: 'first', tags: ['one'] }],
+  ['PUT /users/NAME', '', { password: 'first', tags: 'monitoring' }],
+  ['PUT /permissions/NAME/NAME', '', ALL],
+  ['PUT /permissions/shop/NAME', '', ALL],
+  ['PUT /topic-permissions/NAME/NAME', '', { exchange: 'e', write: '^a', read: '^a' }],
+  ['PUT /queues/NAME/q', '', DURABLE],
+  ['PUT /exchanges/NAME/e', '', { type: 'topic', ...DURABLE }],
+  ['POST /bindings/NAME/e/e/q/q', '', { routing_key: 'a' }],
+  ['PUT /policies/NAME/p', '', { pattern: '^q', definition: { 'max-length': 5 } }],
+  ['POST /exchanges/NAME/e/publish', 'routed', message('a', 'kept')],
+]
+
+/** Writes to the objects of `EXISTING`. */
+const REWRITES: readonly (readonly [call: string, body: object])[] = [
+  ['PUT /vhosts/NAME', { description: 'second', tags: ['two'] }],
+  ['PUT /users/NAME', { password: 'first', tags: '' }],
+  ['PUT /users/NAME', { password: 'second', tags: 'monitoring' }],
+  ['PUT /users/NAME', { ...hashOf('second'), tags: '' }],
+  ['PUT /users/NAME', { password_hash: '', tags: '' }],
+  ['PUT /users/NAME', { tags: 'management' }],
+  ['PUT /permissions/NAME/NAME', ALL],
+  ['PUT /topic-permissions/NAME/NAME', { exchange: 'e', write: '^b', read: '' }],
+  ['PUT /queues/NAME/q', DURABLE],
+  ['PUT /exchanges/NAME/e', { type: 'topic', ...DURABLE }],
+  ['PUT /policies/NAME/p', { pattern: '^q', definition: { 'max-length-bytes': 1000 } }],
+  ['POST /definitions', { users: [{ name: 'NAME', ...hashOf('second'), tags: ['management'] }] }],
+  ['POST /definitions', { users: [{ name: 'NAME', password_hash: '', tags: [] }] }],
+  [
+    'POST /definitions',
+    { users: [{ name: 'NAME', ...hashOf('first'), tags: [] }], permissions: [{ user: 'NAME', vhost: 'NAME', ...ALL }] },
+  ],
+  [
+    'POST /definitions/NAME',
+    { queues: [{ name: 'q', ...DURABLE }], policies: [{ name: 'p', pattern: '^q', definition: { 'max-length': 9 } }] },
+  ],
+]
+
+const EFFECTS: readonly Step[] = [
+  ['GET /vhosts/NAME', VHOST],
+  ['GET /users/NAME', 'name tags'],
+  ['GET /permissions/NAME/NAME', PERMISSION],
+  ['GET /permissions/shop/NAME', PERMISSION],
+  ['GET /topic-permissions/NAME/NAME', TOPIC_PERMISSION],
+  ['GET /policies/NAME', POLICY],
+  ['GET /bindings/NAME', BINDING],
+  ['POST /exchanges/NAME/e/publish', 'routed', message('a', 'added')],
+  ['POST /queues/NAME/q/get', 'payload', get('ack_requeue_true')],
+]
+
+const succeeds = (work: () => Promise<unknown>): Promise<boolean> =>
+  work().then(
+    () => true,
+    () => false,
+  )
+
 /** We lack the exchanges of RabbitMQ's tracer and log. */
 const isComparable = ({ name }: Row): boolean => !String(name).startsWith('amq.rabbitmq.')
 
@@ -465,7 +533,35 @@ test('the management API answers as that of RabbitMQ', async (context) => {
   const connect = () =>
     Promise.all([rabbitmq.port, node.amqpPort].map((one) => connectAmqp({ url: `amqp://127.0.0.1:${one}/shop` }, 'worker')))
 
-  for (const [name, steps] of Object.entries(SCRIPTS)) await context.test(name, () => run(steps))
+  for (const [name, steps] of Object.entries(SCRIPTS)) await context.test(name, () => run(steps.flatMap(withRepetition)))
+
+  for (const [index, [call, body]] of REWRITES.entries())
+    await context.test(`the effects of ${call} ${JSON.stringify(body)}`, async () => {
+      const name = `again${index}`
+      const named = (step: Step): Step => JSON.parse(JSON.stringify(step).replaceAll('NAME', name))
+      await run(EXISTING.map(named))
+      const ports = [rabbitmq.port, node.amqpPort]
+      const clients = await Promise.all(ports.map((one) => connectAmqp({ url: `amqp://${name}:first@127.0.0.1:${one}/${name}` })))
+      const channels = await Promise.all(clients.map((client) => openChannel(client)))
+      await run([named([call, '', body]), ...EFFECTS.map(named)])
+      // Long enough for a broker to reauthorize its clients.
+      await new Promise((resolve) => setTimeout(resolve, 1_200))
+      const [theirs, ours] = await Promise.all(
+        ports.map(async (one, at) => ({
+          isConnected: await succeeds(async () => await channels[at]?.checkQueue('q')),
+          logins: await Promise.all(
+            [`first@127.0.0.1:${one}/${name}`, `second@127.0.0.1:${one}/${name}`, `first@127.0.0.1:${one}/shop`].map((rest) =>
+              succeeds(async () => (await connectAmqp({ url: `amqp://${name}:${rest}` })).close()),
+            ),
+          ),
+        })),
+      )
+      // Unlike RabbitMQ, we disconnect the clients of a replaced password. A hash cannot be compared with ours, so it replaces it.
+      const isReplaced = !theirs?.logins[0] || JSON.stringify(body).includes('password_hash')
+      assert.deepEqual(ours, { ...theirs, isConnected: theirs?.isConnected && !isReplaced })
+      await Promise.all(clients.map((client) => succeeds(() => client.close())))
+      await run([named(['DELETE /users/NAME']), named(['DELETE /vhosts/NAME'])])
+    })
 
   const connections = await connect()
   await context.test('depths, exclusive queues and connections', async () => {

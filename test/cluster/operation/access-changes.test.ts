@@ -129,7 +129,7 @@ test('users and rules of the admin API', async (context) => {
     assert.deepEqual(await effectsOf(node, 'DELETE', '/users/ann'), ['no-effect'])
     await node.reload('')
     await node.untilWritten("'ann' left the file")
-    await node.untilWritten('whatever no ACL rule denies is allowed')
+    await node.untilWritten("any client gains access to '#'")
   })
 })
 

@@ -42,7 +42,7 @@ test("a tenant's change is previewed, held across a kill, undone, repeated and c
 
   assert.match((await run(DELETE)).stderr, /^warning: .*held until/)
   const listed = (await run(LIST)).stdout
-  assert.equal((await ctl('changes')).stdout, '')
+  assert.match((await ctl('changes')).stdout, /^acme\+/)
   await node.kill()
   await restart()
   assert.equal((await run(LIST)).stdout, listed)

@@ -309,6 +309,13 @@ describe('the console', () => {
     await page.getByLabel('Only these users').fill('meter-7')
     await page.getByRole('button', { name: 'Save', exact: true }).click()
     await page.getByText('Rule no-secrets was saved').waitFor()
+    await page.getByRole('link', { name: 'Who has access' }).click()
+    await page.getByRole('table', { name: 'Listeners' }).getByText('built-in user').first().waitFor()
+    await page.getByLabel('User', { exact: true }).fill('meter-7')
+    await page.getByLabel('Topic, queue or exchange').fill('secret/plans')
+    await page.getByRole('button', { name: 'Check', exact: true }).click()
+    await page.getByRole('row', { name: /mqtt denied .*no-secrets/ }).waitFor()
+    await page.getByRole('link', { name: 'ACL rules' }).click()
 
     // Another node has the user and the rule a moment later.
     const other = await ConnectorApi.login(cluster.process(2).httpPort, PASSWORD)

@@ -158,6 +158,7 @@ test('AMQP: a policy that hides or uncovers another one', async () => {
   const policy = (priority: number, definition: object) => ({ pattern: '^jobs', priority, definition })
   await send('POST /amqp/exchanges', { name: 'dead', type: 'fanout' })
   for (const name of ['jobs', 'jobs-2', 'other']) await send('POST /amqp/queues', { name })
+  await send('POST /amqp/bindings', { source: 'dead', destination: 'other' })
   assert.equal(await preview('PUT /amqp/policies/low', policy(0, { 'max-length': 5, overflow: 'reject-publish' })), '')
   assert.match(await preview('PUT /amqp/policies/low', policy(0, { 'queue-mode': 'lazy' })), /^no-effect/)
   assert.match(await preview('PUT /amqp/policies/low', policy(0, { 'max-length': 5 })), /and 1 more, .*max-length of 5 are discarded/)
@@ -168,6 +169,9 @@ test('AMQP: a policy that hides or uncovers another one', async () => {
   const file = { policies: [{ name: 'top', vhost: '/', ...policy(2, { 'consumer-timeout': 1000 }) }] }
   assert.match(await preview('POST /amqp/definitions', file), /discarded instead of dead-lettered/)
   assert.match(await preview('DELETE /amqp/exchanges/dead'), /dead letters .* lose their route/)
+  assert.match(await preview('DELETE /amqp/queues/other'), /dead letters .* lose their route/)
+  const mistyped = policy(1, { 'dead-letter-exchange': 'daed', 'max-length': 2 })
+  assert.match(await preview('PUT /amqp/policies/high', mistyped), /discarded, because the dead-letter exchange 'daed' does not exist/)
 })
 
 test('access: permissions, bans, operators and the settings of tenants', async () => {

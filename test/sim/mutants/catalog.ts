@@ -18,6 +18,7 @@ import { MQTT_MUTANTS } from './mqtt-mutants.ts'
 import type { Mutant, PinnedMutant } from './mutant.ts'
 import { OPERATION_MUTANTS } from './operation-mutants.ts'
 import { PARTITION_MUTANTS } from './partition-mutants.ts'
+import { PREVIEW_MUTANTS } from './preview-mutants.ts'
 import { QUEUE_MUTANTS } from './queue-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { REPLICA_MUTANTS } from './replica-mutants.ts'
@@ -41,6 +42,7 @@ export const MUTANTS: readonly PinnedMutant[] = [
   ...ARCHIVE_MUTANTS,
   ...PARTITION_MUTANTS,
   ...RETENTION_MUTANTS,
+  ...PREVIEW_MUTANTS,
   ...SETTINGS_MUTANTS,
   ...STRIPE_SPLIT_MUTANTS,
   ...REPLICA_MUTANTS,

@@ -39,6 +39,7 @@ export class AmqpClient {
   onConfirm: (method: Method<'basic.ack' | 'basic.nack'>) => void = () => {}
   readonly #world: World
   readonly #name: string
+  readonly #toleratedCodes: readonly number[]
   #endpoint: Endpoint | undefined
   #ended: Disconnected | undefined
   #heardMs: number
@@ -49,7 +50,9 @@ export class AmqpClient {
   #incoming: { readonly method: DeliveryMethod; readonly frames: Buffer[] } | undefined
   #wake: () => void = () => {}
 
-  constructor(world: World, name: string) {
+  /** The reply codes in `refusals` end the connection without failing the run. */
+  constructor(world: World, name: string, refusals: readonly number[] = []) {
+    this.#toleratedCodes = [...FAULT_CODES, ...refusals]
     this.#world = world
     this.#name = name
     this.#heardMs = world.nowMs
@@ -162,7 +165,7 @@ export class AmqpClient {
     if (method.name === 'basic.deliver' || method.name === 'basic.get-ok') this.#incoming = { method, frames: [] }
     else if (method.name === 'basic.ack' || method.name === 'basic.nack') this.onConfirm(method)
     else if (method.name !== 'connection.close' && method.name !== 'channel.close') this.#replies.push(method)
-    else if (FAULT_CODES.includes(method.replyCode) || (method.replyCode === ACCESS_REFUSED && this.#login?.mayBeRefused))
+    else if (this.#toleratedCodes.includes(method.replyCode) || (method.replyCode === ACCESS_REFUSED && this.#login?.mayBeRefused))
       this.drop('reset', method.replyText)
     else throw new QueueViolation('protocol', `${this.#name} got ${describe(method)}`)
   }

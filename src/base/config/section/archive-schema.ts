@@ -251,5 +251,5 @@ export const ARCHIVES = tables(
       }),
     ),
   },
-  { reload: true },
+  { reload: true, risk: 'topics' },
 )

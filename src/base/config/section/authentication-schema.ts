@@ -3,6 +3,7 @@
 
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { boolean, choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
+import { whenGaining } from '../key-risk.ts'
 import { secret } from '../secret-key.ts'
 import { FILE } from '../text/path-and-host.ts'
 
@@ -170,7 +171,7 @@ const JWT = tables(
     leeway: optional(duration({ example: '30s', min: '0s', max: '10m', text: 'Allowed clock skew. Default: 30s.' })),
     timeout,
   },
-  { reload: true },
+  { reload: true, risk: whenGaining('access-widens', 'other clients may log in') },
 )
 
 const HTTP = tables(
@@ -194,7 +195,7 @@ const HTTP = tables(
     ),
     ...QUERY_KEYS,
   },
-  { reload: true },
+  { reload: true, risk: whenGaining('access-widens', 'other clients may log in') },
 )
 
 const SQL = tables(
@@ -216,7 +217,7 @@ const SQL = tables(
     ...HASH_KEYS,
     ...QUERY_KEYS,
   },
-  { reload: true },
+  { reload: true, risk: whenGaining('access-widens', 'other clients may log in') },
 )
 
 const REDIS = tables(
@@ -238,7 +239,7 @@ const REDIS = tables(
     ...HASH_KEYS,
     ...QUERY_KEYS,
   },
-  { reload: true },
+  { reload: true, risk: whenGaining('access-widens', 'other clients may log in') },
 )
 
 const LDAP = tables(
@@ -273,7 +274,7 @@ const LDAP = tables(
     ),
     ...QUERY_KEYS,
   },
-  { reload: true },
+  { reload: true, risk: whenGaining('access-widens', 'other clients may log in') },
 )
 
 export const AUTHENTICATION = section(
@@ -283,6 +284,7 @@ export const AUTHENTICATION = section(
       default: [],
       ...NAME,
       reload: true,
+      risk: 'access',
       text: 'Source names in query order; "users" stands for the built-in users. If empty: "users", then jwt, http, sql, redis and ldap, each in file order.',
     }),
     jwt: JWT,

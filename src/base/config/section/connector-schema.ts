@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [[connector]] and [[link]]. Only the name is validated here; the connector type validates the rest.
 import { otherKeys, tables, text } from '../key.ts'
+import { whenLosing } from '../key-risk.ts'
 
 export const CONNECTOR_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/
 
@@ -24,7 +25,7 @@ export const CONNECTORS = tables(
       text: 'The remaining keys depend on the type: robustmq ctl connectors types --output json.',
     }),
   },
-  { reload: true },
+  { reload: true, risk: whenLosing('backlog-loss', 'a removed or changed connector may lose its backlog when its hold ends') },
 )
 
 export const LINKS = tables(
@@ -36,5 +37,5 @@ export const LINKS = tables(
       text: 'The remaining keys are those of the connector type "link".',
     }),
   },
-  { reload: true },
+  { reload: true, risk: whenLosing('backlog-loss', 'a removed or changed link may lose its backlog when its hold ends') },
 )

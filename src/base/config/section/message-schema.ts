@@ -3,6 +3,7 @@
 import { LinearRegex } from '../../text/linear-regex.ts'
 import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, choice, integer, optional, tables, text } from '../key.ts'
+import { whenChanged } from '../key-risk.ts'
 
 const TEMPLATE = /^[^\0]{1,1024}$/
 
@@ -33,7 +34,7 @@ export const REWRITE = tables(
       text: 'Replacement topic. $1 to $9 are capture groups, %c is the client id and %u the user name. An invalid result is rejected.',
     }),
   },
-  { reload: true },
+  { reload: true, risk: whenChanged('notice', 'messages and subscriptions may get other topics than the stored ones') },
 )
 
 export const AUTO_SUBSCRIBE = tables(
@@ -57,5 +58,5 @@ export const AUTO_SUBSCRIBE = tables(
       }),
     ),
   },
-  { reload: true },
+  { reload: true, risk: 'none' },
 )

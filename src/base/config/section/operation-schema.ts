@@ -1,8 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Operational keys: $SYS topics, events, rate limits, workers and overload protection.
 import { boolean, duration, integer, list, section, size } from '../key.ts'
+import { when } from '../key-risk.ts'
 
-const event = (text: string) => boolean({ default: false, reload: true, text })
+/** The most that "auto" reserves. */
+const AUTO_RESERVE_BYTES = 256 * 1024 * 1024
+const reserveOf = (bytes: number): number => (Number.isFinite(bytes) ? bytes : AUTO_RESERVE_BYTES)
+const DISK_RESERVE_RAISED = when<number>((before, after) => reserveOf(after) > reserveOf(before))(
+  'data-loss',
+  'a node with less free space than that deletes its oldest messages, also unread ones',
+)
+
+const event = (text: string) => boolean({ default: false, reload: true, risk: 'none', text })
 
 /** Keys of [mqtt]. */
 export const MQTT_OPERATION = {
@@ -12,6 +21,7 @@ export const MQTT_OPERATION = {
     max: '1d',
     seconds: true,
     reload: true,
+    risk: 'none',
     text: 'Publish interval of $SYS/brokers/NODE and $SYS/broker while they have subscribers; 0 turns them off.',
   }),
   maxMessageRate: integer({
@@ -19,6 +29,7 @@ export const MQTT_OPERATION = {
     min: 0,
     max: 10_000_000,
     reload: true,
+    risk: 'none',
     text: 'Maximum publishes per second per client, enforced by backpressure; 0 for no limit.',
   }),
   maxByteRate: size({
@@ -26,6 +37,7 @@ export const MQTT_OPERATION = {
     min: '0',
     max: '100GiB',
     reload: true,
+    risk: 'none',
     text: 'Maximum inbound bytes per second per client; 0 for no limit.',
   }),
   maxConnectRate: integer({
@@ -33,6 +45,7 @@ export const MQTT_OPERATION = {
     min: 0,
     max: 1_000_000,
     reload: true,
+    risk: 'none',
     text: 'Maximum new connections per second. Excess connections wait up to 5s. 0 for no limit.',
   }),
   connectionsPerIpMax: integer({
@@ -40,6 +53,7 @@ export const MQTT_OPERATION = {
     min: 0,
     max: 10_000_000,
     reload: true,
+    risk: 'none',
     text: 'Maximum connections per IP address; 0 for no limit.',
   }),
   subscribeFiltersMax: integer({
@@ -47,6 +61,7 @@ export const MQTT_OPERATION = {
     min: 1,
     max: 100_000,
     reload: true,
+    risk: 'none',
     text: 'Maximum filters per SUBSCRIBE packet; the excess is rejected. More than 100000 closes the connection.',
   }),
   subscriptionsTotalMax: integer({
@@ -54,6 +69,7 @@ export const MQTT_OPERATION = {
     min: 1,
     max: 100_000_000,
     reload: true,
+    risk: 'none',
     text: 'Maximum non-shared subscriptions across the connected sessions of this node.',
   }),
   writeStallTimeout: duration({
@@ -61,20 +77,29 @@ export const MQTT_OPERATION = {
     min: '1s',
     max: '1d',
     reload: true,
+    risk: 'none',
     text: 'A client with more than 1 MiB of queued output is disconnected after reading nothing for this long. Its session keeps its stored messages.',
   }),
   slowSubscriptions: section(
     'The slowest subscribers, by the time from publication to acknowledgement: $SYS/brokers/NODE/subscriptions/slow.',
     {
-      threshold: duration({ default: '500ms', min: '1ms', max: '1d', reload: true, text: 'Latency at which a subscriber counts as slow.' }),
+      threshold: duration({
+        default: '500ms',
+        min: '1ms',
+        max: '1d',
+        reload: true,
+        risk: 'none',
+        text: 'Latency at which a subscriber counts as slow.',
+      }),
       countMax: integer({
         default: 10,
         min: 0,
         max: 1000,
         reload: true,
+        risk: 'none',
         text: 'Maximum client and topic pairs tracked; 0 turns it off.',
       }),
-      expiry: duration({ default: '5m', min: '1s', max: '1d', reload: true, text: 'How long an entry stays in the list.' }),
+      expiry: duration({ default: '5m', min: '1s', max: '1d', reload: true, risk: 'none', text: 'How long an entry stays in the list.' }),
     },
   ),
   events: section('Events, published as JSON to $SYS/events/KIND.', {
@@ -92,6 +117,7 @@ export const MQTT_OPERATION = {
       min: 1,
       max: 100_000,
       reload: true,
+      risk: 'none',
       text: 'Maximum events per second of each kind. The next event reports how many were suppressed.',
     }),
   }),
@@ -105,11 +131,13 @@ export const BROKER = section('How a node serves its clients.', {
     default: 1,
     min: 1,
     max: WORKERS_MAX,
+    risk: 'none',
     text: 'Number of processes that serve clients. With 1, the node process serves them. With more, it starts that many workers, which use grpc_port + 1, + 2 and so on at node_ip. The machine should have more cores than workers.',
   }),
   coalesce: boolean({
     default: true,
     reload: true,
+    risk: 'none',
     text: 'Under steady traffic from many MQTT clients, waits up to 1 ms between event-loop turns, so that messages share batches, fsyncs and socket writes. Turn it off for the lowest latency, at a higher CPU cost on this node and its peers.',
   }),
 })
@@ -123,6 +151,7 @@ export const LIMITS = section(
       max: '1024TiB',
       auto: true,
       reload: true,
+      risk: DISK_RESERVE_RAISED,
       text: 'Free space under data_path below which publishers are paused. Before that, the node deletes fully consumed messages, then the oldest; 0 turns both off. "auto": 1/8 of the disk or what a RocksDB compaction needs, at most 256MiB.',
     }),
     diskQueueMax: size({
@@ -131,6 +160,7 @@ export const LIMITS = section(
       max: '1024TiB',
       auto: true,
       reload: true,
+      risk: 'none',
       text: 'Size of the AMQP queue messages on this node above which publishers to queues are blocked; 0 turns the limit off. "auto": half of the disk.',
     }),
     memoryHigh: size({
@@ -139,6 +169,7 @@ export const LIMITS = section(
       max: '1024TiB',
       auto: true,
       reload: true,
+      risk: 'none',
       text: 'Memory use above which publishers are paused; 0 turns it off. "auto": 80% of the machine or container, capped at the heap limit.',
     }),
     clientMessageRate: integer({
@@ -146,6 +177,7 @@ export const LIMITS = section(
       min: 0,
       max: 10_000_000,
       reload: true,
+      risk: 'none',
       text: 'Maximum messages per second from each client connection; 0 for no limit. For MQTT, the lower of this and mqtt.max_message_rate applies.',
     }),
     clientByteRate: size({
@@ -153,6 +185,7 @@ export const LIMITS = section(
       min: '0',
       max: '1024TiB',
       reload: true,
+      risk: 'none',
       text: 'Maximum bytes per second from each client connection; 0 for no limit. For MQTT, the lower of this and mqtt.max_byte_rate applies.',
     }),
     payloadBytesMax: size({
@@ -160,6 +193,7 @@ export const LIMITS = section(
       min: '0',
       max: '1GiB',
       reload: true,
+      risk: 'none',
       text: 'Maximum uncompressed payload of one message, from any protocol, HTTP or a source connector; 0 leaves only the size limit of each protocol.',
     }),
   },
@@ -167,11 +201,12 @@ export const LIMITS = section(
 
 /** Section [security.flapping]. */
 export const FLAPPING = section('Temporarily bans clients that reconnect too often.', {
-  enable: boolean({ default: false, reload: true, text: 'Enable flapping detection.' }),
+  enable: boolean({ default: false, reload: true, risk: 'none', text: 'Enable flapping detection.' }),
   protocols: list({
     default: ['mqtt'],
     values: ['mqtt', 'kafka', 'amqp', 'rocketmq'],
     reload: true,
+    risk: 'none',
     text: 'Protocols whose connects are counted. Outside MQTT, where clients often share an id, a client is its user, id and address together.',
   }),
   maxConnects: integer({
@@ -179,6 +214,7 @@ export const FLAPPING = section('Temporarily bans clients that reconnect too oft
     min: 1,
     max: 1_000_000,
     reload: true,
+    risk: 'none',
     text: 'Maximum connects per client id within the window.',
   }),
   maxConnectsPerIp: integer({
@@ -186,14 +222,16 @@ export const FLAPPING = section('Temporarily bans clients that reconnect too oft
     min: 0,
     max: 10_000_000,
     reload: true,
+    risk: 'none',
     text: 'Maximum connects per IP address, which many clients may share, within the window; 0 for no limit.',
   }),
-  window: duration({ default: '1m', min: '1s', max: '1d', reload: true, text: 'Period over which connects are counted.' }),
+  window: duration({ default: '1m', min: '1s', max: '1d', reload: true, risk: 'none', text: 'Period over which connects are counted.' }),
   banTime: duration({
     default: '5m',
     min: '1s',
     max: '30d',
     reload: true,
+    risk: 'none',
     text: 'Ban duration. Banned clients get reason code 0x8A, or return code 5 in MQTT 3.',
   }),
 })

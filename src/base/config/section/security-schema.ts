@@ -20,6 +20,7 @@ import {
   texts,
   withAddedForm,
 } from '../key.ts'
+import { whenGaining, whenLater, whenSetTo } from '../key-risk.ts'
 import { secret } from '../secret-key.ts'
 import { FLAPPING } from './operation-schema.ts'
 
@@ -75,7 +76,7 @@ const USERS = tables(
     ),
     listeners: optional(texts({ ...LISTENER, text: 'The password is valid only on these listeners. Default: everywhere.' })),
   },
-  { reload: true },
+  { reload: true, risk: 'access' },
 )
 
 /** Top-level keys, so that their variables are ROBUSTMQ_DEFAULT_USER and ROBUSTMQ_DEFAULT_PASSWORD. */
@@ -85,6 +86,7 @@ export const DEFAULT_USER = {
     pattern: { test: (name) => name === '' || NAME.pattern.test(name) },
     expected: `${NAME.expected}, or nothing`,
     reload: true,
+    risk: 'access',
     text: "Adds one user to [[security.users]], with default_password and RabbitMQ's administrator tag. Meant for containers.",
   }),
   defaultPassword: secret({
@@ -92,6 +94,7 @@ export const DEFAULT_USER = {
     pattern: /^.{0,1024}$/su,
     expected: 'up to 1024 characters',
     reload: true,
+    risk: 'access',
     text: 'Plain-text password of default_user.',
   }),
 } as const
@@ -161,7 +164,7 @@ const ACL = tables(
     ),
     retain: optional(boolean({ example: true, text: 'RETAIN flag of the message. Ignored for subscriptions.' })),
   },
-  { reload: true },
+  { reload: true, risk: 'access' },
 )
 
 export const SECURITY = section('Client authentication and authorization.', {
@@ -169,6 +172,7 @@ export const SECURITY = section('Client authentication and authorization.', {
     ...boolean({
       default: true,
       reload: true,
+      risk: 'access',
       text: 'Accept anonymous clients. Must be set explicitly to expose a listener to other machines without users.',
     }),
     defaultText:
@@ -178,61 +182,72 @@ export const SECURITY = section('Client authentication and authorization.', {
     default: 'allow',
     values: ['allow', 'deny'],
     reload: true,
+    risk: 'access',
     text: 'Result when no ACL rule matches.',
   }),
   aclDefaultForGroups: boolean({
     default: false,
     reload: true,
+    risk: 'access',
     text: 'Also apply acl_default to Kafka groups, transactional ids and the groups of MQTT shared subscriptions, which are otherwise open by default.',
   }),
   kafkaAclScope: choice({
     default: 'auto',
     values: ['auto', 'all', 'kafka'],
     reload: true,
+    risk: 'access',
     text: 'The protocols in which a topic with Kafka ACLs is closed to the clients that they do not allow. "auto" is "all", but "kafka" on an installation created by 0.2.0 or earlier until it adopts kafka-acl-scope.',
   }),
   linkAuthenticators: choice({
     default: 'auto',
     values: ['auto', 'listener', 'any'],
     reload: true,
+    risk: whenLater(['listener', 'auto', 'any'], 'access-widens', 'links may use passwords on every listener'),
     text: 'With "listener", the authenticators of a [[listener]] apply to links too. With "any", a link may use a password on every listener. "auto" is "listener", but "any" on an installation created by 0.2.0 or earlier until it adopts link-authenticators.',
   }),
   protectKafkaTopics: boolean({
     default: false,
     reload: true,
+    risk: 'access',
     text: 'Altering, trimming or deleting a Kafka topic needs a Kafka ACL or a rule on $kafka/manage/TOPIC. Otherwise the permissions to publish and subscribe suffice.',
   }),
   deniedPublish: choice({
     default: 'ignore',
     values: ['ignore', 'disconnect'],
     reload: true,
+    risk: 'none',
     text: 'Response to an unauthorized publish in MQTT 3, which has no error code for it: acknowledge and drop the message, or disconnect.',
   }),
   deniedWill: choice({
     default: 'reject',
     values: ['reject', 'ignore'],
     reload: true,
+    risk: 'none',
     text: 'Response to an MQTT client that may not publish its will message: refuse the connection, or accept it without the will message, as Mosquitto does.',
   }),
   deniedSubscribe: choice({
     default: 'reject',
     values: ['reject', 'filter'],
     reload: true,
+    risk: 'none',
     text: 'Response to an MQTT subscription that the ACL does not allow in full: reject it, or accept it and deliver only the allowed topics, as Mosquitto does.',
   }),
   allowReplay: boolean({
     default: true,
     reload: true,
+    risk: 'access',
     text: 'Let MQTT subscribers request stored history with replay-from. ACL rules on $replay/FILTER restrict it per client and topic.',
   }),
   bindSessions: boolean({
     default: true,
     reload: true,
+    risk: whenSetTo(false, 'access-widens', 'any client can take over the session of another user'),
     text: 'Bind each session to the user who created it. While the session and user exist, only that user and superusers can connect with its client id. No effect without users.',
   }),
   trustedProxies: texts({
     default: ['127.0.0.0/8', '::1'],
     ...NETWORK,
+    risk: whenGaining('access-widens', 'further proxies can name any client address'),
     text: 'Load balancers and proxies that may report client addresses, where proxy_protocol or forwarded_for is on.',
   }),
   loginAttemptsMax: integer({
@@ -240,13 +255,22 @@ export const SECURITY = section('Client authentication and authorization.', {
     min: 0,
     max: 1000,
     reload: true,
+    risk: whenSetTo(0, 'access-widens', 'password guessing is not throttled'),
     text: 'Consecutive failed logins per user name and address before backoff starts at 1s and doubles with each failure; 0 turns it off.',
   }),
-  loginBackoffMax: duration({ default: '5m', min: '1s', max: '1d', reload: true, text: 'Maximum backoff after failed logins.' }),
+  loginBackoffMax: duration({
+    default: '5m',
+    min: '1s',
+    max: '1d',
+    reload: true,
+    risk: 'none',
+    text: 'Maximum backoff after failed logins.',
+  }),
   passwordStorage: choice({
     default: 'scram',
     values: ['scram', 'scrypt'],
     reload: true,
+    risk: 'none',
     text: 'How passwords that are set at run time are hashed. "scrypt" resists guessing from stolen data better, but its users cannot log in by SCRAM.',
   }),
   scramIterations: integer({
@@ -254,12 +278,14 @@ export const SECURITY = section('Client authentication and authorization.', {
     min: ITERATIONS_MIN,
     max: 1_000_000,
     reload: true,
+    risk: 'none',
     text: 'SCRAM iteration count for plain-text passwords and those set at run time, also reported for unknown users.',
   }),
   passwordQueueMax: integer({
     default: 256,
     min: 1,
     max: 100_000,
+    risk: 'none',
     text: 'Maximum queued password checks. Further clients are refused with "server busy".',
   }),
   flapping: FLAPPING,

@@ -82,5 +82,5 @@ export const TENANTS = tables(
       ),
     ),
   },
-  { reload: true },
+  { reload: true, risk: 'topics' },
 )

@@ -2,7 +2,7 @@
 // Opens the configured external authentication sources. A source that a reload leaves unchanged keeps its connections and cache.
 
 import { type AuthenticationSettings, SOURCE_LISTS } from '#base/config/authentication'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { JWT_ALGORITHMS, SOURCE_DEFAULTS } from '#base/config/section/authentication-schema'
 import type { Ports } from '#base/port/ports'
 import type { SourceLimits } from '#base/port/source-client'

@@ -60,6 +60,37 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     operands: [USER],
     done: 'user {username} is deleted',
   }),
+  command('access show', 'GET /access', 'Show who can log in on each listener', {
+    columns: columns(
+      'LISTENER name',
+      'PROTOCOL protocol',
+      'ADDRESS address',
+      'WHO_CAN_LOG_IN logins',
+      'ANONYMOUS anonymous flag',
+      'DECIDED_BY anonymousSetting',
+    ),
+  }),
+  command('access check', 'GET /access/check', 'Show whether a user may do something, and which rule decides', {
+    operands: [
+      operand('USER', 'query.user', 'User name; "" for an anonymous client'),
+      operand('ACTION', 'query.action', 'publish, subscribe, or an action of one protocol'),
+      operand('NAME', 'query.name', 'Topic, filter, queue, exchange or group'),
+    ],
+    options: [
+      option('protocol NAME', 'query.protocol', 'Only this protocol'),
+      option('listener NAME', 'query.listener', 'Listener of the client'),
+      option('client-id ID', 'query.clientId', 'Client id'),
+      option('ip ADDRESS', 'query.address', 'Address of the client (default 127.0.0.1)'),
+      option('group NAME', 'query.group', "A group in the client's token"),
+      option('qos QOS', 'query.qos', 'QoS of an MQTT request (default 1)'),
+      option('vhost NAME', 'query.vhost', 'AMQP virtual host (default /)'),
+      option('routing-key KEY', 'query.routingKey', 'Routing key of an AMQP publish'),
+    ],
+    columns: columns('PROTOCOL protocol', 'LISTENER listener', 'ALLOWED allowed flag', 'DECIDED_BY decidedBy'),
+  }),
+  command('anonymous show', 'GET /access', 'Show which listeners accept clients without credentials', {
+    columns: columns('LISTENER name', 'ANONYMOUS anonymous flag', 'DECIDED_BY anonymousSetting'),
+  }),
   riskyCommand('anonymous allow', 'PUT /anonymous-access', 'Accept clients without credentials', {
     done: 'anonymous clients are accepted',
   }),

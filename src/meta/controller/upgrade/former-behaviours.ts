@@ -7,7 +7,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
 import type { KeptBehaviour } from '#contract/change/kept-behaviour'
-import { listNames } from '#contract/change/rule-effects'
+import { listNames } from '#contract/change/name-list'
 import type { AdoptionStore } from '../../cluster-versions.ts'
 
 /** Per behaviour. */

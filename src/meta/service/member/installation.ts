@@ -4,7 +4,7 @@
 import { groupBy } from '#base/collection/group-by'
 import { releaseOf } from '#base/compatibility/releases'
 import type { TopicHashing } from '#base/compatibility/table'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvItem } from '#contract/client/kv-client'

@@ -70,12 +70,8 @@ export function bindingRoutes(deps: AdminDeps): readonly ApiRoute[] {
         path: `${path}/delete`,
         summary: 'Delete a binding',
         risk: 'data-loss',
-        preview: async ({ query, body }) => {
-          const { source } = await findBinding(deps, declarationOf(query.vhost, body))
-          const [, another] = deps.topology.catalog.bindingsFrom(source)
-          const stillRoutes = another !== undefined || (source.alternateExchange !== undefined && !source.isAutoDelete)
-          return stillRoutes ? [] : await unroutedEffects(deps, source)
-        },
+        preview: async ({ query, body }) =>
+          await unroutedEffects(deps, query.vhost, await findBinding(deps, declarationOf(query.vhost, body))),
       },
       ({ query, body }) => unbind(deps, declarationOf(query.vhost, body)),
     ),

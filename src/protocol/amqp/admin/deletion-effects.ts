@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// The messages that are lost with a queue or an exchange.
+// The messages that are lost with a queue, an exchange or a binding.
+
 import { must } from '#base/assert'
 import type { Effect } from '#contract/change/effect'
 import { lossOf, type PreviewContext } from '#contract/http/preview'
 import { describeResource } from '../codec/amqp-error.ts'
-import { DELAYED_EXCHANGE_TYPE, type Exchange, type Queue } from '../topology/model.ts'
+import { DELAYED_EXCHANGE_TYPE, type Exchange, type Queue, type TopologyObject } from '../topology/model.ts'
 import type { AdminDeps } from './common-admin.ts'
 import { depthOf, scanStats } from './queue-stats.ts'
+import { RoutePreview } from './route-preview.ts'
 
-/** Names the first queue, and counts the others. */
-export function describeQueues(queues: readonly Queue[]): string {
-  const { vhost, name } = must(queues[0], 'an effect concerns a queue')
-  return `${describeResource('queue', vhost, name)}${queues.length > 1 ? ` and ${queues.length - 1} more` : ''}`
+/** Names the first one, and counts the others. */
+export function describeObjects(objects: readonly (Queue | Exchange)[]): string {
+  const { kind, vhost, name } = must(objects[0], 'an effect concerns an object')
+  return `${describeResource(kind, vhost, name)}${objects.length > 1 ? ` and ${objects.length - 1} more` : ''}`
 }
 
 export async function queueDeletionEffects(
@@ -20,7 +22,7 @@ export async function queueDeletionEffects(
   estimate: PreviewContext['estimate'],
 ): Promise<readonly Effect[]> {
   if (queues.length === 0) return []
-  return lossOf('data-loss', `the messages of ${describeQueues(queues)} are deleted`, await estimate(countMessages(deps, queues)))
+  return lossOf('data-loss', `the messages of ${describeObjects(queues)} are deleted`, await estimate(countMessages(deps, queues)))
 }
 
 async function countMessages(deps: AdminDeps, queues: readonly Queue[]): Promise<Effect['estimate']> {
@@ -38,13 +40,26 @@ export const delayedMessageEffects = ({ type, vhost, name }: Exchange): readonly
     ? lossOf('data-loss', `the messages that wait in ${describeResource('exchange', vhost, name)} are discarded when they are due`)
     : []
 
-/** The effects of an exchange that stops routing, because it or its last binding is deleted. */
-export async function unroutedEffects({ topology, share }: AdminDeps, exchange: Exchange): Promise<readonly Effect[]> {
+/** The effects of deleting an object on the messages that are routed through it. */
+export async function unroutedEffects(deps: AdminDeps, vhost: string, deleted: TopologyObject): Promise<readonly Effect[]> {
+  const routes = new RoutePreview(deps, vhost, { deleted: [deleted] })
   const sources: Queue[] = []
-  await share.each(topology.catalog.queues(exchange.vhost).values(), (queue) => {
-    if (queue.deadLetter?.exchange === exchange.name && !queue.deadLetter.isAtLeastOnce) sources.push(queue)
+  await deps.share.each(deps.topology.catalog.queues(vhost).values(), (queue) => {
+    if (queue.deadLetter?.isAtLeastOnce === false && routes.losesDeadLetters(queue, queue.deadLetter)) sources.push(queue)
   })
   const letters =
-    sources.length === 0 ? [] : lossOf('data-loss', `the dead letters of ${describeQueues(sources)} lose their route, and are discarded`)
-  return [...delayedMessageEffects(exchange), ...letters]
+    sources.length === 0 ? [] : lossOf('data-loss', `the dead letters of ${describeObjects(sources)} lose their route, and are discarded`)
+  return [...routes.deletedExchanges.flatMap(delayedMessageEffects), ...letters, ...(await alternateEffects(deps, vhost, routes))]
+}
+
+export async function alternateEffects({ topology, share }: AdminDeps, vhost: string, routes: RoutePreview): Promise<readonly Effect[]> {
+  const sources: Exchange[] = []
+  await share.each(topology.catalog.exchanges(vhost).values(), (exchange) => {
+    if (routes.losesUnroutable(exchange)) sources.push(exchange)
+  })
+  if (sources.length === 0) return []
+  return lossOf(
+    'data-loss',
+    `messages without a binding in ${describeObjects(sources)} no longer reach an alternate exchange's queue, and are discarded`,
+  )
 }

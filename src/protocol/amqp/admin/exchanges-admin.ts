@@ -92,7 +92,7 @@ function previewDeletion(deps: AdminDeps, exchange: Exchange, ifUnused = false):
   checkNotReserved('exchange', exchange.name)
   if (ifUnused && deps.topology.catalog.hasBindingsFrom(exchange))
     throw new AmqpError('PRECONDITION_FAILED', `exchange '${exchange.name}' is in use`)
-  return unroutedEffects(deps, exchange)
+  return unroutedEffects(deps, exchange.vhost, exchange)
 }
 
 export function* namedExchanges(deps: AdminDeps, only: string | undefined): Iterable<Exchange> {

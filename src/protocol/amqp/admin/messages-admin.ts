@@ -16,7 +16,7 @@ import { causeOf, uidOfLane, WAIT_CAUSES } from '../routing/dead-letter-lanes.ts
 import { REASON_NAMES } from '../routing/death-history.ts'
 import type { Queue } from '../topology/model.ts'
 import { type AdminDeps, CHANGE, COUNT, NAME_PARAMS, READ, TABLE, VHOST_QUERY } from './common-admin.ts'
-import { describeQueues } from './deletion-effects.ts'
+import { describeObjects } from './deletion-effects.ts'
 
 const PEEK_COUNT_MAX = 100
 const PEEK_BYTES_MAX = 1024 * 1024
@@ -82,7 +82,7 @@ export function messageRoutes({ topology, engine }: AdminDeps): readonly ApiRout
           const stats = await estimate(topology.withQueue(queue, (id) => engine.queues.stats(id)))
           return lossOf(
             'data-loss',
-            `the ready messages of ${describeQueues([queue])} are deleted`,
+            `the ready messages of ${describeObjects([queue])} are deleted`,
             stats && { messages: stats.ready, bytes: stats.readyBytes },
           )
         },
@@ -138,7 +138,7 @@ export function deadLetterRoutes({ topology, engine }: AdminDeps): readonly ApiR
           const queue = sourceOf(vhost, name)
           const stats = await estimate(topology.withQueue(queue, (id) => engine.queues.stats(id)))
           if (stats?.deadLetters === 0) return []
-          const message = `the ${unroutable ? 'unroutable' : 'waiting'} dead letters of ${describeQueues([queue])} are deleted`
+          const message = `the ${unroutable ? 'unroutable' : 'waiting'} dead letters of ${describeObjects([queue])} are deleted`
           return lossOf('data-loss', message, unroutable ? undefined : stats && { messages: stats.deadLetters })
         },
       },

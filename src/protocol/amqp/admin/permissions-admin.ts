@@ -5,6 +5,7 @@ import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { userNameOf } from '#base/text/saslprep'
+import { emptyRecord, type PermissionRecord, withPermission, withTopicPermission } from '#broker'
 import type { Effect } from '#contract/change/effect'
 import { widening } from '#contract/http/preview'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contract/http/route'
@@ -63,7 +64,8 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         risk: 'access',
         preview: async ({ params: { username }, query: { vhost }, body }) => {
           permissions.check(requireUser(deps, username), body)
-          return [...grantsOf(username, `in vhost '${vhost}'`, permissions.get(vhost, username), body), ...noticesOfGrant(deps, username)]
+          const grants = grantsOf(username, `in vhost '${vhost}'`, permissions.get(vhost, username), body)
+          return [...grants, ...noticesOfGrant(deps, username), ...(await subscriptionLosses(deps, username, withPermission(vhost, body)))]
         },
       },
       async ({ params: { username }, query, body }) => void (await permissions.put(query.vhost, requireUser(deps, username), body)),
@@ -77,7 +79,7 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         risk: 'access',
         preview: async ({ params: { username }, query: { vhost } }) => {
           requireFound(permissions.get(vhost, username) !== undefined, noPermissions(username, vhost))
-          return noticesOfRevocation(deps, username)
+          return [...noticesOfRevocation(deps, username), ...(await subscriptionLosses(deps, username, withPermission(vhost, undefined)))]
         },
       },
       async ({ params, query }) =>
@@ -126,8 +128,9 @@ export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         preview: async ({ params: { username, exchange }, query: { vhost }, body }) => {
           permissions.check(requireUser(deps, username), body)
           const before = find(vhost, username, exchange)
-          if (before === undefined) return noticesOfGrant(deps, username)
-          return grantsOf(username, `on exchange '${exchange}' in vhost '${vhost}'`, before, body)
+          const losses = await subscriptionLosses(deps, username, withTopicPermission({ vhost, exchange, ...body }))
+          if (before === undefined) return [...noticesOfGrant(deps, username), ...losses]
+          return [...grantsOf(username, `on exchange '${exchange}' in vhost '${vhost}'`, before, body), ...losses]
         },
       },
       ({ params: { username, exchange }, query, body }) =>
@@ -164,6 +167,11 @@ function grantsOf(username: string, where: string, before: Patterns | undefined,
     .filter((action) => after[action] && after[action] !== before?.[action] && before?.[action] !== '.*')
     .map((action) => `${action} '${after[action]}'`)
   return grants.length === 0 ? [] : widening(`user '${username}' is granted ${grants.join(', ')} ${where}`)
+}
+
+/** The MQTT subscriptions of the user that a change of its record would deny. */
+function subscriptionLosses(deps: AdminDeps, username: string, change: (record: PermissionRecord) => PermissionRecord) {
+  return deps.accessPreviews.setPermissions([change(deps.permissions.recordOf(username) ?? emptyRecord(userNameOf(username)))])
 }
 
 function selectRecords({ permissions }: AdminDeps, contains: string) {

@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a change of policies does to existing queues. Only one policy applies to a queue, so adding or deleting one can also change keys
-// that it does not name. Each queue's arguments are therefore resolved before and after.
+// What a change of policies does to existing queues and exchanges. Only one policy applies to each, so adding or deleting one can also
+// change keys that it does not name. Their arguments are therefore resolved before and after.
+
 import type { Effect } from '#contract/change/effect'
+import { stringOf } from '../codec/field-table.ts'
 import { retentionOf } from '../stream/stream-arguments.ts'
 import { deadLetterSettingsOf, effectiveArguments, queueSettingsOf } from '../topology/arguments.ts'
-import type { Declaration, Queue } from '../topology/model.ts'
+import type { Declaration, Exchange, Queue } from '../topology/model.ts'
 import { PolicySet, StoredPolicy } from '../topology/policy-index.ts'
-import { policyArguments } from '../topology/policy-keys.ts'
+import { type PolicyTarget, policyArguments } from '../topology/policy-keys.ts'
 import type { Policy } from '../topology/policy-model.ts'
 import { type PolicyRow, policyKeyOf } from '../topology/rows.ts'
 import type { AdminDeps } from './common-admin.ts'
-import { describeQueues } from './deletion-effects.ts'
+import { alternateEffects, describeObjects } from './deletion-effects.ts'
+import { RoutePreview } from './route-preview.ts'
 
 type Resolved = Declaration & Pick<Queue, 'type' | 'applied'>
 
@@ -18,44 +21,71 @@ export interface PolicyChange {
   /** Each replaces the policy of its name and kind. */
   readonly added?: readonly PolicyRow[]
   readonly deleted?: readonly Policy[]
+  /** The exchanges that get bindings along with the policies. */
+  readonly declared?: ReadonlySet<string>
 }
 
-export async function policyEffects(
-  { topology: { catalog }, share }: AdminDeps,
-  vhost: string,
-  { added = [], deleted = [] }: PolicyChange,
-): Promise<readonly Effect[]> {
-  const gone = new Set([...added, ...deleted].map(policyKeyOf))
-  const planned = new PolicySet()
-  for (const policies of Object.values(catalog.policiesOf(vhost)?.byName ?? {}))
-    for (const policy of policies.values()) if (!gone.has(policyKeyOf(policy))) planned.add(policy)
-  for (const row of added) planned.add(new StoredPolicy(row))
+export async function policyEffects(deps: AdminDeps, vhost: string, change: PolicyChange): Promise<readonly Effect[]> {
+  const { topology, share } = deps
+  const planned = plannedPolicies(topology.catalog.policiesOf(vhost), change)
+  const alternates = new Map<Exchange, string | undefined>()
+  await share.each(topology.catalog.exchanges(vhost).values(), (exchange) => {
+    const after = resolve(planned, 'exchange', exchange)
+    if (after !== undefined) alternates.set(exchange, stringOf(effectiveArguments(after).get('alternate-exchange')))
+  })
+  const routes = new RoutePreview(deps, vhost, { alternates, declared: change.declared })
   const queuesByLoss = new Map<string, Queue[]>()
-  await share.each(catalog.queues(vhost).values(), (queue) => {
-    const { name, type, isDurable, isAutoDelete, arguments: own } = queue
-    const applied = planned.select(type, name)
-    if (applied?.policy === queue.applied?.policy && applied?.operatorPolicy === queue.applied?.operatorPolicy) return
-    const policy = policyArguments(type, own, applied, queue.fixedPolicy)
-    for (const loss of lossesOf(queue, { vhost, name, type, isDurable, isAutoDelete, arguments: own, applied, policy })) {
+  await share.each(topology.catalog.queues(vhost).values(), (queue) => {
+    const after = resolve(planned, queue.type, queue)
+    if (after === undefined && alternates.size === 0) return
+    for (const loss of lossesOf(routes, queue, { ...(after ?? declarationOf(queue)), type: queue.type })) {
       const queues = queuesByLoss.get(loss) ?? []
       queues.push(queue)
       queuesByLoss.set(loss, queues)
     }
   })
-  return Array.from(queuesByLoss, ([loss, queues]) => ({ kind: 'data-loss', message: `in ${describeQueues(queues)}, ${loss}` }))
+  return [
+    ...Array.from(queuesByLoss, ([loss, queues]): Effect => ({ kind: 'data-loss', message: `in ${describeObjects(queues)}, ${loss}` })),
+    ...(alternates.size === 0 ? [] : await alternateEffects(deps, vhost, routes)),
+  ]
 }
 
-function* lossesOf(before: Resolved, after: Resolved): Iterable<string> {
-  const [lettersBefore, lettersAfter] = [before, after].map((queue) => deadLetterSettingsOf(queue, false))
+function plannedPolicies(current: PolicySet | undefined, { added = [], deleted = [] }: PolicyChange): PolicySet {
+  const gone = new Set([...added, ...deleted].map(policyKeyOf))
+  const planned = new PolicySet()
+  for (const policies of Object.values(current?.byName ?? {}))
+    for (const policy of policies.values()) if (!gone.has(policyKeyOf(policy))) planned.add(policy)
+  for (const row of added) planned.add(new StoredPolicy(row))
+  return planned
+}
+
+function declarationOf({ vhost, name, isDurable, isAutoDelete, arguments: own, applied, policy }: Queue | Exchange) {
+  return { vhost, name, isDurable, isAutoDelete, arguments: own, applied, policy }
+}
+
+/** The object under the planned policies. Undefined if the same ones apply. */
+function resolve(planned: PolicySet, target: PolicyTarget, object: Queue | Exchange): Omit<Resolved, 'type'> | undefined {
+  const applied = planned.select(target, object.name)
+  if (applied?.policy === object.applied?.policy && applied?.operatorPolicy === object.applied?.operatorPolicy) return undefined
+  return { ...declarationOf(object), applied, policy: policyArguments(target, object.arguments, applied, object.fixedPolicy) }
+}
+
+function* lossesOf(routes: RoutePreview, before: Queue, after: Resolved): Iterable<string> {
+  const letters = deadLetterSettingsOf(after, false)
+  const fate = (): string => {
+    const obstacle = letters?.isAtLeastOnce === false ? routes.deadLetterObstacle(before, letters) : undefined
+    return obstacle === undefined ? (letters ? 'dead-lettered' : 'discarded') : `discarded, because ${obstacle}`
+  }
   const limitsBefore = limitsOf(before)
   for (const [key, limit] of Object.entries(limitsOf(after))) {
     if (limit === undefined || limit >= (limitsBefore[key] ?? Number.POSITIVE_INFINITY)) continue
     if (key === 'expires') yield `a period of ${limit} ms without use deletes the queue and its messages`
-    else
-      yield `messages beyond a ${key} of ${limit}${key === 'message-ttl' || key === 'max-age' ? ' ms' : ''} are ${lettersAfter ? 'dead-lettered' : 'discarded'}`
+    else yield `messages beyond a ${key} of ${limit}${key === 'message-ttl' || key === 'max-age' ? ' ms' : ''} are ${fate()}`
   }
-  if (lettersBefore && !lettersAfter) yield 'rejected and expired messages are discarded instead of dead-lettered'
-  else if (lettersBefore?.isAtLeastOnce && !lettersAfter?.isAtLeastOnce) yield 'dead letters that cannot be routed are discarded'
+  if (before.deadLetter === undefined || letters?.isAtLeastOnce) return
+  if (letters === undefined) yield 'rejected and expired messages are discarded instead of dead-lettered'
+  else if (routes.losesDeadLetters(before, letters)) yield `rejected and expired messages are ${fate()}`
+  else if (before.deadLetter.isAtLeastOnce) yield 'dead letters that cannot be routed are discarded'
 }
 
 /** The limits that remove messages, by policy key. A length limit that rejects publishers removes none. */

@@ -28,7 +28,7 @@ import {
   READ,
   VHOST_QUERY,
 } from './common-admin.ts'
-import { queueDeletionEffects } from './deletion-effects.ts'
+import { queueDeletionEffects, unroutedEffects } from './deletion-effects.ts'
 import { itemsOf, mergeNodePages, metaOf, scanPage, sortKey } from './page.ts'
 import { depthOf, readStats, STATS_MS_MAX } from './queue-stats.ts'
 
@@ -121,7 +121,7 @@ async function previewDeletion(
   const { ready = 0, consumers = 0 } = described?.stats ?? {}
   if (ifUnused && consumers > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${name}' is in use`)
   if (ifEmpty && ready > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${name}' is not empty`)
-  return effects
+  return [...effects, ...(await unroutedEffects(deps, vhost, queue))]
 }
 
 const SORT = z

@@ -34,7 +34,7 @@ export const definitionRoutes: readonly Route[] = [
         vhost === undefined
           ? { vhost: DEFAULT_VHOST, allowAnonymous: anonymousDecision(request) }
           : { vhost, isSingleVhost: true, skipUsers: true }
-      const { warnings } = await importDefinitions(deps, bytes, options)
+      const { warnings } = await importDefinitions(deps, bytes, { ...options, origin: 'management' })
       for (const warning of warnings.slice(0, LOGGED_WARNINGS_MAX))
         deps.ports.logger.log('warn', 'a definitions file was not imported exactly', { warning, warnings: warnings.length })
       return noContent()

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, set and delete users. These are the users of every protocol.
+
 import * as z from 'zod'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { User } from '#broker'
+import { NO_PASSWORD } from '../admin/definitions/user-plan.ts'
 import { eachRow, list, type Row, show } from './listing.ts'
 import { badRequest, noContent, notFound, stored } from './reply.ts'
 import { type ManagementRequest, READ, type Route, TAGS } from './route.ts'
@@ -16,6 +18,8 @@ const USER = z.object({
     .regex(/^((rabbit_password_hashing_)?sha(256|512))?$/i, 'expected rabbit_password_hashing_sha256 or rabbit_password_hashing_sha512')
     .nullish(),
 })
+/** Shown in place of a hash. A tool that sends it back leaves the password as it is, whereas an empty one would withdraw it. */
+const HIDDEN_HASH = 'hidden'
 const NAMES = z.object({ users: z.array(z.string()) })
 
 export const VIEW = { ...READ, tag: 'administrator' } as const
@@ -24,7 +28,7 @@ export const CHANGE = { role: 'admin', tag: 'administrator' } as const
 export const userRoutes: readonly Route[] = [
   { ...VIEW, path: '/users', handle: (request) => listUsers(request, () => true) },
   { ...VIEW, path: '/users/without-permissions', handle: (request) => listUsers(request, (name) => hasNoAccess(request, name)) },
-  { ...VIEW, path: '/users/:user', handle: (request) => show(request, userRow(findUser(request))) },
+  { ...VIEW, path: '/users/:user', handle: (request) => show(request, userRow(request, findUser(request))) },
   { ...CHANGE, method: 'PUT', path: '/users/:user', handle: putUser },
   { ...CHANGE, method: 'DELETE', path: '/users/:user', handle: (request) => deleteUsers(request, [findUser(request)]) },
   {
@@ -51,9 +55,19 @@ export const anonymousDecision = ({ deps: { users, shared } }: ManagementRequest
 async function putUser(request: ManagementRequest): Promise<Response> {
   const { users } = request.deps
   const { tags, password, password_hash: hash, hashing_algorithm: algorithm } = await request.body(USER)
-  const passwordHash = hash ? `rabbitmq_sha${algorithm?.endsWith('512') ? 512 : 256}$${hash}` : undefined
+  const name = request.param('user')
+  const given = hash && hash !== HIDDEN_HASH ? `rabbitmq_sha${algorithm?.endsWith('512') ? 512 : 256}$${hash}` : undefined
+  const isWithdrawn = !password && !hash && ((hash ?? password) === '' || withdrawsByOmission(request, name))
+  const passwordHash = isWithdrawn ? NO_PASSWORD : given
   const options = { isRestricted: true, allowAnonymous: anonymousDecision(request) }
-  return stored(await users.put(request.param('user'), { password: password || undefined, passwordHash, tags: tags ?? [] }, options))
+  return stored(await users.put(name, { password: password || undefined, passwordHash, tags: tags ?? [] }, options))
+}
+
+/** RabbitMQ clears the password of a user that is put without one. Scripts written for an earlier release may rely on its staying. */
+function withdrawsByOmission({ deps: { users, protections } }: ManagementRequest, name: string): boolean {
+  if (users.get(name)?.source !== 'cluster') return false
+  if (protections.areTolerated) protections.refuse(`withdrawing the password of '${name}' by leaving it out`)
+  return !protections.areTolerated
 }
 
 function listUsers(request: ManagementRequest, isSelected: (name: string) => boolean): Promise<Response> {
@@ -64,7 +78,7 @@ function listUsers(request: ManagementRequest, isSelected: (name: string) => boo
     isVisible: ({ name, source }) => users.get(name)?.source === source && isSelected(name),
     keyOf: ({ name }) => name,
     nameOf: ({ name }) => name,
-    rowsOf: eachRow(userRow),
+    rowsOf: eachRow((user) => userRow(request, user)),
   })
 }
 
@@ -85,5 +99,7 @@ async function deleteUsers({ deps }: ManagementRequest, users: readonly User[]):
   return noContent()
 }
 
-/** Hashes are never shown, but rabbitmqadmin v2 needs the field. */
-const userRow = ({ name, tags }: User): Row => ({ name, tags, password_hash: '', limits: {} })
+function userRow({ deps }: ManagementRequest, { name, tags, source }: User): Row {
+  const hasPassword = source === 'file' || deps.managedSecurity.users.entries.get(name)?.passwordHash !== NO_PASSWORD
+  return { name, tags, password_hash: hasPassword ? HIDDEN_HASH : '', limits: {} }
+}

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, create, change and delete virtual hosts.
+
 import * as z from 'zod'
+import { deletionProtectionOf } from '../admin/definitions/vhost-plan.ts'
 import { QUEUE_TYPES } from '../topology/model.ts'
 import type { VirtualHost } from '../topology/virtual-hosts.ts'
 import { Columns, list, type Row, show, type Wanted } from './listing.ts'
@@ -13,6 +15,7 @@ const VHOST = z.object({
   tags: TAGS.nullish(),
   // RabbitMQ 3.13 shows 'undefined' for no type, and tools send it back.
   default_queue_type: z.enum([...QUEUE_TYPES, 'undefined', '']).nullish(),
+  protected_from_deletion: FLAG.nullish(),
   tracing: FLAG.refine((isOn) => !isOn, 'the firehose tracer is not supported; see robustmq ctl trace').nullish(),
 })
 
@@ -57,7 +60,8 @@ async function putVhost(request: ManagementRequest): Promise<Response> {
   const { topology, permissions } = request.deps
   const { caller } = request
   const name = request.param('vhost')
-  const { description, tags, default_queue_type: type } = await request.body(VHOST)
+  const { description, tags, default_queue_type: type, protected_from_deletion: isProtected } = await request.body(VHOST)
+  if (isProtected) request.deps.protections.refuse(deletionProtectionOf(name))
   const defaultQueueType = QUEUE_TYPES.find((known) => known === type)
   const isNew = await topology.vhosts.put({ name, description: description ?? '', tags: tags ?? [], defaultQueueType })
   // As in RabbitMQ, the creator may use its virtual host. A user without RabbitMQ permissions must not be restricted to this one.

@@ -23,7 +23,20 @@ const COPIED_BYTES_MAX = 512 * 1024 * 1024
 /** A message with several targets reports the outcome of highest precedence. */
 const PRECEDENCE: Readonly<Record<EnqueueOutcome, number>> = { deleted: 0, stored: 1, full: 2, failed: 3 }
 
+/** What the search for a message's targets reads. A preview supplies the table that its change would leave. */
+export interface RouteTable {
+  indexOf(exchange: Exchange): BindingIndex | undefined
+  alternateOf(exchange: Exchange): Exchange | undefined
+  /** Resolves a routing key of the default exchange. */
+  addressed(vhost: string, routingKey: string): Target | undefined
+}
+
 export class Router {
+  readonly table: RouteTable = {
+    indexOf: (exchange) => this.#indexes.get(exchange),
+    alternateOf: ({ vhost, alternateExchange: name }) => (name === undefined ? undefined : this.#topology.catalog.exchange(vhost, name)),
+    addressed: (vhost, routingKey) => this.#topology.catalog.queue(vhost, routingKey) ?? this.#extensions.address?.(vhost, routingKey),
+  }
   readonly #topology: Topology
   readonly #queues: QueueClient
   readonly #quota: QuotaGuard | undefined
@@ -49,7 +62,7 @@ export class Router {
   /** Routes a client's message. Throws if its exchange is missing or internal, or if it exceeds a limit. Each target appears once. */
   route(vhost: string, message: AmqpMessage, gate?: ExchangeGate): readonly Target[] {
     if (message.exchange === '' && message.extraKeys === undefined) {
-      const target = this.#addressed(vhost, message.routingKey)
+      const target = this.table.addressed(vhost, message.routingKey)
       return target === undefined ? [] : [target]
     }
     const exchange = this.#topology.exchangeFor(vhost, message.exchange)
@@ -78,14 +91,14 @@ export class Router {
    * Routes a message that the broker itself publishes, so the exchange may be internal. The search visits each exchange once, which makes
    * cycles of bindings and alternate exchanges harmless.
    */
-  routeTo(first: Exchange, message: AmqpMessage, gate?: ExchangeGate): readonly Target[] {
+  routeTo(first: Exchange, message: AmqpMessage, gate?: ExchangeGate, table = this.table): readonly Target[] {
     const reached = new Set<Exchange | Target>().add(first)
     const targets: Target[] = []
     let stepsLeft = STEPS_MAX
     for (const next of reached) {
       if (next.kind !== 'exchange') targets.push(next)
-      else if (next.name === '') this.#followNames(next.vhost, message, reached)
-      else stepsLeft -= this.#followBindings(next, message, reached, stepsLeft, gate)
+      else if (next.name === '') followNames(table, next.vhost, message, reached)
+      else stepsLeft -= this.#followBindings(table, next, message, reached, stepsLeft, gate)
       if (stepsLeft < 0)
         throw new AmqpError('PRECONDITION_FAILED', `routing the message takes more than ${STEPS_MAX} steps; use fewer or simpler bindings`)
     }
@@ -136,15 +149,9 @@ export class Router {
     this.deliver([target], message, counted ?? listener, 0, origin)
   }
 
-  #followNames(vhost: string, message: AmqpMessage, reached: Set<Exchange | Target>): void {
-    for (const key of new Set(routingKeysOf(message))) {
-      const target = this.#addressed(vhost, key)
-      if (target !== undefined) reached.add(target)
-    }
-  }
-
   /** Returns the steps taken. */
   #followBindings(
+    table: RouteTable,
     exchange: Exchange,
     message: AmqpMessage,
     reached: Set<Exchange | Target>,
@@ -157,17 +164,11 @@ export class Router {
       return 1
     }
     const bindings: Binding[] = []
-    const steps = this.#indexes.get(exchange)?.match(message, bindings, stepsMax) ?? 0
+    const steps = table.indexOf(exchange)?.match(message, bindings, stepsMax) ?? 0
     for (const { destination } of bindings) reached.add(destination)
-    if (bindings.length === 0 && exchange.alternateExchange !== undefined) {
-      const alternate = this.#topology.catalog.exchange(exchange.vhost, exchange.alternateExchange)
-      if (alternate !== undefined) reached.add(alternate)
-    }
+    const alternate = bindings.length === 0 ? table.alternateOf(exchange) : undefined
+    if (alternate !== undefined) reached.add(alternate)
     return steps
-  }
-
-  #addressed(vhost: string, routingKey: string): Target | undefined {
-    return this.#topology.catalog.queue(vhost, routingKey) ?? this.#extensions.address?.(vhost, routingKey)
   }
 
   #index(object: TopologyObject): void {
@@ -180,6 +181,13 @@ export class Router {
   #unindex(object: TopologyObject): void {
     if (object.kind === 'binding') this.#indexes.get(object.source)?.delete(object)
     else if (object.kind === 'exchange') this.#indexes.delete(object)
+  }
+}
+
+function followNames(table: RouteTable, vhost: string, message: AmqpMessage, reached: Set<Exchange | Target>): void {
+  for (const key of new Set(routingKeysOf(message))) {
+    const target = table.addressed(vhost, key)
+    if (target !== undefined) reached.add(target)
   }
 }
 

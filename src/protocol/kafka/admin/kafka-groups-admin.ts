@@ -5,8 +5,7 @@ import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { Effect } from '#contract/change/effect'
-import { lossOf } from '#contract/http/preview'
+import { lossOf, type PreviewContext } from '#contract/http/preview'
 import { type ApiRoute, COUNT_PARAM, missingIn, PAGE_QUERY, pageOf, TIME, TIME_PARAM, tenantRoute } from '#contract/http/route'
 import type { GroupDescription, GroupDirectory, GroupOffset, GroupSummary, OffsetReset, ResetTarget } from '../group/group-directory.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
@@ -143,7 +142,8 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
       body,
       reply: OFFSETS,
       risk: 'data-loss',
-      preview: ({ params, body: { to, topic, partitions } }) => previewReset(groups, params.name, { to: targetOf(to), topic, partitions }),
+      preview: ({ params, body: { to, topic, partitions }, estimate }) =>
+        previewReset(groups, params.name, { to: targetOf(to), topic, partitions }, estimate),
     },
     async ({ params, body: { to, topic, partitions } }) => {
       return { data: (await groups.resetOffsets(params.name, { to: targetOf(to), topic, partitions })).map(offsetOf) }
@@ -158,23 +158,20 @@ function requireEmpty(group: GroupDescription): GroupDescription {
   return group
 }
 
-async function previewReset(groups: GroupDirectory, name: string, { to, topic, partitions }: OffsetReset): Promise<readonly Effect[]> {
+async function previewReset(groups: GroupDirectory, name: string, reset: OffsetReset, estimate: PreviewContext['estimate']) {
+  const { to, topic } = reset
   const group = await groups.describe(name).catch((error: unknown) => {
     if (topic === undefined || !isPlatformError(error, ERROR_CODES.notFound)) throw error
   })
   if (group === undefined) return []
-  const chosen = partitions && new Set(partitions)
-  const behind = requireEmpty(group).offsets.filter(
-    (one) => (one.lag ?? 0) > 0 && (topic ?? one.topic) === one.topic && chosen?.has(one.partition) !== false,
-  )
-  if (to === 'earliest' || behind.length === 0) return []
-  if (to !== 'latest' && 'timeMs' in to)
-    return lossOf('backlog-loss', `group '${name}' skips any unconsumed messages from before ${formatRfc3339(to.timeMs)}`)
-  const messages = behind.reduce(
-    (sum, { offset = 0, lag = 0 }) => sum + (to === 'latest' ? lag : Math.min(lag, Math.max(0, to.offset - offset))),
-    0,
-  )
-  return lossOf('backlog-loss', `group '${name}' skips messages that it has not consumed`, { messages })
+  requireEmpty(group)
+  if (to === 'earliest') return []
+  const messages = await estimate(groups.countSkipped(name, reset))
+  const skipped =
+    to !== 'latest' && 'timeMs' in to
+      ? `any unconsumed messages from before ${formatRfc3339(to.timeMs)}`
+      : 'messages that it has not consumed'
+  return lossOf('backlog-loss', `group '${name}' skips ${skipped}`, messages === undefined ? undefined : { messages })
 }
 
 function summaryOf({

@@ -88,6 +88,8 @@ export interface GroupDirectory {
   describe(name: string): Promise<GroupDescription>
   /** Creates the group if a topic is named. Resolves with the offsets that were set. Rejects with conflict while the group has members, with notFound for an unknown topic or partition. */
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]>
+  /** How many unconsumed messages `resetOffsets` would skip, in a group that exists. */
+  countSkipped(name: string, reset: OffsetReset): Promise<number>
   /** Deletes the group and its offsets. Rejects with conflict while it has members. */
   delete(name: string): Promise<void>
 }

@@ -4,7 +4,7 @@ import { inTurns } from '#base/async/turns'
 import type { Clock } from '#base/port/clock'
 import { type AclBinding, type Security, sampleNameOf } from '#broker'
 import type { Effect } from '#contract/change/effect'
-import { listNames } from '#contract/change/rule-effects'
+import { listNames } from '#contract/change/name-list'
 
 const ANYONE = Object.freeze({ clientId: '', userName: undefined, address: '' })
 

@@ -21,13 +21,16 @@ export const RULE_PREFIX = Object.freeze({ group: '$kafka/group/', transactional
 
 /** The operations on a topic that security.protect_kafka_topics covers, and the levels under which a rule allows them. */
 const MANAGING: ReadonlySet<Operation> = new Set(['delete', 'alter', 'alterConfigs'])
-const MANAGE_PREFIX = '$kafka/manage/'
+export const MANAGE_PREFIX = '$kafka/manage/'
 
 /** As in Kafka, these operations on the cluster allow the same on every topic. */
-const GRANTED_BY_CLUSTER: ReadonlySet<Operation> = new Set(['create', 'delete'])
+export const GRANTED_BY_CLUSTER: ReadonlySet<Operation> = new Set(['create', 'delete'])
+
+/** The active settings, or those of a preview. */
+type Policy = Pick<Security, 'bindings' | 'allowsByDefault' | 'allowsGroupsByDefault' | 'protectsKafkaTopics' | 'claims'>
 
 export interface PermissionDeps {
-  readonly security: Security
+  readonly security: Policy
   readonly resourceKinds: ResourceKinds
   /** The current value of `kafka.cluster_admins`. */
   readonly clusterAdmins: () => readonly string[]
@@ -82,7 +85,7 @@ type NamedType = Exclude<AclResourceType, 'cluster'>
 type ResourceKinds = Readonly<Record<NamedType | 'grantedTopic', ResourceKind<Operation>>>
 
 /** A topic's qualifier is its MQTT filter, if it is a view. */
-export function resourceKindsOf(security: Security): ResourceKinds {
+export function resourceKindsOf(security: Policy): ResourceKinds {
   const kindOf = (type: NamedType, isGranted = false): ResourceKind<Operation> => ({
     decide(access, operation, name, filter) {
       const verdict = access.account?.superuser === true ? 'allow' : verdictOf(security, access, operation, type, name)
@@ -125,7 +128,11 @@ function applyTopicRules(access: Access, operation: Operation, name: string, fil
 }
 
 /** Only an explicit grant lets a client change the cluster; being a superuser is not enough (D-1231). */
-function decideCluster({ security, clusterAdmins }: PermissionDeps, access: Access, operation: Operation): boolean {
+export function decideCluster(
+  { security, clusterAdmins }: Omit<PermissionDeps, 'resourceKinds'>,
+  access: Access,
+  operation: Operation,
+): boolean {
   const { userName = ANONYMOUS_USER } = access.principal
   // 'acme+ann' is listed for the tenant acme, even if a certificate or token of `default` carries that name.
   if (clusterAdmins().some((admin) => userNameOf(admin) === userName) && security.claims.shadowingTenant(userName) === undefined)
@@ -136,7 +143,7 @@ function decideCluster({ security, clusterAdmins }: PermissionDeps, access: Acce
 }
 
 const verdictOf = (
-  { bindings }: Security,
+  { bindings }: Policy,
   { principal }: Access,
   operation: Operation,
   type: AclResourceType,

@@ -53,6 +53,7 @@ const INTERNAL: KnownTopic = {
 }
 
 const SWEEP_PAUSE_MS = 60_000
+const NEVER_IN_MEMORY = 'storage = "memory" does not apply to Kafka topics; shorten retention.ms instead'
 const FIXED_REDUNDANCY = 'a topic with robustmq.model=shared keeps those of its creation; move its clients to a new topic'
 
 export class Topics implements KafkaTopics, Component {
@@ -143,10 +144,15 @@ export class Topics implements KafkaTopics, Component {
       const problem = summarize(this.all().flatMap((topic) => (isAffected(topic) ? `the Kafka topic '${topic.name}' ${effect}` : [])))
       return problem === undefined ? [] : [`${problem}: ${reason}`]
     }
+    const isGivenMemory = ({ name, filter }: KnownTopic): boolean =>
+      filter === undefined && this.#resolver.resolve(name).own('storage') === 'memory'
     const general = [
       ...this.#warnings,
       ...this.#unmetGuarantees(),
       ...warningOf('has fewer replicas or copies than configured', FIXED_REDUNDANCY, (topic) => this.#lacksRedundancy(topic)),
+      ...(this.#resolver.rows.some(({ storage }) => storage === 'memory')
+        ? warningOf('is stored on disk', NEVER_IN_MEMORY, isGivenMemory)
+        : []),
     ]
     if (!this.#resolver.rows.some((table) => unsharedFeatureOf(table) !== undefined)) return general
     const lacks = (feature: string) => (topic: KafkaTopic) =>

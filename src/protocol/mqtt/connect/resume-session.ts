@@ -5,7 +5,7 @@
 // goes live in one step, and reads what it missed from the logs (D-577).
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Access, ClientScope } from '#broker'
+import type { ClientScope } from '#broker'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { OpenedSession } from '#contract/client/meta-client'
 import { RecordCursor } from '#contract/record/record-batch'
@@ -20,7 +20,7 @@ import { SessionCore } from '../session/session-core.ts'
 import { outboundWindowOf } from '../session/session-resends.ts'
 import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
 import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
-import { releaseExclusive } from '../subscribe/unsubscribe.ts'
+import { reviewSubscriptions } from './denied-subscriptions.ts'
 
 /** After a restore, a session holds its unreleased messages up to this size, to compare them with resent ones. */
 const RETIRED_BYTES_MAX = 4 * 1024 * 1024
@@ -35,13 +35,14 @@ export async function resumeSession(
   state?: MemoryState,
 ): Promise<SessionCore> {
   const { present, previous } = opened
-  const { subscriptions, cursors } = state ?? opened
-  const allowed = await keepAllowed(context, opened, subscriptions, scope.access)
+  const { subscriptions } = state ?? opened
+  const { allowed, suspended, cursors } = await reviewSubscriptions(context, { ...opened, ...state }, scope.access)
   const own = allowed.filter(({ filter }) => !isShared(filter))
   const isFirstAfterRestore = previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED
   const mayHoldUnknownIds = opened.predatesRestore === true && subscriptions.some(({ qos }) => qos === 2)
   const outbound = outboundWindowOf(windowLimit, mayHoldUnknownIds)
   const session = new SessionCore(context, link, opened.session, scope, outbound)
+  for (const subscription of suspended) session.suspended.set(subscription.filter, subscription)
   const concerned = new MatchingLogs(context.store)
   try {
     if (present) {
@@ -153,31 +154,4 @@ async function restoreRetired({ context, releases }: SessionCore, packetId: numb
       return record.end - record.start
     }
   return 0
-}
-
-/** Returns the stored subscriptions that the ACL still allows, and deletes the others. */
-async function keepAllowed(
-  context: MqttContext,
-  opened: OpenedSession,
-  stored: readonly Subscription[],
-  access: Access,
-): Promise<readonly Subscription[]> {
-  const { meta, security, refusals, changes } = context
-  const allowed: Subscription[] = []
-  const denied: Subscription[] = []
-  await changes.each(stored, (one) =>
-    (access.admitSubscription(one.filter, one.qos, one.exclusive, one.replay) ? allowed : denied).push(one),
-  )
-  if (denied.length === 0) return allowed
-  security.metrics.denied.subscribe.add(denied.length)
-  const filters = denied.map(({ filter }) => filter)
-  const { clientId, userName, address } = access.principal
-  refusals.refused({ clientId, address }, 'a session resumes without the subscriptions that the ACL no longer allows', {
-    user: userName,
-    count: denied.length,
-    first: filters[0],
-  })
-  if (opened.session.holder === undefined) await meta.unsubscribe(opened.session, opened.session.epoch, filters)
-  await releaseExclusive(context, opened.session, denied)
-  return allowed
 }

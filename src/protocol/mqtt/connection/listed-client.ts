@@ -65,8 +65,8 @@ export class ListedClient implements SessionClient {
   }
 
   subscriptions(): readonly Subscription[] {
-    const { subscriptions, shared, replays } = this.#session
-    return [...subscriptions.values(), ...shared.subscriptions(), ...replays.subscriptions()]
+    const { subscriptions, shared, replays, suspended } = this.#session
+    return [...subscriptions.values(), ...shared.subscriptions(), ...replays.subscriptions(), ...suspended.values()]
   }
 
   window(): ClientWindow {

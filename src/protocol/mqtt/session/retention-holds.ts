@@ -2,10 +2,10 @@
 // Reports the log positions that sessions still need, for retention. Connected sessions report their live state, and offline ones
 // their stored cursors. Memory sessions are reported by their holders.
 
-import type { LogId, Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { CachingHoldSink, RetentionHoldSink } from '#contract/client/retention-holds'
-import type { Cursor, SessionKey, Subscription } from '#contract/record/session'
+import { reachedBy } from '#contract/record/backlog-start'
+import type { SessionKey, Subscription } from '#contract/record/session'
 import type { Consumer } from '#messaging'
 import type { MqttContext } from '../context.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
@@ -37,6 +37,7 @@ interface ConnectedSession {
   readonly consumer: Pick<Consumer, 'behind'>
   readonly outbound: Pick<OutboundWindow, 'entries'>
   readonly replays: Pick<SessionReplays, 'size' | 'positionsIn'>
+  readonly suspended: { values(): Iterable<Subscription> }
   filters(): readonly string[]
 }
 
@@ -45,6 +46,8 @@ export function reportConnectedHolds(session: ConnectedSession, sink: RetentionH
   const filters = session.filters()
   for (const { log, next } of consumer.behind()) for (const filter of filters) sink.behind(filter, log, next)
   for (const { log, position } of outbound.entries()) sink.inFlight(log, position)
+  for (const subscription of session.suspended.values())
+    if (subscription.qos > 0) sink.offline(subscription.filter, reachedBy(subscription, []))
   if (replays.size === 0) return
   for (const { id } of context.store.logs()) for (const { filter, next } of replays.positionsIn(id)) sink.behind(filter, id, next)
 }
@@ -59,13 +62,4 @@ function reportOfflineHolds(
     if (!filter.startsWith(SHARED) && (qos > 0 || storesQos0 || replay)) sink.offline(filter, reachedBy(subscription, cursors))
   }
   for (const { log, inFlight } of cursors) for (const { position } of inFlight) sink.inFlight(log, position)
-}
-
-function reachedBy({ filter, since, replay = false }: Subscription, cursors: readonly Cursor[]): ReadonlyMap<LogId, Position> {
-  const reached = new Map(since.map(({ log, position }) => [log, position]))
-  for (const { log, next, replays = [] } of cursors) {
-    const position = replay ? replays.find((one) => one.filter === filter)?.next : next
-    if (position !== undefined) reached.set(log, Math.max(position, reached.get(log) ?? 0))
-  }
-  return reached
 }

@@ -76,6 +76,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   readonly subscriptions: SessionSubscriptions = new SessionSubscriptions(this)
   readonly shared: SharedSubscriptions = new SharedSubscriptions(this)
   readonly replays = new SessionReplays(this)
+  /** The stored subscriptions that the ACL denies for now, by filter. They receive nothing. */
+  readonly suspended = new LazyMap<string, Subscription>()
   readonly consumer: Consumer
   readonly cursors: SessionCursors
   /** The delivery latency sample. */

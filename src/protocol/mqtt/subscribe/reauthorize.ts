@@ -1,8 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies changes of users and ACL rules to connected clients. A client that loses a permission is disconnected, which stops delivery
-// at once. On reconnect, its session resumes without the denied subscriptions.
+// at once. So is one that regains a suspended subscription. On reconnect, `reviewSubscriptions` brings its session up to date.
+
+import { hasExpired } from '#base/clock-correction'
+import { expiryTime } from '#base/port/clock'
+import type { Subscription } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
+import type { MqttContext } from '../context.ts'
 import type { SessionCore } from '../session/session-core.ts'
+
+export const isSuspensionOver = ({ clock }: MqttContext, { suspendedUntilMs }: Subscription): boolean =>
+  suspendedUntilMs !== undefined && hasExpired(clock, expiryTime(clock), suspendedUntilMs)
 
 /** Disconnects the session unless the current users and ACL rules allow it. */
 export function reauthorizeSession(session: SessionCore): void {
@@ -17,12 +25,32 @@ export function reauthorizeSession(session: SessionCore): void {
   else if (status === 'expired') disconnect(session, REASON.maximumConnectTime, 'a client is disconnected: its token has expired')
   else if (status === 'banned') disconnect(session, REASON.administrativeAction, 'a client is disconnected: an operator has banned it')
   else if (status === 'removed') disconnect(session, REASON.notAuthorized, 'a client is disconnected: its user may not connect any more')
-  else {
-    const lost = deniedFilter(session)
-    if (lost === undefined) return
+  else reauthorizeSubscriptions(session)
+}
+
+function reauthorizeSubscriptions(session: SessionCore): void {
+  const lost = deniedFilter(session)
+  if (lost !== undefined) {
     session.scope.countDenial('session')
     disconnect(session, REASON.notAuthorized, 'a client is disconnected: the ACL rules do not allow one of its subscriptions', lost)
+    return
   }
+  const regained = regainedFilter(session)
+  if (regained !== undefined)
+    disconnect(
+      session,
+      REASON.administrativeAction,
+      'a client is disconnected, to resume a subscription that the ACL allows again',
+      regained,
+    )
+}
+
+function regainedFilter({ context, access, suspended }: SessionCore): string | undefined {
+  for (const subscription of suspended.values()) {
+    const { filter, qos, replay } = subscription
+    if (!isSuspensionOver(context, subscription) && access.admitSubscription(filter, qos, false, replay)) return filter
+  }
+  return undefined
 }
 
 /** The first subscription that is not allowed any more. */

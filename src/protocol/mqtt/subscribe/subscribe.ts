@@ -305,6 +305,7 @@ async function register(
 function activate(session: SessionCore, granted: Granted, concerned: MatchingLogs): RetainedFeed | undefined {
   const { request, subscription, shared, continuesReplay } = granted
   const { context } = session
+  session.suspended.delete(subscription.filter)
   if (shared !== undefined) {
     session.shared.activate(shared, subscription)
     return undefined

@@ -51,7 +51,11 @@ async function end(session: SessionCore, names: readonly string[]): Promise<read
   const ending = filters.flatMap((filter) =>
     filter === undefined
       ? []
-      : (session.subscriptions.get(filter) ?? session.shared.subscription(filter) ?? session.replays.get(filter) ?? []),
+      : (session.subscriptions.get(filter) ??
+        session.shared.subscription(filter) ??
+        session.replays.get(filter) ??
+        session.suspended.get(filter) ??
+        []),
   )
   for (const { filter } of ending) await session.shared.leaving(filter)
   if (session.isOnDisk && ending.length > 0) {
@@ -66,7 +70,8 @@ async function end(session: SessionCore, names: readonly string[]): Promise<read
   const reasonCodes = filters.map((filter) => {
     if (filter !== undefined && session.shared.remove(filter)) return REASON.success
     if (filter === undefined) return REASON.noSubscriptionExisted
-    return session.replays.stop(filter) || removeSubscription(session, filter) ? REASON.success : REASON.noSubscriptionExisted
+    const existed = session.replays.stop(filter) || removeSubscription(session, filter) || session.suspended.delete(filter)
+    return existed ? REASON.success : REASON.noSubscriptionExisted
   })
   emitUnsubscribed(session, filters, reasonCodes)
   return reasonCodes

@@ -4,6 +4,7 @@
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { ProtocolFactory } from '#broker'
+import type { ProcessView } from '#server'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import type { Age } from '../../aged/age.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
@@ -50,6 +51,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly archivesOf?: (incarnation: Incarnation) => NodeArchives
   /** Changes a node's configuration after validation, for example to scale sizes below their minimum. */
   readonly adjust?: (config: Config) => Config
+  /** Gives a node the routes that need a process of its own, such as those of the configuration. */
+  readonly processOf?: (ports: Ports) => ProcessView
   /** Replaces some of a process's ports. */
   readonly adjustPorts?: (ports: Ports, incarnation: Incarnation) => Ports
 }

@@ -62,6 +62,7 @@ export function composeBrokerNode(
     warnings: () => [],
     rollbackRisks: async () => [],
     metrics,
+    ...(configuration.processOf && { process: configuration.processOf(ports) }),
     onRoutes: (all: readonly ApiRoute[]) => void routes.push(...all),
   }
   const components = composeNode(

@@ -106,14 +106,13 @@ export class RemovalRules {
 
   /** Whether the data sent since the record exceeds the retention limit. */
   #isExcess(log: CheckedLog, record: SentRecord): boolean {
-    const { maxBytes, stripes, segmentBytes, topics } = this.#settings
+    const { maxBytes, segmentBytes, topics } = this.#settings
     // A per-topic log has the topic's limits, or else the full cluster default.
     const own = log.topic === undefined ? undefined : topics.find(({ filter }) => matches(filter, log.topic ?? ''))
     const limit = own === undefined || own.maxBytes === 0 ? maxBytes : own.maxBytes
     if (limit === 0) return false
-    if (log.storage === 'rocksdb') return log.bytesSince(record) > (log.topic === undefined ? Math.ceil(limit / stripes) : limit)
-    const together = this.#checkers.filter(({ storage, topic }) => storage === 'segment' && topic === undefined)
-    let bytes = 2 * segmentBytes + FILES_OVERHEAD_BYTES
+    const together = this.#checkers.filter(({ storage, topic }) => storage === log.storage && topic === undefined)
+    let bytes = log.storage === 'segment' ? 2 * segmentBytes + FILES_OVERHEAD_BYTES : 0
     for (const checker of log.topic === undefined ? together : [log]) bytes += checker.bytesSince(record)
     return bytes > limit
   }

@@ -126,10 +126,14 @@ weather = 1
   })
 
   it('table keys have the same value types as ordinary keys', () => {
-    const retries = tables('Retries.', {
-      countMax: integer({ example: 3, min: 1, max: 9, text: 'How often.' }),
-      pause: optional(duration({ example: '1s', min: '1ms', max: '1h', text: 'How long between two.' })),
-    })
+    const retries = tables(
+      'Retries.',
+      {
+        countMax: integer({ example: 3, min: 1, max: 9, text: 'How often.' }),
+        pause: optional(duration({ example: '1s', min: '1ms', max: '1h', text: 'How long between two.' })),
+      },
+      { risk: 'none' },
+    )
     const source = { kind: 'default' } as const
     const reading = readTables('retry', retries, [{ count_max: 2, pause: '5s' }, { count_max: 10 }], () => source)
     assert.deepEqual(reading.rows[0], { countMax: 2, pause: 5000 })

@@ -6,8 +6,8 @@ import { OLDEST_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { AclBinding } from '#broker'
 import { NodeClock } from '#runtime'
-import { securitySettings } from '../../../../src/broker/security/security.ts'
 import { securityBehaviours } from '../../../../src/broker/security/security-behaviours.ts'
+import { securitySettings } from '../../../../src/broker/security/security-settings.ts'
 
 const READ = {
   resourceType: 'topic',

@@ -10,7 +10,8 @@ import type { LogFields } from '#base/port/logger'
 import { CryptoRandom, NodeClock, NodeFileReader, NodeHashing, NodeSources, PrometheusMetrics } from '#runtime'
 import { createSecurityMetrics } from '../../../../src/broker/metric/security-metrics.ts'
 import { LoginQueue } from '../../../../src/broker/security/login-queue.ts'
-import { Security, securitySettings } from '../../../../src/broker/security/security.ts'
+import { Security } from '../../../../src/broker/security/security.ts'
+import { securitySettings } from '../../../../src/broker/security/security-settings.ts'
 import { TenantClaims } from '../../../../src/broker/security/tenant-claims.ts'
 
 export type Json = Readonly<Record<string, unknown>>

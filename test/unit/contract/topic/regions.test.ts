@@ -6,7 +6,7 @@ import { filterLevels, intersection, overlaps } from '#base/filter-relation'
 import { matches } from '#base/topic-filter'
 import { explainTopic } from '#contract/topic/explanation'
 import { regionsOf } from '#contract/topic/regions'
-import { sideEffects } from '#contract/topic/topic-effects'
+import { isHoldNeeded } from '#contract/topic/topic-effects'
 import { TopicPolicy } from '#contract/topic/topic-policy'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { ArchivePlan } from '../../../../src/engine/archive/archive-plan.ts'
@@ -87,6 +87,6 @@ it('a hold that keeps any message longer has a side effect, and so is not droppe
       during.every((ageMs, at) => ageMs >= (after[at] as number)),
       `seed ${seed}: a hold shortens no age`,
     )
-    if (sideEffects(hold, policy).length === 0) assert.deepEqual(during, after, `seed ${seed}`)
+    if (!isHoldNeeded(hold, policy)) assert.deepEqual(during, after, `seed ${seed}`)
   }
 })

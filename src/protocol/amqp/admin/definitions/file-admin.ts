@@ -57,6 +57,7 @@ function schemasOf(defaultVhost: string) {
       default_queue_type: text.nullish(),
       description: z.unknown().optional(),
       tags: z.unknown().optional(),
+      protected_from_deletion: z.unknown().optional(),
     }),
     exchanges: z.object({ ...declared, name: NAME.or(z.literal('')), type: text, internal: z.boolean().default(false) }),
     queues: z.object({ ...declared, name: NAME, type: text.optional() }),

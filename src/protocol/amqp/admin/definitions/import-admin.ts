@@ -14,7 +14,7 @@ import { type Definitions, parseDefinitions } from './file-admin.ts'
 import { OPERATOR_POLICY, PolicyPlan } from './policy-plan.ts'
 import { ImportReport } from './report.ts'
 import { TopologyPlan } from './topology-plan.ts'
-import { UserPlan } from './user-plan.ts'
+import { type ImportOrigin, UserPlan } from './user-plan.ts'
 import { VhostPlan } from './vhost-plan.ts'
 
 export const DEFINITIONS_BYTES_MAX = 64 * 1024 * 1024
@@ -62,6 +62,7 @@ export interface ImportOptions extends z.output<typeof QUERY> {
   /** Every entry goes to `vhost`, whichever it names, and the file's list of virtual hosts is ignored. */
   readonly isSingleVhost?: boolean
   readonly isAbandoned?: () => boolean
+  readonly origin?: ImportOrigin
 }
 
 export const importDefinitions = (deps: AdminDeps, bytes: Buffer, options: ImportOptions): Promise<z.input<typeof REPORT>> =>
@@ -74,7 +75,9 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
   const file = options.skipUsers ? { ...parsed, users: [], permissions: [], topic_permissions: [] } : parsed
   report.counts.users.skipped = parsed.users.length - file.users.length
   warnOfParameters(file, report)
-  const { users, policies, apply } = await planImport(deps, file, report)
+  const { users, policies, apply } = await planImport(deps, file, report, options.origin)
+  // That API has no report in which to say what was left out.
+  if (options.origin === 'management') for (const protection of report.ignoredProtections) deps.protections.refuse(protection)
   if (users.createsFirstUser && options.allowAnonymous === undefined) {
     if (!options.dryRun)
       throw new PlatformError(
@@ -83,22 +86,22 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
       )
     report.warn('users', `${FIRST_USERS} when you import it`)
   }
-  const effects = [...(await policies.effects()), ...users.effects(options.allowAnonymous)]
+  const effects = [...(await policies.effects()), ...(await users.effects(options.allowAnonymous))]
   if (options.dryRun) report.warn('dry run', 'nothing was changed')
   else await apply(options.allowAnonymous)
   return { data: Object.entries(report.counts).map(([kind, counts]) => ({ kind, ...counts })), warnings: [...report.warnings], effects }
 }
 
 /**
- * Validates the entries, and changes nothing until `apply` is called. With `isAtStartup`, the caller has left out the users that must stay
- * as they are, so passwords are replaced. A queue or exchange that exists with other settings is then skipped, so that the node starts.
+ * Validates the entries, and changes nothing until `apply` is called. At startup, a queue or exchange that exists with other settings is
+ * skipped, so that the node starts.
  */
-export async function planImport(deps: AdminDeps, file: Definitions, report: ImportReport, { isAtStartup = false } = {}) {
+export async function planImport(deps: AdminDeps, file: Definitions, report: ImportReport, origin: ImportOrigin = 'admin') {
   const vhosts = new VhostPlan(deps, report)
   const policies = new PolicyPlan(deps, file, report)
   await vhosts.validate(file.vhosts, vhostsNamedIn(file, policies))
-  const topology = new TopologyPlan(deps, file, report, (vhost) => vhosts.defaultTypeOf(vhost), isAtStartup)
-  const users = new UserPlan(deps, file, report, isAtStartup)
+  const topology = new TopologyPlan(deps, file, report, (vhost) => vhosts.defaultTypeOf(vhost), origin === 'startup')
+  const users = new UserPlan(deps, file, report, origin)
   await policies.validate()
   await topology.validate()
   await users.validate()

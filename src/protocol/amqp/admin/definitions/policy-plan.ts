@@ -32,10 +32,12 @@ export class PolicyPlan {
   readonly #deps: AdminDeps
   readonly #report: ImportReport
   readonly #entries: readonly FilePolicy[]
+  readonly #bindings: Definitions['bindings']
   /** The new and changed policies by key. The order never lets a policy act on a queue for which a later one is meant. */
   readonly #rows = new Map<string, PolicyRow>()
 
-  constructor(deps: AdminDeps, { policies, parameters }: Pick<Definitions, 'policies' | 'parameters'>, report: ImportReport) {
+  constructor(deps: AdminDeps, { policies, parameters, bindings }: Definitions, report: ImportReport) {
+    this.#bindings = bindings
     this.#deps = deps
     this.#report = report
     const operatorPolicies = parameters.flatMap(({ vhost, component, name, value }, index): FilePolicy[] => {
@@ -70,6 +72,7 @@ export class PolicyPlan {
       else {
         unsupported.set(scopeOf(entry), entry)
         report.skip('policies', describePolicy(entry), `its pattern cannot be used: ${PATTERN_RULE}`)
+        report.ignoredProtections.push(`the pattern of ${describePolicy(entry)}`)
       }
       keys.add(policyKeyOf(entry))
     }
@@ -80,8 +83,11 @@ export class PolicyPlan {
 
   async effects(): Promise<readonly Effect[]> {
     const effects: Effect[] = []
-    for (const [vhost, added] of groupBy(this.#rows.values(), (row) => row.vhost))
-      effects.push(...(await policyEffects(this.#deps, vhost, { added })))
+    const bindings = groupBy(this.#bindings, ({ vhost }) => vhost)
+    for (const [vhost, added] of groupBy(this.#rows.values(), (row) => row.vhost)) {
+      const declared = new Set(bindings.get(vhost)?.map(({ source }) => source))
+      effects.push(...(await policyEffects(this.#deps, vhost, { added, declared })))
+    }
     return effects
   }
 

@@ -21,6 +21,8 @@ export class ImportReport {
   readonly warnings = new Set<string>()
   /** The subjects of the entries that were left out. */
   readonly skipped = new Set<string>()
+  /** The parts that protect data or access in RabbitMQ, and are left out. Each also has a warning. */
+  readonly ignoredProtections: string[] = []
   readonly #problems: FieldProblem[] = []
   readonly #isAbandoned: () => boolean
 

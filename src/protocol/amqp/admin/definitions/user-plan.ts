@@ -2,7 +2,7 @@
 // Validates the users, tags and permissions of a definitions file, and then stores them.
 
 import { groupBy } from '#base/collection/group-by'
-import { isSame } from '#base/config/reload'
+import { isSame } from '#base/config/same-value'
 import { readUser } from '#base/config/security-table'
 import { parseStoredPassword, verifyPassword } from '#base/password'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
@@ -17,6 +17,17 @@ import { PermissionWarnings } from './permission-warnings.ts'
 import type { ImportReport } from './report.ts'
 import { inBatches } from './topology-plan.ts'
 
+/**
+ * Decides what happens to a stored user that the file lists.
+ * - admin: its password stays. If the file has another, the entry is skipped as that of another user.
+ * - startup: its password and permissions are replaced. The caller has left out the users that must stay as they are.
+ * - management: as in RabbitMQ, its password is replaced, and it keeps its permissions in other virtual hosts.
+ */
+export type ImportOrigin = 'admin' | 'startup' | 'management'
+
+/** A hash that no password has. It stands for RabbitMQ's empty one, which turns off password logins. */
+export const NO_PASSWORD = `rabbitmq_sha256$${Buffer.alloc(36).toString('base64')}`
+
 export class UserPlan {
   readonly #deps: AdminDeps
   readonly #file: Definitions
@@ -27,17 +38,17 @@ export class UserPlan {
   /** The ACL rules that an earlier version made of imported permissions, by user. */
   readonly #importedRules: ReadonlyMap<string, readonly string[]>
   readonly #newUsers = new Map<string, UserChange>()
-  readonly #replacesPasswords: boolean
+  readonly #origin: ImportOrigin
   readonly #changedPasswords = new Map<string, UserChange>()
   readonly #changedTags = new Map<string, readonly string[]>()
   readonly #changedRecords: PermissionRecord[] = []
   readonly #replacedRules: string[] = []
 
-  constructor(deps: AdminDeps, file: Definitions, report: ImportReport, replacesPasswords = false) {
+  constructor(deps: AdminDeps, file: Definitions, report: ImportReport, origin: ImportOrigin) {
     this.#deps = deps
     this.#file = file
     this.#report = report
-    this.#replacesPasswords = replacesPasswords
+    this.#origin = origin
     this.#warnings = new PermissionWarnings(report)
     this.#permissions = groupBy(file.permissions, ({ user }) => userNameOf(user))
     this.#topicPermissions = groupBy(file.topic_permissions, ({ user }) => userNameOf(user))
@@ -57,11 +68,13 @@ export class UserPlan {
       seen.add(name)
       const conflict = this.#deps.users.nameConflict(name)
       if (conflict !== undefined) this.#report.refuse(['users', index], conflict)
-      if ((await this.#isAnotherUser(name, user)) && !this.#replacePassword(name, user))
+      if ((await this.#isAnotherUser(name, user)) && !this.#replacePassword(name, user)) {
         this.#report.skip('users', `user '${name}'`, 'another user has this name; its password, tags and permissions are unchanged')
-      else {
+        if (this.#deps.users.get(name)?.source === 'cluster') this.#report.ignoredProtections.push(`the password hash of user '${name}'`)
+        else this.#report.ignoredProtections.push(`changing the password of '${name}', a user of the configuration file,`)
+      } else {
         this.#addUser(index, name, user)
-        this.#addRecord(['users', index], name, undefined)
+        this.#addRecord(['users', index], name, this.#origin === 'management' ? this.#deps.permissions.recordOf(name) : undefined)
       }
     }
     await this.#deps.share.each(new Set([...this.#permissions.keys(), ...this.#topicPermissions.keys()]), (name) => {
@@ -71,13 +84,14 @@ export class UserPlan {
     if (this.#changedRecords.length > 0) this.#warnOfRules()
   }
 
-  effects(allowAnonymous: boolean | undefined): readonly Effect[] {
+  async effects(allowAnonymous: boolean | undefined): Promise<readonly Effect[]> {
     const changed = new Set([...this.#changedRecords.map(({ userName }) => userName), ...this.#changedTags.keys()])
     const existing = [...changed].filter((name) => this.#deps.users.get(name) !== undefined)
     const others = existing.length > 1 ? ` and ${existing.length - 1} more` : ''
     return [
       ...(existing.length > 0 ? widening(`the file changes the permissions or tags of the existing user '${existing[0]}'${others}`) : []),
       ...(allowAnonymous === true && !this.#deps.users.awaitsFirstUser ? widening('anonymous clients may connect') : []),
+      ...(this.#changedRecords.length > 0 ? await this.#deps.accessPreviews.setPermissions(this.#changedRecords) : []),
     ]
   }
 
@@ -94,7 +108,7 @@ export class UserPlan {
     }
     const created = []
     for (const [name, change] of this.#newUsers) created.push({ name, change, credentials: await users.credentialsOf(change) })
-    if (allowAnonymous !== undefined) await managed.setAllowAnonymous(allowAnonymous)
+    if (allowAnonymous !== undefined || created.length > 0) await users.decideAnonymous(allowAnonymous)
     await inBatches(created, ({ name, credentials, change }) => users.insert(name, credentials, change))
     await inBatches(this.#changedTags, async ([name, tags]) => {
       const user = managed.users.entries.get(name)
@@ -117,8 +131,9 @@ export class UserPlan {
 
   /** Returns whether the entry's password will replace that of the stored user. */
   #replacePassword(name: string, user: Entry<'users'>): boolean {
-    const passwordHash = hashOf(user)
-    if (!this.#replacesPasswords || this.#deps.users.get(name)?.source !== 'cluster' || !(passwordHash ?? user.password)) return false
+    const isWithdrawn = this.#origin === 'management' && user.password_hash === '' && !user.password
+    const passwordHash = isWithdrawn ? NO_PASSWORD : hashOf(user)
+    if (this.#origin === 'admin' || this.#deps.users.get(name)?.source !== 'cluster' || !(passwordHash ?? user.password)) return false
     this.#changedPasswords.set(name, passwordHash === undefined ? { password: user.password } : { passwordHash })
     return true
   }

@@ -10,6 +10,8 @@ import { type Definitions, type Entry, VHOST_PROPERTIES } from './file-admin.ts'
 import type { ImportReport } from './report.ts'
 import { inBatches } from './topology-plan.ts'
 
+export const deletionProtectionOf = (vhost: string): string => `protected_from_deletion of vhost '${vhost}'`
+
 export class VhostPlan {
   readonly #deps: AdminDeps
   readonly #report: ImportReport
@@ -42,8 +44,12 @@ export class VhostPlan {
   }
 
   #addEntry({ name, limits, metadata, ...fields }: Entry<'vhosts'>, index: number): void {
-    const lost = Object.keys({ ...metadata, ...limits }).filter((key) => !Object.hasOwn(VHOST_PROPERTIES.shape, key))
+    const isProtected = (fields.protected_from_deletion ?? metadata['protected_from_deletion']) === true
+    const lost = Object.keys({ ...metadata, ...limits, ...(isProtected && { protected_from_deletion: true }) }).filter(
+      (key) => !Object.hasOwn(VHOST_PROPERTIES.shape, key),
+    )
     if (lost.length > 0) this.#report.warn(`vhost '${name}'`, `not imported: ${lost.join(', ')}`)
+    if (isProtected) this.#report.ignoredProtections.push(deletionProtectionOf(name))
     const { data, error } = VHOST_PROPERTIES.safeParse({ ...fields, ...metadata }, PLAIN_MESSAGES)
     for (const { path, message } of error?.issues ?? []) this.#report.refuse(['vhosts', index, ...path], message)
     if (data === undefined) return

@@ -13,6 +13,7 @@ type Queries = {
   memberships(clientId: string): Promise<readonly Membership[]>
   describe(name: string): Promise<GroupDescription | undefined>
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[] | undefined>
+  countSkipped(name: string, reset: OffsetReset): Promise<number | undefined>
   delete(name: string): Promise<true | undefined>
 }
 
@@ -33,6 +34,7 @@ export class ClusterGroups implements GroupDirectory {
       memberships: async (clientId) => (await local?.membershipsOf(clientId)) ?? [],
       describe: async (name) => await local?.describe(name),
       resetOffsets: async (name, reset) => await local?.resetOffsets(name, reset),
+      countSkipped: async (name, reset) => await local?.countSkipped(name, reset),
       delete: async (name) => await local?.delete(name).then(() => true as const),
     })
   }
@@ -57,6 +59,10 @@ export class ClusterGroups implements GroupDirectory {
 
   async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
     return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'resetOffsets', [name, reset], REPLY_MS))
+  }
+
+  async countSkipped(name: string, reset: OffsetReset): Promise<number> {
+    return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'countSkipped', [name, reset], REPLY_MS))
   }
 
   async delete(name: string): Promise<void> {

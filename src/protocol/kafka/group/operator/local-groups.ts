@@ -107,16 +107,8 @@ export class LocalGroups {
   }
 
   async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
-    const { ports, topics } = this.#deps
-    await topics.upToDate()
-    const partitions = await this.#partitionsOf(name, reset)
-    await this.#lookups.ends.catchUp(partitions)
-    const found: (TopicPartition & Lag & { readonly offset: number; readonly end: number })[] = []
-    const calculator = this.#newCalculator()
-    for (const partition of partitions) {
-      const { offset, end } = await this.#locate(partition, reset.to)
-      found.push({ ...partition, offset, end, ...(await calculator.lagOf(partition.topic, partition.index, offset)) })
-    }
+    const { ports } = this.#deps
+    const found = await this.#targetsOf(name, reset, this.#newCalculator())
     return await this.#use(name, 'create', async (group) => {
       if (group.members.size > 0 || !group.staged.isEmpty) throw failureOf(name, KAFKA_ERROR.nonEmptyGroup)
       const committedAtMs = ports.clock.realtime()
@@ -145,9 +137,36 @@ export class LocalGroups {
     })
   }
 
+  /** A partition without an offset counts from its start, if the group reads its topic: some clients commit only where they have read. */
+  async countSkipped(name: string, reset: OffsetReset): Promise<number> {
+    const calculator = this.#newCalculator()
+    const targets = await this.#targetsOf(name, reset, calculator)
+    return await this.#use(name, 'find', async (group) => {
+      const ids = new Set(group.topicIds)
+      let skipped = 0
+      for (const { topic, index, lag } of targets.filter((target) => ids.has(target.topic.id))) {
+        const before = (await calculator.positionsOf(group, topic, [index])).get(index) ?? (await calculator.lagOf(topic, index, 0))
+        skipped += Math.max(0, before.lag - lag)
+      }
+      return skipped
+    })
+  }
+
   async delete(name: string): Promise<void> {
     const error = await this.#use(name, 'find', (group) => this.#deps.coordinator.delete(group))
     if (error !== KAFKA_ERROR.none) throw failureOf(name, error)
+  }
+
+  async #targetsOf(name: string, reset: OffsetReset, calculator: LagCalculator) {
+    await this.#deps.topics.upToDate()
+    const partitions = await this.#partitionsOf(name, reset)
+    await this.#lookups.ends.catchUp(partitions)
+    const targets: (TopicPartition & Lag & { readonly offset: number; readonly end: number })[] = []
+    for (const partition of partitions) {
+      const { offset, end } = await this.#locate(partition, reset.to)
+      targets.push({ ...partition, offset, end, ...(await calculator.lagOf(partition.topic, partition.index, offset)) })
+    }
+    return targets
   }
 
   #newCalculator(): LagCalculator {

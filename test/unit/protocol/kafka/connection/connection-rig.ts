@@ -55,12 +55,14 @@ export class ConnectionRig {
   readonly lines: string[] = []
   readonly stores: (() => void)[] = []
   readonly deps: KafkaConnectionDeps
+  readonly security: ReturnType<typeof scopeRig>['security']
   workCount = 0
 
   /** `table`: the configuration file. */
   constructor(table: Readonly<Record<string, unknown>> = {}, quotas: readonly Quota[] = []) {
     const { clock } = this
     const { scopes, security, refusals, deadlines } = scopeRig(clock, table, undefined, this.lines)
+    this.security = security
     const services = [
       serve(STORE, () => new Promise((resolve) => this.stores.push(() => resolve({}))), { overlaps: true }),
       serve(READ, ({ count }, { caller }) =>

@@ -92,7 +92,7 @@ describe('logging in', () => {
       const rig = new ConnectionRig({ security: { users: USERS } })
       const client = await loggedIn(rig)
       client.send(client.frame(READ, { count: 0 }))
-      await rig.deps.security.reload(settingsOf({ security: { users } }))
+      await rig.security.reload(settingsOf({ security: { users } }))
       client.connection.reauthorize()
       await rig.settle()
       assert.deepEqual([client.isReleased, client.correlationIds], [true, [1, 2]])
@@ -103,7 +103,7 @@ describe('logging in', () => {
     const rig = new ConnectionRig()
     const client = rig.connect()
     await client.call(WORK, {})
-    rig.deps.security.setBans(new BanList([{ kind: 'client-id', value: 'wire-client', reason: '', by: '', createdMs: 0, untilMs: 0 }]))
+    rig.security.setBans(new BanList([{ kind: 'client-id', value: 'wire-client', reason: '', by: '', createdMs: 0, untilMs: 0 }]))
     client.connection.reauthorize()
     assert.deepEqual([client.isClosed, await rig.connect().call(WORK, {})], [true, undefined])
   })
@@ -165,7 +165,7 @@ describe('permissions', () => {
     const rig = rigOf()
     const { permissions } = (await loggedIn(rig)).connection
     assert.ok(permissions.may('alter', 'topic', 'orders'))
-    await rig.deps.security.reload(settingsOf({ security: { users: USERS, acl: [DENY_REST] } }))
+    await rig.security.reload(settingsOf({ security: { users: USERS, acl: [DENY_REST] } }))
     assert.equal(permissions.can('describe', 'topic', 'orders'), false)
   })
 

@@ -123,7 +123,7 @@ export class DefinitionsLoader implements Component {
 
   async #import(file: Definitions, selection: Selection): Promise<void> {
     const part = selection.filter(file)
-    const { apply } = await planImport(this.#deps, part, selection.report, { isAtStartup: true }).catch((error: unknown) => {
+    const { apply } = await planImport(this.#deps, part, selection.report, 'startup').catch((error: unknown) => {
       throw error instanceof RequestProblem ? locateIn(file, part, error) : error
     })
     await withAuditEntry(this.#deps.audit, { ...AUDITED, target: this.#path }, async () => {

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+// Shows who can log in on each listener, and which rule decides a user's request.
+import { useState } from 'preact/hooks'
+import type { AccessVerdict, ListenerAccess, ListResponse } from '../../api/types.ts'
+import { usePolled } from '../../api/use-polled.ts'
+import { Field, SelectField, textIn } from '../../component/dialog-form.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { type Column, Table } from '../../component/table.tsx'
+import type { PageProps } from '../page.ts'
+
+const ACTIONS = [
+  ['publish', 'Publish'],
+  ['subscribe', 'Subscribe'],
+] as const
+
+const LISTENER_COLUMNS: readonly Column<ListenerAccess>[] = [
+  { title: 'Listener', kind: 'name', render: ({ name }) => name },
+  { title: 'Protocol', render: ({ protocol }) => protocol },
+  { title: 'Address', isWide: true, render: ({ address }) => address },
+  { title: 'Who can log in', kind: 'text', render: ({ logins }) => logins },
+  { title: 'Anonymous clients', render: ({ anonymous }) => (anonymous ? 'accepted' : 'refused') },
+  { title: 'Decided by', kind: 'text', isWide: true, render: ({ anonymousSetting }) => anonymousSetting },
+]
+
+const VERDICT_COLUMNS: readonly Column<AccessVerdict>[] = [
+  { title: 'Protocol', kind: 'name', render: ({ protocol }) => protocol },
+  { title: 'Verdict', render: ({ allowed }) => (allowed ? 'allowed' : 'denied') },
+  { title: 'Decided by', kind: 'text', render: ({ decidedBy }) => decidedBy },
+]
+
+export function Listeners({ api }: PageProps) {
+  const listeners = usePolled('access', 10_000, () => api.get<ListResponse<ListenerAccess>>('/access'))
+  const [query, setQuery] = useState<string>()
+  const submit = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const fields = new FormData(event.currentTarget as HTMLFormElement)
+    setQuery(String(new URLSearchParams(['user', 'action', 'name', 'clientId'].map((name) => [name, textIn(fields, name) ?? '']))))
+  }
+  return (
+    <>
+      <Failure of={listeners.failure} />
+      {listeners.value && (
+        <Table
+          label="Listeners"
+          entries={listeners.value.data}
+          keyOf={({ protocol, name }) => `${protocol} ${name}`}
+          columns={LISTENER_COLUMNS}
+        />
+      )}
+      <h2>Check a request</h2>
+      <form class="panel question" onSubmit={submit}>
+        <Field name="user" label="User" placeholder="anonymous" />
+        <Field name="clientId" label="Client id" />
+        <SelectField name="action" label="Action" options={ACTIONS} />
+        <Field name="name" label="Topic, queue or exchange" placeholder="plant/line1" isRequired />
+        <button type="submit" class="primary">
+          Check
+        </button>
+      </form>
+      {query !== undefined && <Verdicts key={query} api={api} query={query} />}
+    </>
+  )
+}
+
+function Verdicts({ api, query }: Pick<PageProps, 'api'> & { readonly query: string }) {
+  const verdicts = usePolled(query, 10_000, () => api.get<ListResponse<AccessVerdict>>(`/access/check?${query}`))
+  return (
+    <>
+      <Failure of={verdicts.failure} />
+      {verdicts.value && (
+        <Table label="Verdicts" entries={verdicts.value.data} keyOf={({ protocol }) => protocol} columns={VERDICT_COLUMNS} />
+      )}
+    </>
+  )
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+// A run of changes on one simulated node, whose configuration is reloaded as in production.
+
+import { must } from '#base/assert'
+import { formatConfigError } from '#base/config/config-error'
+import { loadConfig } from '#base/config/load'
+import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
+import { listEffective } from '#base/config/text/render'
+import { fitToDisk } from '#base/disk-limits'
+import { isPlatformError } from '#base/error'
+import type { Ports } from '#base/port/ports'
+import { RequestProblem, routeName } from '#contract/http/route'
+import type { ProcessView } from '#server'
+import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
+import type { ConfigResult } from '../../../roles/configuration/configuration.ts'
+import { Reloader } from '../../../roles/configuration/reloader.ts'
+import { AmqpError } from '../../../src/protocol/amqp/codec/amqp-error.ts'
+import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import { LivenessBroken } from '../cluster/liveness.ts'
+import { withGrpc } from '../group/group-configuration.ts'
+import { type AdminRequest, callRoute } from '../operation/admin-client.ts'
+import type { LogCollector } from '../port/logger.ts'
+import { drawReplicaCluster, ReplicaCluster } from '../replica/replica-cluster.ts'
+import { World } from '../world/world.ts'
+import { drawSettings, type Installation, type Reply } from './installation.ts'
+import { PreviewRun } from './preview-run.ts'
+
+const PORTS = { mqtt: 1883, kafka: 9092, amqp: 5672 }
+const RUN_MS_MAX = 1_200_000
+const DISK_BYTES = 1024 ** 4
+const STORAGE = { delayMs: 0.1, syncDelayMs: 0.5 }
+
+export class PreviewSimulation {
+  readonly world: World
+  readonly log: LogCollector
+  /** The configuration file. */
+  readonly configuration: Readonly<Record<string, unknown>>
+  readonly #cluster: ReplicaCluster
+
+  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+    this.world = new World({ seed, recording })
+    this.configuration = drawSettings(this.world.random.stream('settings'))
+    const drawn = drawReplicaCluster(this.world.random.stream('nodes'), 1)
+    this.#cluster = new ReplicaCluster(this.world, {
+      ...drawn,
+      faults: {},
+      protocols: PROTOCOLS.map(withGrpc),
+      machine: { kv: STORAGE, disk: STORAGE },
+      turnMsMax: 0,
+      network: { delayMs: 0.2, splitRatio: 0, stallRatio: 0, stallMsMax: 0, windowBytes: 1 << 22, halfOpenRatio: 0 },
+      adjust: () => this.#loaded().config,
+      processOf: (ports) => this.#processOf(ports),
+    })
+    this.log = this.#cluster.log
+  }
+
+  /** The names of the node's admin routes, once it runs. */
+  get routes(): readonly string[] {
+    return this.#node.program?.routes.map(routeName) ?? []
+  }
+
+  /** Resolves with the probes reached, and throws on a violation. */
+  async run(): Promise<ReadonlyMap<string, number>> {
+    const { world } = this
+    await this.#cluster.run.start()
+    const installation: Installation = {
+      world,
+      network: this.#cluster.nodes.network,
+      ports: PORTS,
+      request: (...all) => this.#request(...all),
+    }
+    const run = new PreviewRun(installation, world.random.stream('changes'))
+    world.schedule('check', undefined, RUN_MS_MAX, () =>
+      world.fail(new LivenessBroken(['the run does not end', ...run.history].join('\n  '))),
+    )
+    await world.runUntil(run.run())
+    return run.reached
+  }
+
+  get #node(): BrokerNode {
+    return must(this.#cluster.nodes.nodes()[0], 'there is a node')
+  }
+
+  async #request<Body>(route: string, request: AdminRequest, tenant: string | undefined): Promise<Reply<Body>> {
+    const node = this.#node
+    // The server hands over a payload, and the body of some routes, as JSON text.
+    const json = (value: unknown): Buffer => Buffer.from(JSON.stringify(value))
+    const { body } = request
+    const isRaw = node.program?.routes.find((known) => routeName(known) === route)?.hasRawBody
+    const sent = {
+      ...request,
+      ...(body && { body: isRaw ? json(body) : { ...body, ...('payload' in body && { payload: json(body.payload) }) } }),
+    }
+    await new Promise<void>((resolve) => this.world.schedule('client', node.incarnation, 0, resolve))
+    try {
+      return { body: await callRoute<Body>(node, route, sent, tenant) }
+    } catch (error) {
+      if (!(isPlatformError(error) || error instanceof RequestProblem || error instanceof AmqpError)) throw error
+      return { refusal: `${error.message} ${JSON.stringify('problems' in error ? error.problems : '')}`, body: undefined as Body }
+    }
+  }
+
+  #read(runtime: RuntimeValues): ConfigResult {
+    const settings = [
+      `mqtt.tcp_port=${PORTS.mqtt}`,
+      `kafka.port=${PORTS.kafka}`,
+      `amqp.port=${PORTS.amqp}`,
+      'rocketmq.port=8081',
+      'mqtt.ws_port=0',
+      'http_port=0',
+    ]
+    const outcome = loadConfig({ file: { name: 'config.toml', text: '', table: this.configuration }, settings, runtime })
+    if (outcome.kind === 'refused') return { kind: 'refused', problems: outcome.problems.map(formatConfigError) }
+    return { ...outcome, config: fitToDisk(outcome.config, DISK_BYTES) }
+  }
+
+  #loaded() {
+    const result = this.#read(NO_RUNTIME_VALUES)
+    if (result.kind === 'refused') throw new Error(result.problems.join('\n'))
+    return result
+  }
+
+  #processOf({ logger, disk }: Ports): ProcessView {
+    const reloader = new Reloader(
+      logger,
+      async (_, runtime) => this.#read(runtime),
+      { reload: (config) => this.#node.reload(config) },
+      this.#loaded(),
+    )
+    reloader.open()
+    const check = async (values: RuntimeValues): Promise<readonly string[]> => {
+      const result = this.#read(values)
+      return result.kind === 'refused' ? result.problems : []
+    }
+    return {
+      startedMs: 0,
+      cpu: { cores: 1, seconds: () => 0 },
+      historyDisk: disk,
+      addresses: () => [],
+      settings: () => listEffective(reloader.running.settings),
+      sourceOf: (path) => reloader.running.settings.get(path)?.source.kind,
+      config: { startedWith: NO_RUNTIME_VALUES, check, apply: (values) => reloader.applyRuntime(values) },
+      resolveConfig: (values) => reloader.preview(values),
+      logLevel: () => 'info',
+      setLogLevel() {},
+    }
+  }
+}
