@@ -236,6 +236,7 @@ it("a tenant's administrator gets only its own data from every route, and change
       const named = query.filter((parameter) => parameter.required === true || parameter.name === 'clientId')
       const search = new URLSearchParams({ ...Object.fromEntries(named.map((parameter) => [parameter.name, name])), ...more })
       if (what === 'GET /backlogs/history') search.set('kind', 'queue')
+      if (what === 'GET /access/check') search.set('action', 'publish')
       const body = method === 'GET' || method === 'DELETE' ? undefined : (bodies(name)[what] ?? {})
       return call(port, token, method, `${pathWith(path, name, id)}?${search}`, body)
     }
