@@ -120,6 +120,7 @@ test('the former behaviours are listed, previewed and adopted, and stay so after
     'tenant-count-all-bytes': ["tenant 'acme'", ...manual['tenant-count-all-bytes']],
     'tenant-exact-max-bytes': ["tenant 'acme'"],
     'csv-formulas': ["connector 'csv'"],
+    'api-protections': [],
   }
   assert.deepEqual(await listed(node.api), { ...all, 'storage-changes': ["Kafka view 'devices'"] })
   await assert.rejects(node.api.ask('POST', '/cluster/defaults/adopt', { name: 'kafka-acl-scope' }), /409 .*once the upgrade is finalized/)
