@@ -5,11 +5,11 @@ import type { LoadedConfig } from '#base/config/load'
 import { isSame } from '#base/config/same-value'
 import type { Setting } from '#base/config/setting'
 
-/** At a start. Variables and arguments are visible to whoever starts the node, so only runtime overrides are named. */
+/** The warnings at startup. They cover only runtime overrides, since the operator can see environment variables and arguments. */
 export const hiddenValues = ({ settings }: LoadedConfig): readonly string[] =>
   [...settings].flatMap(([path, setting]) => (setting.source.kind === 'runtime' ? warningOf(path, setting) : []))
 
-/** At a reload: the keys that were edited in vain. */
+/** The warnings after a reload, for edited keys that another source overrides. */
 export const hiddenEdits = (running: LoadedConfig, next: LoadedConfig): readonly string[] =>
   [...next.settings].flatMap(([path, setting]) => {
     const before = running.settings.get(path)

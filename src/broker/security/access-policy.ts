@@ -48,7 +48,7 @@ export class AccessPolicy {
     return this.settings.protectKafkaTopics
   }
 
-  /** The same users under other rules. */
+  /** A copy with other settings, which shares the user table. */
   with(changes: Partial<Omit<SecuritySettings, 'users'>>): AccessPolicy {
     return new AccessPolicy({ ...this.settings, ...changes }, this.claims, this.users)
   }
