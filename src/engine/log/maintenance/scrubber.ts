@@ -304,7 +304,8 @@ export class Scrubber {
     const { entries } = machine
     let parts = await (entries === undefined ? findCorruptRuns(log, chunk) : corruptEntries(log, entries, chunk))
     const wasCorrupt = parts.length > 0
-    if (wasCorrupt && this.#running && this.#peers !== undefined && (await repairInlineChunk(machine, chunk, this.#peers))) {
+    const peers = wasCorrupt && this.#running ? this.#peers : undefined
+    if (peers !== undefined && (await repairInlineChunk(machine, chunk, peers, this.#ports.clock))) {
       parts = await findCorruptRuns(log, chunk)
       const fields = {
         log: machine.log,

@@ -2,7 +2,9 @@
 // Rewrites a corrupt inline chunk of a partition with the records of another replica, whose chunk boundaries may differ. The new value
 // shadows the corrupt one; a corrupt block of a RocksDB table stays on the disk.
 import { must } from '#base/assert'
+import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
+import type { Clock } from '#base/port/clock'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -11,14 +13,14 @@ import { encodeInline } from '../store/reference.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import type { FullReplica } from './backfill.ts'
 
+/** The first replica to be asked may be behind, or fail on corruption of its own. */
+const FETCH_RETRY = { pauseMs: 1_000, totalMs: 3_000 } as const
+
 /** Resolves with whether the chunk was durably rewritten. */
-export async function repairInlineChunk(machine: StripeMachine, chunk: Chunk, source: FullReplica): Promise<boolean> {
+export async function repairInlineChunk(machine: StripeMachine, chunk: Chunk, source: FullReplica, clock: Clock): Promise<boolean> {
   const [topicId, ...otherTopics] = chunk.topicIds
   if (chunk.extent?.count !== 0 || topicId === undefined || otherTopics.length > 0) return false
-  const run = await fetchRun(machine.log, chunk, source).catch((error: unknown) => {
-    if (!isPlatformError(error)) throw error
-    return undefined
-  })
+  const run = await fetchWithRetries(machine.log, chunk, source, clock)
   if (run === undefined) return false
   return await machine.replacement.runExclusive(async () => {
     if (machine.isAbandoned || machine.isPartial) return false
@@ -32,6 +34,16 @@ export async function repairInlineChunk(machine: StripeMachine, chunk: Chunk, so
     await writer.persist()
     return true
   })
+}
+
+async function fetchWithRetries(log: LogId, chunk: Chunk, source: FullReplica, clock: Clock): Promise<RecordBatch | undefined> {
+  for (const deadlineMs = clock.monotonic() + FETCH_RETRY.totalMs; ; await sleep(clock, FETCH_RETRY.pauseMs)) {
+    const run = await fetchRun(log, chunk, source).catch((error: unknown) => {
+      if (!isPlatformError(error)) throw error
+      return undefined
+    })
+    if (run !== undefined || clock.monotonic() >= deadlineMs) return run
+  }
 }
 
 /** Undefined unless the copy has every position and the original size: replicas delete and compact independently. */
