@@ -81,6 +81,9 @@ export function storageChanges(handovers: Handovers, placementsOf: (policy: Topi
       if (!handovers.isCoordinated) return [unordered(move, `; ${needsFinalizing('an ordered handover')}`)]
       return isForced ? [unordered(move)] : []
     },
+    prepare: async (before, after) => {
+      if (moveOf(before, after) !== undefined) await handovers.storeFirstPlan()
+    },
     complete: async (before, after, forced) => {
       const move = moveOf(before, after)
       if (move === undefined && forced === undefined) return []

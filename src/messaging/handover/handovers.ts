@@ -131,6 +131,15 @@ export class Handovers implements Component {
     if (this.#local !== undefined) await waitAtMost(clock, WAIT_MS, this.#local.routes.update())
   }
 
+  /**
+   * Call before a stored setting changes. Brokers store the first plan soon after an upgrade is finalized. If none has yet, the next one
+   * to start would take the changed settings for the plan in use, and skip the handover.
+   */
+  async storeFirstPlan(): Promise<void> {
+    while (this.isCoordinated && this.#table.state === undefined)
+      if (!(await this.#table.replace(undefined, this.#followed(this.#requireRunning().wanted)))) await this.#table.upToDate()
+  }
+
   /** The boundaries before which messages are still stored. */
   async boundaries(): Promise<readonly Boundary[]> {
     await this.#table.upToDate()

@@ -33,6 +33,8 @@ export type RowValidator = (row: PolicyRow, policy: TopicPolicy) => string | und
 /** The part of a change that moves topics to other logs. */
 export interface StorageChanges {
   preview(before: TopicPolicy, after: TopicPolicy, isForced: boolean): readonly Effect[]
+  /** Precedes the change. */
+  prepare(before: TopicPolicy, after: TopicPolicy): Promise<void>
   /** Waits for the handover, and resolves with further effects. `forced` is the entry's filter if the operator gives up order. */
   complete(before: TopicPolicy, after: TopicPolicy, forced: string | undefined): Promise<readonly Effect[]>
 }
@@ -40,6 +42,7 @@ export interface StorageChanges {
 interface Review extends EditOutcome {
   /** Reported with the result only, because they need no confirmation. */
   readonly notices?: readonly Effect[]
+  readonly prepare?: () => Promise<void> | undefined
   readonly complete?: () => Promise<readonly Effect[]> | undefined
 }
 
@@ -111,6 +114,7 @@ export class TopicEditor {
       const outcome = this.#review(name, edit, entries, isForced)
       const effects = await describe(outcome.effects)
       const previous = entries.find((entry) => entry.name === name)
+      await outcome.prepare?.()
       if (!(await this.#meta.topicSettings.replace(name, previous, outcome.entry))) continue
       // The change is made. If its record fails, the engines write it.
       await this.#settings?.record().catch(ignoreFailure)
@@ -143,6 +147,7 @@ export class TopicEditor {
       entry,
       notices: notice ? [{ kind: 'notice', message: `topics '${row.filter}': ${notice}` }] : [],
       effects: [...effects, ...(this.#storage?.preview(previous, policy, isForced) ?? [])],
+      prepare: () => this.#storage?.prepare(previous, policy),
       complete: () => this.#storage?.complete(previous, policy, forced),
     }
   }

@@ -5,14 +5,15 @@ import { test } from 'node:test'
 import { must } from '#base/assert'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import type { BrokerConfiguration } from '../cluster/broker/broker-configuration.ts'
 import { LAYOUTS, type Layout, stored, TenantCluster, write } from '../tenant-logs/tenant-cluster.ts'
 import { type AdminRequest, callRoute } from './admin-client.ts'
 
 const SETTINGS = ['engine.stripes=1', 'engine.default_storage=segment', 'engine.default_model=shared']
 const STEPS = ['begun', 'drained', 'sealed', 'completed']
 
-async function setUp(layout: Layout) {
-  const cluster = await TenantCluster.start(layout, SETTINGS)
+async function setUp(layout: Layout, overrides?: Partial<BrokerConfiguration>) {
+  const cluster = await TenantCluster.start(layout, SETTINGS, undefined, overrides)
   const call = <Reply>(name: string, request: AdminRequest) =>
     cluster.on(cluster.client, () => callRoute<Reply>(cluster.client, name, request))
   const requestOf = (settings: object) => ({ params: { name: 'a' }, body: { order: 0, settings: { filter: 'a', ...settings } } })
@@ -108,4 +109,18 @@ test('a topic whose only copy is down waits with a reason, until it is forced', 
   await call('POST /handovers/force', { body: { filter: 'a' } })
   assert.deepEqual(await states(), [])
   await publish('new')
+})
+
+test('a change right after finalizing gets a handover, although no broker has run in between', async () => {
+  const upgrade = { createdAtVersion: 10, clusterVersion: 10, previousVersion: 10, finalizes: 'never' } as const
+  const { cluster, requestOf, publish, states } = await setUp('three engines and a broker', { upgrade, votersServe: false })
+  const { client, host, world } = cluster
+  await publish('old')
+  client.pause(600_000)
+  await world.runFor(20_000)
+  await cluster.on(host, () => callRoute(host, 'POST /cluster/finalize', {}))
+  await world.runFor(2_000)
+  await cluster.on(host, () => callRoute(host, 'PUT /topic-settings/{name}', requestOf({ storage: 'rocksdb' })))
+  await cluster.restart([client])
+  assert.deepEqual(await states(), ['ordered'])
 })

@@ -10,7 +10,7 @@ import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { EngineService, MessagingEngine, TenantEngine } from '#engine'
 import { batchOf, recordsOf, type SampleRecord } from '../../unit/engine/engine-node.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
-import { withSettings } from '../cluster/broker/broker-configuration.ts'
+import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { drawReplicaCluster, ReplicaCluster } from '../replica/replica-cluster.ts'
 import { World } from '../world/world.ts'
 
@@ -28,12 +28,18 @@ export const SHARED_LAYOUT = { set: '3', logs: 1 }
 export class TenantCluster extends ReplicaCluster {
   readonly #views = new WeakMap<EngineService, Map<TenantId, TenantEngine>>()
 
-  static async start(layout: Layout, settings: readonly string[] = [], adjust = (config: Config) => config): Promise<TenantCluster> {
+  static async start(
+    layout: Layout,
+    settings: readonly string[] = [],
+    adjust = (config: Config) => config,
+    overrides: Partial<BrokerConfiguration> = {},
+  ): Promise<TenantCluster> {
     const world = new World({ seed: 1 })
     const { layout: _, ...drawn } = drawReplicaCluster(world.random, LAYOUTS[layout].voters)
     const cluster = new TenantCluster(world, {
       ...drawn,
       ...LAYOUTS[layout],
+      ...overrides,
       faults: {},
       settings: withSettings(drawn.settings, settings),
       adjust: (config) => adjust(must(drawn.adjust, 'the sizes are scaled down')(config)),
