@@ -4,6 +4,7 @@
 import { type MqttClient as Client, connect, type ErrorWithReasonCode, type IClientOptions, type IPublishPacket } from 'mqtt'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { mqttUrlOptions } from '#base/mqtt-url'
 import type { Connection, Message, MessageProperties, MqttClient, MqttEvents, Subscription } from '#cli'
 import { MqttAuthentication } from './mqtt-authentication.ts'
 import { logPackets } from './mqtt-packet-log.ts'
@@ -15,7 +16,7 @@ const SKIP_ACK = new Error('the message stays with the broker')
 
 export async function openMqtt(connection: Connection, events: MqttEvents): Promise<MqttClient> {
   const authentication = new MqttAuthentication(connection)
-  const client = connect(connection.url, optionsOf(connection, authentication.begin()))
+  const client = connect({ ...mqttUrlOptions(connection.url), ...optionsOf(connection, authentication.begin()) })
   if (events.debug !== undefined) logPackets(client, events.debug)
   const opened = new MqttJsClient(client, connection, events, authentication)
   await opened.connected()

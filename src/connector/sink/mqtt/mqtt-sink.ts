@@ -6,6 +6,7 @@ import * as z from 'zod'
 import { urlEndpoint } from '#base/allowed-hosts'
 import { PlatformError } from '#base/error'
 import { parseIpAddress } from '#base/ip-network'
+import { mqttUrlOptions } from '#base/mqtt-url'
 import { loadOptional } from '#base/optional-package'
 import type { Dialer } from '#base/port/dialer'
 import { byName } from '../headers.ts'
@@ -228,7 +229,8 @@ class MqttSink implements Sink {
       timeout,
     } = this.#settings
     const options = { clientId, protocolVersion: 5, clean: true, reconnectPeriod: 0, connectTimeout: timeout } as const
-    const client = mqtt.connect(url, {
+    const client = mqtt.connect({
+      ...mqttUrlOptions(url),
       ...options,
       ...(dialer && (await confinedOptions(new URL(url), dialer))),
       ...(ca !== undefined && { ca }),
