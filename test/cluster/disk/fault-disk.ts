@@ -193,7 +193,7 @@ export class FaultySync {
     let bytesLost = 0
     for (const entry of readdirSync(directory, { withFileTypes: true, recursive: true })) {
       if (!entry.isFile()) continue
-      const path = join(entry.path, entry.name)
+      const path = join(entry.parentPath, entry.name)
       const { ino, size } = statSync(path, { bigint: true })
       const lost = Number(size) - (sizes.get(ino) ?? 0)
       if (lost <= 0) continue

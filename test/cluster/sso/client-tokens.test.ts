@@ -183,8 +183,8 @@ test('a rule on groups permits a will message, can be set at runtime, and shows 
   await subscriber('kiosk', await tokenOf('kiosk', ['guests']), 'lobby')
   const diagnosis = async (clientId: string): Promise<string> =>
     JSON.stringify((await adminCall(node, 'GET', `/diagnosis?clientId=${clientId}&topic=lobby&seconds=0`)).body)
-  assert.doesNotMatch(await diagnosis('kiosk'), /configuration file/)
-  assert.match(await diagnosis('mourner'), /configuration file/)
+  assert.doesNotMatch(await diagnosis('kiosk'), /denies it/)
+  assert.match(await diagnosis('mourner'), /\[\[security\.acl\]\] 3 denies it/)
 })
 
 test('one token works on four protocols, by its groups, before and after the issuer rotates its key', async (context) => {
