@@ -95,6 +95,9 @@ test('a virtual host and a policy are created, edited and deleted in the browser
   await screenshot(page, 'amqp-vhosts')
   const channel = await openChannel(await connectAmqp({ url: `${node.url}/${encodeURIComponent(QUEUE)}` }))
   await channel.assertQueue('orders.new')
+  await channel.assertExchange('dead', 'fanout')
+  await channel.assertQueue('letters')
+  await channel.bindQueue('letters', 'dead', '')
   for (const text of 'abc') channel.sendToQueue('orders.new', Buffer.from(text))
   await channel.waitForConfirms()
 
