@@ -31,12 +31,15 @@ for (const voters of [1, 3])
     await cluster.run.start()
     const lastNumber = (): number =>
       Math.max(...[...store.objects.keys()].map((name) => Number(/\/snapshots\/(\d+)-/.exec(name)?.[1] ?? 0)))
+    const names = (): string => [...store.objects.keys()].join()
     const snapshotsWithin = async (ms: number): Promise<number> => {
       const before = lastNumber()
       await world.runFor(ms)
       return lastNumber() - before
     }
     const device = await world.runUntil(Device.connect(cluster.nodes.network, portOf(1), { clientId: 'device', clean: false }))
+    // The first message creates its log, which changes the root group too.
+    await world.runUntil(device.publish('office/1', 1))
     await world.runFor(SETTLE_MS)
     assert.equal(await snapshotsWithin(SETTLE_MS), 0)
 
@@ -48,6 +51,8 @@ for (const voters of [1, 3])
       log: () => device.publish('office/1', 1),
     }
     for (const [group, change] of Object.entries(changes)) {
+      // The archiver commits its progress a second after a message. Starting just after a renewal keeps both within one interval.
+      for (const before = names(); names() === before; ) await world.runFor(100)
       await world.runUntil<unknown>(change())
       assert.equal(await snapshotsWithin(6 * INTERVAL_MS), 3, group)
     }
