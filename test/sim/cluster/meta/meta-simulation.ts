@@ -106,9 +106,7 @@ export class MetaSimulation {
     await world.runUntil(this.#sessions.visitAll())
     this.#sessions.rest()
     await this.#until('all brokers rest', () => this.#sessions.idle)
-    const { revision } = await world.runUntil(this.#client(world.random.stream('last reader')).get(Buffer.from('a')))
-    for (const watch of this.#watches) watch.hurry()
-    await this.#until('all watches have told everything', () => this.#watchChecker.isComplete(revision))
+    const revision = await this.#drainWatches()
     for (const watch of this.#watches) watch.stop()
     await this.#until('all replicas agree', () => this.#cluster.agreed())
     this.#watchChecker.check()
@@ -132,6 +130,18 @@ export class MetaSimulation {
   /** A hash of the trace so far, and the next random number (T5). */
   hash(): string {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
+  }
+
+  /** Resolves with the last revision. A write that has timed out can commit after a read, and reach one watch before the others. */
+  async #drainWatches(): Promise<number> {
+    const reader = this.#client(this.world.random.stream('last reader'))
+    for (let previous = -1; ; ) {
+      const { revision } = await this.world.runUntil(reader.get(Buffer.from('a')))
+      for (const watch of this.#watches) watch.hurry()
+      await this.#until('all watches have told everything', () => this.#watchChecker.isComplete(revision))
+      if (revision === previous || !this.#watchChecker.isAnyBeyond(revision)) return revision
+      previous = revision
+    }
   }
 
   /** Keeps the largest possible minority down until the quorum has served the clients. */

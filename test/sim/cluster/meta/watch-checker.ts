@@ -42,6 +42,10 @@ export class WatchChecker {
     })
   }
 
+  isAnyBeyond(revision: KvRevision): boolean {
+    return this.#watches.some(({ told = 0 }) => told > revision)
+  }
+
   /** Compares every watch with the history. */
   check(): void {
     for (const watch of this.#watches) {
