@@ -11,6 +11,7 @@ it('queues keep their messages under faults, also when those are relocated', asy
 })
 
 const REGRESSIONS = [
+  [5, 'a read whose entries are released meanwhile is repeated'],
   [1045, 'a node that lags in the root group keeps a replica that was assigned back to it'],
   [2172, 'a channel whose acknowledgements were not committed gets no close-ok'],
   [607974018, 'a message whose grant was lost in a failover goes to another consumer'],

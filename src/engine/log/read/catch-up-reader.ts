@@ -150,9 +150,11 @@ export class CatchUpReader {
       const { neededFrom } = this.#log
       const { removals } = this.#log.aborted
       const progress = begin(filters, first, limits)
-      while (!progress.full && progress.at < this.#endFor(asStored) && !this.#log.isAbandoned && replacement.count === count) {
+      // Records may move into the store during the read, and their entries may go before they are read.
+      const isStale = (): boolean => this.#log.isAbandoned || replacement.count !== count || this.#log.neededFrom !== neededFrom
+      while (!progress.full && progress.at < this.#endFor(asStored) && !isStale()) {
         if (progress.at >= this.#log.tail.first) this.#readTail(progress)
-        else await this.#readStored(progress, asStored !== false).catch((error: unknown) => this.#rethrowUnlessStale(error, count))
+        else await this.#readStored(progress, asStored !== false).catch((error: unknown) => rethrowUnless(isStale(), error))
       }
       if (limits.countsPayloads) cutAtPayloadLimit(progress)
       if (asStored !== true) cutAt(progress, Math.max(first, this.#log.stableEnd))
@@ -160,9 +162,7 @@ export class CatchUpReader {
         asStored !== true && this.#log.aborted.mayOverlap(first) ? await this.#log.aborted.overlapping(first, progress.at) : NONE_ABORTED
       if (this.#log.isAbandoned) return { batches: [], next: from, atEnd: true, from }
       // Retention or eviction may have overtaken the read and left the result incomplete.
-      if (this.#firstFrom(from) !== first || replacement.count !== count) continue
-      // Records may have moved into the store, and their entries may have gone before they were read.
-      if (this.#log.neededFrom !== neededFrom || this.#log.aborted.removals !== removals) continue
+      if (this.#firstFrom(from) !== first || isStale() || this.#log.aborted.removals !== removals) continue
       // The replica may have become partial during the read.
       this.#log.requireLocal(from)
       if (!asStored && progress.batches.some(hasPacked)) await this.#unpack(progress, first, aborted)
@@ -186,8 +186,11 @@ export class CatchUpReader {
     for (;;) {
       const { neededFrom } = this.#log
       const { removals } = this.#log.aborted
-      const batches = await this.#log.replacement.read(() => this.#fetch(positions))
-      if (this.#log.neededFrom === neededFrom && this.#log.aborted.removals === removals) return withoutDeleted(this.#log, batches)
+      const isStale = (): boolean => this.#log.neededFrom !== neededFrom || this.#log.aborted.removals !== removals
+      const batches = await this.#log.replacement
+        .read(() => this.#fetch(positions))
+        .catch((error: unknown) => rethrowUnless(isStale(), error))
+      if (batches !== undefined && !isStale()) return withoutDeleted(this.#log, batches)
     }
   }
 
@@ -246,10 +249,6 @@ export class CatchUpReader {
     const { batches, next } = await this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
     progress.batches = batches
     progress.at = next ?? progress.at
-  }
-
-  #rethrowUnlessStale(error: unknown, count: number): void {
-    if (!this.#log.isAbandoned && this.#log.replacement.count === count) throw error
   }
 
   #tailEntryAt(position: Position): TailEntry | undefined {
@@ -435,6 +434,11 @@ function topicMatcher(dictionary: TopicDictionary, filters: FilterSet): (chunk: 
     if (unseen.length > 0) for (const [id, name] of await dictionary.namesOf(unseen)) isWanted.set(id, filters.matches(name))
     return topicIds.filter((id) => isWanted.get(id))
   }
+}
+
+/** A read that is stale is repeated, so its errors mean nothing. */
+function rethrowUnless(isStale: boolean, error: unknown): undefined {
+  if (!isStale) throw error
 }
 
 const hasPacked = (batch: RecordBatch): boolean => batch.hasPacked
