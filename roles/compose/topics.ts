@@ -81,6 +81,7 @@ export function composeTopics(
     roster: cluster?.roster,
     isBroker: config.roles.includes('broker'),
     plan: () => placementsOf(settings.resolver.policy).plan,
+    firstPlan: () => placementsOf(settings.resolver.policy.beforeFinalizing()).plan,
   })
   const editor = new TopicEditor(
     meta,

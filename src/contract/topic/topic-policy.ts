@@ -72,6 +72,11 @@ export class TopicPolicy {
     this.#rows = new FilterList(inputs.rows)
   }
 
+  /** An installation from 0.2.0 gets its ordering keys only when it is finalized. */
+  beforeFinalizing(): TopicPolicy {
+    return this.formerBehaviours.has('sparkplugInSharedStripes') ? new TopicPolicy(this.inputs, this.formerBehaviours, 'none') : this
+  }
+
   /** For a filter, only the rows that cover all of it count. */
   resolve(topicOrFilter: string): ResolvedTopic {
     let rows = this.#rows.all(topicOrFilter)

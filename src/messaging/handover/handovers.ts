@@ -38,6 +38,8 @@ export type HandoversDeps = DriverDeps &
     readonly meta: Pick<TenantMeta, 'tables' | 'compatibility'>
     /** The plan that this node's settings ask for. */
     readonly plan: () => PlacementPlan
+    /** The same without the changes that finalizing an upgrade brings. It is the plan in use until one is stored. */
+    readonly firstPlan: () => PlacementPlan
   }
 
 export class Handovers implements Component {
@@ -80,7 +82,8 @@ export class Handovers implements Component {
     await table.watch(() => this.#onStateChanged())
     if (isStandalone) await this.#driver.abandon(table.state?.attempts ?? 0).catch(ignoreFailure)
     const wanted = new Placements(this.#deps.plan())
-    this.#local = { routes: new LocalRoutes(this.#deps, () => this.#followed(wanted)), wanted }
+    const first = new Placements(this.#deps.firstPlan())
+    this.#local = { routes: new LocalRoutes(this.#deps, () => this.#followed(first)), wanted }
     this.#onStateChanged()
     // The old plan may name an archive that the file no longer has.
     await (isStandalone ? this.settled() : this.#local.routes.update())

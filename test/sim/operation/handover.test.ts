@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // What random runs reach too rarely: repeats across a handover, a kill at each of its steps, expiry, and a source that is down.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
+import type { Config } from '#base/config/schema'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { rowOf } from '../archive/archive-cluster.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerConfiguration } from '../cluster/broker/broker-configuration.ts'
 import { LAYOUTS, type Layout, stored, TenantCluster, write } from '../tenant-logs/tenant-cluster.ts'
@@ -12,8 +15,8 @@ import { type AdminRequest, callRoute } from './admin-client.ts'
 const SETTINGS = ['engine.stripes=1', 'engine.default_storage=segment', 'engine.default_model=shared']
 const STEPS = ['begun', 'drained', 'sealed', 'completed']
 
-async function setUp(layout: Layout, overrides?: Partial<BrokerConfiguration>) {
-  const cluster = await TenantCluster.start(layout, SETTINGS, undefined, overrides)
+async function setUp(layout: Layout, { adjust, ...overrides }: Partial<BrokerConfiguration> = {}) {
+  const cluster = await TenantCluster.start(layout, SETTINGS, adjust, overrides)
   const call = <Reply>(name: string, request: AdminRequest) =>
     cluster.on(cluster.client, () => callRoute<Reply>(cluster.client, name, request))
   const requestOf = (settings: object) => ({ params: { name: 'a' }, body: { order: 0, settings: { filter: 'a', ...settings } } })
@@ -109,6 +112,21 @@ test('a topic whose only copy is down waits with a reason, until it is forced', 
   await call('POST /handovers/force', { body: { filter: 'a' } })
   assert.deepEqual(await states(), [])
   await publish('new')
+})
+
+test('`order_by` gets a handover, although no broker has run since finalizing', async () => {
+  const upgrade = { createdAtVersion: 10, clusterVersion: 10, previousVersion: 10, finalizes: 'never' } as const
+  const adjust = (config: Config): Config => ({ ...config, topic: [rowOf({ filter: 'a', order_by: [1] })] })
+  const { cluster, publish, states } = await setUp('three engines and a broker', { upgrade, votersServe: false, adjust })
+  const { client, host, world } = cluster
+  await publish('old')
+  client.pause(600_000)
+  await world.runFor(20_000)
+  await cluster.on(host, () => callRoute(host, 'POST /cluster/finalize', {}))
+  await world.runFor(2_000)
+  await cluster.restart([client])
+  await world.runFor(10_000)
+  assert.deepEqual(await states(), ['ordered'])
 })
 
 test('a change right after finalizing gets a handover, although no broker has run in between', async () => {
