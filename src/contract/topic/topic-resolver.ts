@@ -116,6 +116,19 @@ export class TopicResolver {
     return settings.externalArchive === undefined ? (retentionLimitOf(log) ?? this.sharedLimit('maxAge')) : this.age(topic, log)
   }
 
+  /**
+   * Whether a held change has begun to archive a topic for a shorter time than it was kept. The archive deletes at that age even after
+   * an undo, so the logs must keep their copies. A partition may have had any retention.
+   */
+  holdsLocalCopies(topic: string, isPartition: boolean): boolean {
+    if (this.archivedAge(topic).heldBy === undefined) return false
+    const ageMs = this.resolve(topic).archivedAge().value
+    return this.holds.some(({ policy }) => {
+      const before = policy.resolve(topic)
+      return before.own('archive') === undefined && (isPartition || before.age(before.value('model')).value > ageMs)
+    })
+  }
+
   /** As `localAge`. */
   localSize(topic: string, log: StorageModel): Limit {
     return log === 'independent' && this.resolve(topic).isArchivedIn(log) ? this.sharedLimit('maxBytes') : this.size(topic, log)

@@ -12,6 +12,9 @@ const NEVER = Number.POSITIVE_INFINITY
 const PAIRS_MAX = 100_000
 const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 
+/** Stands for an age in the pass that evicts released pointers, and the records before them. */
+export const RELEASED = -1
+
 export class ArchivePlan {
   readonly topics: TopicResolver
   /** The distinct ages at which local copies are removed, by `keep_local` or by expiry. */
@@ -58,11 +61,12 @@ export class ArchivePlan {
     return this.topics.rows.filter((row) => externalArchiveOf(row) === archive).map(({ filter }) => filter)
   }
 
-  /** Which local records of a topic are removed at `ageMs`, one of `localAgesMs`. */
-  removedAt(topic: string, ageMs: number): 'all' | 'archived' | 'none' {
+  /** Which local records of a topic are removed at `ageMs`, which is RELEASED or one of `localAgesMs`. */
+  removedAt(topic: string, ageMs: number, isPartition: boolean): 'all' | 'archived' | 'none' {
     if (this.topics.resolve(topic).own('archive') === undefined) return 'none'
     if (this.maxAgeMs(topic) === ageMs) return 'all'
-    return this.#localAgeMs(topic) === ageMs ? 'archived' : 'none'
+    const isDue = ageMs === RELEASED || this.#localAgeMs(topic) === ageMs
+    return isDue && !this.topics.holdsLocalCopies(topic, isPartition) ? 'archived' : 'none'
   }
 
   shortestLocalAgeMs(archive: string): number {

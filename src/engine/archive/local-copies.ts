@@ -16,12 +16,10 @@ import type { Chunk } from '../log/store/key-layout.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { ArchiveContext } from './archive-context.ts'
-import type { ArchivePlan } from './archive-plan.ts'
+import { type ArchivePlan, RELEASED } from './archive-plan.ts'
 
 const CHUNKS_STEP = 64
 const PACKS_AT_ONCE = 4
-/** Stands for an age in the pass that evicts released pointers, which are of no use. */
-const RELEASED = -1
 
 /** Eviction progress of a log. Valid until the plan or the series change, or the records are replaced. */
 interface EvictionProgress {
@@ -97,12 +95,13 @@ export class LocalCopies {
     const { dictionary } = must(machine.stored, 'a log with archives is stored')
     const { archive } = machine
     const policies = new Map<number, ReturnType<ArchivePlan['removedAt']>>()
+    const isPartition = this.#context.policyOf(machine.log) !== undefined
     const firstPositions = await firstPositionsIn(machine, old)
     const names = await dictionary.namesOf(old.flatMap(({ topicIds }) => topicIds))
     const shouldRemove = (chunk: Chunk, id: number): boolean => {
       const name = names.get(id)
       if (name === undefined) return false
-      if (!policies.has(id)) policies.set(id, ageMs === RELEASED ? 'archived' : plan.removedAt(name, ageMs))
+      if (!policies.has(id)) policies.set(id, plan.removedAt(name, ageMs, isPartition))
       // A series is removed when its last pack expires, but a lagging replica may still have copies of its records.
       if (policies.get(id) !== 'archived') return policies.get(id) === 'all'
       return archive.has(name, firstPositions.get(chunk)?.get(name) ?? chunk.base, chunk.end)

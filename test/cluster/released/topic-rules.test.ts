@@ -101,7 +101,7 @@ it('archives keep their series and ages, and a pack goes sooner only if all its 
   const answersOf = (plan: ArchivePlan) => [
     Array.from(plan.selections(undefined), ([name, { rules }]) => [name, rules, plan.externalFilters(name)]),
     TOPICS.map((topic) => {
-      const passes = plan.localAgesMs.map((ageMs) => `${plan.removedAt(topic, ageMs)} ${ageMs}`)
+      const passes = plan.localAgesMs.map((ageMs) => `${plan.removedAt(topic, ageMs, false)} ${ageMs}`)
       return [plan.maxAgeMs(topic), [...plan.selections(topic).keys()], passes.filter((pass) => !pass.startsWith('none')).sort()]
     }),
   ]

@@ -14,7 +14,7 @@ const TOLERANCE_MS = 500
 interface Guarantee {
   ageMs: number
   /** Set by the change that took the age away. Without an id, confirming any change ends the hold. */
-  hold?: { readonly untilMs: number; readonly id: string | undefined; readonly namedMs: number[] }
+  hold?: { readonly untilMs: number; id: string | undefined; readonly namedMs: number[] }
 }
 
 /** What has happened since the last observation. */
@@ -84,11 +84,13 @@ export class MessageModel {
     return `${this.payload} of '${this.topic}' (sent at ${Math.round(this.sentMs)} ms; ${place}; ${JSON.stringify(this.#guarantees)})`
   }
 
-  #advance(saidMs: number, isLasting: boolean, { operation, startedMs, newId }: Step, nowMs: number): void {
+  #advance(saidMs: number, isLasting: boolean, { operation, startedMs, heldIds, newId }: Step, nowMs: number): void {
     const namedMs = (operation?.named ?? []).flatMap(({ filter, ageMs }) => (matches(filter, this.topic) ? ageMs || saidMs : []))
     this.#guarantees = this.#guarantees.filter((guarantee) => {
       guarantee.hold ??= { untilMs: startedMs + HOLD_MS, id: newId, namedMs: [] }
       const { hold } = guarantee
+      // An undo can replace the hold by one of its own.
+      if (newId !== undefined && hold.id !== undefined && !heldIds.includes(hold.id)) hold.id = newId
       hold.namedMs.push(...namedMs)
       // A named age below the explained one concerns other messages, unless a hold keeps these for longer.
       const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting)

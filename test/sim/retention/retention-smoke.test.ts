@@ -10,3 +10,6 @@ for (const seed of count > 0 ? Array.from({ length: count }, (_, at) => at + 1) 
   it(`under changing settings, no message goes earlier than explained, and none stays for ever (seed ${seed})`, async () => {
     await assert.doesNotReject(new RetentionSimulation({ seed }).run())
   })
+
+it('withdrawing a held move to a short-lived archive keeps the earlier messages', () =>
+  assert.doesNotReject(new RetentionSimulation({ seed: 156_453_568 }).run()))
