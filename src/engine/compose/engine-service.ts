@@ -532,7 +532,11 @@ export class EngineService implements Component {
         intake: this.#intake,
         externalTopics: this.externalTopics,
         handoverQueries: defineHandoverQueries(queries, async (log) => await this.#cluster?.requireCaughtUp([log])),
-        topicQueries: defineTopicQueries(queries, this.#reader, async (log) => await this.#cluster?.catchUpReplica(log)),
+        topicQueries: defineTopicQueries(
+          queries,
+          this.#reader,
+          async (log) => this.#cluster?.has(log) !== true || (await this.#cluster.catchUpReplica(log)),
+        ),
         lifetimes: defineLifetimeQuery(queries, {
           table: this.#table,
           retention: this.#retention,

@@ -31,16 +31,19 @@ interface ListedEngine {
   removeTopic(storage: StorageType, topic: string): Promise<boolean>
 }
 
-/** `catchUp` waits, for a limited time, until the local replica has everything committed before the call. */
-export const defineTopicQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>, catchUp: (log: LogId) => Promise<unknown>) => ({
+/** `catchUp` waits for a limited time, and resolves with whether the local replica has everything committed before the call. */
+export const defineTopicQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>, catchUp: (log: LogId) => Promise<boolean>) => ({
   list: queries.define('listTopics', [isString, isCount, isCount, isCount], listTopics),
   level: queries.define('listLevel', [isString, isString, isCount], listLevel),
   last: queries.define('readLastMessage', [isString], (stripe, name: string) => readLastMessage(stripe, name, engine)),
   find: queries.define('findTopic', [isString], findTopic),
   measure: queries.define('measureTopic', [isString], measureTopic),
   locate: queries.define('locateTopic', [isString], async (stripe, name: string) => {
-    await catchUp(stripe.machine.log)
-    return await locateTopic(stripe, name)
+    const { log } = stripe.machine
+    const isCurrent = await catchUp(log)
+    const presence = await locateTopic(stripe, name)
+    if (presence !== undefined || isCurrent) return presence
+    throw new PlatformError(ERROR_CODES.notReady, `log ${log} may have the topic, but has no leader or is still catching up; try again`)
   }),
 })
 

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { must } from '#base/assert'
 import type { TopicRow } from '#base/config/topic-table'
+import { ERROR_CODES } from '#base/error-code'
 import type { QueueId, QueueOwner } from '#contract/client/queue-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { MessagingEngine } from '#engine'
@@ -307,4 +308,19 @@ it("a failover abandons a tenant's pending appends", async () => {
     return await pending
   })
   assert.notEqual(outcome.kind, 'appended')
+})
+
+it('a replica that has fallen behind does not report a topic as absent when it is deleted', async () => {
+  const cluster = await TenantCluster.start('three engines and a broker')
+  const { host, nodes, world } = cluster
+  const others = nodes.nodes().filter((node) => node !== host)
+  for (const { id } of others) {
+    nodes.peers.cut(host.id, id)
+    nodes.peers.cut(id, host.id)
+  }
+  await world.runFor(10_000)
+  const writer = must(others[0], 'there are other engines')
+  await cluster.as(DEFAULT_TENANT, writer, (view) => write(view, view.logOf('segment', 'a'), [{ topic: 'a', payload: 'kept' }]))
+  const outcome = await cluster.as(DEFAULT_TENANT, host, (view) => view.topics.deleteTopic('a').catch(({ code }) => code))
+  assert.equal(outcome, ERROR_CODES.notReady)
 })
