@@ -9,15 +9,22 @@ import { inspect } from 'node:util'
 export const FILE_SUITE = '(file)'
 export const END_OF_FILE = '(end of file)'
 const TICKS_PER_SECOND = 100
+const STUCK_MS = 500
 
 // biome-ignore lint/style/noDefaultExport: the reporter interface of node:test asks for it
 export default async function* report(events) {
   const names = []
+  let running = 0
+  // Node.js 20 cancels a test whose promise nothing can settle any more. Node.js 24 waits for ever.
+  const endIfStuck = () => running > 0 && process.send({ warning: 'a test waits, but the event loop is empty' }, () => process.exit(1))
+  process.on('beforeExit', () => setTimeout(endIfStuck, STUCK_MS).unref())
   for await (const { type, data } of events) {
+    if (type === 'test:dequeue') running++
     if (type === 'test:start') names.splice(data.nesting, names.length, data.name)
     // This is how Node reports work that fails after its test has ended.
     if (type === 'test:diagnostic' && /^(Warning|Error)/.test(data.message)) process.send({ warning: data.message })
     if (type !== 'test:pass' && type !== 'test:fail') continue
+    running--
     if (data.name === END_OF_FILE) process.send({ ended: 'file', cpuSeconds: cpuSeconds() })
     else process.send({ test: describe(type, data, [...names.slice(0, data.nesting).filter((name) => name !== FILE_SUITE), data.name]) })
   }
