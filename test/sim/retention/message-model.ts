@@ -13,6 +13,8 @@ const TOLERANCE_MS = 500
 
 interface Guarantee {
   ageMs: number
+  /** It was given before the message was seen in an archive, and so concerns the copy in the log. */
+  readonly isLocal: boolean
   /** Set by the change that took the age away. Without an id, confirming any change ends the hold. */
   hold?: { readonly untilMs: number; id: string | undefined; readonly namedMs: number[] }
 }
@@ -69,7 +71,7 @@ export class MessageModel {
     const hasMoved = archived.length > 0 && !hasOwnArchive(explanation)
     const isUnclear = hasMoved && lines.includes(age) && step.heldIds.length > 0
     const isLasting = !isUnclear && lines.every(({ heldBy }) => heldBy === undefined)
-    this.#advance(saidMs, isLasting, isUnclear ? { ...step, newId: undefined } : step, nowMs)
+    this.#advance({ saidMs, localMs: amountOf(age) }, isLasting, isUnclear ? { ...step, newId: undefined } : step, nowMs)
     this.#guaranteedMs = Math.max(saidMs, ...this.#guarantees.map(({ ageMs }) => ageMs))
     if (this.storage === 'memory' && step.operation?.kind === 'restart') this.mayBeGone = true
     this.passTime(nowMs)
@@ -84,7 +86,12 @@ export class MessageModel {
     return `${this.payload} of '${this.topic}' (sent at ${Math.round(this.sentMs)} ms; ${place}; ${JSON.stringify(this.#guarantees)})`
   }
 
-  #advance(saidMs: number, isLasting: boolean, { operation, startedMs, heldIds, newId }: Step, nowMs: number): void {
+  #advance(
+    { saidMs, localMs }: { saidMs: number; localMs: number },
+    isLasting: boolean,
+    { operation, startedMs, heldIds, newId }: Step,
+    nowMs: number,
+  ): void {
     const namedMs = (operation?.named ?? []).flatMap(({ filter, ageMs }) => (matches(filter, this.topic) ? ageMs || saidMs : []))
     this.#guarantees = this.#guarantees.filter((guarantee) => {
       guarantee.hold ??= { untilMs: startedMs + HOLD_MS, id: newId, namedMs: [] }
@@ -93,11 +100,11 @@ export class MessageModel {
       if (newId !== undefined && hold.id !== undefined && !heldIds.includes(hold.id)) hold.id = newId
       hold.namedMs.push(...namedMs)
       // A named age below the explained one concerns other messages, unless a hold keeps these for longer.
-      const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting)
+      const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting || (guarantee.isLocal && ageMs === localMs))
       guarantee.ageMs = Math.min(guarantee.ageMs, ...applying.map((ageMs) => Math.max(ageMs, saidMs)))
       const isConfirmed = operation?.confirmed !== undefined && (hold.id ?? operation.confirmed) === operation.confirmed
       return !isConfirmed && nowMs < hold.untilMs && !(isLasting && saidMs >= guarantee.ageMs)
     })
-    if (isLasting) this.#guarantees.push({ ageMs: saidMs })
+    if (isLasting) this.#guarantees.push({ ageMs: saidMs, isLocal: this.archives.size === 0 })
   }
 }
