@@ -21,6 +21,11 @@ export class Ring<T> {
     return index >= 0 && index < this.#size ? this.#slots[this.#slotOf(index)] : undefined
   }
 
+  /** The index must be within bounds. */
+  set(index: number, item: T): void {
+    this.#slots[this.#slotOf(index)] = item
+  }
+
   push(item: T): void {
     if (this.#size === this.#slots.length) this.#resize(Math.max(CAPACITY_MIN, 2 * this.#size))
     this.#slots[this.#slotOf(this.#size++)] = item

@@ -24,6 +24,8 @@ const EMPTY = Buffer.alloc(0)
 const EMPTY_VIEW = viewOf(EMPTY)
 /** A larger buffer is released after a small batch, so that one large batch does not pin memory. */
 const BUFFER_KEPT_BYTES_MAX = 128 * 1024
+/** An allocation of its own costs a small batch more than all its other work. The slab is per builder, so one log's batches fill it. */
+const SLAB = { bytes: 16 * 1024, batchBytesMax: 1024 } as const
 /** Scanning this many topics costs less than building a Map of them. */
 const SCANNED_TOPICS_MAX = 8
 
@@ -46,6 +48,8 @@ export class RecordBatchBuilder {
   /** Caches the last lookup: consecutive messages usually share a topic. */
   #lastTopic = 0
   readonly #source = new CachedView()
+  #slab: Buffer = EMPTY
+  #slabAt = 0
 
   constructor(initialBytes = 4096) {
     this.#initialBytes = initialBytes
@@ -193,15 +197,16 @@ export class RecordBatchBuilder {
 
   /** Returns the batch with its CRC and resets the builder. */
   build(): RecordBatch {
-    return this.#finish(true).seal()
+    return this.#finish('own').seal()
   }
 
   /** Like `build`, for in-memory logs: the CRC is deferred until `seal`. */
   buildUnsealed(): RecordBatch {
-    return this.#finish(this.#qosMax > 0)
+    return this.#finish(this.#qosMax > 0 ? 'slab' : 'pool')
   }
 
-  #finish(isKept: boolean): RecordBatch {
+  /** Node's buffer pool suits only a batch that is not kept, which would pin memory of others that no limit accounts for. */
+  #finish(memory: 'own' | 'slab' | 'pool'): RecordBatch {
     assert(this.#recordCount > 0, 'a batch has at least one record')
     const recordsEnd = this.#at
     const topics = this.#topics
@@ -213,15 +218,26 @@ export class RecordBatchBuilder {
     if (!isCopied) {
       bytes = this.#bytes.subarray(0, size)
       spareBytes = this.#bytes.length - size
-    } else if (isKept) {
-      // Avoid Node's buffer pool: a cached batch would pin a whole slab that no limit accounts for.
+    } else if (memory === 'pool') bytes = pooledCopy(this.#bytes, size)
+    else if (memory === 'slab' && size <= SLAB.batchBytesMax) bytes = this.#slabCopy(size)
+    else {
       spareBytes = ENTRY_SPARE_BYTES
       bytes = ownCopy(this.#bytes, size, spareBytes)
-    } else bytes = pooledCopy(this.#bytes, size)
+    }
     const content = { attributes: this.#attributes, qosMax: this.#qosMax, topicCount: topics.length, recordCount: this.#recordCount }
     writeBatchHeader(bytes, content, recordsEnd, this.followsForwarded)
     this.#reset(isCopied)
     return new RecordBatch(bytes, topics, spareBytes, false)
+  }
+
+  #slabCopy(size: number): Buffer {
+    if (this.#slabAt + size > this.#slab.length) {
+      this.#slab = Buffer.allocUnsafeSlow(SLAB.bytes)
+      this.#slabAt = 0
+    }
+    const start = this.#slabAt
+    this.#slabAt = copyBytes(this.#slab, start, this.#bytes, 0, size)
+    return this.#slab.subarray(start, this.#slabAt)
   }
 
   #writeTopic(topic: string): void {

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The recent batches of a log, in memory. A stored log's tail always holds the batches that have not been written yet; an in-memory
 // log has nothing else. Tails that share a budget evict the oldest batch first, whichever log it belongs to.
-import { assert } from '#base/assert'
+
+import { assert, must } from '#base/assert'
 import { pinsMore } from '#base/binary/unpinned'
 import { partitionPoint } from '#base/collection/binary-search'
 import { Heap } from '#base/collection/heap'
+import { NumberRing } from '#base/collection/number-ring'
 import { Ring } from '#base/collection/ring'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Position } from '#contract/client/engine-client'
@@ -16,50 +18,21 @@ const TOPIC_OVERHEAD_BYTES = 64
 /** Batches up to this size are compacted if there are `countMin` of them in one store write, or in a volatile tail's `volatileRun`. */
 const COMPACTION = { batchBytesMax: 4096, countMin: 8, volatileRun: 64 } as const
 
-export class TailEntry {
+/**
+ * The numbers that a tail keeps for each batch. `order` is the insertion order among all batches of the budget, and `offset` the start
+ * of a compacted batch in its block.
+ */
+const COLUMN = { base: 0, end: 1, writer: 2, sizeBytes: 3, order: 4, offset: 5 } as const
+const COLUMN_COUNT = Object.keys(COLUMN).length
+const NO_WRITER = -1
+
+export interface TailEntry {
+  readonly batch: RecordBatch
   readonly base: Position
   /** Position after its last record. */
   readonly end: Position
   /** The node that received the messages; undefined in a standalone log. */
   readonly writer: NodeId | undefined
-  readonly sizeBytes: number
-  /** The insertion order among all entries of the budget. */
-  readonly order: number
-  /** The batch, or the block that holds its bytes at `#offset`. */
-  #content: RecordBatch | Buffer
-  #offset = 0
-
-  constructor(batch: RecordBatch, base: Position, end: Position, writer: NodeId | undefined, sizeBytes: number, order: number) {
-    this.#content = batch
-    this.base = base
-    this.end = end
-    this.writer = writer
-    this.sizeBytes = sizeBytes
-    this.order = order
-  }
-
-  get batch(): RecordBatch {
-    if (this.#content instanceof RecordBatch) return this.#content
-    const rest = this.#content.subarray(this.#offset)
-    this.#content = RecordBatch.parseVerified(rest.subarray(0, batchLengthOf(rest)))
-    return this.#content
-  }
-
-  /**
-   * Copies the batches into one block, from which each is parsed again if it is ever read. Thousands of small batches per second would
-   * otherwise reach the old generation with eight objects each, and cause frequent full collections (D-1404).
-   */
-  static compact(entries: readonly TailEntry[]): void {
-    const block = Buffer.allocUnsafeSlow(entries.reduce((size, { batch }) => size + batch.bytes.length, 0))
-    let offset = 0
-    for (const entry of entries) {
-      const { bytes } = entry.batch.seal()
-      block.set(bytes, offset)
-      entry.#content = block
-      entry.#offset = offset
-      offset += bytes.length
-    }
-  }
 }
 
 /** A tail's place in the eviction queue. It is stale once the tail has dropped the batch by itself. */
@@ -92,7 +65,7 @@ export class TailBudget {
   /** Call when a batch of the tail may have become evictable. */
   offer(candidate: Candidate): void {
     if (candidate.order !== undefined) return
-    candidate.order = candidate.tail.oldestEvictable()?.order
+    candidate.order = candidate.tail.oldestEvictableOrder()
     if (candidate.order !== undefined) this.#candidates.push(candidate)
   }
 
@@ -123,7 +96,7 @@ export class TailBudget {
     while (this.#bytes > this.#bytesMax) {
       const oldest = this.#candidates.pop()
       if (oldest === undefined) return
-      if (oldest.tail.oldestEvictable()?.order === oldest.order) {
+      if (oldest.tail.oldestEvictableOrder() === oldest.order) {
         const freed = oldest.tail.evictOldest()
         this.#bytes -= freed
         this.#onEvict(freed)
@@ -136,7 +109,9 @@ export class TailBudget {
 
 export class Tail {
   readonly #budget: TailBudget
-  readonly #entries = new Ring<TailEntry>()
+  /** Each batch, or the block that holds its bytes. `#rows` is parallel. */
+  readonly #contents = new Ring<RecordBatch | Buffer>()
+  readonly #rows = new NumberRing(COLUMN_COUNT)
   readonly #candidate: Candidate = { tail: this, order: undefined }
   #first: Position
   #end: Position
@@ -181,14 +156,12 @@ export class Tail {
   }
 
   get count(): number {
-    return this.#entries.size
+    return this.#contents.size
   }
 
   /** Empties the tail and restarts it at the stored end. */
   reset(position: Position): void {
-    this.#budget.release(this.#sizeBytes)
-    this.#entries.clear()
-    this.#sizeBytes = 0
+    this.#clear()
     this.#first = this.#end = this.#storedEnd = this.#evictedEnd = position
   }
 
@@ -199,8 +172,14 @@ export class Tail {
       this.#uncompacted = 1
     }
     const sizeBytes = batch.bytes.length + BATCH_OVERHEAD_BYTES + TOPIC_OVERHEAD_BYTES * batch.topics.length
-    const order = this.#budget.add(sizeBytes)
-    this.#entries.push(new TailEntry(batch, base, end, writer, sizeBytes, order))
+    const rows = this.#rows
+    const row = rows.push()
+    rows.set(row, COLUMN.base, base)
+    rows.set(row, COLUMN.end, end)
+    rows.set(row, COLUMN.writer, writer ?? NO_WRITER)
+    rows.set(row, COLUMN.sizeBytes, sizeBytes)
+    rows.set(row, COLUMN.order, this.#budget.add(sizeBytes))
+    this.#contents.push(batch)
     this.#sizeBytes += sizeBytes
     this.#end = end
     this.#budget.offer(this.#candidate)
@@ -222,56 +201,93 @@ export class Tail {
   }
 
   /**
-   * Takes entry indexes. Under load, packed batches are left alone, because their consumers read them from the tail. At a low rate every
-   * batch would keep a slab or a frame alive that it shares with no other, so all such batches are copied.
+   * Copies the small batches at these indexes into one block, from which each is parsed again if it is ever read. Thousands of batches
+   * per second would otherwise survive every scavenge with eight objects each, which makes it slow (D-1404).
+   *
+   * Under load, packed batches are left alone, because their consumers read them from the tail. At a low rate every batch would keep a
+   * slab or a frame alive that it shares with no other, so all such batches are copied.
    */
   #compact(from: number, end: number): void {
     const isSparse = end - from < COMPACTION.countMin
-    const copied: TailEntry[] = []
+    const copied: number[] = []
+    let blockBytes = 0
     for (let at = from; at < end; at++) {
-      const entry = this.#entries.at(at) as TailEntry
-      const { bytes, hasPacked } = entry.batch
-      if (isSparse ? pinsMore(bytes) : bytes.length <= COMPACTION.batchBytesMax && !hasPacked) copied.push(entry)
+      const { bytes, hasPacked } = this.#batchAt(at)
+      if (isSparse ? !pinsMore(bytes) : bytes.length > COMPACTION.batchBytesMax || hasPacked) continue
+      copied.push(at)
+      blockBytes += bytes.length
     }
-    if (copied.length >= (isSparse ? 1 : COMPACTION.countMin)) TailEntry.compact(copied)
+    if (copied.length < (isSparse ? 1 : COMPACTION.countMin)) return
+    const block = Buffer.allocUnsafeSlow(blockBytes)
+    let offset = 0
+    for (const at of copied) {
+      const { bytes } = this.#batchAt(at).seal()
+      block.set(bytes, offset)
+      this.#contents.set(at, block)
+      this.#rows.set(at, COLUMN.offset, offset)
+      offset += bytes.length
+    }
   }
 
-  oldestEvictable(): TailEntry | undefined {
-    const oldest = this.#entries.at(0)
-    return oldest !== undefined && oldest.end <= this.#storedEnd ? oldest : undefined
+  #batchAt(index: number): RecordBatch {
+    const content = must(this.#contents.at(index), 'an index below the count has a batch')
+    if (content instanceof RecordBatch) return content
+    const rest = content.subarray(this.#rows.get(index, COLUMN.offset))
+    const batch = RecordBatch.parseVerified(rest.subarray(0, batchLengthOf(rest)))
+    this.#contents.set(index, batch)
+    return batch
+  }
+
+  /** Undefined if no batch may be evicted. */
+  oldestEvictableOrder(): number | undefined {
+    return this.count > 0 && this.#rows.get(0, COLUMN.end) <= this.#storedEnd ? this.#rows.get(0, COLUMN.order) : undefined
   }
 
   /** Returns the bytes freed. */
   evictOldest(): number {
-    const oldest = this.#entries.shift()
-    assert(oldest !== undefined, 'only a batch that is there is evicted')
-    this.#sizeBytes -= oldest.sizeBytes
-    this.#evictedEnd = oldest.end
-    this.#first = this.count === 0 ? this.#end : oldest.end
-    return oldest.sizeBytes
+    assert(this.count > 0, 'only a batch that is there is evicted')
+    this.#contents.shift()
+    const sizeBytes = this.#rows.get(0, COLUMN.sizeBytes)
+    this.#evictedEnd = this.#rows.get(0, COLUMN.end)
+    this.#rows.shift()
+    this.#sizeBytes -= sizeBytes
+    this.#first = this.count === 0 ? this.#end : this.#evictedEnd
+    return sizeBytes
   }
 
   /** Evicts the stored batches that start before `position`. */
   evictStored(position: Position): void {
-    for (let oldest = this.oldestEvictable(); oldest !== undefined && oldest.base < position; oldest = this.oldestEvictable())
-      this.#budget.release(this.evictOldest())
+    while (this.oldestEvictableOrder() !== undefined && this.#rows.get(0, COLUMN.base) < position) this.#budget.release(this.evictOldest())
   }
 
   /** Frees the batches of a deleted log. */
   abandon(): void {
-    this.#budget.release(this.#sizeBytes)
-    this.#entries.clear()
-    this.#sizeBytes = 0
+    this.#clear()
     this.#first = this.#evictedEnd = this.#end
     this.#budget.forgetAbandoned()
   }
 
+  #clear(): void {
+    this.#budget.release(this.#sizeBytes)
+    this.#contents.clear()
+    this.#rows.clear()
+    this.#sizeBytes = 0
+  }
+
   /** Index, for `entry`, of the first batch that ends after `position`; `count` when there is none. */
   locate(position: Position): number {
-    return partitionPoint(0, this.#entries.size, (at) => (this.#entries.at(at) as TailEntry).end <= position)
+    return partitionPoint(0, this.count, (at) => this.#rows.get(at, COLUMN.end) <= position)
   }
 
   entry(index: number): TailEntry | undefined {
-    return this.#entries.at(index)
+    if (index < 0 || index >= this.count) return undefined
+    const rows = this.#rows
+    const writer = rows.get(index, COLUMN.writer)
+    return {
+      batch: this.#batchAt(index),
+      base: rows.get(index, COLUMN.base),
+      end: rows.get(index, COLUMN.end),
+      writer: writer === NO_WRITER ? undefined : writer,
+    }
   }
 }

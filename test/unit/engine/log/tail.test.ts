@@ -38,14 +38,14 @@ test('a batch that is stored by itself does not keep the frame alive in which it
   const frame = Buffer.alloc(64 * 1024)
   tail.append(RecordBatch.parse(frame.subarray(0, BATCH.seal().bytes.copy(frame))), 0, 1)
   tail.storedTo(1)
-  const { bytes } = tail.oldestEvictable()?.batch ?? assert.fail('the tail keeps the batch')
+  const { bytes } = tail.entry(0)?.batch ?? assert.fail('the tail keeps the batch')
   assert.deepEqual([bytes, bytes.buffer.byteLength], [BATCH.bytes, BATCH.bytes.length])
 })
 
 test('an eviction does not visit every tail', (context) => {
   const tails = tailsOf(1000, 1000)
   for (const tail of tails) appendStored(tail)
-  const visits = context.mock.method(Tail.prototype, 'oldestEvictable')
+  const visits = context.mock.method(Tail.prototype, 'oldestEvictableOrder')
   appendStored(tails[500] as Tail)
   assert.deepEqual([tails[0]?.count, visits.mock.callCount()], [0, 2])
 })
