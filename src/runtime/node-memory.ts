@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Process memory statistics and V8 garbage collector tuning.
+
 import { openSync, readSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Memory } from '#base/port/memory'
+import { HeapReserve } from './heap-reserve.ts'
 
 /** About twice the size of /proc/self/status. */
 const STATUS_BYTES_MAX = 8192
@@ -17,6 +19,8 @@ const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin
  * scavenge is due. A payload is in two to four buffers on its way, so a scavenge after this much traffic often comes first (D-837).
  */
 const SCAVENGE_BYTES = Number.parseInt(process.versions.node, 10) >= 24 ? 12 * 1024 * 1024 : Number.POSITIVE_INFINITY
+/** The reserve opens when most of the bulk traffic comes in pieces of this size. It is capped by the machine's size. */
+const RESERVE = { pieceBytesMin: 128 * 1024, bytes: 96 * 1024 * 1024, machineShare: 1 / 16 } as const
 const HOLD_MS = 1_000
 export const IS_TESTED_VERSION = [20, 22, 24, 26].includes(Number.parseInt(process.versions.node, 10))
 
@@ -38,14 +42,17 @@ export class NodeMemory implements Memory {
   readonly heapBytesMax = getHeapStatistics().heap_size_limit
   readonly #status = openStatus()
   readonly #collect = collector()
+  readonly #reserve: HeapReserve
   #lastResidentBytes = 0
   #bulkBytes = 0
+  #largeBytes = 0
   #unscavengedBytes = 0
   #bulkEnd: NodeJS.Timeout | undefined
 
   /** The machine's memory is divided evenly among `processes`. */
   constructor(processes = 1) {
     this.machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes
+    this.#reserve = new HeapReserve(Math.min(RESERVE.bytes, this.machineBytes * RESERVE.machineShare))
   }
 
   /** Reads from a descriptor that stays open. Node's own function opens a file and throws when descriptors run out. */
@@ -73,13 +80,20 @@ export class NodeMemory implements Memory {
    */
   noteBulk(bytes: number): void {
     this.#bulkBytes += bytes
+    if (bytes >= RESERVE.pieceBytesMin) this.#largeBytes += bytes
     if (this.#bulkBytes < BULK.bytes) return
+    if (2 * this.#largeBytes > this.#bulkBytes) this.#reserve.open()
     this.#scavengeIfDue(this.#bulkBytes)
-    this.#bulkBytes = 0
+    this.#bulkBytes = this.#largeBytes = 0
     const percent = Math.round((100 * Math.min(BULK_GROWTH.bytes, this.machineBytes * BULK_GROWTH.machineShare)) / this.heapBytes())
     tuneHeap(`--heap-growing-percent=${Math.min(Math.max(percent, BULK_GROWTH.percentMin), BULK_GROWTH.percentMax)}`)
     clearTimeout(this.#bulkEnd)
-    this.#bulkEnd = setTimeout(() => tuneHeap('--heap-growing-percent=0'), BULK.lastsMs).unref()
+    this.#bulkEnd = setTimeout(() => this.#endBulk(), BULK.lastsMs).unref()
+  }
+
+  #endBulk(): void {
+    tuneHeap('--heap-growing-percent=0')
+    this.#reserve.close()
   }
 
   #scavengeIfDue(bytes: number): void {

@@ -6,6 +6,7 @@ import type { LogDescription, StorageType } from '#contract/client/engine-client
 import type { TenantId } from '#contract/record/tenant'
 import { createEvictionCounter, createStripeMetrics } from '../engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from '../engine-options.ts'
+import { ChunkPageBudget } from '../log/read/chunk-pages.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import { TABLE_TYPES } from '../log/state/table-set.ts'
 import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
@@ -19,21 +20,26 @@ import { TopicBudget } from '../log/topic/topic-budget.ts'
 
 /** Bytes that wait for the store before a log stops applying. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
+/** Every replica pays for each write of a log, so a cluster collects for longer. */
+const CLUSTER_LINGER_MS = 1_000
 /** Read cache shared by all segment logs. */
 const ENTRY_CACHE_BYTES = 4 * 1024 * 1024
+/** About 20,000 chunks, for all consumers of partitions. */
+const CHUNK_PAGES_BYTES = 4 * 1024 * 1024
 
 export type StripeDepsByType = Readonly<Record<StorageType, StripeDeps>>
 
 /** `node` is undefined on a standalone node. */
 export function createStripeDeps(
   ports: EnginePorts,
-  { tailBytes, memoryBytes, topicCacheBytes, keepsRecords, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
+  { tailBytes, memoryBytes, topicCacheBytes, keepsRecords, reserve, lingerMs }: EngineOptions,
   meta: EngineMeta,
   listener: CommitListener,
   unpacker: Unpacker,
   node: NodeId | undefined,
 ): StripeDepsByType {
   const entryCache = new EntryCache(ENTRY_CACHE_BYTES)
+  const pageBudget = new ChunkPageBudget(CHUNK_PAGES_BYTES)
   const topicBudget = new TopicBudget(topicCacheBytes)
   ports.metrics.gauge('robustmq_engine_topic_cache_bytes', 'Estimated memory of the cached topics.', () => topicBudget.bytes)
   const inlineChunkBuilder = new InlineChunkBuilder()
@@ -47,8 +53,9 @@ export function createStripeDeps(
     chunkBuilder,
     inlineChunkBuilder,
     entryCache,
+    pageBudget,
     unpacker,
-    backlog: { bytesMax: BACKLOG_BYTES_MAX, lingerMs },
+    backlog: { bytesMax: BACKLOG_BYTES_MAX, lingerMs: lingerMs ?? (node === undefined ? CHUNK_SPAN_MS_MAX : CLUSTER_LINGER_MS) },
     keepsRecords,
     node,
     reserve,

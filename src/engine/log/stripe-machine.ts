@@ -18,6 +18,7 @@ import { batchBytesOf, entryNumberOf } from './append/append-number.ts'
 import type { ArchiveTable } from './archived/archive-table.ts'
 import { RemovedRecords } from './maintenance/removed-records.ts'
 import { CatchUpReader, type ReadableLog } from './read/catch-up-reader.ts'
+import { type ChunkPageBudget, ChunkPages } from './read/chunk-pages.ts'
 import { FilterSet } from './read/filter-set.ts'
 import { KeyReads } from './read/key-reads.ts'
 import type { Unpacker } from './read/unpacker.ts'
@@ -81,6 +82,7 @@ export interface StripeDeps extends ChunkBuilders {
   readonly budget: TailBudget
   readonly topicBudget: TopicBudget
   readonly entryCache: EntryCache
+  readonly pageBudget: ChunkPageBudget
   readonly unpacker: Unpacker
   readonly backlog: BacklogBounds
   /** False on a broker-only node, which caches recent records and reads older ones remotely. */
@@ -94,6 +96,7 @@ export interface StripeDeps extends ChunkBuilders {
 /** The components of a replica that writes to the store. */
 export interface StripeStore {
   readonly log: StoredLog
+  readonly pages: ChunkPages
   readonly records: StoredRecords
   readonly dictionary: TopicDictionary
   readonly writer: StateWriter
@@ -164,7 +167,9 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
           ? new RunRecords(stored, start)
           : new EntryRecords(stored, dictionary, this.entries, () => this.#neededFrom)
       const writer = new StateWriter(kv, clock, crash, stored.keys, deps, dictionary, this, staggered(deps.backlog, log))
-      this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords(), prefix: new KeptPrefix(stored, start) }
+      const pages = new ChunkPages(stored, () => writer.rewrites, deps.pageBudget)
+      const prefix = new KeptPrefix(stored, start)
+      this.stored = { log: stored, pages, records, dictionary, writer, removed: new RemovedRecords(), prefix }
     }
     this.aborted = new AbortedIndex(kv, this.tables.transactions, this.tail, this.stored?.writer)
     this.catchUp = new CatchUpReader(this, deps.metrics.plans, deps.unpacker)
@@ -376,6 +381,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   /** Whether new records of this segment log are copied to the store, because its Raft log is in the write-ahead log (D-1060). */
   get storesInline(): boolean {
     return this.entries?.isProvisional === true
+  }
+
+  get storesReferences(): boolean {
+    return this.entries !== undefined && !this.storesInline
   }
 
   /** Raft must keep the entries from this index on, because they hold the log's records. */

@@ -17,6 +17,7 @@ import type { Tail, TailEntry } from '../tail.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import { type AbortedIndex, filterBatch, withoutAborted } from '../transaction/aborted-index.ts'
+import type { ChunkSource } from './chunk-pages.ts'
 import { FilterSet } from './filter-set.ts'
 import { hasPointers, payloadBytesOf, positionAfter } from './payloads.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
@@ -65,6 +66,7 @@ export interface ReadableLog {
   readonly stored:
     | ({
         readonly log: StoredLog
+        readonly pages: ChunkSource
         readonly records: StoredRecords
         readonly dictionary: TopicDictionary
       } & RemovalHistory)
@@ -306,7 +308,8 @@ export class CatchUpReader {
       return
     }
     // A raw read of one topic is a partition fetch. Every chunk matches, so a single scan finds all that are needed.
-    if (asStored && progress.filters.exact.size === 1) return await this.#readChunks(progress, to, false, this.#chunksFor(progress))
+    if (asStored && progress.filters.exact.size === 1)
+      return await this.#readChunks(progress, to, false, this.#chunksFor(progress), stored.pages)
     const chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
     if (chunk !== undefined) this.#recent.add(chunk)
     if (isDense(topics, chunk)) {
@@ -344,7 +347,7 @@ export class CatchUpReader {
   }
 
   /** Scans the chunks and reads those with a matching topic. `whileDense` stops after a page in which most chunks do not match. */
-  async #readChunks(progress: Progress, to: Position, whileDense: boolean, firstLimit = CHUNKS_FIRST): Promise<void> {
+  async #readChunks(progress: Progress, to: Position, whileDense: boolean, firstLimit = CHUNKS_FIRST, pages?: ChunkSource): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has no chunks')
     this.#countPlan('chunks')
     const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
@@ -352,7 +355,7 @@ export class CatchUpReader {
     const wantedIdsOf = topicMatcher(stored.dictionary, progress.filters)
     let topicsScanned = 0
     for (let scanned = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_SCANNED_MAX - scanned)) {
-      const chunks = await stored.log.chunks(from, to, limit)
+      const chunks = await (pages ?? stored.log).chunks(from, to, limit)
       let wantedChunks = 0
       for (let at = 0; at < chunks.length; ) {
         const group: Chunk[] = []

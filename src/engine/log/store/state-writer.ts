@@ -12,11 +12,15 @@ import type { WrittenEntry } from '../state/replicated-table.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { ChunkWriter } from './chunk-builder.ts'
-import { encodeState, type LogKeys, type StoredState } from './key-layout.ts'
+import { chunkBaseOf, encodeState, isChunkKey, type LogKeys, type StoredState } from './key-layout.ts'
 import { addRecordKeys } from './record-keys.ts'
 
 /** A backlog of this size is written without lingering. */
 const FLUSH_BYTES = 256 * 1024
+/** So are this many entries, which bounds the pause for encoding them. */
+const FLUSH_ENTRIES = 256
+/** FLUSH_BYTES for packed batches that stay in the Raft log. Each needs only two small rows, so a write should cover several. */
+const PACKED_FLUSH_BYTES = 2 * 1024 * 1024
 /** Bounds one write, and with it the time that encoding blocks the event loop. */
 const WRITE_BYTES_MAX = 256 * 1024
 /** The most that a packed batch counts towards a write if it stays in the Raft log, so that only a reference is stored. */
@@ -53,6 +57,8 @@ export interface WriterSource {
   readonly missedBefore: Position
   readonly tablesIndex: number | undefined
   readonly storesInline: boolean
+  /** Whether new records stay in the Raft log only. */
+  readonly storesReferences: boolean
   /** Adds the operations that the tables deferred for these entries. */
   writeTables(entries: readonly WrittenEntry[], operations: KvOperation[]): void
   /** Everything before `end` is in the store. */
@@ -110,6 +116,9 @@ export class StateWriter {
   /** How many entries have left the queue. */
   #dequeued = 0
   #version = 0
+  #rewrites = 0
+  #writtenEnd: Position = 0
+  #flushBytes = FLUSH_BYTES
 
   constructor(
     kv: Kv,
@@ -146,6 +155,11 @@ export class StateWriter {
     return this.#version
   }
 
+  /** Grows after each write that has changed a chunk other than by appending it. */
+  get rewrites(): number {
+    return this.#rewrites
+  }
+
   /** The size of all written records, excluding the backlog. */
   get storedBytes(): number {
     return this.#storedBytes
@@ -163,7 +177,8 @@ export class StateWriter {
   /** Resumes from the stored state. */
   restore(state: StoredState): void {
     this.#appliedIndex = this.#writtenIndex = state.appliedIndex
-    this.#appliedEnd = state.end
+    this.#appliedEnd = this.#writtenEnd = state.end
+    this.#rewrites++
     this.#storedBytes = state.storedBytes
     this.#version++
   }
@@ -173,6 +188,7 @@ export class StateWriter {
     this.#appliedEnd = entry.end
     this.#queue.push(entry)
     this.#backlogBytes += sizeOf(entry)
+    if (entry.batch !== undefined) this.#flushBytes = this.#isReferenced(entry) ? PACKED_FLUSH_BYTES : FLUSH_BYTES
     this.#schedule()
   }
 
@@ -247,7 +263,7 @@ export class StateWriter {
 
   #schedule(): void {
     if (this.#writing) return
-    if (this.#backlogBytes >= FLUSH_BYTES) this.#write()
+    if (this.#backlogBytes >= this.#flushBytes || this.#queue.length >= FLUSH_ENTRIES) this.#write()
     else this.#timer ??= this.#clock.after(this.#backlog.lingerMs, () => this.#write())
   }
 
@@ -262,7 +278,7 @@ export class StateWriter {
 
   async #drain(): Promise<void> {
     do await this.#writeSome()
-    while (this.#waiters.length > 0 || this.#backlogBytes >= FLUSH_BYTES)
+    while (this.#waiters.length > 0 || this.#backlogBytes >= this.#flushBytes)
     this.#writing = false
     if (this.#queue.length > 0) this.#schedule()
   }
@@ -282,6 +298,8 @@ export class StateWriter {
     const covered = this.#waiters.filter((waiter) => waiter.index <= index && waiter.queued <= this.#dequeued)
     await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) })
     if (entries.length > 0) this.#version++
+    if (operations.some(({ key }) => isChunkKey(key) && chunkBaseOf(key) < this.#writtenEnd)) this.#rewrites++
+    this.#writtenEnd = end
     this.#dictionary.onWritten()
     for (const entry of entries) this.#backlogBytes -= sizeOf(entry)
     this.#writtenIndex = Math.max(this.#writtenIndex, index)
@@ -295,11 +313,16 @@ export class StateWriter {
     let bytes = 0
     let count = 0
     for (const entry of this.#queue) {
-      bytes += entry.batch?.hasPacked === true && !this.#source.storesInline ? Math.min(sizeOf(entry), PACKED_BYTES_MAX) : sizeOf(entry)
+      bytes += this.#isReferenced(entry) ? Math.min(sizeOf(entry), PACKED_BYTES_MAX) : sizeOf(entry)
       if (count > 0 && bytes > WRITE_BYTES_MAX) break
       count++
     }
     return count
+  }
+
+  /** Whether the entry is a packed batch of which the store gets only a reference. */
+  #isReferenced({ batch }: AppliedEntry): boolean {
+    return batch?.hasPacked === true && this.#source.storesReferences
   }
 
   #needsLookup(entries: readonly AppliedEntry[]): boolean {

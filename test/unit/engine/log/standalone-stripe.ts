@@ -3,6 +3,7 @@
 
 import type { StorageType } from '#contract/client/engine-client'
 import type { EpochPins } from '../../../../src/engine/log/append/pin-gate.ts'
+import { ChunkPageBudget } from '../../../../src/engine/log/read/chunk-pages.ts'
 import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
 import { TABLE_TYPES } from '../../../../src/engine/log/state/table-set.ts'
 import { ChunkBuilder } from '../../../../src/engine/log/store/chunk-builder.ts'
@@ -73,6 +74,7 @@ export function standaloneStripe({ storage, ...options }: StandaloneStripeOption
     topicBudget: new TopicBudget(TINY_TOPIC_CACHE_BYTES),
     inlineChunkBuilder: new InlineChunkBuilder(),
     chunkBuilder: storage === 'segment' ? new ReferenceBuilder() : new ChunkBuilder(),
+    pageBudget: new ChunkPageBudget(64 * 1024),
     entryCache: new EntryCache(1 << 20),
     unpacker,
     backlog: { bytesMax: 1 << 24, lingerMs: 20 },
