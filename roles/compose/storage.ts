@@ -4,6 +4,7 @@ import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Disk } from '#base/port/disk'
 import type { Ports } from '#base/port/ports'
+import { META_RANGE } from '#meta'
 import {
   type DiskHealth,
   DiskMonitor,
@@ -14,6 +15,7 @@ import {
   RetryingDisk,
   SpaceGuardedKv,
   SpareFile,
+  WriteBehindKv,
 } from '#raft'
 
 export interface NodeStorage extends Pick<Ports, 'disk' | 'kv'> {
@@ -32,11 +34,12 @@ export function composeStorage(ports: Ports, alarms: Alarms, isProbed: boolean, 
   const isCorrupt = (): boolean => ports.kv.knownFlaw?.() !== undefined
   const monitor = new DiskMonitor(clock, alarms, () => spare.isOutOfSpace, isCorrupt)
   const monitored = new MonitoredDisk(ports.disk, monitor)
+  const kv = new WriteBehindKv(new SpaceGuardedKv(new MonitoredKv(ports.kv, monitor), ports.disk, clock, onFull), ports, META_RANGE)
   return {
     disk: new RetryingDisk(monitored, clock, onFull),
     bulkDisk: new RetryingDisk(ports.disk, clock, onFull),
-    kv: new SpaceGuardedKv(new MonitoredKv(ports.kv, monitor), ports.disk, clock, onFull),
+    kv,
     health: monitor,
-    components: [spare, monitor, ...(isProbed ? [new DiskProbe(monitored, clock)] : [])],
+    components: [spare, monitor, kv, ...(isProbed ? [new DiskProbe(monitored, clock)] : [])],
   }
 }

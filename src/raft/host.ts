@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hosts all Raft groups of a node. Durable groups share a log store and a write pipeline; ephemeral groups have their own, so they
 // never wait for the disk. Replicated groups reach their peers through one `PeerHub`.
+import { poll } from '#base/async/poller'
 import { summarize } from '#base/alarms'
 import { assert, must } from '#base/assert'
 import type { Component } from '#base/component'
@@ -500,7 +501,7 @@ export class RaftHost implements Component {
     if (this.divergence !== undefined) this.#rejections.tick(this.#groups())
     if (this.#phase === 'starting' && this.#tickCount % WAITING_TICKS === 0) this.#logWaiting(this.#groups())
     const again = (): void => this.#ports.clock.endOfTurn(() => this.#ticks !== undefined && this.#tick())
-    this.#ticks = this.#hub !== undefined || this.#electing.size > 0 ? this.#ports.clock.after(this.#tickMs, again) : undefined
+    this.#ticks = this.#hub !== undefined || this.#electing.size > 0 ? poll(this.#ports.clock, this.#tickMs, again) : undefined
   }
 
   /** A node that reaches no peers waits; it never forms a cluster of its own. */

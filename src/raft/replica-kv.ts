@@ -2,7 +2,7 @@
 // One replica's access to the node's key-value store. Background work may outlive a dropped replica, and its keys may by then belong to a
 // successor. Revoking the access closes all such writers at once (D-1682).
 import { ForwardingKv } from '#base/port/forwarding-kv'
-import type { KvIterator, KvOperation, KvPair, KvRange } from '#base/port/kv'
+import type { KvIterator, KvOperation, KvPair, KvRange, KvWriteOptions } from '#base/port/kv'
 
 const NO_PAIRS: KvIterator = Object.freeze({ next: async () => [], close: async () => {} })
 
@@ -20,7 +20,7 @@ export class ReplicaKv extends ForwardingKv {
     })
   }
 
-  override write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
+  override write(batch: readonly KvOperation[], options: KvWriteOptions): Promise<void> {
     if (this.#isRevoked) return Promise.resolve()
     const written = super.write(batch, options)
     this.#writesInFlight++

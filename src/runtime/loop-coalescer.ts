@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies the coalescing policy to Node's event loop. The sleep blocks the thread: a timer has no sub-millisecond resolution, and
 // would let every packet wake the loop (D-1400).
+import { CommitRounds } from '#base/async/commit-rounds'
 import { performance } from 'node:perf_hooks'
 import { type Coalescer, CoalescingPolicy, type InputCadence, URGENCY } from '#base/async/coalescing'
 import type { BlockingBudget } from './file/inline-write-policy.ts'
@@ -17,6 +18,7 @@ export class LoopCoalescer implements Coalescer, BlockingBudget {
   isEnabled = false
   readonly #policy: Policy
   readonly #sleep: (durationMs: number) => void
+  readonly #rounds = new CommitRounds()
   #turnStartMs = 0
   /** Since the loop last polled for input. */
   #blockingCalls = 0
@@ -36,8 +38,16 @@ export class LoopCoalescer implements Coalescer, BlockingBudget {
     return this.isEnabled ? this.#policy.peerUrgency : URGENCY.client - 1
   }
 
+  get roundMs(): number {
+    return this.isEnabled ? this.#rounds.roundMs : 0
+  }
+
   noteInput(cadence: InputCadence, nowMs = performance.now(), urgency?: number): void {
-    if (!this.isEnabled || !this.#policy.noteInput(cadence.classify(nowMs), nowMs, urgency) || this.#turnEnd !== undefined) return
+    if (!this.isEnabled) return
+    const kind = cadence.classify(nowMs)
+    if (urgency === undefined) this.#rounds.noteClient(cadence.isFrequent, nowMs)
+    else this.#rounds.advance(nowMs)
+    if (!this.#policy.noteInput(kind, nowMs, urgency) || this.#turnEnd !== undefined) return
     this.#turnStartMs = nowMs
     this.#turnEnd = setImmediate(this.#endTurn)
   }

@@ -21,6 +21,8 @@ export interface Coalescer {
   readonly isActive: boolean
   /** The urgency of what this node sends to its peers. */
   readonly peerUrgency: number
+  /** See `commit-rounds.ts`. */
+  readonly roundMs: number
   /**
    * Call for each chunk of a connection. A caller that has just read the monotonic clock passes it as `nowMs`. `urgency` is given for
    * a peer. Without any, its chunks do not suspend coalescing, however fast they come.
@@ -40,6 +42,8 @@ const SLEEP_MS_MAX = 0.94
 const CYCLE_MS_MAX = 1.5
 /** Exchanges that are further apart lose little by a sleep. */
 const INTERACTIVE_GAP_MS = 10
+/** The same for a commit round, which itself widens the gaps of a client that waits for it. */
+const FREQUENT_GAP_MS = 40
 /** Chunks in quick succession that do not yet make a client interactive: a handshake, or a device's few readings. */
 const BURST_CHUNKS = 8
 
@@ -105,10 +109,17 @@ export class InputCadence {
   /** Wraps at 32 bits, because V8 would allocate a separate object for a fraction. */
   #lastMs = 0
   #burstChunks = 0
+  #frequentChunks = 0
+
+  /** Whether the last chunks have come so close together that a commit round might lower the sender's rate. */
+  get isFrequent(): boolean {
+    return this.#frequentChunks === BURST_CHUNKS
+  }
 
   classify(nowMs: number): InputKind {
     const gapMs = ((nowMs | 0) - this.#lastMs) >>> 0
     this.#lastMs = nowMs | 0
+    this.#frequentChunks = gapMs > FREQUENT_GAP_MS ? 0 : Math.min(BURST_CHUNKS, this.#frequentChunks + 1)
     if (gapMs > INTERACTIVE_GAP_MS) this.#burstChunks = 0
     if (this.#burstChunks === BURST_CHUNKS) return 'interactive'
     this.#burstChunks++

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs an asynchronous task repeatedly, with a fixed delay between runs.
+// Runs an asynchronous task repeatedly, with a delay between runs.
 
 import type { Clock, Timer } from '../port/clock.ts'
 import { poll } from './poller.ts'
+
+/** Tasks that run this often continue on shared ticks, because their wake-ups would cost an idle node more than their work. */
+const SHARED_PAUSE_MS_MAX = 2_000
 
 export class PeriodicTask {
   readonly #clock: Pick<Clock, 'after' | 'poller'>
@@ -25,12 +28,16 @@ export class PeriodicTask {
 
   /** The first run follows one delay. */
   start(): void {
+    this.#schedule(this.#hasWork !== undefined)
+  }
+
+  #schedule(isPolled: boolean): void {
     const run = (): void => {
       void this.#task().then(() => {
-        if (this.isRunning) this.start()
+        if (this.isRunning) this.#schedule(isPolled || this.#pauseMs <= SHARED_PAUSE_MS_MAX)
       })
     }
-    this.#timer = this.#hasWork ? poll(this.#clock, this.#pauseMs, run, this.#hasWork) : this.#clock.after(this.#pauseMs, run)
+    this.#timer = isPolled ? poll(this.#clock, this.#pauseMs, run, this.#hasWork) : this.#clock.after(this.#pauseMs, run)
   }
 
   /** Does not interrupt a run in progress. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The base of a `Kv` that wraps another one and overrides only some calls.
 import { must } from '../assert.ts'
-import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification, SalvageIterator } from './kv.ts'
+import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification, KvWriteOptions, SalvageIterator } from './kv.ts'
 import type { ScrubCursor } from './scrub.ts'
 
 export abstract class ForwardingKv implements Kv {
@@ -19,7 +19,7 @@ export abstract class ForwardingKv implements Kv {
     return this.#kv.getMany(keys)
   }
 
-  write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
+  write(batch: readonly KvOperation[], options: KvWriteOptions): Promise<void> {
     return this.#kv.write(batch, options)
   }
 

@@ -28,6 +28,12 @@ export interface KvOperation {
   readonly value: Buffer | undefined
 }
 
+export interface KvWriteOptions {
+  readonly sync: boolean
+  /** The caller can repeat this unsynced batch from a log, so a process crash may lose it, as a power loss may. */
+  readonly isReplayable?: boolean
+}
+
 export interface KvVerification {
   /** Size of the keys and values read. */
   readonly bytes: number
@@ -43,7 +49,7 @@ export interface Kv {
   /** Values in the order of `keys`, read from one snapshot. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>
   /** Unsynced batches survive a process crash; a prefix of them survives a power loss. A synced batch makes all earlier ones durable. */
-  write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void>
+  write(batch: readonly KvOperation[], options: KvWriteOptions): Promise<void>
   /** The pairs of a range, at most `limit` (default 1000) of them, read from one snapshot. Page on with `gte` = last key + '\0'. */
   scan(range: KvRange): Promise<readonly KvPair[]>
   /** Checks up to `limit` (default 1000) pairs. Corruption is returned, not thrown, and is not fatal. */

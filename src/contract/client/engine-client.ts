@@ -286,9 +286,9 @@ export interface EngineClient {
   confirm(logs: readonly LogId[]): Promise<ReadonlyMap<LogId, ConfirmedExtent>>
   /**
    * Resolves once meta holds the retained values of all records before `position`. If the log has lost its leader, only acknowledged
-   * records are awaited.
+   * records are awaited. With `topic`, only its records count.
    */
-  retainedUpTo(log: LogId, position: Position): Promise<void>
+  retainedUpTo(log: LogId, position: Position, topic?: string): Promise<void>
 }
 
 export interface UnreleasedSequence {

@@ -63,6 +63,10 @@ export class AppendLane {
     return this.#isHeld
   }
 
+  hasBatchBefore(timeMs: number): boolean {
+    return (this.#waiting[0]?.sinceMs ?? Number.POSITIVE_INFINITY) <= timeMs
+  }
+
   append(batch: RecordBatch, done: (outcome: AppendOutcome) => void, nowMs: number): void {
     this.#add(batch, done, nowMs, false)
     if (!this.#isHeld) this.#send()

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes this node's batches to the local or remote leader of each log, and fails over when a leader changes.
+import { poll } from '#base/async/poller'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
@@ -12,8 +13,10 @@ import type { Fences } from './fences.ts'
 
 export const NO_LEADER: NodeId = 0
 
-/** How often logs with pending batches are checked for a new leader. */
+/** How often logs with pending batches are checked for a new leader, once one of them is held or late. */
 const POLL_MS = 20
+/** The same while all batches commit promptly. It shares the wake-up of the Raft tick. */
+const CALM_POLL_MS = 100
 /** Leadership transfers take milliseconds, so a refused lane retries after 1, 2, 4, 8 and 16 ms. */
 const FIRST_RETRY_MS = 1
 /** Pending batches fail after this long without a leader that accepts them, so that publishers never wait forever. */
@@ -64,6 +67,7 @@ export class AppendLanes {
   readonly #busy = new Map<LogId, Route>()
   readonly #streams = new Map<NodeId, AppendStream>()
   #timer: Timer | undefined
+  #isCalm = true
   #isStopped = false
 
   constructor(client: RpcClient, clock: Clock, options: AppendLanesOptions) {
@@ -134,12 +138,22 @@ export class AppendLanes {
   #activate(log: LogId, route: Route): void {
     this.#busy.set(log, route)
     this.#dispatch(log, route)
-    this.#timer ??= this.#clock.after(POLL_MS, this.#poll)
+    this.#schedulePoll(!route.lane.isHeld)
+  }
+
+  #schedulePoll(isCalm: boolean): void {
+    if (this.#isStopped || (this.#timer !== undefined && (isCalm || !this.#isCalm))) return
+    this.#timer?.cancel()
+    this.#isCalm = isCalm
+    this.#timer = isCalm ? poll(this.#clock, CALM_POLL_MS, this.#poll) : this.#clock.after(POLL_MS, this.#poll)
   }
 
   readonly #poll = (): void => {
     const nowMs = this.#clock.monotonic()
+    this.#timer = undefined
+    let isCalm = true
     for (const [log, route] of this.#busy) {
+      isCalm &&= !route.lacksFences && !route.lane.hasBatchBefore(nowMs - (route.lane.isHeld ? 0 : CALM_POLL_MS))
       if (route.lane.isHeld) route.refusedAtMs ??= nowMs
       const lacksLeader = nowMs - (route.refusedAtMs ?? nowMs) >= NO_LEADER_TIMEOUT_MS
       route.lane.expire(nowMs - (lacksLeader ? NO_LEADER_TIMEOUT_MS : COMMIT_TIMEOUT_MS), nowMs)
@@ -147,7 +161,7 @@ export class AppendLanes {
       if (route.lane.isEmpty && !route.lacksFences) this.#busy.delete(log)
       else this.#dispatch(log, route)
     }
-    this.#timer = this.#busy.size === 0 || this.#isStopped ? undefined : this.#clock.after(POLL_MS, this.#poll)
+    if (this.#busy.size > 0) this.#schedulePoll(isCalm)
   }
 
   /** Sends unanswered batches to the current leader, unless it already has them. */
@@ -170,6 +184,7 @@ export class AppendLanes {
 
   #retrySoon(log: LogId, route: Route): void {
     this.#options.onLeaderNeeded?.(log)
+    this.#schedulePoll(false)
     if (route.retry !== undefined || route.retryMs >= POLL_MS || route.lane.isEmpty || this.#isStopped) return
     route.retry = this.#clock.after(route.retryMs, () => {
       route.retry = undefined

@@ -1,22 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
 // A new subscription must know that all earlier retained messages have reached the metadata, which only the log's leader can confirm.
 // A replica sees which batches contain retained messages, so it queries the leader once for all subscriptions, and again only after
-// another such batch (D-468).
+// another such batch (D-468). A subscription to one topic needs no query unless such a batch names that topic.
 import type { Position } from '#contract/client/engine-client'
+import { topicHash } from './topic/topic-hash.ts'
 
 /** Resolves with false when no leader has answered in time. */
 export type LeaderQuery = (position: Position) => Promise<boolean>
+
+/** Beyond this many topics, the next subscription queries the leader. */
+const TOPICS_MAX = 1024
 
 export class RetainedConfirmations {
   /** No record from here to the end of the replica is retained. */
   #retainedEnd: Position = 0
   /** All retained messages before this position are in the metadata. */
   #confirmed: Position = 0
+  /** The topics of the unconfirmed records from `#topicsFrom` on, by hash. */
+  #topics: Set<number> | undefined
+  #topicsFrom: Position = 0
   #inFlight: { readonly position: Position; readonly answered: Promise<void> } | undefined
 
-  /** Records before `end` may be retained. */
-  markUnconfirmed(end: Position): void {
-    this.#retainedEnd = Math.max(this.#retainedEnd, end)
+  /** Records before `end` may be retained. With `topics`, those that no earlier call has covered have one of these topics. */
+  markUnconfirmed(end: Position, topics?: readonly string[]): void {
+    if (end <= this.#retainedEnd) return
+    if (this.#retainedEnd <= this.#confirmed) this.#topics = undefined
+    this.#retainedEnd = end
+    if (topics === undefined || topics.length + (this.#topics?.size ?? 0) > TOPICS_MAX) {
+      this.#topics = undefined
+      this.#topicsFrom = end
+      return
+    }
+    this.#topics ??= new Set()
+    for (const topic of topics) this.#topics.add(topicHash(topic))
   }
 
   /** Whether a record from `position` on may be a retained message that is not in the metadata yet. */
@@ -33,9 +49,13 @@ export class RetainedConfirmations {
     this.#confirmed = Math.max(this.#confirmed, position)
   }
 
-  /** Resolves when the retained messages before `position` are confirmed, or the query has failed. `end` is this replica's log end. */
-  async until(position: Position, end: Position, query: LeaderQuery): Promise<void> {
-    const wanted = position > end ? position : Math.min(position, this.#retainedEnd)
+  /**
+   * Resolves when the retained messages before `position`, or those of `topic`, are confirmed, or the query has failed. `end` is this
+   * replica's log end.
+   */
+  async until(position: Position, end: Position, query: LeaderQuery, topic?: string): Promise<void> {
+    const isNamed = topic === undefined || this.#topics?.has(topicHash(topic)) === true
+    const wanted = position > end ? position : Math.min(position, isNamed ? this.#retainedEnd : this.#topicsFrom)
     if (wanted <= this.#confirmed) return
     if (this.#inFlight === undefined || this.#inFlight.position < wanted)
       this.#inFlight = { position: wanted, answered: this.#query(wanted, query) }

@@ -116,7 +116,7 @@ export class RetainedView {
 
   /** Takes the retained records of a committed batch. */
   add(batch: RecordBatch): void {
-    this.confirmations.markUnconfirmed(batch.basePosition + batch.recordCount)
+    this.confirmations.markUnconfirmed(batch.basePosition + batch.recordCount, batch.topics)
     if (!this.#leading) return
     this.#pending.push({
       base: batch.basePosition,

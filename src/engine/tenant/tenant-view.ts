@@ -397,7 +397,7 @@ export class TenantView implements TenantEngine, TenantScope {
     return confirmExtents(this.#node, logs, this.own)
   }
 
-  retainedUpTo(log: LogId, position: Position): Promise<void> {
+  retainedUpTo(log: LogId, position: Position, topic?: string): Promise<void> {
     const { cluster } = this.#node
     const stripe = this.#table.get(this.own(log))
     const remote = this.#table.remote(this.own(log))
@@ -405,7 +405,7 @@ export class TenantView implements TenantEngine, TenantScope {
       return remote.confirmations.until(position, remote.end, (wanted) => cluster.retainedUpTo(remote.log, wanted))
     if (stripe === undefined || cluster?.has(stripe.machine.log) !== true) return awaitRetained(stripe, position)
     const { log: own, end, retained } = stripe.machine
-    return retained.confirmations.until(position, end, (wanted) => cluster.retainedUpTo(own, wanted))
+    return retained.confirmations.until(position, end, (wanted) => cluster.retainedUpTo(own, wanted), topic)
   }
 
   shareLog(log: LogId, start?: LogPosition): ShareLog {

@@ -93,6 +93,8 @@ export class Publisher {
   /** The lanes that wait for `qos0BatchMs`. They share a timer, and so one fsync. */
   readonly #lingering = new Set<Lane>()
   #lingerTimer: Timer | undefined
+  /** The lanes that wait for the end of the commit round. */
+  #inRound: Lane[] = []
   #scheduled = false
   #pendingBytes = 0
   readonly #lagTracker: LagTracker
@@ -273,6 +275,12 @@ export class Publisher {
       })
       return
     }
+    const roundMs = this.#roundMsOf(lane)
+    if (roundMs > 0) {
+      // Rounds end at multiples of the wall clock, so that the batches of all nodes reach a leader together.
+      if (this.#inRound.push(lane) === 1) this.#clock.after(roundMs - (this.#clock.realtime() % roundMs), this.#endOfRound)
+      return
+    }
     this.#open.push(lane)
     if (this.#scheduled) return
     this.#scheduled = true
@@ -284,7 +292,21 @@ export class Publisher {
     this.#scheduled = false
     const open = this.#open
     this.#open = []
-    for (const lane of open) {
+    this.#close(open)
+  }
+
+  readonly #endOfRound = (): void => {
+    const lanes = this.#inRound
+    this.#inRound = []
+    this.#close(lanes)
+  }
+
+  #roundMsOf({ isInMemory }: Lane): number {
+    return isInMemory || !this.#lagTracker.isClustered ? 0 : (this.#clock.coalescer?.roundMs ?? 0)
+  }
+
+  #close(lanes: readonly Lane[]): void {
+    for (const lane of lanes) {
       lane.queued = false
       if (lane.appends >= APPENDS_MAX || lane.builder.recordCount === 0) continue
       // Every SUBSCRIBE waits for the retained writes.
@@ -345,11 +367,16 @@ export class Publisher {
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
       if (lane.successors !== undefined) this.#settleSuccessors(lane, isOvertaking)
       if (isOvertaking && lane.builder.recordCount > 0) this.#submit(lane, BUSY)
-      else if (!lane.queued && lane.builder.recordCount > 0) this.#submit(lane)
+      else if (!lane.queued && lane.builder.recordCount > 0) this.#continue(lane)
       else if (isRemoved && lane.appends === 0 && !lane.queued) this.#forget(lane.log)
     }
     if (refusal === undefined) this.#store.append(lane.log, batch, settle)
     else queueMicrotask(() => settle(refusal))
+  }
+
+  #continue(lane: Lane): void {
+    if (this.#roundMsOf(lane) > 0) this.#queue(lane)
+    else this.#submit(lane)
   }
 
   #refuseOpenBatch(lane: Lane): void {

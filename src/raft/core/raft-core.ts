@@ -404,6 +404,11 @@ export class RaftCore {
     return { kind: 'accepted', read: this.#leadership.read() }
   }
 
+  /** Whether a read that `follower` has forwarded may use the commit index without a heartbeat round. */
+  isReadQuorumWith(follower: NodeId): boolean {
+    return this.role === 'leader' && this.#leadership.isReadQuorumWith(follower)
+  }
+
   /** Removes and returns the reads that are servable or lost. */
   takeReads(): readonly ReadResult[] {
     return this.#leadership.reads.take(this.#log.applied)

@@ -2,7 +2,7 @@
 // A `Kv` whose writes are timed by the disk monitor. The store performs one write at a time, so each is timed from the end of the one
 // before: a long queue of quick writes is load, not a slow disk.
 import { ForwardingKv } from '#base/port/forwarding-kv'
-import type { Kv, KvOperation } from '#base/port/kv'
+import type { Kv, KvOperation, KvWriteOptions } from '#base/port/kv'
 import type { DiskMonitor } from './disk-monitor.ts'
 
 export class MonitoredKv extends ForwardingKv {
@@ -16,7 +16,7 @@ export class MonitoredKv extends ForwardingKv {
     this.#monitor = monitor
   }
 
-  override write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
+  override write(batch: readonly KvOperation[], options: KvWriteOptions): Promise<void> {
     const written = super.write(batch, options)
     this.#pending++
     this.#endHead ??= this.#monitor.begin()

@@ -118,9 +118,10 @@ export class GroupRequests implements ForwardedHandlers {
   }
 
   /** Serves a follower's ReadIndex request. */
-  async readForwarded(): Promise<LogIndex> {
+  async readForwarded(from: NodeId): Promise<LogIndex> {
     const core = this.#driver.core()
     if (core?.role !== 'leader') throw this.#refusal('notLeader')
+    if (!this.#isClosed && core.isReadQuorumWith(from)) return core.commit
     await this.readIndex()
     return core.applied
   }

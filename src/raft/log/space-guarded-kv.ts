@@ -8,7 +8,7 @@ import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import { ForwardingKv } from '#base/port/forwarding-kv'
-import type { Kv, KvOperation } from '#base/port/kv'
+import type { Kv, KvOperation, KvWriteOptions } from '#base/port/kv'
 import type { OnFull } from './retrying-disk.ts'
 
 const RETRY_MS = 250
@@ -39,7 +39,7 @@ export class SpaceGuardedKv extends ForwardingKv {
     this.#onFull = onFull
   }
 
-  override write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
+  override write(batch: readonly KvOperation[], options: KvWriteOptions): Promise<void> {
     const waiting = this.#waiting
     if (waiting !== undefined) return new Promise((resolve) => waiting.push({ batch, sync: options.sync, resolve }))
     for (const { value } of batch) if (value !== undefined) this.#uncheckedBytes += value.length

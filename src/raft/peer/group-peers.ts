@@ -32,6 +32,8 @@ export interface PeerLink {
   send(to: NodeId, message: PeerMessage): void
   /** Sends a non-urgent message with the next frame to that node, or after a few milliseconds. */
   sendSoon(to: NodeId, message: PeerMessage): void
+  /** Like `sendSoon`, but may wait for the next tick, which saves both nodes a wake-up. */
+  sendByTick(to: NodeId, message: PeerMessage): void
   /** Sends old entries once the connection has drained, and the catch-up throttle permits if it applies. */
   sendOld(piece: Omit<CatchUpPiece, 'group'>, isThrottled: boolean): void
   /** `conf`: the current configuration. */
@@ -46,7 +48,7 @@ export interface PeerLink {
 export interface ForwardedHandlers {
   proposeForwarded(from: NodeId, data: Buffer): ProposeResponse['outcome']
   /** Resolves with the index that the follower must apply before it serves the read. */
-  readForwarded(): Promise<LogIndex>
+  readForwarded(from: NodeId): Promise<LogIndex>
 }
 
 export interface GroupPeersOptions {
@@ -64,6 +66,8 @@ export interface GroupPeersOptions {
 /** Request numbers start at a random value below this. Numbers up to REPEATS_SPAN below the latest are duplicates. */
 const FIRST_REQUEST_MAX = 2 ** 47
 const REPEATS_SPAN = 2 ** 24
+/** After a longer gap between heartbeats, the leader may be waiting for a response before it replicates again. */
+const STEADY_TICKS_MAX = 2
 
 export class GroupPeers {
   readonly link: PeerLink
@@ -75,6 +79,8 @@ export class GroupPeers {
   /** The last acknowledgement that advanced the match index. */
   #acknowledgedTerm: Term = TERM_NONE
   #acknowledgedIndex: LogIndex = INDEX_NONE
+  /** The last heartbeat response. */
+  #heartbeat = { term: TERM_NONE, readRound: 0, tick: 0 }
 
   constructor(options: GroupPeersOptions) {
     const { group, machine, link, proposals, responseTicks, requestsMax, random } = options
@@ -95,19 +101,28 @@ export class GroupPeers {
     return this.#forwarder.now
   }
 
-  /** Sends a core message. Learners' and duplicate acknowledgements may be delayed, because no commit depends on them. */
+  /** Sends a core message. Responses on which no commit or read depends are delayed, so that they share a frame (D-3601). */
   send(message: Message, conf: ConfState): void {
     const wrapped: PeerMessage = { kind: 'consensus', group: this.#options.group, message }
-    if (message.kind === 'appendResponse' && !message.rejected) {
-      const isRepeated = message.term === this.#acknowledgedTerm && message.index <= this.#acknowledgedIndex
-      if (isRepeated || !hasVote(conf, message.from)) {
-        this.link.sendSoon(message.to, wrapped)
-        return
-      }
-      this.#acknowledgedTerm = message.term
-      this.#acknowledgedIndex = message.index
+    const isAcknowledgement = message.kind === 'appendResponse' && !message.rejected
+    if (isAcknowledgement && !hasVote(conf, message.from)) this.link.sendSoon(message.to, wrapped)
+    else if (this.#isRepeated(message)) this.link.sendByTick(message.to, wrapped)
+    else this.link.send(message.to, wrapped)
+  }
+
+  /** Whether a response only repeats what the leader has been told. Remembers it otherwise. */
+  #isRepeated(message: Message): boolean {
+    const { term } = message
+    if (message.kind === 'heartbeatResponse') {
+      const last = this.#heartbeat
+      this.#heartbeat = { term, readRound: message.readRound, tick: this.now }
+      return term === last.term && message.readRound <= last.readRound && this.now - last.tick <= STEADY_TICKS_MAX
     }
-    this.link.send(message.to, wrapped)
+    if (message.kind !== 'appendResponse' || message.rejected) return false
+    if (term === this.#acknowledgedTerm && message.index <= this.#acknowledgedIndex) return true
+    this.#acknowledgedTerm = term
+    this.#acknowledgedIndex = message.index
+    return false
   }
 
   propose(leader: NodeId, data: Buffer, waiter: ProposalWaiter): void {
@@ -144,7 +159,7 @@ export class GroupPeers {
       case 'readRequest': {
         const respond = (outcome: ReadResponse['outcome']): void =>
           this.link.send(from, { kind: 'readResponse', group, request: message.request, outcome })
-        handlers.readForwarded().then(
+        handlers.readForwarded(from).then(
           (index) => respond({ kind: 'readable', index }),
           (error: { readonly code?: { readonly name: string } }) => respond({ kind: 'refused', reason: refusalOf(error) }),
         )

@@ -34,15 +34,23 @@ export class Outbox {
     this.#clock = clock
   }
 
-  /** Delays a control message until the next frame. Order within the class is preserved. */
-  hold(to: NodeId, message: FrameMessage): void {
+  /** Delays a control message until the next frame to the peer, or the next tick. Order within the class is preserved. */
+  holdUntilTick(to: NodeId, message: FrameMessage): void {
     const held = this.#held.get(to)
     if (this.#control.has(to) || (held?.length ?? 0) >= HELD_MAX) this.push(to, message)
-    else if (held !== undefined) held.push(message)
-    else {
-      this.#held.set(to, [message])
-      this.#timer ??= this.#clock.after(HELD_MS_MAX, this.#sendHeld)
-    }
+    else if (held === undefined) this.#held.set(to, [message])
+    else held.push(message)
+  }
+
+  /** Like `holdUntilTick`, for HELD_MS_MAX at most. */
+  hold(to: NodeId, message: FrameMessage): void {
+    this.holdUntilTick(to, message)
+    if (this.#held.has(to)) this.#timer ??= this.#clock.after(HELD_MS_MAX, this.#sendHeld)
+  }
+
+  /** The next `flush` sends the delayed messages, in one frame with the heartbeats of this tick. */
+  tick(): void {
+    for (const to of this.#held.keys()) for (const message of this.#takeHeld(to)) this.push(to, message)
   }
 
   /** Drops the delayed messages. */
@@ -102,13 +110,15 @@ function bulkBytes(message: FrameMessage): number {
   switch (message.kind) {
     case 'proposeRequest':
       return message.data.length + 1
+    // Shares a frame with the entry that it announces.
+    case 'proposeResponse':
+      return 1
     case 'consensus': {
       if (message.message.kind !== 'appendRequest') return 0
       let bytes = 1
       for (const entry of message.message.entries) bytes += entry.data.length
       return bytes
     }
-    case 'proposeResponse':
     case 'readRequest':
     case 'readResponse':
     case 'stateHash':

@@ -83,6 +83,7 @@ export class PeerHub implements TransportHandler {
       isInitial: ports.isInitial,
       group: (id) => this.#groups.get(id),
       send: this.#send,
+      sendByTick: this.#sendByTick,
       newSession: () => random.range(1, SESSION_MAX),
     })
     this.disks = new PeerDisks({
@@ -112,6 +113,8 @@ export class PeerHub implements TransportHandler {
     this.disks.isBehind = this.laggingGroups().length > 0
     this.disks.tick()
     this.ticker.tick()
+    this.#outbox.tick()
+    this.#schedule()
   }
 
   /** Once the hub runs, only restored groups may be added. */
@@ -158,6 +161,7 @@ export class PeerHub implements TransportHandler {
         this.#outbox.hold(to, message)
         this.#schedule()
       },
+      sendByTick: this.#sendByTick,
       sendOld: (piece, isThrottled) => {
         const group = this.#groups.get(id)
         if (group === undefined) return
@@ -273,6 +277,12 @@ export class PeerHub implements TransportHandler {
 
   readonly #send = (to: NodeId, message: FrameMessage): void => {
     this.#outbox.push(to, message)
+    this.#schedule()
+  }
+
+  readonly #sendByTick = (to: NodeId, message: FrameMessage): void => {
+    if (!this.#started) return
+    this.#outbox.holdUntilTick(to, message)
     this.#schedule()
   }
 

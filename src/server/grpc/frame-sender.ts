@@ -146,7 +146,7 @@ export class FrameSender {
   #flushLater(): void {
     if (this.#stream === undefined || this.#isFlushing) return
     this.#isFlushing = true
-    this.#clock.endOfTurn(this.#flush)
+    this.#clock.endOfJob(this.#flush)
   }
 
   readonly #flush = (): void => {

@@ -10,9 +10,11 @@ export class NodeTime {
   /** The clock rate relative to virtual time. */
   readonly rate: number
   readonly turnMsMax: number
+  readonly roundMs: number
   realtimeOffsetMs: number
 
-  constructor(rate: number, realtimeOffsetMs: number, turnMsMax: number) {
+  constructor(rate: number, realtimeOffsetMs: number, turnMsMax: number, roundMs = 0) {
+    this.roundMs = roundMs
     this.rate = rate
     this.realtimeOffsetMs = realtimeOffsetMs
     this.turnMsMax = turnMsMax

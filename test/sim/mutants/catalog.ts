@@ -24,6 +24,7 @@ import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { REPLICA_MUTANTS } from './replica-mutants.ts'
 import { RETENTION_MUTANTS } from './retention-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
+import { SHORTCUT_MUTANTS } from './shortcut-mutants.ts'
 import { STRIPE_SPLIT_MUTANTS } from './stripe-split-mutants.ts'
 import { UPGRADE_MUTANTS } from './upgrade-mutants.ts'
 
@@ -55,6 +56,7 @@ export const MUTANTS: readonly PinnedMutant[] = [
   ...OPERATION_MUTANTS,
   ...HANDOVER_MUTANTS,
   ...UPGRADE_MUTANTS,
+  ...SHORTCUT_MUTANTS,
 ].map((mutant) => ({ ...mutant, seedFirst: SEEDS[mutant.name] ?? 1 }))
 
 /** Also drops the seeds of removed mutants. */

@@ -15,11 +15,14 @@ export interface ClockOptions {
   readonly realtimeOffsetMs: number
   /** The longest event-loop turn. Input that arrives within a turn is batched. */
   readonly turnMsMax: number
+  /** The commit round of a cluster node. Simulated traffic is too light to start one. */
+  readonly roundMs?: number | undefined
 }
 
 export class SimClock implements Clock {
   /** The event loop counts as having slept whenever time has passed outside a turn. */
   readonly fastPath = new IdleFastPath(() => this.#sleptMs())
+  readonly coalescer: Clock['coalescer']
   readonly #world: World
   readonly #incarnation: Incarnation
   readonly #random: SimRandom
@@ -33,6 +36,8 @@ export class SimClock implements Clock {
     this.#incarnation = incarnation
     this.#random = random
     this.#options = options
+    const { roundMs = 0 } = options
+    if (roundMs > 0) this.coalescer = { roundMs, isActive: false, peerUrgency: 0, noteInput: () => {} }
   }
 
   monotonic(): number {

@@ -33,7 +33,7 @@ export interface Upgrade extends History {
 }
 
 export interface InstallationOptions {
-  /** The seed also draws an installation, its age, and whether MQTT clients use Sparkplug topics. Without it the installation is new. */
+  /** The seed also draws an installation, its age, its commit rounds, and whether MQTT clients use Sparkplug topics. Without it the installation is new. */
   readonly drawsInstallation?: boolean
 }
 
@@ -41,6 +41,7 @@ interface Installed {
   /** Absent for a new installation. */
   readonly upgrade?: Upgrade
   readonly age?: Age | undefined
+  readonly roundMs?: number
   readonly workload: { readonly usesSparkplug?: boolean }
 }
 
@@ -63,11 +64,12 @@ export function withInstallation<Drawn extends Installed>(drawn: Drawn, root: Si
   // Sparkplug topics get their stripes on first use, too late to be aged.
   const usesSparkplug = random.chance(isNew ? SPARKPLUG_RATIO.new : SPARKPLUG_RATIO.upgraded) && age === undefined
   const workload = { ...drawn.workload, usesSparkplug }
-  if (isNew) return { ...drawn, workload, age }
+  const roundMs = root.stream('commit rounds').pick([0, 0, 4, 8])
+  if (isNew) return { ...drawn, workload, age, roundMs }
   // The oldest installation differs most from a new one.
   const history = random.pick([...HISTORIES, ...HISTORIES.slice(0, 1)])
   const finalizes = random.pick(['before the load', 'under load', 'under load', 'never'] as const)
-  return { ...drawn, workload, age, upgrade: { ...history, finalizes } }
+  return { ...drawn, workload, age, roundMs, upgrade: { ...history, finalizes } }
 }
 
 export const needsFinalizing = (upgrade: Upgrade | undefined, features: readonly Feature[]): upgrade is Upgrade =>

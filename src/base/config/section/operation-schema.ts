@@ -138,7 +138,7 @@ export const BROKER = section('How a node serves its clients.', {
     default: true,
     reload: true,
     risk: 'none',
-    text: 'Under steady traffic from many MQTT clients, waits up to 1 ms between event-loop turns, so that messages share batches, fsyncs and socket writes. Turn it off for the lowest latency, at a higher CPU cost on this node and its peers.',
+    text: 'Under steady traffic from many MQTT clients, waits up to 1 ms between event-loop turns, so that messages share batches, fsyncs and socket writes. In a cluster, stored messages also wait up to 8 ms for a shared commit. Turn it off for the lowest latency, at a higher CPU cost on this node and its peers.',
   }),
 })
 

@@ -232,7 +232,7 @@ class FeedSession implements DuplexListener {
       if (entry === undefined) break
       const { writer } = entry
       // The log notes its newest batch only after the listeners have run.
-      if (entry.batch.hasRetained) retained.confirmations.markUnconfirmed(entry.end)
+      if (entry.batch.hasRetained) retained.confirmations.markUnconfirmed(entry.end, entry.batch.topics)
       const batch = interest && this.#filter.atPositions(entry.batch, interest)
       cursor.position = entry.end
       if (batch !== undefined) this.send({ kind: 'records', advance: advanceOf(cursor), writer, batch })

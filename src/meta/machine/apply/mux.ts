@@ -150,7 +150,8 @@ export class MuxStateMachine implements StateMachine {
     if (applied === this.#applied) return
     const writes = view.writes().concat(this.#index?.takeWrites() ?? [])
     writes.push({ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) })
-    await this.#kv.write(writes, { sync: false })
+    // A starting node reads the root group before its log is replayed.
+    await this.#kv.write(writes, { sync: false, isReplayable: this.#identity.kind !== 'metadata' })
     this.#applied = applied
     this.#signal.raise(writes)
   }

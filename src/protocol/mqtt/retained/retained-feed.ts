@@ -113,7 +113,8 @@ export class RetainedFeed {
     try {
       if (!this.#viewed) {
         // Every record before `since` that is retained must be in the view, or it would be in neither.
-        for (const { log, position } of this.#since) await this.#source.store.retainedUpTo(log, position)
+        const topic = this.#isOneTopic ? this.filter : undefined
+        for (const { log, position } of this.#since) await this.#source.store.retainedUpTo(log, position, topic)
         this.#viewed = true
       }
       const read = await this.#source.meta.retainedReader(this.filter)

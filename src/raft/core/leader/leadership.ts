@@ -7,6 +7,7 @@ import type { Membership } from '../membership.ts'
 import { type AppendResponse, INDEX_NONE, type LogIndex, NODE_NONE, type NodeId } from '../message.ts'
 import type { RaftTiming } from '../options.ts'
 import type { Outbox } from '../outbox.ts'
+import { voteResult } from '../quorum.ts'
 import type { Election } from '../vote/election.ts'
 import { type ReadNumber, ReadQueue } from './read-index.ts'
 import type { Replication } from './replication.ts'
@@ -103,6 +104,17 @@ export class Leadership {
     if (!this.hasCommittedInTerm) return this.reads.hold()
     const { log, membership } = this.#options
     return membership.isOnlyVoter ? this.reads.confirm(log.commit) : this.reads.enqueue(log.commit)
+  }
+
+  /**
+   * A follower forwards a read only to the leader of its own term, so its request proves what a heartbeat response would: after the read
+   * began, its term was not above this one. If the two are a quorum, no later leader had been elected by then (D-3602).
+   */
+  isReadQuorumWith(follower: NodeId): boolean {
+    const { node, log, membership, replication } = this.#options
+    if (!this.hasCommittedInTerm || membership.isJoint || membership.hasUnapplied(log.lastIndex)) return false
+    if (replication.progress(follower)?.isExcluded !== false) return false
+    return voteResult(membership.voters, (voter) => voter === node || voter === follower) === 'won'
   }
 
   /** Why a membership change cannot be proposed now; undefined if it can. */

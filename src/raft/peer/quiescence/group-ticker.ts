@@ -34,6 +34,8 @@ export interface GroupTickerOptions<Group> {
   /** The few initial groups never skip a tick while they are awake. */
   readonly isInitial: (id: GroupId) => boolean
   readonly send: (to: NodeId, message: NodeMessage) => void
+  /** Sends with the next frame to that node, which leaves with the next tick at the latest. */
+  readonly sendByTick: (to: NodeId, message: NodeMessage) => void
   /** Returns a random positive integer. */
   readonly newSession: () => number
 }
@@ -90,9 +92,12 @@ export class GroupTicker<Group extends TickedGroup> {
       this.#updateSender(from, (sender) => sender.onResponse(message))
       return
     }
-    const receiver = this.#receivers.get(from) ?? new HeartbeatReceiver(this.wake)
+    const known = this.#receivers.get(from)
+    const receiver = known ?? new HeartbeatReceiver(this.wake)
     this.#receivers.set(from, receiver)
-    this.#options.send(from, receiver.receive(message))
+    const response = receiver.receive(message)
+    const isRoutine = known !== undefined && response.version === message.base
+    this.#options[isRoutine ? 'sendByTick' : 'send'](from, response)
   }
 
   /** The node's process has exited. */

@@ -2,6 +2,7 @@
 // Implements Wire over a dedicated socket, with credit-based flow control. The socket is read even while the listener is paused, so
 // that keepalives still arrive and a dead peer is detected.
 
+import { poll } from '#base/async/poller'
 import type { Socket } from 'node:net'
 import { InputCadence, URGENCY } from '#base/async/coalescing'
 import { byteCountOf, type Gathered, isOnePiece, withoutPrefix } from '#base/binary/gathered'
@@ -86,7 +87,7 @@ export class SocketWire implements ClientWire, ServerWire {
       // After a normal end, unread messages may still be buffered.
       if (!this.#hasPeerEnded) this.#break(options.broken(reason))
     })
-    this.#timer = clock.after(KEEPALIVE_MS, this.#tick)
+    this.#timer = poll(clock, KEEPALIVE_MS, this.#tick)
   }
 
   get isSilent(): boolean {
@@ -258,6 +259,6 @@ export class SocketWire implements ClientWire, ServerWire {
       return
     }
     this.#sendCredit()
-    this.#timer = this.#clock.after(KEEPALIVE_MS, this.#tick)
+    this.#timer = poll(this.#clock, KEEPALIVE_MS, this.#tick)
   }
 }

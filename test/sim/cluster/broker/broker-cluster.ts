@@ -332,7 +332,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
 
   #create(id: NodeId, dependencies: ClusterDependencies, realtimeOffsetMs: number): BrokerNode {
     const { configuration, rpc } = this
-    const time = new NodeTime(1, realtimeOffsetMs, configuration.turnMsMax)
+    const time = new NodeTime(1, realtimeOffsetMs, configuration.turnMsMax, configuration.roundMs)
     const book = new SimAddressBook()
     const compose = (node: BrokerNode, ports: Ports, transport: PeerTransport): BrokerProgram => {
       if (!configuration.identified) return composeBrokerNode(node.incarnation, ports, configuration, { transport, book, rpc })

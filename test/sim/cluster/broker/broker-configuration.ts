@@ -47,6 +47,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly upgrade?: Upgrade
   /** Absent where the counters begin at 0. */
   readonly age?: Age | undefined
+  /** The commit round of every node. */
+  readonly roundMs?: number
   /** Absent where no topic has an archive. */
   readonly archivesOf?: (incarnation: Incarnation) => NodeArchives
   /** Changes a node's configuration after validation, for example to scale sizes below their minimum. */

@@ -86,7 +86,7 @@ class Fixture {
     scope: () => this.logger,
   }
   readonly clock: Clock = {
-    coalescer: { isActive: true, peerUrgency: 0, noteInput: (cadence) => this.inputKinds.push(cadence.classify(this.nowMs)) },
+    coalescer: { isActive: true, peerUrgency: 0, roundMs: 0, noteInput: (cadence) => this.inputKinds.push(cadence.classify(this.nowMs)) },
     monotonic: () => this.nowMs,
     realtime: () => this.nowMs,
     after: (delayMs, fire) => {

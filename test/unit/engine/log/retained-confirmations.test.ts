@@ -123,3 +123,17 @@ test('a follower advances its watermark without a mark, but never past an unconf
   await answered
   assert.deepEqual([view.upTo(15), positions()], [12, [12, 12]])
 })
+
+test('a subscription to one topic asks only if an unconfirmed batch names it, or the topics are not known', async () => {
+  const isAsked = ({ view, ask, asked }: ReturnType<typeof follower>, topic: string, end: number): boolean => {
+    void view.confirmations.until(end, end, ask, topic)
+    return asked.length > 0
+  }
+  const [named, restarted, crowded] = [follower(), follower(0, 5), follower()]
+  for (const { apply } of [named, restarted, crowded]) apply(1, true)
+  for (let end = 2; end < 2000; end++) crowded.view.confirmations.markUnconfirmed(end, [`status/${end}`])
+  assert.deepEqual(
+    [isAsked(named, 'b', 1), isAsked(named, 'a', 1), isAsked(restarted, 'b', 6), isAsked(crowded, 'a', 2000)],
+    [false, true, true, true],
+  )
+})

@@ -57,7 +57,14 @@ test('idle leaders take turns until node heartbeats are supported, and then cost
   const sent: NodeMessage[] = []
   const peer = new HeartbeatReceiver(() => {})
   const send = (_to: number, message: NodeMessage): void => void sent.push(message)
-  const ticker = new GroupTicker({ electionTicks: 10, group: (id) => groups[id], isInitial: (id) => id === 0, send, newSession: () => 1 })
+  const ticker = new GroupTicker({
+    electionTicks: 10,
+    group: (id) => groups[id],
+    isInitial: (id) => id === 0,
+    send,
+    sendByTick: send,
+    newSession: () => 1,
+  })
   const tickEightTimes = (): void => {
     ticks.fill(0)
     sent.length = 0

@@ -107,6 +107,22 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
+    name: 'a retained message is committed and late for the metadata, and a new subscriber waits for it',
+    settings: oneLog('segment'),
+    play: async (stage) => {
+      const { meta, leader, follower } = await leadApart(stage, 'segment')
+      const [device, subscriber] = [new ScriptedClient(stage, 'device'), new ScriptedClient(stage, 'subscriber')]
+      await device.connect(leader)
+      await subscriber.connect(follower)
+      await stage.act(() => stage.cluster.peers.slow(leader.id, meta.id, 500))
+      device.retain(TOPIC, 'online', 1)
+      await stage.runFor(150)
+      await subscriber.subscribe(TOPIC)
+      await stage.runFor(4 * LATE_MS)
+      subscriber.checkGot('online')
+    },
+  },
+  {
     name: 'a message of QoS 0 is slow on its way to another node, and the first stored ones of its topic wait for it',
     settings: PASSES_QOS_0,
     play: async (stage) => {

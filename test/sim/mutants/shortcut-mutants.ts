@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// Injected bugs in the shortcuts by which a cluster saves commits, frames and writes (docs/decisions/cluster-cost.md).
+import type { Mutant } from './mutant.ts'
+
+const WRITE_BEHIND = 'src/raft/write-behind-kv.js'
+const LEADERSHIP = 'src/raft/core/leader/leadership.js'
+
+export const SHORTCUT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'any-follower-is-a-read-quorum-with-its-leader',
+    rule: 'R26 R28',
+    file: LEADERSHIP,
+    from: 'const { node, log, membership, replication } = this.#options;\n        if (!this.hasCommittedInTerm || membership.isJoint',
+    to: 'const { node, log, membership, replication } = this.#options;\n        return true;\n        if (membership.isJoint',
+    hunt: 'cluster',
+    expected: ['linearizability'],
+    seedsMax: 1500,
+  },
+  {
+    name: 'a-delayed-response-is-dropped',
+    rule: 'T9',
+    file: 'src/raft/peer/peer-hub.js',
+    from: 'this.#outbox.holdUntilTick(to, message);',
+    to: '',
+    hunt: 'topologies',
+    expected: ['liveness', 'topology'],
+    seedsMax: 40,
+  },
+  {
+    name: 'a-synced-write-leaves-collected-rows-behind',
+    rule: 'R38',
+    file: WRITE_BEHIND,
+    from: 'if (this.#bytes === 0)\n            return super.write(batch, options);',
+    to: 'if (this.#bytes === 0 || options.sync) return super.write(batch, options);',
+    hunt: 'meta',
+    expected: ['raft group n: the state is'],
+    seedsMax: 200,
+  },
+  {
+    name: 'collected-rows-reach-the-store-out-of-order',
+    rule: 'R38',
+    file: WRITE_BEHIND,
+    from: 'this.#storing === undefined ? write() : this.#storing.then(write)',
+    to: 'write()',
+    hunt: 'brokers',
+    expected: ['second history'],
+    seedsMax: 60,
+  },
+  {
+    name: 'a-scan-misses-collected-rows',
+    rule: 'Q9',
+    file: WRITE_BEHIND,
+    from: 'if (!this.#mayHaveRowsIn(range))\n            return await super.scan(range);',
+    to: 'return await super.scan(range);',
+    hunt: 'meta',
+    expected: ['sessions', 'state'],
+    seedsMax: 30,
+  },
+  {
+    name: 'a-snapshot-misses-collected-rows',
+    rule: 'R41',
+    file: WRITE_BEHIND,
+    from: 'if (rows.length === 0)\n            return open(range);',
+    to: 'if (rows.length > 0) return new MergingIterator(open(range), rows.slice(0, 1), false, Infinity);\n        return open(range);',
+    hunt: 'meta',
+    expected: ['sessions', 'state'],
+    seedsMax: 100,
+  },
+  {
+    name: 'a-subscriber-of-one-topic-never-waits-for-its-retained-message',
+    rule: 'Q14',
+    file: 'src/engine/log/retained-confirmations.js',
+    from: 'this.#topics?.has(topicHash(topic)) === true',
+    to: 'false',
+    hunt: 'brokers',
+    scenario: 'late for the metadata',
+    expected: ['story'],
+    seedsMax: 10,
+  },
+  {
+    name: 'a-commit-round-forgets-its-later-lanes',
+    rule: 'Q18',
+    file: 'src/messaging/producer/publisher.js',
+    from: 'const lanes = this.#inRound;',
+    to: 'const lanes = this.#inRound.slice(0, 1);',
+    hunt: 'brokers',
+    drawsInstallation: true,
+    expected: ['liveness'],
+    seedsMax: 30,
+  },
+]
