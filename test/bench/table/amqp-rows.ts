@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The AMQP rows. The load is amqplib on quorum queues: persistent messages of 1 KiB, with confirms and one ack per message.
+import { randomUUID } from 'node:crypto'
 import type { ConfirmChannel } from 'amqplib'
 import { must } from '#base/assert'
 import { connectAmqp, endpointAt, openChannel } from '../../cluster/amqp/amqp-nodes.ts'
@@ -7,7 +8,7 @@ import { until } from '../../cluster/eventually.ts'
 import { processorUs, residentKiB } from '../../cluster/process-figures.ts'
 import type { TestScope } from '../../cluster/server-process.ts'
 import { type AmqpBrokerName, BUILDS, type Contenders } from './contenders.ts'
-import type { Figures, Readings, Row } from './row.ts'
+import { type Figures, median, type Readings, type Row } from './row.ts'
 import { inScope } from './scope.ts'
 
 const BODY_BYTES = 1024
@@ -119,6 +120,42 @@ const throughputRow = (prefetch: number, messagesPerSecond: number): Row => ({
   },
 })
 
+const RECOVERIES = { warmUp: 300, round: 200 } as const
+
+/** What a client does, one call at a time, after it has reconnected. */
+async function recover(channel: ConfirmChannel, name: string, count: number): Promise<Figures> {
+  const steps = {
+    'declare exchange': (id: string) => channel.assertExchange(id, 'topic', { durable: false, autoDelete: true }),
+    'declare queue': (id: string) => channel.assertQueue(id, { durable: true, autoDelete: true }),
+    bind: (id: string) => channel.bindQueue(id, id, '#'),
+    consume: (id: string) => channel.consume(id, () => {}),
+  }
+  const timesMs = Object.values(steps).map((): number[] => [])
+  for (let at = 0; at < count; at++)
+    for (const [index, step] of Object.values(steps).entries()) {
+      const startMs = performance.now()
+      await step(`${name}-${at}`)
+      timesMs[index]?.push(performance.now() - startMs)
+    }
+  return Object.fromEntries(Object.keys(steps).map((step, index) => [`${step}, p50 ms`, median(timesMs[index] ?? [])]))
+}
+
+const recoveryRow: Row = {
+  name: 'AMQP declare, bind and consume',
+  measure: async (contenders) => {
+    const readings: Readings = new Map()
+    for (const name of [...BUILDS, 'RabbitMQ'] as const) {
+      const channel = await contenders.kept(name, async (scope) => {
+        const opened = await (await startBroker(scope, contenders, name))?.openChannel()
+        if (opened !== undefined) await recover(opened, 'warm-up', RECOVERIES.warmUp)
+        return opened
+      })
+      if (channel !== undefined) readings.set(name, await recover(channel, randomUUID(), RECOVERIES.round))
+    }
+    return readings
+  },
+}
+
 const idleQueuesRow = (count: number): Row =>
   amqpRow(`idle queues, ${count.toLocaleString('en')}`, async (broker, seconds) => {
     const beforeUs = processorUs(broker)
@@ -157,4 +194,10 @@ const backlogRow = (count: number): Row =>
     }
   })
 
-export const AMQP_ROWS: readonly Row[] = [throughputRow(100, 40_000), throughputRow(1, 4000), idleQueuesRow(100_000), backlogRow(5_000_000)]
+export const AMQP_ROWS: readonly Row[] = [
+  throughputRow(100, 40_000),
+  throughputRow(1, 4000),
+  recoveryRow,
+  idleQueuesRow(100_000),
+  backlogRow(5_000_000),
+]

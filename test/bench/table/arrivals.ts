@@ -31,11 +31,12 @@ export const shortConnections: Arrivals = (_scope, contender) => {
     })
 }
 
-/** Each device opens a persistent session with a retained will message, subscribes, publishes a retained status, and stays. */
-export const persistentDevices: Arrivals = (scope, { port }) => {
+/** Each device opens a persistent session with a retained will message, subscribes, publishes a retained status, and stays. Devices take the nodes in turn. */
+export const persistentDevices: Arrivals = (scope, { port: first, ports = [first] }) => {
   let next = 0
   return (count) =>
     repeat(count, CONCURRENCY, async () => {
+      const port = ports[next % ports.length] as number
       const id = `device-${next++}`
       const status = { topic: `status/${id}`, qos: 1, retain: true } as const
       const tally = idleTally()

@@ -19,6 +19,7 @@ import { newScope } from './scope.ts'
 
 /** 'other build': RobustMQ from the executable that `--beside` names. */
 export type BrokerName = Build | 'Mosquitto' | 'NATS' | 'RabbitMQ' | 'Aedes' | 'bare Node.js'
+export type ClusterName = Build | 'NATS' | 'bare Node.js'
 export type AmqpBrokerName = Build | 'RabbitMQ'
 
 export const BUILDS = ['RobustMQ', 'other build'] as const
@@ -114,8 +115,9 @@ export class Contenders {
   }
 
   /** Three nodes with three replicas, all on one core. Undefined when the broker is not installed. */
-  async startCluster(name: Build | 'NATS'): Promise<Contender | undefined> {
-    if (name === 'NATS') return this.#skipped.includes(name) || !has('nats-server') ? undefined : await this.#startNatsCluster()
+  async startCluster(name: ClusterName): Promise<Contender | undefined> {
+    if (name === 'bare Node.js') return await this.#startBareCluster()
+    if (name === 'NATS') return this.#skipped.includes(name) || !canNatsSync() ? undefined : await this.#startNatsCluster()
     const executable = this.executableOf(name)
     if (executable === undefined) return undefined
     const { context, stop } = this.#newScope()
@@ -184,7 +186,7 @@ export class Contenders {
     return { port, pids: [pid], stop }
   }
 
-  /** JetStream keeps three replicas of the QoS 1 messages. It acknowledges them without an fsync. */
+  /** JetStream keeps three replicas of the QoS 1 messages, and syncs every write. */
   async #startNatsCluster(): Promise<Contender> {
     const addresses = []
     for (const name of ['a', 'b', 'c']) addresses.push({ name, port: await freePort(), route: await freePort(), client: await freePort() })
@@ -193,7 +195,7 @@ export class Contenders {
       addresses.map(({ name, port, route, client }) => {
         const directory = this.newDirectory()
         const settings = writeSettings(directory, [
-          ...natsSettings(name, client, directory),
+          ...natsSettings(name, client, directory, ', sync_interval: always'),
           `cluster { name: bench, listen: "127.0.0.1:${route}", routes: [${routes}] }`,
           `mqtt { host: 127.0.0.1, port: ${port}, stream_replicas: 3 }`,
         ])
@@ -204,8 +206,18 @@ export class Contenders {
     // MQTT logins fail until JetStream has elected a leader and created its streams.
     for (const port of ports)
       (await until(() => Peer.connect({ port }, `probe-${port}`, 4, idleTally()).catch(() => false as const))).close()
-    const stop = async (): Promise<void> => void (await Promise.all(nodes.map((node) => node.stop())))
-    return { port: ports[0] as number, ports, pids: nodes.flatMap(({ pids }) => pids), stop }
+    return clusterOf(nodes)
+  }
+
+  async #startBareCluster(): Promise<Contender> {
+    const [program, leaderPort] = [fileURLToPath(new URL('bare-replica.js', import.meta.url)), await freePort()]
+    const nodes: Contender[] = []
+    for (const node of [0, 1, 2]) {
+      const port = await freePort()
+      const words = [process.execPath, program, port, join(this.newDirectory(), 'messages'), node, leaderPort]
+      nodes.push(await this.#startProgram('bare Node.js', words.map(String), port))
+    }
+    return clusterOf(nodes)
   }
 
   async #commandOf(name: BrokerName, port: number, tls: IssuedPair | undefined): Promise<readonly string[] | undefined> {
@@ -249,6 +261,13 @@ export class Contenders {
   }
 }
 
+const clusterOf = (nodes: readonly Contender[]): Contender => ({
+  port: nodes[0]?.port as number,
+  ports: nodes.map(({ port }) => port),
+  pids: nodes.flatMap(({ pids }) => pids),
+  stop: async () => void (await Promise.all(nodes.map((node) => node.stop()))),
+})
+
 /** Lets a broker's processes use all cores. */
 export function unpin({ pids }: Contender): void {
   if (CAN_PIN) for (const pid of pids) pin(pid, `0-${CORES - 1}`)
@@ -260,12 +279,18 @@ function writeSettings(directory: string, lines: readonly string[]): string {
   return join(directory, 'settings')
 }
 
-const natsSettings = (name: string, port: number, directory: string): readonly string[] => [
+const natsSettings = (name: string, port: number, directory: string, more = ''): readonly string[] => [
   `server_name: ${name}`,
   'host: 127.0.0.1',
   `port: ${port}`,
-  `jetstream { store_dir: "${directory}" }`,
+  `jetstream { store_dir: "${directory}"${more} }`,
 ]
+
+/** Version 2.10 is the first that can sync before it acknowledges. */
+function canNatsSync(): boolean {
+  const [, major = 0, minor = 0] = /v(\d+)\.(\d+)/.exec(spawnSync('nats-server', ['-v']).stdout?.toString() ?? '')?.map(Number) ?? []
+  return major > 2 || (major === 2 && minor >= 10)
+}
 
 /** Sets the CPU affinity of all threads of a process. */
 function pin(pid: number, cores: string): void {

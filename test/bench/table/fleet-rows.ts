@@ -5,7 +5,7 @@ import { must } from '#base/assert'
 import { Authority } from '../../cluster/certificates.ts'
 import type { TestScope } from '../../cluster/server-process.ts'
 import { type Arrivals, persistentDevices, shortConnections } from './arrivals.ts'
-import { type BrokerName, BUILDS, type Build, type Contender, type Contenders, unpin } from './contenders.ts'
+import { type BrokerName, BUILDS, type ClusterName, type Contender, type Contenders, unpin } from './contenders.ts'
 import { fsyncTimesMs } from './fsync-times.ts'
 import { type Figures, percentile, type Readings, type Row } from './row.ts'
 import { inScope } from './scope.ts'
@@ -31,6 +31,7 @@ const MEMORY_SESSIONS = 'mqtt.session_storage = "memory"\n'
 const BROKERS: readonly BrokerName[] = ['RobustMQ', 'other build', 'Mosquitto', 'NATS', 'RabbitMQ']
 /** These stay for all rounds and share one warm-up. The others start anew, because their backlogs would take CPU time from the rest. */
 const KEPT: readonly BrokerName[] = [...BUILDS, 'Mosquitto', 'bare Node.js']
+const CLUSTERS: readonly ClusterName[] = [...BUILDS, 'NATS', 'bare Node.js']
 const SHAPES = ['fan-in', 'pairs'] as const
 const VARIANTS = ['plain', 'TLS', 'persistent', 'bursts'] as const
 const QOS = [0, 1] as const
@@ -110,9 +111,19 @@ const steadyRow = (variant: Variant, shape: Shape, qos: 0 | 1): Row => ({
   },
 })
 
+/** The full rate nearly saturates a core, so its latency is mostly queueing. */
+const halfRateRow = (qos: 0 | 1): Row => ({
+  name: `fleet at half the rate, pairs, QoS ${qos}`,
+  seconds: 30,
+  measure: (contenders, seconds) => {
+    const prepare = steadily((broker) => ({ ...fleetOf(broker, 'pairs', qos), rate: RATE / 2 }), seconds, SEARCH_WARM_UP_SECONDS)
+    return measureEach(contenders, prepare, undefined, [...BUILDS, 'Mosquitto', 'bare Node.js'])
+  },
+})
+
 /** Each device's subscriber is on another node. The nodes use all cores, because three would saturate one. */
 const clusterRow = (shape: Shape, qos: 0 | 1, rate: number): Row => ({
-  name: `fleet on three nodes, ${shape}, QoS ${qos}`,
+  name: `fleet on three nodes, ${shape}, QoS ${qos}, ${(rate * DEVICES).toLocaleString('en')} a second`,
   seconds: 30,
   measure: async (contenders, seconds) => {
     const trafficOf = (broker: BrokerName): Traffic => ({
@@ -120,14 +131,13 @@ const clusterRow = (shape: Shape, qos: 0 | 1, rate: number): Row => ({
       rate,
       isSpread: true,
     })
+    // The relay syncs every message, and has no wildcards.
+    const brokers = CLUSTERS.filter((name) => name !== 'bare Node.js' || (shape === 'pairs' && qos > 0))
     const prepare: Prepare = (scope, contender, broker) => {
       unpin(contender)
       return steadily(trafficOf, seconds, broker === 'NATS' ? WARM_UP_SECONDS : CLUSTER_WARM_UP_SECONDS)(scope, contender, broker)
     }
-    const readings = await measureEach(contenders, prepare, (broker) => contenders.startCluster(broker as Build | 'NATS'), [
-      ...BUILDS,
-      'NATS',
-    ])
+    const readings = await measureEach(contenders, prepare, (broker) => contenders.startCluster(broker as ClusterName), brokers)
     const measureOneNode = await contenders.kept('one node', async (scope) => {
       const node = must(await contenders.start('RobustMQ'), 'RobustMQ is there')
       scope.after(node.stop)
@@ -209,7 +219,7 @@ const connectionRow = (name: string, arrivals: Arrivals, nodes: 1 | 3, brokers: 
       }
     }
     const start = (broker: BrokerName): Promise<Contender | undefined> =>
-      nodes === 1 || broker === 'Mosquitto' ? contenders.start(broker) : contenders.startCluster(broker as Build)
+      nodes === 1 ? contenders.start(broker) : contenders.startCluster(broker as ClusterName)
     return measureEach(contenders, prepare, start, brokers)
   },
 })
@@ -220,10 +230,12 @@ export const FLEET_ROWS: readonly Row[] = [
   ...VARIANTS.flatMap((variant) => eachLoad((shape, qos) => steadyRow(variant, shape, qos))),
   clusterRow('pairs', 0, RATE),
   ...SHAPES.map((shape) => clusterRow(shape, 1, 1.5)),
+  clusterRow('pairs', 1, 0.1),
+  ...QOS.map(halfRateRow),
   ...QOS.map(memoryRow),
   ...eachLoad(highestRateRow),
   ...QOS.map(closedLoopRow),
   connectionRow('connect, publish, disconnect', shortConnections, 1, [...BROKERS, 'bare Node.js']),
   connectionRow('a device comes online, one node', persistentDevices, 1, [...BUILDS, 'Mosquitto']),
-  connectionRow('a device comes online, cluster', persistentDevices, 3, [...BUILDS, 'Mosquitto']),
+  connectionRow('a device comes online, cluster', persistentDevices, 3, CLUSTERS),
 ]

@@ -16,9 +16,9 @@ const pairs = (count: number, qos: Traffic['qos'], more: Partial<Traffic> = {}):
 })
 const fan = (publishers: number, subscribers: number, qos: Traffic['qos']): Traffic => ({ shape: 'fan', publishers, subscribers, qos })
 
-/** JIT compilation takes the first tens of thousands of event-loop turns, and must not count as message cost. */
+/** JIT compilation begins near the 10,000th unbatched message and is over by the 30,000th. It must not count as message cost. */
 async function warmUp(contender: Contender): Promise<void> {
-  for (const qos of [0, 1] as const) await runTraffic(contender, pairs(1, qos, { rate: 1000 }), 0, 8)
+  for (const qos of [0, 1] as const) await runTraffic(contender, pairs(1, qos, { rate: 1000 }), 0, 30)
 }
 
 const loneFigures = ({ processorUs, sent, missing }: TrafficCost): Figures => ({ 'CPU us per message': processorUs / sent, missing })
