@@ -85,7 +85,7 @@ export const SHORTCUT_MUTANTS: readonly Mutant[] = [
     to: 'const lanes = this.#inRound.slice(0, 1);',
     hunt: 'brokers',
     drawsInstallation: true,
-    expected: ['liveness'],
+    expected: ['without progress after everything was healed'],
     seedsMax: 30,
   },
 ]

@@ -178,7 +178,9 @@ export class QueueLedger {
     const firsts = deliveries.filter((other) => other.session.queue === session.queue && !other.isRedelivered)
     if (!isRedelivered && firsts.length > (message.mayRepeat ? 1 : 0))
       throw violation('duplicate', message, `had a second first delivery, to ${session.name}`)
-    if (session.queue !== 'dead' && (!isRedelivered || session.isAlone)) {
+    // A copy that is forwarded again after a restore joins the end of the queue.
+    const isRepeat = message.mayRepeat === true && deliveries.length > 0
+    if (session.queue !== 'dead' && !isRepeat && (!isRedelivered || session.isAlone)) {
       const last = session.flows.get(flow) ?? 0
       if (id >= last) session.flows.set(flow, id)
       else if (session.isAlone || (this.#revocations.pop() ?? 0) < session.openedAt)
