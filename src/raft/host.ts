@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hosts all Raft groups of a node. Durable groups share a log store and a write pipeline; ephemeral groups have their own, so they
 // never wait for the disk. Replicated groups reach their peers through one `PeerHub`.
-import { poll } from '#base/async/poller'
+
 import { summarize } from '#base/alarms'
 import { assert, must } from '#base/assert'
+import { poll } from '#base/async/poller'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies the coalescing policy to Node's event loop. The sleep blocks the thread: a timer has no sub-millisecond resolution, and
 // would let every packet wake the loop (D-1400).
-import { CommitRounds } from '#base/async/commit-rounds'
+
 import { performance } from 'node:perf_hooks'
 import { type Coalescer, CoalescingPolicy, type InputCadence, URGENCY } from '#base/async/coalescing'
+import { CommitRounds } from '#base/async/commit-rounds'
 import type { BlockingBudget } from './file/inline-write-policy.ts'
 
 type Policy = Pick<CoalescingPolicy, 'isActive' | 'peerUrgency' | 'noteInput' | 'endTurn'>

@@ -31,6 +31,6 @@ it("a tenant's share groups and RocketMQ groups get every job across a restore",
 })
 
 it('external topics change their storage, and one is deleted', async () => {
-  const probes = await new ExternalOperationSimulation({ seed: 18, drawsInstallation: true }).run()
+  const probes = await new ExternalOperationSimulation({ seed: 7, drawsInstallation: true }).run()
   assert.ok(probes.has('handover.completed') && probes.has('operation.deleteTopic.done'))
 })

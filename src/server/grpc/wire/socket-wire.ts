@@ -2,9 +2,9 @@
 // Implements Wire over a dedicated socket, with credit-based flow control. The socket is read even while the listener is paused, so
 // that keepalives still arrive and a dead peer is detected.
 
-import { poll } from '#base/async/poller'
 import type { Socket } from 'node:net'
 import { InputCadence, URGENCY } from '#base/async/coalescing'
+import { poll } from '#base/async/poller'
 import { byteCountOf, type Gathered, isOnePiece, withoutPrefix } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'

@@ -23,8 +23,10 @@ test('pages return what a scan would, while the log grows and loses chunks', asy
     const log = logOf(20)
     let end = 40
     for (const [what, from, cached, limit] of steps) {
-      if (what === 'append') log.stored.push(chunkOf((end += 2) - 2))
-      else if (what === 'remove') log.rewrites += log.stored.splice(from, 1).length
+      if (what === 'append') {
+        log.stored.push(chunkOf(end))
+        end += 2
+      } else if (what === 'remove') log.rewrites += log.stored.splice(from, 1).length
       else assert.deepEqual(await log.pages.chunks(from, end - cached, limit), log.scan(from, end - cached, limit))
     }
   })
