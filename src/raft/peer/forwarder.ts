@@ -31,10 +31,11 @@ interface ForwardedProposal {
   readonly waiter: ProposalWaiter
 }
 
-interface ForwardedRead {
+/** Reads that share a request. All of them began before it was sent. */
+interface ReadBatch {
   readonly to: NodeId
   readonly tick: number
-  readonly waiter: ReadWaiter
+  readonly waiters: ReadWaiter[]
 }
 
 interface AppliedReply {
@@ -44,11 +45,18 @@ interface AppliedReply {
 
 /** Apply results kept while a leader's response is pending, since the entry may be applied here before it arrives. */
 const REPLIES_MAX = 16_384
+/**
+ * Further reads wait for a response and share the next request. With a request each, a burst of reads could overflow the connection's
+ * queue, which fails them all, and their retries would overflow it again.
+ */
+const READ_REQUESTS_MAX = 4
 
 export class Forwarder {
   readonly #options: ForwarderOptions
   readonly #forwarded = new Map<RequestNumber, ForwardedProposal>()
-  readonly #reads = new Map<RequestNumber, ForwardedRead>()
+  readonly #reads = new Map<RequestNumber, ReadBatch>()
+  #unsentReads: ReadBatch | undefined
+  #readCount = 0
   readonly #replies = new Map<LogIndex, AppliedReply>()
   #lastRequest: RequestNumber
   #tick = 0
@@ -59,7 +67,7 @@ export class Forwarder {
   }
 
   get count(): number {
-    return this.#forwarded.size + this.#reads.size
+    return this.#forwarded.size + this.#readCount
   }
 
   propose(leader: NodeId, data: Buffer, waiter: ProposalWaiter): void {
@@ -77,9 +85,12 @@ export class Forwarder {
       waiter.failed(this.#refusal('overLimit'))
       return
     }
-    const request = ++this.#lastRequest
-    this.#reads.set(request, { to: leader, tick: this.#tick, waiter })
-    this.#options.send(leader, { kind: 'readRequest', group: this.#options.group, request })
+    const outdated = this.#unsentReads?.to === leader ? undefined : this.#unsentReads
+    if (outdated !== undefined || this.#unsentReads === undefined) this.#unsentReads = { to: leader, tick: this.#tick, waiters: [] }
+    this.#unsentReads.waiters.push(waiter)
+    this.#readCount++
+    this.#sendReads()
+    if (outdated !== undefined) this.#failReads(outdated, 'notLeader')
   }
 
   /** Must be called for every applied entry. */
@@ -104,8 +115,13 @@ export class Forwarder {
     const read = this.#reads.get(request)
     if (read === undefined || read.to !== from) return
     this.#reads.delete(request)
-    if (outcome.kind === 'readable') read.waiter.readable(outcome.index)
-    else read.waiter.failed(this.#refusal(outcome.reason))
+    this.#sendReads()
+    if (outcome.kind === 'refused') {
+      this.#failReads(read, outcome.reason)
+      return
+    }
+    this.#readCount -= read.waiters.length
+    for (const waiter of read.waiters) waiter.readable(outcome.index)
   }
 
   /** Fails the requests to a node, since they or their responses may be lost. */
@@ -127,6 +143,24 @@ export class Forwarder {
 
   get now(): number {
     return this.#tick
+  }
+
+  /** Requests to an earlier leader do not count, since they may never be answered. */
+  #sendReads(): void {
+    const batch = this.#unsentReads
+    if (batch === undefined) return
+    let inFlight = 0
+    for (const { to } of this.#reads.values()) if (to === batch.to) inFlight++
+    if (inFlight >= READ_REQUESTS_MAX) return
+    const request = ++this.#lastRequest
+    this.#unsentReads = undefined
+    this.#reads.set(request, batch)
+    this.#options.send(batch.to, { kind: 'readRequest', group: this.#options.group, request })
+  }
+
+  #failReads({ waiters }: ReadBatch, reason: PeerRefusal): void {
+    this.#readCount -= waiters.length
+    for (const waiter of waiters) waiter.failed(this.#refusal(reason))
   }
 
   #settle(index: LogIndex, term: Term, waiter: ProposalWaiter): void {
@@ -156,8 +190,14 @@ export class Forwarder {
     for (const [request, read] of this.#reads) {
       if (!isFailed(read)) continue
       this.#reads.delete(request)
-      read.waiter.failed(this.#refusal('notLeader'))
+      this.#failReads(read, 'notLeader')
     }
+    const unsent = this.#unsentReads
+    if (unsent !== undefined && isFailed(unsent)) {
+      this.#unsentReads = undefined
+      this.#failReads(unsent, 'notLeader')
+    }
+    this.#sendReads()
   }
 
   #refusal(reason: PeerRefusal): PlatformError {
