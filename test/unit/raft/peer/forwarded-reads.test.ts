@@ -1,25 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { must } from '#base/assert'
 import { Forwarder } from '../../../../src/raft/peer/forwarder.ts'
 import { PendingProposals } from '../../../../src/raft/pending-proposals.ts'
+import type { PeerMessage } from '../../../../src/raft/wire/peer-message.ts'
 
 const [LEADER, NEXT_LEADER] = [1, 2]
 
 function follower(requestsMax = 1000) {
-  const sent = []
-  const results = []
-  const send = (to, { request }) => sent.push({ to, request })
+  const sent: { to: number; request: number }[] = []
+  const results: (number | string)[] = []
+  const send = (to: number, message: PeerMessage) => message.kind === 'readRequest' && sent.push({ to, request: message.request })
   const forwarder = new Forwarder({ group: 1, proposals: new PendingProposals(), send, responseTicks: 3, requestsMax, firstRequest: 1 })
-  const read = (count, leader = LEADER) => {
+  const read = (count: number, leader = LEADER) => {
     for (let left = count; left > 0; left--) {
       const slot = results.push('pending') - 1
-      const settle = (result) => results.splice(slot, 1, result)
+      const settle = (result: number | string) => results.splice(slot, 1, result)
       forwarder.read(leader, { readable: settle, failed: (error) => settle(error.code.name) })
     }
   }
-  const respond = (position, index) => {
-    const { to, request } = sent[position]
+  const respond = (position: number, index: number) => {
+    const { to, request } = must(sent[position], 'the request was sent')
     forwarder.onReadResponse(to, { kind: 'readResponse', group: 1, request, outcome: { kind: 'readable', index } })
   }
   return { forwarder, sent, results, read, respond }
@@ -42,7 +44,7 @@ test('unanswered requests to an earlier leader do not delay reads', () => {
   const { sent, results, read, respond } = follower()
   read(5)
   read(1, NEXT_LEADER)
-  assert.equal(sent[4].to, NEXT_LEADER)
+  assert.equal(sent[4]?.to, NEXT_LEADER)
   respond(4, 10)
   assert.deepEqual(results, [...Array(4).fill('pending'), 'not-leader', 10])
 })
