@@ -161,6 +161,7 @@ export class Sweeper {
       }
       const fates = await this.#readFates()
       const verdicts: Verdict[] = []
+      state.addedAgain.clear()
       for (const name of due) verdicts.push(await this.#classify(name, fates))
       const orphans = due.filter((_, at) => verdicts[at] === 'orphan')
       if (orphans.length > 0) {
@@ -168,8 +169,11 @@ export class Sweeper {
         probe.reached('engine.archive.swept')
       }
       this.deleted += orphans.length
-      state.postpone(due.filter((_, at) => verdicts[at] === 'open'))
-      await state.remove(due.filter((_, at) => verdicts[at] !== 'open'))
+      // A listed pack may have been dropped since its verdict.
+      const isUndecided = (name: string, at: number): boolean =>
+        verdicts[at] === 'open' || (verdicts[at] === 'listed' && state.addedAgain.has(name))
+      state.postpone(due.filter(isUndecided))
+      await state.remove(due.filter((name, at) => !isUndecided(name, at)))
     }
   }
 
