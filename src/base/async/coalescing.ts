@@ -42,7 +42,7 @@ const SLEEP_MS_MAX = 0.94
 const CYCLE_MS_MAX = 1.5
 /** Exchanges that are further apart lose little by a sleep. */
 const INTERACTIVE_GAP_MS = 10
-/** The same for a commit round, which itself widens the gaps of a client that waits for it. */
+/** Requests that are further apart lose little by a commit round. The limit is higher, because waiting for a round widens the gaps. */
 const FREQUENT_GAP_MS = 40
 /** Chunks in quick succession that do not yet make a client interactive: a handshake, or a device's few readings. */
 const BURST_CHUNKS = 8

@@ -15,7 +15,7 @@ export const NO_LEADER: NodeId = 0
 
 /** How often logs with pending batches are checked for a new leader, once one of them is held or late. */
 const POLL_MS = 20
-/** The same while all batches commit promptly. It shares the wake-up of the Raft tick. */
+/** The poll interval while all batches commit promptly. It equals the Raft tick, so the two share a timer. */
 const CALM_POLL_MS = 100
 /** Leadership transfers take milliseconds, so a refused lane retries after 1, 2, 4, 8 and 16 ms. */
 const FIRST_RETRY_MS = 1

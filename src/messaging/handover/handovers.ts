@@ -38,7 +38,7 @@ export type HandoversDeps = DriverDeps &
     readonly meta: Pick<TenantMeta, 'tables' | 'compatibility'>
     /** The plan that this node's settings ask for. */
     readonly plan: () => PlacementPlan
-    /** The same without the changes that finalizing an upgrade brings. It is the plan in use until one is stored. */
+    /** The plan that this node's settings asked for before the upgrade was finalized. It applies until a plan is stored. */
     readonly firstPlan: () => PlacementPlan
   }
 

@@ -8,7 +8,7 @@ import { readShared, sharedReader } from '../../../src/runtime/socket/socket-inp
 
 export interface Client extends Socket {
   descriptor: number
-  /** Of the first topic that the client has published to. */
+  /** The subscriber of the first topic that this client published to. */
   subscriber?: Client | undefined
 }
 
