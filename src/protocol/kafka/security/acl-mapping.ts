@@ -48,7 +48,7 @@ export const aclOf = ({ resourceType, name, patternType, user, host, operation, 
 export const keyOf = ({ resourceType, patternType, name, principal, host, operation, permission }: Acl): string =>
   JSON.stringify([resourceType, patternType, name, principal, host, operation, permission])
 
-/** The ACL rules that Kafka's model can express. Rule order and rules with other conditions are omitted (D-855). */
+/** The ACL rules that Kafka's model can express. Rule order and rules with other conditions are omitted (D-1230). */
 export function* bindingsOfRules(rules: readonly RuleRow[]): Generator<AclBinding> {
   for (const { permission, action, topics = ['#'], users = ['*'], ip = ['*'], qos, retain, ...other } of rules) {
     const { groups, clientIds, anonymous, listeners, userRegex, clientIdRegex, exactFilters } = other

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// DescribeAcls, CreateAcls and DeleteAcls. Bindings are managed here; ACL rules are listed too, but are read-only (D-855).
+// DescribeAcls, CreateAcls and DeleteAcls. Bindings are managed here; ACL rules are listed too, but are read-only (D-1230).
 import { inTurns, mapInTurns } from '#base/async/turns'
 import type { RuleRow } from '#base/config/security-table'
 import type { Clock } from '#base/port/clock'
