@@ -5,16 +5,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { eventually, until } from '../cluster/eventually.ts'
 import { KEPT, TENANTS } from './configuration.ts'
 import { RECOVERY } from './deployment.ts'
-import type { Soak } from './faults.ts'
-import { ctl, noFault, type Operation } from './operator.ts'
+import { ctl, noFault, type Operation, read } from './operator.ts'
 
 const LOCAL_STORAGE = [['storage=rocksdb'], ['model=independent'], ['replicas=1', 'copies=1']]
 const EXTERNAL_STORAGE = ['storage=external', 'archive=lake']
 const OVERRIDES = ['mqtt.inflight_max=37', 'mqtt.shared_policy=hash_topic', 'broker.coalesce=false', 'engine.scrub_rate=4MiB']
-
-async function read<Reply>({ deployment }: Soak, path: string): Promise<Reply> {
-  return (await eventually(async () => (await deployment.stable('broker').login()).ask('GET', path), RECOVERY)) as Reply
-}
 
 /** Moves the `moving` topics to another storage and back, so that the backlog of an offline consumer spans both handovers. */
 export const changeStorage: Operation = async (soak, fault) => {

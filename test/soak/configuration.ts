@@ -28,6 +28,9 @@ export const VIEW = { name: 'telemetry', filter: '+/1' }
 export const RULE = { type: 'republish', filter: ['segment/+', 'external/+'], topic: 'derived/${topic}', start: 'earliest' }
 export const SINK_FILTERS = ['derived/#', 'site/#', 'one-copy/#', 'moving/#', 'orders', 'devices', 'payments', 'amqp/#']
 
+export const BACKUP_KEEP_MINUTES = 5
+export const BACKUP = { archive: 'vault', interval: '15s', keep: `${BACKUP_KEEP_MINUTES}m` }
+
 const ENGINE = {
   stripes: 1,
   wal_bytes: '16MiB',
@@ -42,7 +45,7 @@ const ENGINE = {
 const userTable = ({ username, password }: typeof USER) => ({ user_name: username, password })
 
 /** The sink's URL comes from the environment, so that a restored copy does not write to it. */
-export function clusterConfig(archivePath: string, storeUrl: string) {
+export function clusterConfig(archivePath: string, vaultPath: string, storeUrl: string) {
   const packs = { pack_age: '30s', delete_after: '1m', snapshot_interval: '3m', max_age: MAX_AGE }
   const views = TENANTS.map((tenant) => ({ ...VIEW, ...(tenant !== 'default' && { tenant }) }))
   return {
@@ -55,6 +58,7 @@ export function clusterConfig(archivePath: string, storeUrl: string) {
     archive: [
       { name: 'cold', type: 'directory', path: archivePath, ...packs },
       { name: 'lake', type: 'postgresql', url: storeUrl, ...packs },
+      { name: BACKUP.archive, type: 'directory', path: vaultPath },
     ],
     topic: [
       ...LOCAL_TOPICS,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The system under test: a meta node, an engine and a broker in each of three zones, a linked edge, PostgreSQL and an archive directory.
+// The system under test: a meta node, an engine and a broker in each of three zones, a linked edge, PostgreSQL and two archive directories.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -10,12 +10,25 @@ import { isBrokerNode } from '#base/node-kind'
 import { eventually } from '../cluster/eventually.ts'
 import { FaultProxy } from '../cluster/fault-proxy.ts'
 import { untilLink } from '../cluster/link/link-fixture.ts'
+import { RELEASE_0_3_0 } from '../cluster/released/commits.ts'
+import { buildReleased } from '../cluster/released/program.ts'
 import { cheapHash } from '../cluster/rules/matrix-node.ts'
 import { freePortsFrom } from '../cluster/server-process.ts'
 import { postgresqlUrl } from '../cluster/sinks/sql-servers.ts'
 import { startPostgresql, type UserServer } from '../cluster/sources/user-servers.ts'
 import { openBalancer } from '../cluster/tcp-balancer.ts'
-import { COMPACTED, clusterConfig, edgeConfig, KEPT, LOCAL_TOPICS, RETENTION_MINUTES, RULE, TENANTS, USER } from './configuration.ts'
+import {
+  BACKUP,
+  COMPACTED,
+  clusterConfig,
+  edgeConfig,
+  KEPT,
+  LOCAL_TOPICS,
+  RETENTION_MINUTES,
+  RULE,
+  TENANTS,
+  USER,
+} from './configuration.ts'
 import { type NodeOptions, SoakNode, type SoakScope, WORKERS } from './node.ts'
 
 export const ZONES = ['a', 'b', 'c'] as const
@@ -28,9 +41,11 @@ type Member = { readonly nodeId: number; readonly answers: boolean; readonly rea
 export class Deployment {
   /** The members of the cluster. */
   readonly nodes = new Set<SoakNode>()
-  /** The nodes of this zone are neither killed nor replaced before the end, so that a leak has time to show. */
+  /** The nodes of this zone are neither killed nor replaced between the upgrade and the end, so that a leak has time to show. */
   readonly stableZone: string
   readonly archivePath: string
+  /** The directory of the recovery points. */
+  readonly vaultPath: string
   readonly storeUrl: string
   /** The nodes reach PostgreSQL through this proxy. */
   readonly storeProxy: FaultProxy
@@ -39,6 +54,8 @@ export class Deployment {
   readonly #firstMetaPort: number
   #store: UserServer
   #created = 0
+  /** The program of the previous release, until the upgrade begins. */
+  #released: string | undefined = buildReleased(RELEASE_0_3_0).executable
 
   static async create(scope: SoakScope, stableZone: string): Promise<Deployment> {
     const store = await startPostgresql({ after: scope.after, skip: assert.fail } as unknown as TestContext, ['-c', 'fsync=on'])
@@ -54,9 +71,11 @@ export class Deployment {
     this.#firstMetaPort = firstMetaPort
     this.storeUrl = postgresqlUrl(store.port)
     this.archivePath = join(scope.directory, 'archive')
-    mkdirSync(this.archivePath)
+    this.vaultPath = join(scope.directory, 'vault')
+    for (const path of [this.archivePath, this.vaultPath]) mkdirSync(path)
   }
 
+  /** Starts every node on the previous release. */
   async start(): Promise<void> {
     await Promise.all(ZONES.map((zone, at) => this.add('meta', zone, { node_id: at + 1, grpc_port: this.#firstMetaPort + at })))
     await Promise.all(ZONES.map((zone) => this.add('engine', zone)))
@@ -67,9 +86,19 @@ export class Deployment {
       this.#scope,
       this.having('broker').map(({ ports }) => ports.ws),
     )
-    this.edge = await SoakNode.create(this.#scope, { name: 'edge', config: edgeConfig(hubPort) })
+    this.edge = await SoakNode.create(this.#scope, { name: 'edge', config: edgeConfig(hubPort), executable: this.#released })
     await this.edge.start()
     await untilLink(await this.edge.login(), ({ state }) => state === 'connected')
+  }
+
+  /** Restarts `nodes` on today's program, one at a time, with continuous backup turned on in the cluster. */
+  async upgrade(nodes: readonly SoakNode[]): Promise<void> {
+    this.#released = undefined
+    for (const node of nodes) {
+      this.#scope.log(`upgrading ${node.name}`)
+      await node.upgrade(node === this.edge ? {} : { backup: BACKUP })
+      await this.stable('meta').command('ctl', 'cluster', 'wait')
+    }
   }
 
   having(role: NodeOptions['role']): readonly SoakNode[] {
@@ -84,14 +113,16 @@ export class Deployment {
   async add(role: NonNullable<NodeOptions['role']>, zone: string, keys: object = {}): Promise<SoakNode> {
     const storeUrl = postgresqlUrl(this.storeProxy.port)
     const config = {
-      ...clusterConfig(this.archivePath, storeUrl),
+      ...clusterConfig(this.archivePath, this.vaultPath, storeUrl),
+      ...(this.#released === undefined && { backup: BACKUP }),
       meta_addrs: Object.fromEntries(ZONES.map((_, at) => [at + 1, `127.0.0.1:${this.#firstMetaPort + at}`])),
       cluster: { secret: 'the_secret_of_the_soak' },
       ...keys,
     }
     const name = `${role}-${zone}${++this.#created}`
     const hasWorkers = role === 'broker' && zone === ZONES.find((other) => other !== this.stableZone)
-    const node = await SoakNode.create(this.#scope, { name, role, zone, hasWorkers, config, environment: { CONNECTOR_SINK: storeUrl } })
+    const environment = { CONNECTOR_SINK: storeUrl }
+    const node = await SoakNode.create(this.#scope, { name, role, zone, hasWorkers, config, environment, executable: this.#released })
     await node.start()
     this.nodes.add(node)
     return node
@@ -112,7 +143,7 @@ export class Deployment {
   /** Empty nodes with the cluster's tables. The last one serves clients. */
   async createRestoreTarget(layout: 'standalone' | 'split'): Promise<readonly SoakNode[]> {
     const name = `restored-${++this.#created}`
-    const tables = clusterConfig(this.archivePath, this.storeUrl)
+    const tables = clusterConfig(this.archivePath, this.vaultPath, this.storeUrl)
     if (layout === 'standalone') return [await SoakNode.create(this.#scope, { name, config: tables })]
     const metaPort = await freePortsFrom(1)
     const config = { ...tables, meta_addrs: { 1: `127.0.0.1:${metaPort}` }, cluster: { secret: 'the_secret_of_the_restore' } }

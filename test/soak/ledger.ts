@@ -84,6 +84,7 @@ export class Ledger {
   readonly #isOrdered: boolean
   readonly #accounts: ReadonlyMap<string, Account>
   readonly #violations: string[] = []
+  readonly #ends = new Map<Series, number>()
   redeliveries = 0
 
   /** Messages before `from` are not owed, but are checked if they arrive. */
@@ -102,6 +103,11 @@ export class Ledger {
     return [...this.#accounts.values()].reduce((sum, { received }) => sum + received.size, 0)
   }
 
+  /** The sequence after the highest that has arrived, for each series. */
+  ends(): Mark {
+    return new Map(this.#ends)
+  }
+
   copy(name: string): Ledger {
     const copy = new Ledger(name, [...this.#accounts.values()], { isOrdered: this.#isOrdered })
     for (const [key, { received, owedFrom }] of this.#accounts)
@@ -116,8 +122,10 @@ export class Ledger {
     const sequence = Number(number)
     if (account?.series.outcomes[sequence] === undefined) this.report(`a foreign message on ${topic}: ${payload.slice(0, 80)}`)
     else if (payload !== account.series.payloadOf(sequence)) this.report(`${key}: ${sequence} was altered to ${payload}`)
-    else if (!account.received.has(sequence)) account.received.set(sequence, record)
-    else if (mayRepeat || (record !== undefined && record === account.received.get(sequence))) this.redeliveries++
+    else if (!account.received.has(sequence)) {
+      account.received.set(sequence, record)
+      this.#ends.set(account.series, Math.max(sequence + 1, this.#ends.get(account.series) ?? 0))
+    } else if (mayRepeat || (record !== undefined && record === account.received.get(sequence))) this.redeliveries++
     else this.report(`${key}: ${sequence} is duplicated`)
   }
 
@@ -139,6 +147,11 @@ export class Ledger {
       const owed = Array.from({ length: end - account.owedFrom }, (_, at) => account.owedFrom + at).filter(isOwed)
       return owed.length === 0 ? [] : `${this.name}: ${key} lacks ${owed.length} of ${end}, from ${owed[0]} to ${owed.at(-1)}`
     })
+  }
+
+  /** Names the series of which a message has arrived that was sent after `mark`. */
+  receivedAfter(mark: Mark): readonly string[] {
+    return [...this.#ends].flatMap(([series, end]) => (end > (mark.get(series) ?? 0) ? series.name : []))
   }
 
   /** Counts the received messages that compaction should have removed, if it has passed `mark`. */

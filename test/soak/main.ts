@@ -9,21 +9,25 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { SPLIT_KINDS } from '#contract/client/cluster/group-split'
 import { SimRandom } from '../sim/world/random.ts'
+import { restoreFile, restorePoint, untilNextPoint } from './backups.ts'
 import { changeSettings, changeStorage, undoMistake } from './changes.ts'
 import { RETENTION_MINUTES } from './configuration.ts'
 import { Deployment, ZONES } from './deployment.ts'
 import { crash, FAULTS, reconnectStorm, type Soak } from './faults.ts'
 import type { SoakScope } from './node.ts'
-import { addEngine, backUpAndRestore, removeEngine, split } from './operations.ts'
+import { addEngine, removeEngine, split, upgrade } from './operations.ts'
 import type { Operation } from './operator.ts'
 import { ResourceUse } from './resources.ts'
 import { Traffic } from './traffic.ts'
 
 /** Resource use is judged only in a run that is long enough for retention to replace all data several times. */
 const LEVEL_MINUTES_MIN = 5 * RETENTION_MINUTES
+/** How long the previous release runs: until it has written packs, compacted, and dropped local copies of archived messages. */
+const RELEASED_MINUTES = 2
 
 const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
   items
@@ -35,16 +39,16 @@ const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
 function* operations(random: SimRandom): Generator<Operation, never> {
   for (const kind of shuffled(random, SPLIT_KINDS)) yield split(kind, 2)
   for (let cycle = 0; ; cycle++) {
-    const restore = backUpAndRestore(cycle % 2 === 0 ? 'split' : 'standalone')
+    const [file, point] = cycle % 2 === 0 ? (['split', 'standalone'] as const) : (['standalone', 'split'] as const)
     yield addEngine
-    yield* shuffled(random, [removeEngine, restore, changeSettings, changeStorage, undoMistake])
+    yield* shuffled(random, [removeEngine, restoreFile(file), restorePoint(point), changeSettings, changeStorage, undoMistake])
   }
 }
 
-/** A storm follows the splits, because its sessions stay, with a cursor in every stripe. */
+/** A storm follows the upgrade and the splits, because its sessions stay, with a cursor in every stripe. */
 function* faults(random: SimRandom): Generator<(typeof FAULTS)[number], never> {
   const others = shuffled(random, FAULTS).filter((fault) => fault !== reconnectStorm)
-  yield* others.toSpliced(SPLIT_KINDS.length, 0, reconnectStorm)
+  yield* others.toSpliced(1 + SPLIT_KINDS.length, 0, reconnectStorm)
   for (;;) yield* shuffled(random, FAULTS)
 }
 
@@ -53,20 +57,25 @@ async function run(soak: Soak, minutes: number, tickSeconds: number): Promise<vo
   await traffic.start(tickSeconds * 1000)
   await traffic.verify()
   scope.log('all clients are running')
-  const resources = new ResourceUse(deployment)
   const [nextOperations, nextFaults] = [operations(random.stream('operations')), faults(random.stream('faults'))]
-  for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; ) {
+  const round = async (operation: Operation): Promise<void> => {
     await traffic.disconnect(0.25)
-    await nextOperations.next().value(soak, () => nextFaults.next().value(soak))
-    await traffic.verify()
+    await operation(soak, () => nextFaults.next().value(soak))
+    await Promise.all([traffic.verify(), untilNextPoint(soak)])
     await deployment.verifyMembers()
+  }
+  await pause(RELEASED_MINUTES * 60_000)
+  await round(upgrade(shuffled(random, [...deployment.nodes, deployment.edge])))
+  const resources = new ResourceUse(deployment)
+  for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; ) {
+    await round(nextOperations.next().value)
     scope.log(`verified; ${await resources.sample()}`)
     for (const node of deployment.nodes) node.saveLog()
   }
   const gauges = resources.summary()
   for (const { name, medians } of gauges) scope.log(name.padEnd(28) + medians.map((median) => median.toFixed(1).padStart(8)).join(''))
   await crash(soak, [...deployment.nodes, deployment.edge])
-  await traffic.verify()
+  await Promise.all([traffic.verify(), untilNextPoint(soak)])
   scope.log(await traffic.finish())
   const growing = gauges.filter(({ isLevel }) => !isLevel).map(({ name }) => name)
   if (minutes < LEVEL_MINUTES_MIN) scope.log(`resource use is judged only in runs of ${LEVEL_MINUTES_MIN} minutes or more`)

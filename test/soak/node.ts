@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node of the soak. It keeps its ports and its disk through restarts, and writes its log to a file.
 import assert from 'node:assert/strict'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stringify } from 'smol-toml'
 import { ConnectorApi, PASSWORD } from '../cluster/connector-api.ts'
 import { FaultySync } from '../cluster/disk/fault-disk.ts'
 import { GarbageCollection, type LiveMemory } from '../cluster/process-figures.ts'
-import { freePortsFrom, ServerProcess, type TestScope } from '../cluster/server-process.ts'
+import { EXECUTABLE, freePortsFrom, ServerProcess, type TestScope } from '../cluster/server-process.ts'
 
 export interface SoakScope extends TestScope {
   /** Holds a folder for each node. */
@@ -26,6 +26,8 @@ export interface NodeOptions {
   /** The tables and keys of the configuration file, without ports and paths. */
   readonly config: Readonly<Record<string, unknown>>
   readonly environment?: Readonly<Record<string, string>>
+  /** The program of an earlier release, which runs until `upgrade`. */
+  readonly executable?: string | undefined
 }
 
 export const WORKERS = 2
@@ -45,10 +47,11 @@ export class SoakNode {
   readonly disk: FaultySync
   readonly #scope: SoakScope
   readonly #folder: string
-  readonly #arguments: readonly string[]
+  readonly #configFile: string
   readonly #environment: Readonly<Record<string, string>>
   readonly #collection: GarbageCollection
   readonly #processes: ServerProcess[] = []
+  #executable: string
   #mayExit = false
 
   static async create(scope: SoakScope, options: NodeOptions): Promise<SoakNode> {
@@ -56,7 +59,9 @@ export class SoakNode {
     return new SoakNode(scope, options, Object.fromEntries(PORT_NAMES.map((name, at) => [name, first + at * PORT_STEP])) as Ports)
   }
 
-  private constructor(scope: SoakScope, { name, role, zone, hasWorkers = false, config, environment }: NodeOptions, ports: Ports) {
+  private constructor(scope: SoakScope, options: NodeOptions, ports: Ports) {
+    const { name, role, zone, hasWorkers = false, config, environment, executable = EXECUTABLE } = options
+    this.#executable = executable
     this.name = name
     this.role = role
     this.zone = zone
@@ -69,10 +74,9 @@ export class SoakNode {
     this.disk = FaultySync.build(this.#folder) ?? assert.fail('the soak needs Linux and a C compiler')
     this.#collection = new GarbageCollection(scope)
     this.#environment = { ...environment, ...this.disk.environment(), ...this.#collection.environment }
-    const file = join(this.#folder, 'config.toml')
+    this.#configFile = join(this.#folder, 'config.toml')
     const own = { data_path: this.dataPath, http_port: ports.http, grpc_port: ports.grpc, admin: { password: PASSWORD } }
-    writeFileSync(file, stringify({ ...own, ...(role !== undefined && { roles: [role], zone }), ...config }))
-    this.#arguments = ['--config', file]
+    writeFileSync(this.#configFile, stringify({ ...own, ...(role !== undefined && { roles: [role], zone }), ...config }))
     scope.after(() => this.kill())
   }
 
@@ -87,7 +91,8 @@ export class SoakNode {
     if (this.hasWorkers) listeners.push(`broker.workers=${WORKERS}`, 'kafka.worker_port_step=1')
     const started = await ServerProcess.spawn({
       directory: this.dataPath,
-      options: this.#arguments,
+      executable: this.#executable,
+      options: ['--config', this.#configFile],
       settings: (this.role ?? 'broker') === 'broker' ? listeners : [],
       ports: { port: mqtt, httpPort: http },
       environment: this.#environment,
@@ -99,6 +104,15 @@ export class SoakNode {
     })
     // Workers start once their node has, and repeat its steps.
     await started.untilReady({ timeoutMs: (this.hasWorkers ? 2 : 1) * START_MS })
+  }
+
+  /** Restarts the node on today's program, and adds `tables`, which the earlier release would refuse, to its file. */
+  async upgrade(tables: Readonly<Record<string, unknown>> = {}): Promise<void> {
+    this.expectExit()
+    await this.process.stop()
+    appendFileSync(this.#configFile, `\n${stringify(tables)}`)
+    this.#executable = EXECUTABLE
+    await this.start()
   }
 
   expectExit(): void {
@@ -126,7 +140,7 @@ export class SoakNode {
 
   /** Runs a `robustmq` command with this node's configuration, and rejects if it fails. */
   async command(...words: readonly string[]): Promise<void> {
-    const command = await ServerProcess.run([...words, ...this.#arguments])
+    const command = await ServerProcess.run([...words, '--config', this.#configFile], this.#executable)
     this.#scope.after(() => command.kill())
     assert.ok((await command.exited) === 0, command.stderr.trim())
   }

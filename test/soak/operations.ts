@@ -1,11 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// Operations on the cluster's members, groups and backups.
-import { rmSync } from 'node:fs'
-import { join } from 'node:path'
+// Operations on the cluster's members and groups.
 import type { SplitKind } from '#contract/client/cluster/group-split'
 import { ZONES } from './deployment.ts'
 import type { SoakNode } from './node.ts'
 import { ctl, noFault, type Operation } from './operator.ts'
+
+/** Upgrades the nodes in the given order while consumers have backlogs, and finalizes during the fault. */
+export const upgrade =
+  (nodes: readonly SoakNode[]): Operation =>
+  async (soak, fault) => {
+    const { deployment, traffic } = soak
+    await traffic.disconnect(0.5)
+    await deployment.upgrade(nodes)
+    await traffic.verify()
+    await traffic.disconnect(0.5)
+    await ctl(soak, deployment.stable('broker'), fault, 'cluster', 'finalize')
+    await ctl(soak, deployment.edge, noFault, 'cluster', 'finalize')
+  }
 
 export const addEngine: Operation = async ({ scope, deployment, random }, fault) => {
   const { name } = await deployment.add('engine', random.pick(ZONES.filter((zone) => zone !== deployment.stableZone)))
@@ -41,22 +52,3 @@ export const split =
       String(to),
       ...(kind === 'stripes' ? ['--force'] : []),
     )
-
-export const backUpAndRestore =
-  (layout: 'standalone' | 'split'): Operation =>
-  async (soak, fault) => {
-    const { scope, deployment, traffic } = soak
-    const file = join(scope.directory, 'cluster.backup')
-    const restored = await deployment.createRestoreTarget(layout)
-    const replayed = await traffic.verifyBackup(
-      () => ctl(soak, deployment.stable('broker'), fault, 'backup', file),
-      async () => {
-        for (const node of restored) if (node.role !== 'broker') await node.command('restore', file)
-        await Promise.all(restored.map((node) => node.start()))
-        return (restored.at(-1) as SoakNode).ports
-      },
-    )
-    scope.log(`the ${layout} restore has every consumer's backlog, and a history of ${replayed} messages`)
-    await Promise.all(restored.map((node) => node.kill()))
-    for (const path of [file, ...restored.map(({ dataPath }) => dataPath)]) rmSync(path, { recursive: true })
-  }

@@ -2,6 +2,8 @@
 // How the soak's operator runs the commands of the manual.
 import { setTimeout as pause } from 'node:timers/promises'
 import { messageOf } from '#base/error'
+import { eventually } from '../cluster/eventually.ts'
+import { RECOVERY } from './deployment.ts'
 import type { Soak } from './faults.ts'
 import type { SoakNode } from './node.ts'
 
@@ -30,6 +32,10 @@ export async function ctl({ scope }: Soak, node: SoakNode, fault: () => Promise<
     isFaulty = false
   })
   await Promise.all([repeat(), faulted])
+}
+
+export async function read<Reply>({ deployment }: Soak, path: string): Promise<Reply> {
+  return (await eventually(async () => (await deployment.stable('broker').login()).ask('GET', path), RECOVERY)) as Reply
 }
 
 export const noFault = async (): Promise<void> => {}

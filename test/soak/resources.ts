@@ -17,6 +17,8 @@ const TOLERANCES = {
   descriptors: { ratio: 0.1, absolute: 10 },
   'disk, MiB': { ratio: 0.15, absolute: 1 },
   'messages, MiB': { ratio: 0.15, absolute: 0.5 },
+  /** Bases are renewed, and expire, at about the same time for all groups. */
+  'points, MiB': { ratio: 0.25, absolute: 1 },
   'state, KiB': { ratio: 0.15, absolute: 50 },
 }
 
@@ -75,6 +77,8 @@ export class ResourceUse {
     const store = await tableUse(this.#deployment.storeUrl, this.#folder)
     for (const [owner, use] of Object.entries({ archive: directoryUse(archivePath), store }))
       record(owner, { 'messages, MiB': use.messageBytes / MIB, snapshots: use.snapshots })
+    const points = filesBelow(join(this.#deployment.vaultPath, this.#folder, 'backups'))
+    record('vault', { 'points, MiB': points.reduce((sum, { bytes }) => sum + bytes, 0) / MIB })
     const { revisions, stateBytes } = await newestSnapshot(archivePath)
     record('snapshot', { 'state, KiB': stateBytes / 1024, 'history, revisions': revisions })
     return parts.join(', ')

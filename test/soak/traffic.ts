@@ -27,6 +27,21 @@ interface Consumer {
   readonly client: Client
 }
 
+/** Epoch milliseconds that enclose the writing of a recovery point. */
+interface PointTimes {
+  readonly beganAfterMs: number
+  readonly completedMs: number
+}
+
+/** The state of the traffic just before a tick. */
+interface Moment {
+  readonly atMs: number
+  readonly sent: Mark
+  /** Every earlier message has its outcome. */
+  readonly settled: Mark
+  readonly received: ReadonlyMap<Consumer, Mark>
+}
+
 export class Traffic {
   readonly #scope: SoakScope
   readonly #deployment: Deployment
@@ -36,8 +51,8 @@ export class Traffic {
   readonly #plans: readonly ConsumerPlan[]
   readonly #producers: readonly Client[]
   readonly #consumers: readonly Consumer[]
-  /** The mark of each tick. */
-  readonly #history: { readonly atMs: number; readonly mark: Mark }[] = []
+  readonly #edgeSeries: ReadonlySet<Series>
+  readonly #history: Moment[] = []
   #ticker: NodeJS.Timeout | undefined
   #isPaused = false
 
@@ -48,6 +63,9 @@ export class Traffic {
     const { producers, consumers } = planWorkload(random, deployment.storeUrl)
     this.#plans = consumers
     this.#series = producers.flatMap(({ routes }) => routes.map(({ series }) => series))
+    this.#edgeSeries = new Set(
+      producers.flatMap(({ namespace, routes }) => (namespace === 'edge' ? routes.map(({ series }) => series) : [])),
+    )
     this.#producers = producers.map(({ name, namespace, routes, produce }) => {
       const nextBatch: NextBatch = async (signal) => {
         await once(this.#ticks, 'tick', { signal })
@@ -69,7 +87,7 @@ export class Traffic {
     for (const producer of this.#producers) producer.start()
     this.#ticker = setInterval(() => {
       if (this.#isPaused) return
-      this.#history.push({ atMs: performance.now(), mark: this.#mark() })
+      this.#history.push(this.#moment())
       this.#ticks.emit('tick')
     }, tickMs)
   }
@@ -137,6 +155,31 @@ export class Traffic {
     return replayed
   }
 
+  /**
+   * The node that `restore` starts must have everything that the cluster had acknowledged before the point began, and nothing that
+   * was sent after it had completed. New copies of the resumable consumers must get what the originals had not yet received.
+   * Returns the size of the replayed history.
+   */
+  async verifyPoint({ beganAfterMs, completedMs }: PointTimes, restore: () => Promise<Endpoint>): Promise<number> {
+    this.#isPaused = true
+    const before = this.#history.findLast(({ atMs }) => atMs < beganAfterMs) as Moment
+    const after = this.#firstAfter(completedMs)
+    const mark = new Map([...before.settled].filter(([series]) => !this.#edgeSeries.has(series)))
+    const restored = await restore()
+    const recent = this.#firstAfter(Date.now() - HISTORY_MS).sent
+    const consumers = this.#ofKind('resumable').map((consumer) => {
+      const { plan } = consumer
+      const from = new Map([...recent].map(([series, start]) => [series, Math.max(start, after.received.get(consumer)?.get(series) ?? 0)]))
+      const ledger = new Ledger(`restored ${plan.name}`, plan.routes, { ...plan, from })
+      return this.#startConsumer(plan, ledger, restored, { ...newConsumerState(), isSubscribed: true })
+    })
+    await this.#catchUp(consumers, mark)
+    await Promise.all(consumers.map(({ client }) => client.stop()))
+    const replayed = await this.#verifyStored(mark, restored, after)
+    this.#isPaused = false
+    return replayed
+  }
+
   /** Stops producing, and accounts for every message. Returns the totals. */
   async finish(): Promise<string> {
     clearInterval(this.#ticker)
@@ -151,9 +194,13 @@ export class Traffic {
     return `${count('acknowledged')}, ${count('aborted')}, ${count('unknown')}; ${sum('deliveries')}, ${sum('redeliveries')}, ${replayed} replayed`
   }
 
-  /** Replays the recent history and reads the compacted and retained messages, on the cluster or on `restored`. Returns their number. */
-  async #verifyStored(mark: Mark, restored?: Endpoint): Promise<number> {
-    const recent = this.#history.find(({ atMs }) => atMs > performance.now() - HISTORY_MS)?.mark ?? mark
+  /**
+   * Replays the recent history and reads the compacted and retained messages, on the cluster or on `restored`, whose data is no
+   * newer than `end`. Returns their number.
+   */
+  async #verifyStored(mark: Mark, restored?: Endpoint, end = this.#moment()): Promise<number> {
+    const recent = this.#firstAfter(Date.now() - HISTORY_MS).sent
+    const compacted = this.#firstAfter(end.atMs - HISTORY_MS).sent
     const newest = new Map(this.#series.map((series) => [series, series.outcomes.length - 1]))
     const starts: Partial<Record<ConsumerPlan['kind'], Mark>> = {
       history: recent,
@@ -167,7 +214,10 @@ export class Traffic {
     })
     await this.#catchUp(consumers, mark)
     await Promise.all(consumers.map(({ client }) => client.stop()))
-    for (const { ledger } of consumers) assert.equal(ledger.replacedBefore(recent), 0, `${ledger.name} was not compacted`)
+    for (const { ledger } of consumers) {
+      assert.equal(ledger.replacedBefore(compacted), 0, `${ledger.name} was not compacted`)
+      assert.deepEqual(ledger.receivedAfter(end.sent), [], `${ledger.name} has messages that are newer than its data`)
+    }
     return consumers.reduce((sum, { ledger }) => sum + ledger.deliveries, 0)
   }
 
@@ -194,6 +244,20 @@ export class Traffic {
 
   #mark(): Mark {
     return new Map(this.#series.map((series) => [series, series.outcomes.length]))
+  }
+
+  #moment(): Moment {
+    const settledOf = ({ outcomes }: Series): number => (outcomes.includes('pending') ? outcomes.indexOf('pending') : outcomes.length)
+    return {
+      atMs: Date.now(),
+      sent: this.#mark(),
+      settled: new Map(this.#series.map((series) => [series, settledOf(series)])),
+      received: new Map(this.#ofKind('resumable').map((consumer) => [consumer, consumer.ledger.ends()])),
+    }
+  }
+
+  #firstAfter(timeMs: number): Moment {
+    return this.#history.find(({ atMs }) => atMs > timeMs) ?? this.#moment()
   }
 
   #ofKind(kind: ConsumerPlan['kind']): readonly Consumer[] {
