@@ -49,7 +49,7 @@ test("a new subscriber gets the current values, also under Mosquitto's names, an
   const watcher = await join(server, 'watcher')
   const values = await valuesNow(watcher, '$SYS/broker/#', 54)
   const expected: Record<string, string> = {
-    version: 'robustmq version 0.3.0',
+    version: 'robustmq version 0.4.0',
     'clients/connected': '2',
     'clients/total': '2',
     'clients/maximum': '2',
