@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Membership changes, applied through each Raft group's leader. Every operation is idempotent and retries transient failures until its
 // timeout. A node joins as a learner, is promoted once it has caught up, and is demoted before it is removed.
+//
+// One status cannot tell a dead node from one that stalls or restarts. A refusal that depends on a silent node is therefore final only
+// once that node has stayed down for a while.
 
 import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
@@ -25,19 +28,22 @@ import {
 } from './cluster-inspector.ts'
 import {
   describeGroups,
+  describeNodes,
   groupsStillWith,
+  groupsToLeave,
   groupsWithout,
   groupsWithVoteOf,
   hasQuorum,
   isLog,
   isManaged,
+  isNeededToMove,
   isReplaceable,
   isRunning,
-  logsWithoutSuccessor,
   operatorGroups,
   underReplicatedGroups,
 } from './managed-groups.ts'
 import { rejoinObjection, remainingCatchUp } from './rejoin.ts'
+import { discardObjection, lostLogs, type Objection, quorumObjection, removalObjection, successorsOf } from './removal-checks.ts'
 import { removalEffects } from './removal-effects.ts'
 
 export interface ChangeOptions {
@@ -51,17 +57,14 @@ const CHANGE_MS = 10_000
 const PAUSE_MS = 200
 /** The time allowed for a node with an empty disk to start and respond. */
 const STARTUP_MS = 10_000
+/** The time allowed for a node that is down to restart, or to end a stall. Below the default wait of the admin API. */
+const RETURN_MS = 15_000
 
-/** Transient errors: a leader change, another membership change in progress, or an unavailable node. */
-const RETRIABLE: readonly unknown[] = [
-  ERROR_CODES.notLeader,
-  ERROR_CODES.conflict,
-  ERROR_CODES.proposalDropped,
-  ERROR_CODES.outcomeUnknown,
-  ERROR_CODES.unreachable,
-  ERROR_CODES.notReady,
-  ERROR_CODES.stopping,
-]
+/** Final for other callers, but here the next poll resolves them: a concurrent change, a replica that has moved, an unknown outcome. */
+const OUTDATED: readonly unknown[] = [ERROR_CODES.conflict, ERROR_CODES.notFound, ERROR_CODES.sessionExpired]
+
+const isTransient = (error: unknown): error is PlatformError =>
+  isPlatformError(error) && (error.code.retry !== 'never' || OUTDATED.includes(error.code))
 
 /** Acts on one group, and reports either what it did or what it is waiting for. */
 type Step = (group: GroupSummary, status: ClusterStatus) => Promise<{ readonly done: string } | { readonly waits: string }>
@@ -72,7 +75,10 @@ export class ClusterChange {
   readonly #clock: Clock
   readonly #options: ChangeOptions
   readonly #deadlineMs: number
-  #hasReachedCluster = false
+  /** When each node was last up or slow, or else first seen down. */
+  readonly #downSinceMs = new Map<NodeId, number>()
+  #expectsCluster = false
+  #lastWait = ''
 
   /** The timeout starts at construction. */
   constructor(inspector: ClusterInspector, access: ClusterAccess, clock: Clock, options: ChangeOptions) {
@@ -145,14 +151,12 @@ export class ClusterChange {
 
   /** `losesMessages` allows discarding logs that have no quorum without the node. */
   async remove(node: NodeId, losesMessages: boolean, onEffect?: (effect: Effect) => void): Promise<string> {
-    const before = await this.#pollLeaders()
-    if (!isKnownNode(node, before)) return `node ${node} is not a member: there is nothing to do`
-    requireSuccessors(node, before)
-    const lost = lostLogs(node, before, losesMessages)
+    const before = await this.#untilRemovable(node, losesMessages, RETURN_MS)
+    if (before === undefined) return `node ${node} is not a member: there is nothing to do`
+    const lost = lostLogs(node, before)
     for (const effect of removalEffects(node, before, lost)) onEffect?.(effect)
     await this.#dropLogs(node, lost)
-    await this.#demote(node)
-    await this.#handOverVotes(node)
+    await this.#handOverVotes(node, await this.#demote(node))
     await this.#leaveGroups(node)
     await this.#untilRemoved(node)
     // A node that is added under this id later must not start out drained.
@@ -161,14 +165,10 @@ export class ClusterChange {
     return `node ${node} is no longer a member. Stop it if it still runs`
   }
 
-  /** Changes nothing, and refuses what `remove` would. */
+  /** Changes nothing, and refuses what `remove` would. It waits for slow nodes, but not for those that are down. */
   async previewRemoval(node: NodeId, losesMessages: boolean): Promise<readonly Effect[]> {
-    const status = await this.#pollLeaders()
-    if (!isKnownNode(node, status)) return []
-    requireSuccessors(node, status)
-    const lost = lostLogs(node, status, losesMessages)
-    for (const group of operatorGroups(status)) if (group.voters.includes(node)) this.#requireQuorumWithout(node, group, status)
-    return removalEffects(node, status, lost)
+    const status = await this.#untilRemovable(node, losesMessages, 0)
+    return status === undefined ? [] : removalEffects(node, status, lostLogs(node, status))
   }
 
   /** Readmits a member that lost its data: removes it from all groups, retires its disk, adds it as a learner, and restores its votes (D-051). */
@@ -184,7 +184,10 @@ export class ClusterChange {
     const before = await this.#pollLeaders()
     // A node that stopped halfway may have lost its new disk too, so it gets another generation.
     if (!runs || rejoin.phase === 'removing') {
-      await this.#dropLogs(node, lostLogs(node, before, losesMessages))
+      // This does not wait, because the node must not be rejoined if it returns with its data.
+      const unsafe = discardObjection(node, before, losesMessages)
+      if (unsafe !== undefined) throw refused(unsafe.text)
+      await this.#dropLogs(node, lostLogs(node, before))
       const wasVoter = (rejoin.phase !== 'done' && rejoin.wasVoter) || operatorGroups(before).some(({ voters }) => voters.includes(node))
       await this.#saveRejoin(node, { ...rejoin, wasVoter, phase: 'removing' })
       await this.#demote(node)
@@ -220,6 +223,7 @@ export class ClusterChange {
       async ({ leader }) => ({
         waits: leader === node ? `node ${node} is transferring leadership` : `node ${node} votes until another one has caught up`,
       }),
+      (now, pending) => [...this.#stalledMoves(node, now), ...unconfirmedGroups(now, pending)],
     )
     const left = groupsWithVoteOf(node, status).filter(isLog).length
     const why = isRunning(node, status)
@@ -275,6 +279,39 @@ export class ClusterChange {
     if (!isListed(await this.#poll()) && !isListed(await this.#pollLeaders())) throw refused(`node ${node} is not a member`)
   }
 
+  /** Reasons to wait for replicas that may stay on a drained node only because some node is silent. */
+  #stalledMoves(node: NodeId, status: ClusterStatus): readonly string[] {
+    const silent = status.nodes.filter((other) => other.problem !== undefined && this.#mayReturn(other.node, status))
+    return (silent.length === 0 ? [] : groupsToLeave(node, status)).flatMap((group) => {
+      const absent = silent.find((other) => isNeededToMove(other, group, status))
+      return absent === undefined ? [] : [`group ${group.group}: node ${absent.node} does not answer`]
+    })
+  }
+
+  /** Resolves with a status that passes the safety checks, or with undefined if the node is not a member. */
+  async #untilRemovable(node: NodeId, losesMessages: boolean, returnMs: number): Promise<ClusterStatus | undefined> {
+    const ran = new Set<NodeId>()
+    for (;;) {
+      const status = await this.#pollLeaders()
+      if (!isKnownNode(node, status)) return undefined
+      const objection = removalObjection(node, status, losesMessages, ran)
+      if (objection === undefined) return status
+      for (const other of status.nodes) if (other.state !== 'down') ran.add(other.node)
+      this.#refuseIfFinal(objection, status, returnMs)
+      await this.#wait([objection.text], `waiting for ${describeNodes(objection.silent)} to answer: ${objection.text}`)
+    }
+  }
+
+  #refuseIfFinal({ text, silent }: Objection, status: ClusterStatus, returnMs = RETURN_MS): void {
+    if (!silent.some((node) => this.#mayReturn(node, status, returnMs))) throw refused(text)
+  }
+
+  /** Whether a node that has not reported is worth waiting for: it is slow or starting, or has not been down for long. */
+  #mayReturn(node: NodeId, status: ClusterStatus, returnMs = RETURN_MS): boolean {
+    const untilMs = Math.min((this.#downSinceMs.get(node) ?? Number.NEGATIVE_INFINITY) + returnMs, this.#deadlineMs)
+    return !isDown(node, status) || this.#clock.monotonic() < untilMs
+  }
+
   #addLearner(node: NodeId): Promise<ClusterStatus> {
     return this.#converge(
       (now) => [...operatorGroups(now).filter((group) => !isMember(group, node) && canHost(now, node, group)), ...groupsWithout(node, now)],
@@ -289,17 +326,39 @@ export class ClusterChange {
 
   async #dropLogs(node: NodeId, lost: readonly GroupSummary[]): Promise<void> {
     for (const { group } of lost) {
-      await this.#onAnyNode((admin) => admin.dropLog(group), node)
+      await this.#dropLog(node, group)
       this.#options.onProgress(`group ${group}: discarded with its messages, except those in archives`)
     }
   }
 
+  /** A node refuses to drop a log that is gone. After a failed attempt, which may have succeeded, the status decides instead. */
+  async #dropLog(node: NodeId, log: number): Promise<void> {
+    let attempts = 0
+    const refusal = await this.#onAnyNode(async (admin) => {
+      attempts++
+      try {
+        await admin.dropLog(log)
+        return undefined
+      } catch (error) {
+        if (attempts === 1 || !isPlatformError(error, ERROR_CODES.invalid)) throw error
+        return error.message
+      }
+    }, node)
+    if (refusal === undefined) return
+    while ((await this.#pollLeaders()).groups.some(({ group }) => group === log)) await this.#wait([refusal])
+  }
+
   /** Makes the node a learner in the root group. */
-  async #demote(node: NodeId): Promise<void> {
-    await this.#converge(
+  #demote(node: NodeId): Promise<ClusterStatus> {
+    return this.#converge(
       (status) => operatorGroups(status).filter(({ voters }) => voters.includes(node)),
       async (group, status) => {
-        const successors = this.#requireQuorumWithout(node, group, status)
+        const objection = quorumObjection(node, group, status)
+        if (objection !== undefined) {
+          this.#refuseIfFinal(objection, status)
+          return { waits: objection.text }
+        }
+        const successors = successorsOf(node, group, status)
         if (group.leader === node) {
           await this.#admin(node).transferLeadership(group.group, successors[0] ?? 0)
           return { waits: `node ${node} is transferring leadership to node ${successors[0]}` }
@@ -311,8 +370,8 @@ export class ClusterChange {
   }
 
   /** Waits until the node votes in no managed group. An engine keeps its votes until it is drained. */
-  async #handOverVotes(node: NodeId): Promise<void> {
-    if (groupsWithVoteOf(node, await this.#poll()).some(isLog)) await this.#onAnyNode((admin) => admin.drain(node, true), node)
+  async #handOverVotes(node: NodeId, confirmed: ClusterStatus): Promise<void> {
+    if (groupsWithVoteOf(node, confirmed).some(isLog)) await this.#onAnyNode((admin) => admin.drain(node, true), node)
     await this.#converge(
       (status) => groupsWithVoteOf(node, status),
       async ({ assigned }) => ({
@@ -377,17 +436,21 @@ export class ClusterChange {
     return must(this.#access.rejoin?.(member, CHANGE_MS), 'ids are reused only where nodes remember disks')
   }
 
-  /** Fails at once if the cluster has never answered, which suggests wrong addresses. Later silence is retried until the timeout. */
+  /** Fails at once if every node has only ever refused, which suggests wrong addresses. Other silence is retried until the timeout. */
   async #poll(): Promise<ClusterStatus> {
     for (;;) {
       try {
-        const status = await this.#inspector.inspect()
-        this.#hasReachedCluster = true
+        const status = await this.#inspector.inspect(1)
+        this.#expectsCluster = true
+        for (const { node, state } of status.nodes)
+          if (state !== 'down' || !this.#downSinceMs.has(node)) this.#downSinceMs.set(node, this.#clock.monotonic())
         return status
       } catch (error) {
-        if (!isPlatformError(error) || !this.#hasReachedCluster || this.#clock.monotonic() >= this.#deadlineMs) throw error
+        if (!isPlatformError(error)) throw error
+        this.#expectsCluster ||= error.detail['mayBeBusy'] === true
+        if (!this.#expectsCluster || this.#isLate) throw error
+        await this.#wait([error.message], 'waiting: no node of the cluster answers')
       }
-      await sleep(this.#clock, PAUSE_MS)
     }
   }
 
@@ -405,7 +468,6 @@ export class ClusterChange {
     step: Step,
     obstacles = unconfirmedGroups,
   ): Promise<ClusterStatus> {
-    let waited = ''
     for (;;) {
       const status = await this.#poll()
       const groups = pending(status)
@@ -416,11 +478,7 @@ export class ClusterChange {
         if (reason !== undefined) reasons.push(`group ${group.group}: ${reason}`)
       }
       if (reasons.length === 0) continue
-      const [first = ''] = reasons
-      if (this.#clock.monotonic() >= this.#deadlineMs) throw this.#timeoutError(reasons)
-      if (first !== waited) this.#options.onProgress(`waiting, in ${reasons.length} of ${status.groups.length} groups. ${first}`)
-      waited = first
-      await sleep(this.#clock, PAUSE_MS)
+      await this.#wait(reasons, `waiting, in ${reasons.length} of ${status.groups.length} groups. ${reasons[0]}`, reasons[0])
     }
   }
 
@@ -433,7 +491,7 @@ export class ClusterChange {
       this.#options.onProgress(`group ${group.group}: ${outcome.done}`)
       return undefined
     } catch (error) {
-      if (!isPlatformError(error) || !RETRIABLE.includes(error.code)) throw error
+      if (!isTransient(error)) throw error
       return error.message
     }
   }
@@ -448,30 +506,25 @@ export class ClusterChange {
         try {
           return await call(this.#admin(node), node)
         } catch (error) {
-          if (!isPlatformError(error) || !RETRIABLE.includes(error.code)) throw error
+          if (!isTransient(error)) throw error
           reasons.push(`node ${node}: ${error.message}`)
         }
+        if (this.#isLate) break
       }
-      if (this.#clock.monotonic() >= this.#deadlineMs) throw this.#timeoutError(reasons)
-      await sleep(this.#clock, PAUSE_MS)
+      await this.#wait(reasons.length > 0 ? reasons : ['no other node answers'])
     }
   }
 
-  /** Returns the other reachable voters, most up to date first. Throws if they would not form a quorum without the node. */
-  #requireQuorumWithout(node: NodeId, { group, voters }: GroupSummary, { nodes }: ClusterStatus): readonly NodeId[] {
-    const others = voters.filter((voter) => voter !== node)
-    if (others.length === 0) throw refused(`node ${node} is the only voter of group ${group}: add and promote another node first`)
-    const applied = (voter: NodeId): number =>
-      appliedBy(
-        nodes.find((some) => some.node === voter),
-        group,
-      ) ?? -1
-    const answering = others.filter((voter) => applied(voter) >= 0)
-    if (answering.length > others.length / 2) return answering.sort((a, b) => applied(b) - applied(a))
-    const silent = others.filter((voter) => !answering.includes(voter)).join(' and ')
-    throw refused(
-      `without node ${node}, group ${group} would have no quorum, since node ${silent} does not answer: start it, or add and promote another node first`,
-    )
+  get #isLate(): boolean {
+    return this.#clock.monotonic() >= this.#deadlineMs
+  }
+
+  /** Pauses before the next attempt, or throws after the timeout. Reports `line` whenever `cause` changes. */
+  async #wait(reasons: readonly string[], line = `waiting: ${reasons[0]}`, cause = line): Promise<void> {
+    if (this.#isLate) throw this.#timeoutError(reasons)
+    if (cause !== this.#lastWait) this.#options.onProgress(line)
+    this.#lastWait = cause
+    await sleep(this.#clock, PAUSE_MS)
   }
 
   #admin(node: NodeId): MetaAdminClient {
@@ -488,22 +541,7 @@ export class ClusterChange {
 const isKnownNode = (node: NodeId, { members, groups }: ClusterStatus): boolean =>
   members.some((member) => member.node === node && member.address !== '') || groups.some((group) => isMember(group, node))
 
-function requireSuccessors(node: NodeId, before: ClusterStatus): void {
-  const stuck = logsWithoutSuccessor(node, before)
-  if (stuck.length > 0) throw refused(`no other engine can take the place of node ${node} in ${describeGroups(stuck)}: add an engine first`)
-}
-
-/** The logs that can never have a quorum without the node, which is down. Throws if there are any, unless `losesMessages` is set. */
-function lostLogs(node: NodeId, before: ClusterStatus, losesMessages: boolean): readonly GroupSummary[] {
-  const lost = groupsWithVoteOf(node, before).filter((log) => isLog(log) && !hasQuorum(log, before))
-  const slow = before.nodes.find(({ node: other, state }) => state === 'slow' && lost.some(({ voters }) => voters.includes(other)))
-  if (slow !== undefined) throw refused(`node ${slow.node} is slow, not down, so its logs are not lost: try again, or stop it first`)
-  // A log with three or more voters regains its quorum when the others return, whatever became of this node.
-  const recoverable = lost.filter(({ voters }) => voters.length > 2 || isRunning(node, before))
-  if (recoverable.length > 0) throw absentVotersError(node, recoverable, before)
-  if (lost.length > 0 && !losesMessages) throw quorumLossError(node, lost)
-  return lost
-}
+const isDown = (node: NodeId, { nodes }: ClusterStatus): boolean => !nodes.some((other) => other.node === node && other.state !== 'down')
 
 /** Finds a member that is unreachable or has not applied `index`. Broker-only nodes are ignored. */
 function laggingMember({ group, voters, learners }: GroupSummary, { nodes }: ClusterStatus, index: number): NodeId | undefined {
@@ -535,28 +573,9 @@ const missingAssignments = (status: ClusterStatus): readonly string[] =>
 const missingLeader = ({ group, leader }: GroupSummary): string =>
   `group ${group}: ${leader === 0 ? 'it has no leader' : `node ${leader}, its leader, has not answered`}`
 
-/** The error for logs whose acknowledged messages may exist only on the unreachable node. */
-const quorumLossError = (node: NodeId, lost: readonly GroupSummary[]): PlatformError =>
-  refused(
-    `node ${node} is unreachable, and without it ${describeGroups(lost)} would permanently lose quorum. Start the node and then remove it, or discard those messages with --lose-messages`,
-  )
-
-/** The error for logs that lack a quorum because nodes other than `node` are down. */
-function absentVotersError(node: NodeId, logs: readonly GroupSummary[], status: ClusterStatus): PlatformError {
-  const absent = [...new Set(logs.flatMap(({ voters }) => voters))].filter((voter) => voter !== node && !isRunning(voter, status))
-  const needed = describeNodes(absent.length > 0 ? absent : [node])
-  return refused(`there is no quorum in ${describeGroups(logs)}: start ${needed} first. If that data is gone, see robustmq recover`)
-}
-
 const refused = (text: string): PlatformError => new PlatformError(ERROR_CODES.invalid, text)
 
 const PROMOTE = 'robustmq ctl cluster promote'
-
-/** 'node 2', 'nodes 2 and 3', 'nodes 2, 3 and 4' */
-function describeNodes(nodes: readonly NodeId[]): string {
-  const last = nodes.at(-1)
-  return nodes.length === 1 ? `node ${last}` : `nodes ${nodes.slice(0, -1).join(', ')} and ${last}`
-}
 
 /** Looks only at the root metadata group, because commands change all metadata groups alike. */
 function stepAfterAdd(status: ClusterStatus, added: NodeId): string {

@@ -119,6 +119,7 @@ interface NodeProblem {
   readonly message: string
   /** False if the query failed at once, as it does when no process listens. */
   readonly isTimeout: boolean
+  readonly isStarting: boolean
 }
 
 interface NodeReport {
@@ -190,7 +191,8 @@ export class ClusterInspector {
       reports.set(node, { status, membership })
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      problems.set(node, { message: error.message, isTimeout: this.#clock.monotonic() - startedMs > 0.9 * QUERY_TIMEOUT_MS })
+      const isTimeout = this.#clock.monotonic() - startedMs > 0.9 * QUERY_TIMEOUT_MS
+      problems.set(node, { message: error.message, isTimeout, isStarting: error.code === ERROR_CODES.notReady })
     }
   }
 
@@ -224,7 +226,8 @@ export class ClusterInspector {
 
   #unreachableError(problems: ReadonlyMap<NodeId, NodeProblem>): PlatformError {
     const each = [...problems].map(([node, { message }]) => `node ${node} (${this.#addresses.get(node)}): ${message}`)
-    return new PlatformError(ERROR_CODES.unreachable, `no node of the cluster answers. ${each.join('; ')}`)
+    const mayBeBusy = [...problems.values()].some(({ isTimeout, isStarting }) => isTimeout || isStarting)
+    return new PlatformError(ERROR_CODES.unreachable, `no node of the cluster answers. ${each.join('; ')}`, { detail: { mayBeBusy } })
   }
 }
 

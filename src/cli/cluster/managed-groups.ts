@@ -3,7 +3,7 @@
 // change the root group and wait for these, so that a completed change also covers messages and sessions.
 import { isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
-import { type ClusterStatus, canHost, type GroupSummary, isMember, lacksRole } from './cluster-inspector.ts'
+import { type ClusterStatus, canHost, type GroupSummary, isMember, lacksRole, type NodeSummary } from './cluster-inspector.ts'
 
 export const isLog = ({ votesMax }: Pick<GroupSummary, 'votesMax'>): boolean => votesMax > 0
 
@@ -23,7 +23,7 @@ export const isRunning = (node: NodeId, { nodes }: ClusterStatus): boolean =>
 
 /** Before placement, a node belongs in every group that it can host. */
 const belongsIn = (node: NodeId, group: GroupSummary, status: ClusterStatus): boolean =>
-  canHost(status, node, group) && (group.assigned === undefined || [...group.assigned.voters, ...group.assigned.learners].includes(node))
+  canHost(status, node, group) && (group.assigned === undefined || isAssigned(group, node))
 
 /** Groups that have yet to add the node. A group without a quorum adds it later and is not waited for. */
 export const groupsWithout = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
@@ -73,6 +73,21 @@ export function isReplaceable(node: NodeId, group: GroupSummary, status: Cluster
   return isMember(group, node) && !hosts.includes(node) && hosts.every(runs) && hasQuorum(group, status)
 }
 
+const isAssigned = ({ assigned }: GroupSummary, node: NodeId): boolean =>
+  assigned !== undefined && (assigned.voters.includes(node) || assigned.learners.includes(node))
+
+/** The groups that a drained node should leave: the logs in which it votes, and those that are placed elsewhere. */
+export const groupsToLeave = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
+  managedGroups(status).filter(
+    (group) => (isLog(group) && group.voters.includes(node)) || (isMember(group, node) && !isAssigned(group, node)),
+  )
+
+/** Whether a silent node may hold up a move: the group has no quorum without it, or it may be the target. */
+export function isNeededToMove({ node, knownRoles }: NodeSummary, group: GroupSummary, status: ClusterStatus): boolean {
+  if (group.voters.includes(node)) return !hasQuorum(group, status)
+  return isAssigned(group, node) || (isLog(group) && !isBrokerNode(node) && knownRoles?.includes('engine') !== false)
+}
+
 /** Whether a quorum of voters is reachable. A meta-only founder is listed as a voter of new stripes but does not count. */
 export function hasQuorum(log: GroupSummary, status: ClusterStatus): boolean {
   const answering = log.voters.filter(
@@ -83,3 +98,9 @@ export function hasQuorum(log: GroupSummary, status: ClusterStatus): boolean {
 
 export const describeGroups = (groups: readonly GroupSummary[]): string =>
   groups.length === 1 ? `group ${groups[0]?.group}` : `${groups.length} groups, such as group ${groups[0]?.group}`
+
+/** 'node 2', 'nodes 2 and 3', 'nodes 2, 3 and 4' */
+export function describeNodes(nodes: readonly NodeId[]): string {
+  const last = nodes.at(-1)
+  return nodes.length === 1 ? `node ${last}` : `nodes ${nodes.slice(0, -1).join(', ')} and ${last}`
+}

@@ -81,11 +81,12 @@ export function membershipRoutes(self: NodeId, open: Opener): readonly ApiRoute[
       throw isPlatformError(error, ERROR_CODES.invalid) ? conflict(error.message) : error
     }
   }
-  let removing: NodeId | undefined
+  /** The node of each request in progress. A client whose request has timed out repeats it while the first one still runs. */
+  const removing: NodeId[] = []
   const checkRemovable = (id: NodeId): void => {
     // A removed node exits before the last steps.
     if (id === self) throw conflict(`node ${id} cannot remove itself: send the request to another node`)
-    if (removing !== undefined) throw conflict(`node ${removing} is being removed: remove one node at a time`)
+    if (removing.some((other) => other !== id)) throw conflict(`node ${removing[0]} is being removed: remove one node at a time`)
   }
   return [
     statusRoute(open),
@@ -127,12 +128,12 @@ export function membershipRoutes(self: NodeId, open: Opener): readonly ApiRoute[
       ({ params: { id }, query: { loseMessages = false, wait } }) =>
         run(wait, async (changes) => {
           checkRemovable(id)
-          removing = id
+          removing.push(id)
           try {
             const effects: Effect[] = []
             return { outcome: await changes.remove(id, loseMessages, (effect) => effects.push(effect)), effects }
           } finally {
-            removing = undefined
+            removing.pop()
           }
         }),
     ),

@@ -76,10 +76,9 @@ test('a topic with one copy is stored once, survives a drain with a kill, and wa
   await until(isMoving, { what: 'the stripe has a second member', ...SLOW })
   await cluster.process(drained).kill()
   await restart(drained)
-  await interrupted
   steady.destroy()
   await steady.connect(portOf(otherThan(cluster, drained)))
-  await done(cluster.ctl('drain', String(drained), '--timeout', '120s'))
+  await done(interrupted)
   await steady.untilAcknowledged(steady.acknowledged.size + 10)
   steady.destroy()
   await steady.finish(portOf(drained))

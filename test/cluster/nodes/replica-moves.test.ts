@@ -162,7 +162,7 @@ test('an operator finds topics, watches and limits moves, and drains and removes
   })
 
   await context.test('the drained node is removed, with audit lines, and no message is lost', async () => {
-    await eventually(async () => assert.match(await ctlAt(api, 'nodes remove 3 --wait 50'), /node 3 is no longer a member/), SLOW)
+    assert.match(await ctlAt(api, 'nodes remove 3 --wait 50'), /node 3 is no longer a member/)
     assert.equal(await cluster.process(3).exited, 1)
     assert.equal(await memberAt(api, 3), undefined)
     assert.match(api.stderr, /audit.*PUT.*\/nodes\/3\/drain.*done/)

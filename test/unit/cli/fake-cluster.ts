@@ -79,7 +79,7 @@ export class FakeCluster implements ClusterAccess {
   readonly withoutLogs = new Set<number>()
   /** How far each listed node has applied in all its groups. Other nodes are up to date. */
   readonly applied = new Map<number, number>()
-  /** The errors with which the next changes fail. */
+  /** The errors with which the next changes fail. A log is dropped nevertheless. */
   readonly failures: ErrorCode[] = []
   /** The applied changes, in order. */
   readonly changes: string[] = []
@@ -115,7 +115,12 @@ export class FakeCluster implements ClusterAccess {
       members: () => this.#answer(node, () => this.#members(node)),
       changeMembers: (group, change, nodes) => this.#led(node, group, (of) => this.#change(of, change, nodes)),
       admitBroker: () => Promise.reject(new Error('no test lets a broker in')),
-      drain: async (whom, isDrained) => void (isDrained ? this.drained.add(whom) : this.drained.delete(whom)),
+      drain: (whom, isDrained) =>
+        this.#answer(node, () => {
+          this.#failIfWanted()
+          if (isDrained) this.drained.add(whom)
+          else this.drained.delete(whom)
+        }),
       transferLeadership: (group, to) =>
         this.#led(node, group, (of) => {
           of.leader = to
@@ -130,8 +135,10 @@ export class FakeCluster implements ClusterAccess {
         }),
       dropLog: (group) =>
         this.#answer(node, () => {
+          if (!this.groups.some((other) => other.group === group)) throw new PlatformError(ERROR_CODES.invalid, 'there is no such log')
           this.groups = this.groups.filter((other) => other.group !== group)
           this.changes.push(`drop ${group}`)
+          this.#failIfWanted()
         }),
       removeAddress: (whom) =>
         this.#answer(node, () => {
@@ -155,10 +162,14 @@ export class FakeCluster implements ClusterAccess {
         'the group exists',
       )
       if (group.leader !== node) throw new PlatformError(ERROR_CODES.notLeader, `group ${id} is not led by node ${node}`)
-      const failure = this.failures.shift()
-      if (failure !== undefined) throw new PlatformError(failure, 'as the test wants it')
+      this.#failIfWanted()
       act(group)
     })
+  }
+
+  #failIfWanted(): void {
+    const failure = this.failures.shift()
+    if (failure !== undefined) throw new PlatformError(failure, 'as the test wants it')
   }
 
   #change(group: FakeGroup, change: MemberChange, nodes: readonly number[]): void {

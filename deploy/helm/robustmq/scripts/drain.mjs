@@ -12,8 +12,9 @@ import { engineSet, list, objects, VOTER_SETS, wanted } from './release.mjs'
 /** The ids that the cluster assigns to engines; see src/base/node-kind.ts. */
 const isEngine = (node) => node > 1_000_000 && node < 1_100_000
 
-/** A busy node may miss one status query. */
-const STATUS_ATTEMPTS = 5
+/** The time allowed for an election, or for an engine to restart. A slow engine gets the whole timeout. */
+const OUTAGE_MS = 15_000
+const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000 }
 const STATUS_PAUSE_MS = 2_000
 
 const ctl = (...words) => ctlCluster(...words, '--timeout', wanted.timeout)
@@ -45,18 +46,23 @@ function runningEngines() {
   if (groups[0]?.isSaidByLeader !== true) throw new Error('the cluster has no quorum: it cannot be scaled down')
   const members = [...groups[0].voters, ...groups[0].learners]
   const engines = nodes.filter(({ node }) => isEngine(node) && members.includes(node))
-  const down = engines.find(({ problem }) => problem !== undefined)
+  const silent = engines.filter(({ problem }) => problem !== undefined)
+  const down = silent.find(({ state }) => state !== 'slow')
   if (down !== undefined)
     throw new Error(`engine ${down.node} at ${down.address} does not answer: start its pod, or run ctl cluster remove ${down.node}`)
+  if (silent.length > 0) throw Object.assign(new Error(`engine ${silent[0].node} is too slow to answer`), { isSlow: true })
   return engines
 }
 
 async function awaitRunningEngines() {
-  for (let attempt = 1; ; attempt++) {
+  const deadlineMs = Date.now() + Number.parseInt(wanted.timeout, 10) * UNIT_MS[wanted.timeout.at(-1)]
+  for (let outageEndMs = Date.now() + OUTAGE_MS; ; ) {
     try {
       return runningEngines()
     } catch (error) {
-      if (attempt === STATUS_ATTEMPTS) throw error
+      if (error.isSlow && Date.now() < deadlineMs) outageEndMs = Date.now() + OUTAGE_MS
+      if (Date.now() >= outageEndMs) throw error
+      console.log(`waiting: ${error.message}`)
     }
     await sleep(STATUS_PAUSE_MS)
   }

@@ -167,6 +167,7 @@ export const NODE_COMMANDS: readonly Command[] = [
   command('nodes undrain', 'DELETE /nodes/{id}/drain', 'Cancel a drain, or return a drained node to service', { operands: [NODE_ID] }),
   riskyCommand('nodes remove', 'DELETE /nodes/{id}', 'Drain a node and remove it from the cluster', {
     operands: [NODE_ID],
+    isSlow: true,
     options: [
       option('lose-messages', 'query.loseMessages', 'Discard the logs that only this node, which is down, had', 'flag'),
       option('wait SECONDS', 'query.wait', 'How long to wait for the removal (default 25)', 'number'),
