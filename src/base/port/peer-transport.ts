@@ -30,6 +30,8 @@ export interface PeerTransport {
    * then sends about `bytes`. Absent where bandwidth is unlimited.
    */
   whenDrained?(to: NodeId, bytes: number, send: () => void): void
+  /** Whether so many appends are queued for the peer that a sender of `bytes` more should use `whenDrained`. Optional, as that is. */
+  isCongested?(to: NodeId, bytes: number): boolean
   /** Resolves when the peer's `onSnapshot` has resolved; rejects otherwise. */
   sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void>
   /** Replaces the peer addresses and disconnects nodes that are not listed. */

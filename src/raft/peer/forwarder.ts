@@ -1,16 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // Forwards a follower's proposals and ReadIndex requests to the leader. The leader returns only the entry's index and term; the result
 // comes from applying that entry locally.
+//
+// All groups share the connection's queue, and an overflow fails all their requests, whose retries would overflow it again. So proposals
+// wait here while the connection is congested.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { PeerTransport } from '#base/port/peer-transport'
 import type { Entry, GroupId, LogIndex, NodeId, Term } from '../core/message.ts'
 import { type PendingProposals, type ProposalWaiter, unknownError } from '../pending-proposals.ts'
 import type { PeerMessage, PeerRefusal, ProposeResponse, ReadResponse, RequestNumber } from '../wire/peer-message.ts'
+
+export type Congestion = Pick<PeerTransport, 'isCongested' | 'whenDrained'>
 
 export interface ForwarderOptions {
   readonly group: GroupId
   readonly proposals: PendingProposals
   readonly send: (to: NodeId, message: PeerMessage) => void
+  readonly congestion: Congestion
   /** The request timeout. */
   readonly responseTicks: number
   /** Maximum requests in flight. */
@@ -28,6 +35,7 @@ export interface ReadWaiter {
 interface ForwardedProposal {
   readonly to: NodeId
   readonly tick: number
+  readonly data: Buffer
   readonly waiter: ProposalWaiter
 }
 
@@ -57,6 +65,8 @@ export class Forwarder {
   readonly #reads = new Map<RequestNumber, ReadBatch>()
   #unsentReads: ReadBatch | undefined
   #readCount = 0
+  /** Proposals that wait for the connection. Later ones wait too, to keep their order. */
+  #unsentProposals = 0
   readonly #replies = new Map<LogIndex, AppliedReply>()
   #lastRequest: RequestNumber
   #tick = 0
@@ -76,8 +86,18 @@ export class Forwarder {
       return
     }
     const request = ++this.#lastRequest
-    this.#forwarded.set(request, { to: leader, tick: this.#tick, waiter })
-    this.#options.send(leader, { kind: 'proposeRequest', group: this.#options.group, request, data })
+    this.#forwarded.set(request, { to: leader, tick: this.#tick, data, waiter })
+    const { congestion } = this.#options
+    const mustWait = this.#unsentProposals > 0 || congestion.isCongested?.(leader, data.length) === true
+    if (!mustWait || congestion.whenDrained === undefined) {
+      this.#sendProposal(request)
+      return
+    }
+    this.#unsentProposals++
+    congestion.whenDrained(leader, data.length, () => {
+      this.#unsentProposals--
+      this.#sendProposal(request)
+    })
   }
 
   read(leader: NodeId, waiter: ReadWaiter): void {
@@ -143,6 +163,13 @@ export class Forwarder {
 
   get now(): number {
     return this.#tick
+  }
+
+  /** Skips a proposal that has failed while it waited. */
+  #sendProposal(request: RequestNumber): void {
+    const proposal = this.#forwarded.get(request)
+    if (proposal === undefined) return
+    this.#options.send(proposal.to, { kind: 'proposeRequest', group: this.#options.group, request, data: proposal.data })
   }
 
   /** Requests to an earlier leader do not count, since they may never be answered. */

@@ -18,12 +18,13 @@ import type { ReadWaiters } from '../read-waiters.ts'
 import type { StateMachine } from '../state-machine.ts'
 import type { PeerMessage, PeerRefusal, ProposeRequest, ProposeResponse, ReadResponse, RequestNumber } from '../wire/peer-message.ts'
 import type { CatchUpPiece } from './catch-up-throttle.ts'
-import { Forwarder } from './forwarder.ts'
+import { type Congestion, Forwarder } from './forwarder.ts'
 import type { PeerDisks } from './peer-disks.ts'
 import { StateHashes } from './state-hashes.ts'
 
 /** A group's connection to its peers. */
 export interface PeerLink {
+  readonly congestion: Congestion
   readonly disks: Pick<PeerDisks, 'fasterPeers' | 'isSlow' | 'timeoutFactorOf'>
   /** The group has output: it is emitted at the end of the running job. */
   schedule(): void
@@ -88,7 +89,8 @@ export class GroupPeers {
     this.#options = options
     this.hashes = new StateHashes(machine)
     const send = (to: NodeId, message: PeerMessage): void => link.send(to, message)
-    this.#forwarder = new Forwarder({ group, proposals, send, responseTicks, requestsMax, firstRequest: random(1, FIRST_REQUEST_MAX) })
+    const firstRequest = random(1, FIRST_REQUEST_MAX)
+    this.#forwarder = new Forwarder({ group, proposals, send, congestion: link.congestion, responseTicks, requestsMax, firstRequest })
   }
 
   /** Forwarded requests in flight. */

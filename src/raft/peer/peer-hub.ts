@@ -162,6 +162,7 @@ export class PeerHub implements TransportHandler {
         this.#schedule()
       },
       sendByTick: this.#sendByTick,
+      congestion: this.#ports.transport,
       sendOld: (piece, isThrottled) => {
         const group = this.#groups.get(id)
         if (group === undefined) return

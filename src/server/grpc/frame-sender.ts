@@ -72,6 +72,11 @@ export class FrameSender {
     this.#flushLater()
   }
 
+  /** Leaves half of the queue to the senders that cannot wait. */
+  isCongested(bytes: number): boolean {
+    return this.#queuedBytes > 0 && this.#queuedBytes + bytes > this.#options.queueBytesMax / 2
+  }
+
   /** See `PeerTransport.whenDrained`. */
   whenDrained(bytes: number, send: () => void): void {
     if (this.#stream === undefined) send()

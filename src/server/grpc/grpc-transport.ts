@@ -97,6 +97,10 @@ export class GrpcTransport implements PeerTransport {
     else peer.senders.append.whenDrained(bytes, send)
   }
 
+  isCongested(to: NodeId, bytes: number): boolean {
+    return this.#peers.get(to)?.senders.append.isCongested(bytes) === true
+  }
+
   async sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
     if (this.#snapshots.out >= SNAPSHOTS_MAX) throw tooManySnapshots('sends')
     this.#snapshots.out++

@@ -12,7 +12,15 @@ function follower(requestsMax = 1000) {
   const sent: { to: number; request: number }[] = []
   const results: (number | string)[] = []
   const send = (to: number, message: PeerMessage) => message.kind === 'readRequest' && sent.push({ to, request: message.request })
-  const forwarder = new Forwarder({ group: 1, proposals: new PendingProposals(), send, responseTicks: 3, requestsMax, firstRequest: 1 })
+  const forwarder = new Forwarder({
+    group: 1,
+    proposals: new PendingProposals(),
+    send,
+    congestion: {},
+    responseTicks: 3,
+    requestsMax,
+    firstRequest: 1,
+  })
   const read = (count: number, leader = LEADER) => {
     for (let left = count; left > 0; left--) {
       const slot = results.push('pending') - 1
