@@ -49,10 +49,10 @@ export class ArchivingNode {
     return this.engine.archives as NonNullable<EngineNode['engine']['archives']>
   }
 
-  setTopics(tables: readonly TopicRow[]): void {
+  setTopics(tables: readonly TopicRow[], resolver = resolverOf(tables)): void {
     this.#tables = tables
-    this.archives.setTopics(resolverOf(tables))
-    this.engine.externalTopics.setTopics(resolverOf(tables))
+    this.archives.setTopics(resolver)
+    this.engine.externalTopics.setTopics(resolver)
     place(this.engine, placementsOf(tables))
   }
 

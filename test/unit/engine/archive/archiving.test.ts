@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import { TopicDeletionTable } from '../../../../src/engine/log/state/topic-deletion-table.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { recordsOf, STORED_LOGS } from '../engine-node.ts'
 import { JsonFormat } from '../packed-samples.ts'
 import { partitionOf, produce } from '../partition/partition-node.ts'
@@ -63,6 +65,20 @@ test('records stored before archiving was enabled are archived too, once each', 
   await one.write(SEGMENT, MIXED, 5)
   await one.pass(20 * SECOND)
   assert.deepEqual([one.localBytes(SEGMENT), one.archives.report()[0]?.records], [0, 105])
+  assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
+})
+
+test('local copies stay while a move to a short-lived archive is held, so an undo loses nothing', async () => {
+  const archives = [{ name: 'cold', maxAge: 30 * SECOND }]
+  const [before, after] = [resolverOf([], {}, archives), resolverOf([PLANT], {}, archives)]
+  const one = await ArchivingNode.start([])
+  await one.write(SEGMENT, MIXED, 30)
+  one.setTopics([PLANT], new TopicResolver(after.policy, [{ id: 'move', policy: before.policy }]))
+  await one.pass(20 * SECOND)
+  assert.equal(one.archives.report()[0]?.records, 60, 'archiving goes on during the hold')
+  one.setTopics([], before)
+  await one.pass(60 * SECOND)
+  assert.deepEqual(one.cold.packs, [], 'the archive applies its age after the undo')
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
 })
 
