@@ -9,7 +9,10 @@ const nodes: { readonly name: string; readonly read: () => string }[] = []
 export function rememberLog(name: string, read: () => string): void {
   if (nodes.length === 0) {
     // The runner sends SIGTERM to a file that has exceeded its time.
-    process.once('SIGTERM', () => process.exit(1))
+    process.once('SIGTERM', () => {
+      process.stderr.write(`--- still open: ${process.getActiveResourcesInfo().join(', ')}\n`)
+      process.exit(1)
+    })
     process.once('exit', (code) => code !== 0 && process.stderr.write(nodeLogs()))
   }
   if (nodes.push({ name, read }) > NODES_MAX) nodes.shift()

@@ -189,9 +189,10 @@ export class Deployment {
     await until(isNewer, { what: () => `there is no new point: ${JSON.stringify(status)}`, intervalMs: 200 })
   }
 
-  /** The message of the backup alarm, while it is raised. */
+  /** The message of the backup alarm, while `node` raises it, or by default any node. */
   async alarm(node?: number): Promise<string | undefined> {
-    const { data } = await eventually(() => this.ask<{ data: { name: string; message: string }[] }>('GET', '/alarms', undefined, node))
+    const path = node === undefined ? '/alarms' : `/alarms?node=${node}`
+    const { data } = await eventually(() => this.ask<{ data: { name: string; message: string }[] }>('GET', path, undefined, node))
     return data.find(({ name }) => name === 'backup')?.message
   }
 

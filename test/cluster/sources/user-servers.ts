@@ -54,6 +54,8 @@ export async function launch(
   context.after(async () => {
     child.kill('SIGKILL')
     await gone
+    // A child of the server can outlive it, and would keep the pipe and so this process alive.
+    child.stderr?.destroy()
   })
   const over = gone.then(() => Promise.reject(new Error(`${program} ended: ${said}`)))
   over.catch(() => undefined)
