@@ -21,6 +21,11 @@ const READ_BYTES_MAX = 1024 * 1024
 /** The number of trailing records searched first for the newest messages. It grows eightfold per attempt. */
 const NEWEST_SPAN = 256
 
+/** Bounds the messages that wait behind a lookup, whose callers may have left. It has room for the largest bulk publish. */
+const WAITING_BYTES_MAX = 40 * 1024 * 1024
+/** What a waiting message counts besides its content, so that empty ones are bounded too. */
+const WAITER_BYTES = 1024
+
 const AUTHOR = Object.freeze({ clientId: undefined, address: 'admin API' })
 
 interface PageRequest {
@@ -41,6 +46,7 @@ export class OperatorMessages implements MessageClient {
   readonly #share: LoopShare
   readonly #levelsMax: () => number
   #lastTurn: Promise<unknown> | undefined
+  #waitingBytes = 0
 
   constructor(scope: ClientScope, store: ShardStore, clock: Clock, levelsMax: () => number) {
     this.#scope = scope
@@ -58,10 +64,16 @@ export class OperatorMessages implements MessageClient {
     const refusal =
       retain && payload.length === 0 ? undefined : (this.#scope.refusal() ?? (retain ? this.#scope.metadataRefusal() : undefined))
     if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
+    if (this.#waitingBytes >= WAITING_BYTES_MAX)
+      throw new PlatformError(
+        ERROR_CODES.quotaExceeded,
+        'the message was not stored: too many wait for the quota of retained messages to be checked; try again',
+      )
     const outgoing = this.#outgoing(message)
-    this.#scope.charge(1, payload.length, payload.length + outgoing.headers.length)
+    const bytes = payload.length + outgoing.headers.length
+    this.#scope.charge(1, payload.length, bytes)
     const lookup = retain && payload.length > 0 ? this.#scope.prepareRetained(this.#scope.target(topic)) : undefined
-    if (lookup !== undefined || this.#lastTurn !== undefined) await this.#takeTurn(lookup)
+    if (lookup !== undefined || this.#lastTurn !== undefined) await this.#takeTurn(lookup, WAITER_BYTES + topic.length + bytes)
     const outcome = await new Promise<AppendOutcome>((resolve) => {
       this.#scope.submit(outgoing, { published: (_tag, how) => resolve(how) }, 0)
     })
@@ -71,13 +83,15 @@ export class OperatorMessages implements MessageClient {
     if (outcome.kind === 'unknown') throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the message may or may not be stored')
   }
 
-  /** Keeps the order of submissions while one of them waits for a lookup. */
-  async #takeTurn(lookup: Promise<void> | undefined): Promise<void> {
-    const turn = Promise.allSettled([this.#lastTurn, lookup])
+  /** Keeps the order of submissions while one of them waits for a lookup. Lookups overlap, so their timeouts do not add up. */
+  async #takeTurn(lookup: Promise<void> | undefined, bytes: number): Promise<void> {
+    // A turn has no value, which would keep those of all earlier turns in memory.
+    const turn = Promise.allSettled([this.#lastTurn, lookup]).then(() => {})
     this.#lastTurn = turn
-    const [, outcome] = await turn
+    this.#waitingBytes += bytes
+    await turn
+    this.#waitingBytes -= bytes
     if (this.#lastTurn === turn) this.#lastTurn = undefined
-    if (outcome.status === 'rejected') throw outcome.reason
   }
 
   isStored({ topic, qos, retain }: NewMessage): boolean {
