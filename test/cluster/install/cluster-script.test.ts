@@ -81,7 +81,7 @@ test('the split layout survives the loss of one node of each role, and keeps its
   for (const name of killed) await command('kill', name)
   assert.match(await command('status'), /^node engine1 does not run$/m)
   await messages.publish(broker1, 'three down')
-  for (const name of killed) assert.match(await command('start', name), new RegExp(`^node ${name} is ready`))
+  for (const name of killed) assert.match(await command('start', name), new RegExp(`^node ${name} is ready`, 'm'))
   await command('stop')
 
   assert.match(await command(...start), /keeps its own data/)
