@@ -4,6 +4,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { resolve as resolvePath } from 'node:path'
 import { assertNever } from '#base/assert'
+import { oneCopyWarnings } from '#base/config/check/copies-check'
 import { formatConfigError } from '#base/config/config-error'
 import { defaultConfigFile } from '#base/config/environment'
 import { foreignCredentialWarnings } from '#base/config/foreign-credentials'
@@ -129,7 +130,7 @@ async function run(command: ConfigOptions & StartOptions): Promise<void> {
     readAgain: (clock, running, runtime) =>
       readAgain({ ...command, file: command.file ?? defaultConfigFile(process.env), runtime }, clock, running),
     say: printError,
-    warnings: environmentWarnings(loaded),
+    warnings: [...environmentWarnings(loaded), ...oneCopyWarnings(loaded.config)],
     onReady: undefined,
     worker: undefined,
   })
@@ -146,6 +147,7 @@ async function check(command: ConfigOptions): Promise<boolean> {
   for (const problem of problems) printError(problem)
   for (const error of exposureErrors(loaded, 'unless the cluster stores users and refuses anonymous clients'))
     printError(`warning: ${formatConfigError(error)}`)
+  for (const warning of oneCopyWarnings(loaded.config)) printError(`warning: ${warning}`)
   warnOfEnvironment(loaded)
   if (problems.length === 0) process.stdout.write('the configuration is valid\n')
   return problems.length === 0
@@ -166,7 +168,7 @@ async function runEmbedded(): Promise<void> {
     crash,
     readAgain: (_clock, _running, runtime) => withConnectors(readEmbedded(runtime)),
     say: printError,
-    warnings: [],
+    warnings: oneCopyWarnings(loaded.config),
     onReady: (addresses) => host.ready(portsOf(loaded, addresses)),
     worker: undefined,
   })
