@@ -58,6 +58,52 @@ async function downloadMessages(page: Page) {
   return await saved(page, button(page, 'Download'))
 }
 
+interface Addition {
+  readonly at: string
+  readonly opener: string
+  /** The required fields besides the name. */
+  readonly fields?: Readonly<Record<string, string>>
+  readonly creation: readonly [method: string, path: string, body: object]
+  readonly stored: string
+}
+
+const BAN_END = '2099-07-01T12:30:00Z'
+const posted = (path: string, body: object, stored = `${path}/taken`) => ({ creation: ['POST', path, body] as const, stored })
+const put = (path: string, body: object, stored = path) => ({ creation: ['PUT', `${path}/taken`, body] as const, stored })
+
+const ADDITIONS: readonly Addition[] = [
+  { at: 'access?show=rules', opener: 'Add rule', ...put('/rules', { permission: 'deny', action: 'all', topics: ['taken/#'] }) },
+  { at: 'access?show=bans', opener: 'Add ban', ...posted('/bans', { kind: 'client-id', value: 'taken', until: BAN_END }, '/bans') },
+  {
+    at: 'policies',
+    opener: 'Add a policy',
+    fields: { Definition: 'max-length=1' },
+    ...put('/amqp/policies', { pattern: '^none$', definition: { 'max-length': 9 } }),
+  },
+  { at: 'queues', opener: 'Create a queue', ...posted('/amqp/queues', { name: 'taken' }) },
+  { at: 'exchanges', opener: 'Create an exchange', ...posted('/amqp/exchanges', { name: 'taken', type: 'direct' }) },
+  {
+    at: 'topics?show=settings',
+    opener: 'Add settings',
+    fields: { 'Topic filter': 'other/#' },
+    ...put('/topic-settings', { settings: { filter: 'taken/#', max_qos: 1 } }),
+  },
+  {
+    at: 'schemas',
+    opener: 'Add a schema',
+    fields: { Schema: '{}' },
+    ...posted('/schemas/taken', { type: 'json', schema: '{"type":"object"}' }, '/schemas/taken'),
+  },
+  { at: 'vhosts', opener: 'Create a virtual host', ...posted('/amqp/vhosts', { name: 'taken', description: 'the first' }) },
+  { at: 'tenants', opener: 'Create tenant', ...posted('/tenants', { name: 'taken', settings: { connections: 5 } }) },
+  {
+    at: 'access',
+    opener: 'Create user',
+    fields: { Password: PASSWORD },
+    ...posted('/users', { username: 'taken', password: PASSWORD, allowAnonymous: true }, '/users'),
+  },
+]
+
 const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
   'a connector shows its filter, destination and lag, and adding its name again leaves it alone': async ({ page, api }) => {
     const settings = { type: 'http', filter: 'plant/#', where: `topic != "${MARKUP}"`, url: `http://127.0.0.1:${await freePort()}/in` }
@@ -80,7 +126,7 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     for (const [label, value] of Object.entries({ Name: 'warehouse', Topics: 'other/#', file: 'other.jsonl' }))
       await dialog.getByLabel(label, { exact: true }).fill(value)
     await button(dialog, 'Add').click()
-    await dialog.getByText('A connector is already named warehouse').waitFor()
+    await dialog.getByText("The connector 'warehouse' exists already").waitFor()
     await button(dialog, 'Cancel').click()
     assert.deepEqual((await rowsOf(api, '/connectors')).find(({ name }) => name === 'warehouse')?.['settings'], settings)
   },
@@ -238,6 +284,33 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await page.getByText('The ACL was deleted').waitFor()
     const left = (await rowsOf(api, '/kafka/acls')).map(({ name, operation }) => `${operation} ${name}`)
     assert.deepEqual(left, ['read ord', 'read a&b=c'])
+  },
+  'a form that adds an item refuses a name that exists, and changes nothing': async ({ page, api }) => {
+    const name = 'taken'
+    for (const { at, opener, fields = {}, stored, creation } of ADDITIONS) {
+      await visit(page, at)
+      await button(page, opener).click()
+      // Only now, so that the page's list does not have it.
+      await api.ask(...creation)
+      const before = await api.ask('GET', stored)
+      const dialog = page.getByRole('dialog')
+      await dialog.getByLabel(/^(Name|User name|Value)$/).fill(name)
+      for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label, { exact: true }).fill(value)
+      await dialog.locator('[type=submit]').click()
+      await dialog
+        .getByRole('alert')
+        .getByText(/'taken' (exists )?already/)
+        .waitFor()
+      await button(dialog, 'Cancel').click()
+      assert.deepEqual(await api.ask('GET', stored), before, opener)
+    }
+
+    await visit(page, 'access?show=bans')
+    await button(page.getByRole('row', { name }), 'Edit').click()
+    await page.getByRole('dialog').getByLabel('Reason').fill('edited')
+    await button(page, 'Save').click()
+    await page.getByRole('row', { name: 'edited' }).waitFor()
+    assert.equal(Date.parse(String((await rowsOf(api, '/bans'))[0]?.['until'])), Date.parse(BAN_END))
   },
 }
 

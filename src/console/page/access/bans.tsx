@@ -2,6 +2,7 @@
 // Lists, creates and lifts client bans.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { Ban, ListResponse } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
@@ -19,10 +20,20 @@ const KINDS = [
   ['address', 'Address or network'],
 ] as const
 
-export const BanFields = () => (
+/** The form of a datetime-local field. */
+const localTime = (time: string): string =>
+  new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 16)
+
+export const BanFields = ({ ban }: { readonly ban?: Ban }) => (
   <>
-    <Field name="reason" label="Reason" />
-    <Field name="until" label="Until" type="datetime-local" note="Leave empty for a permanent ban" />
+    <Field name="reason" label="Reason" value={ban?.reason ?? ''} />
+    <Field
+      name="until"
+      label="Until"
+      type="datetime-local"
+      value={ban?.until === undefined ? '' : localTime(ban.until)}
+      note="Leave empty for a permanent ban"
+    />
   </>
 )
 
@@ -37,8 +48,11 @@ export function Bans({ api, role }: PageProps) {
   const bans = usePolled('bans', 10_000, () => api.get<ListResponse<Ban>>(`/bans?limit=${SHOWN_MAX}`))
   const actions = useActionRunner(() => bans.refresh())
   const isOperator = hasRole(role, 'operator')
-  const create = (fields: FormData) =>
-    sendBan(api, actions, { kind: String(fields.get('kind')), value: String(fields.get('value')) }, fields)
+  const create = async (fields: FormData): Promise<void> => {
+    const [kind, value] = [String(fields.get('kind')), String(fields.get('value'))]
+    await requireUnusedName<Ban>(api, `A ban of '${value}'`, { path: '/bans', matches: (one) => one.kind === kind && one.value === value })
+    await sendBan(api, actions, { kind, value }, fields)
+  }
   const columns: readonly Column<Ban>[] = [
     { title: 'Value', kind: 'name', render: ({ value }) => value },
     { title: 'Type', render: ({ kind }) => KINDS.find(([name]) => name === kind)?.[1] },
@@ -49,16 +63,26 @@ export function Bans({ api, role }: PageProps) {
       ? [
           {
             title: '',
-            render: ({ kind, value }: Ban) => (
-              <ConfirmedButton
-                text="Unban"
-                question={`Unban ${value}?`}
-                explanation="Matching clients can connect again immediately."
-                api={api}
-                actions={actions}
-                change={['DELETE', `/bans/${kind}/${segmentOf(value)}`]}
-                notice={`${value} may connect again.`}
-              />
+            render: (ban: Ban) => (
+              <div class="line">
+                <DialogForm
+                  text="Edit"
+                  submitLabel="Save"
+                  onSend={(fields) => sendBan(api, actions, { kind: ban.kind, value: ban.value }, fields)}
+                >
+                  <code>{ban.value}</code>
+                  <BanFields ban={ban} />
+                </DialogForm>
+                <ConfirmedButton
+                  text="Unban"
+                  question={`Unban ${ban.value}?`}
+                  explanation="Matching clients can connect again immediately."
+                  api={api}
+                  actions={actions}
+                  change={['DELETE', `/bans/${ban.kind}/${segmentOf(ban.value)}`]}
+                  notice={`${ban.value} may connect again.`}
+                />
+              </div>
             ),
           },
         ]

@@ -3,6 +3,7 @@
 // condition of the rule, because a lost condition would widen it.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { Rule } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { DialogForm, Field, listIn, SelectField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
 
@@ -30,15 +31,17 @@ interface RuleFormProps {
 }
 
 export function RuleForm({ api, actions, rule }: RuleFormProps) {
-  const save = (fields: FormData): Promise<unknown> => {
+  const save = async (fields: FormData): Promise<unknown> => {
     const name = rule?.name ?? textIn(fields, 'name') ?? ''
+    if (rule === undefined)
+      await requireUnusedName<Rule>(api, `The rule '${name}'`, { path: '/rules', matches: (one) => one.name === name })
     const body = { ...rule, name: undefined, source: undefined, ...ruleIn(fields) }
     return actions.send(api.send('PUT', `/rules/${segmentOf(name)}`, body), `Rule ${name} was saved.`)
   }
   const list = (name: (typeof LISTS)[number]) => ({ name, value: listText(rule?.[name]) })
   return (
     <DialogForm text={rule ? 'Edit' : 'Add rule'} submitLabel="Save" isPrimary={rule === undefined} onSend={save}>
-      {rule ? <code>{rule.name}</code> : <Field name="name" label="Name" isRequired note="Replaces an existing rule with this name" />}
+      {rule ? <code>{rule.name}</code> : <Field name="name" label="Name" isRequired />}
       <SelectField name="permission" label="Permission" options={PERMISSIONS} value={rule?.permission ?? 'allow'} />
       <SelectField name="action" label="Action" options={ACTIONS} value={rule?.action ?? 'all'} />
       <Field

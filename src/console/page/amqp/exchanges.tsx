@@ -2,6 +2,7 @@
 // All AMQP exchanges.
 import { queryOf } from '../../api/admin-api.ts'
 import type { AmqpExchange } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { List } from '../../component/list.tsx'
@@ -10,7 +11,7 @@ import type { Column } from '../../component/table.tsx'
 import { Title } from '../../component/title.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { ArgumentsField, argumentsIn } from './arguments.tsx'
-import { resourceKey, resourceLink, useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
+import { apiPath, resourceKey, resourceLink, useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
 
 const TYPES = ['direct', 'fanout', 'topic', 'headers', 'x-consistent-hash', 'x-delayed-message'].map((type) => [type, type] as const)
 
@@ -33,8 +34,10 @@ export function ExchangesPage({ api, role, route }: PageProps) {
   const filter = { contains: searchTextOf(query, 'name', true), vhost: query.get('vhost') ?? undefined }
   const page = usePagedList<AmqpExchange>(api, '/amqp/exchanges', filter, query)
   const create = async (fields: FormData): Promise<void> => {
-    const body = { name: textIn(fields, 'name'), type: textIn(fields, 'type'), arguments: argumentsIn(fields) }
-    const exchange = await api.send<AmqpExchange>('POST', `/amqp/exchanges${queryOf({ vhost: textIn(fields, 'vhost') })}`, body)
+    const [vhost, name] = [String(fields.get('vhost')), textIn(fields, 'name')]
+    if (name !== undefined) await requireUnusedName(api, `The exchange '${name}'`, { path: apiPath('exchanges', { vhost, name }) })
+    const body = { name, type: textIn(fields, 'type'), arguments: argumentsIn(fields) }
+    const exchange = await api.send<AmqpExchange>('POST', `/amqp/exchanges${queryOf({ vhost })}`, body)
     location.hash = resourceLink('exchanges', exchange)
   }
   return (

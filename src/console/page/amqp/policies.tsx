@@ -2,6 +2,7 @@
 // All AMQP policies and operator policies.
 import { queryOf, segmentOf } from '../../api/admin-api.ts'
 import type { AmqpPolicy } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { CheckField, DialogForm, Field, SelectField, TextAreaField, textIn } from '../../component/dialog-form.tsx'
@@ -58,8 +59,11 @@ export function PoliciesPage({ api, role, route }: PageProps) {
     }
     return actions.send(api.send('PUT', pathOf(policy), body), `Policy ${policy.name} was saved.`)
   }
-  const create = (fields: FormData): Promise<unknown> =>
-    save({ vhost: String(fields.get('vhost')), name: textIn(fields, 'name') ?? '', operator: fields.has('operator') }, fields)
+  const create = async (fields: FormData): Promise<unknown> => {
+    const policy = { vhost: String(fields.get('vhost')), name: textIn(fields, 'name') ?? '', operator: fields.has('operator') }
+    await requireUnusedName(api, `The policy '${policy.name}'`, { path: pathOf(policy) })
+    return save(policy, fields)
+  }
   const buttons: Column<AmqpPolicy> = {
     title: '',
     render: (policy) => (
@@ -86,7 +90,7 @@ export function PoliciesPage({ api, role, route }: PageProps) {
         {canChange && (
           <DialogForm text="Add a policy" submitLabel="Save" isPrimary onSend={create}>
             <VhostField vhosts={vhosts} route={route} />
-            <Field name="name" label="Name" isRequired note="Replaces an existing policy with this name" />
+            <Field name="name" label="Name" isRequired />
             <PolicyFields />
             <CheckField name="operator" label="Operator policy: caps the other limits" />
           </DialogForm>

@@ -2,6 +2,7 @@
 // All AMQP queues, with their depth and rates.
 import { queryOf } from '../../api/admin-api.ts'
 import type { AmqpQueue } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
 import { DialogForm, Field, textIn } from '../../component/dialog-form.tsx'
 import { formatCount, formatRate } from '../../component/format.ts'
@@ -12,7 +13,7 @@ import { Title } from '../../component/title.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { ArgumentsField, argumentsIn } from './arguments.tsx'
 import { type QueueRates, useQueueRates } from './use-queue-rates.ts'
-import { resourceKey, resourceLink, useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
+import { apiPath, resourceKey, resourceLink, useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
 
 const ORDERS = [
   ['name', 'By name'],
@@ -53,8 +54,10 @@ export function QueuesPage({ api, role, route }: PageProps) {
     },
   })
   const create = async (fields: FormData): Promise<void> => {
-    const body = { name: textIn(fields, 'name'), arguments: argumentsIn(fields) }
-    const queue = await api.send<AmqpQueue>('POST', `/amqp/queues${queryOf({ vhost: textIn(fields, 'vhost') })}`, body)
+    const [vhost, name] = [String(fields.get('vhost')), textIn(fields, 'name')]
+    if (name !== undefined) await requireUnusedName(api, `The queue '${name}'`, { path: apiPath('queues', { vhost, name }) })
+    const body = { name, arguments: argumentsIn(fields) }
+    const queue = await api.send<AmqpQueue>('POST', `/amqp/queues${queryOf({ vhost })}`, body)
     location.hash = resourceLink('queues', queue)
   }
   const total = page.value?.meta.total

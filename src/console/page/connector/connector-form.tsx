@@ -4,7 +4,8 @@
 import { useRef, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import { indented } from '../../api/exact-json.ts'
-import type { Connector, ConnectorType, ListResponse, Preview } from '../../api/types.ts'
+import type { Connector, ConnectorType, Preview } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
 import { readSettings, type Settings, SettingsFields } from './settings-fields.tsx'
@@ -33,7 +34,8 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
   })
   const send = async (fields: FormData): Promise<unknown> => {
     const name = existing?.name ?? textIn(fields, 'name') ?? ''
-    if (existing === undefined) await requireUnusedName(api, name)
+    if (existing === undefined)
+      await requireUnusedName<Connector>(api, `The connector '${name}'`, { path: '/connectors', matches: (one) => one.name === name })
     const sent = api.send('PUT', `/connectors/${segmentOf(name)}`, { settings: settingsIn(fields) })
     return actions.send(sent, existing === undefined ? `${name} was added.` : `${name} was updated.`)
   }
@@ -70,12 +72,6 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
       )}
     </DialogForm>
   )
-}
-
-/** PUT would replace a connector of this name. The page's own list may be outdated, so the node is asked. */
-export async function requireUnusedName(api: AdminApi, name: string): Promise<void> {
-  const { data } = await api.get<ListResponse<Connector>>('/connectors')
-  if (data.some((connector) => connector.name === name)) throw new Error(`A connector is already named ${name}. Choose another name.`)
 }
 
 export const STARTS = [

@@ -5,6 +5,7 @@ import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { Connector, ListResponse, Preview } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Field, listIn, SelectField, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
@@ -15,7 +16,7 @@ import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { requireUnusedName, STARTS } from './connector-form.tsx'
+import { STARTS } from './connector-form.tsx'
 import type { Settings } from './settings-fields.tsx'
 
 const PREVIEWED = 100
@@ -48,7 +49,8 @@ export function TransformsPage({ api, role, route: { query } }: PageProps) {
   const existing = rules.find(({ name }) => name === query.get('name'))
   const save = (name: string, settings: Settings): void =>
     void actions.run(async () => {
-      if (existing === undefined) await requireUnusedName(api, name)
+      if (existing === undefined)
+        await requireUnusedName<Connector>(api, `The connector '${name}'`, { path: '/connectors', matches: (one) => one.name === name })
       await api.send('PUT', `/connectors/${segmentOf(name)}`, { settings })
       location.hash = linkTo(['transforms'], new URLSearchParams({ name }))
     }, `${name} was saved.`)

@@ -2,6 +2,7 @@
 // The form that adds or edits an entry of topic settings. It sends only the changed fields, so keys that it does not show are kept.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { TopicSettings } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
 
@@ -34,11 +35,13 @@ interface TopicSettingsFormProps {
 }
 
 export function TopicSettingsForm({ api, actions, entry }: TopicSettingsFormProps) {
-  const save = (fields: FormData): Promise<unknown> => {
+  const save = async (fields: FormData): Promise<unknown> => {
     const order = textIn(fields, 'order')
     const body = { order: order === undefined ? undefined : Number(order), settings: changesIn(fields, entry) }
-    const name = segmentOf(entry?.name ?? textIn(fields, 'name') ?? '')
-    return actions.send(api.send('PATCH', `/topic-settings/${name}`, body), 'The settings were saved.')
+    const name = entry?.name ?? textIn(fields, 'name') ?? ''
+    if (entry === undefined)
+      await requireUnusedName<TopicSettings>(api, `The entry '${name}'`, { path: '/topic-settings', matches: (one) => one.name === name })
+    return actions.send(api.send('PATCH', `/topic-settings/${segmentOf(name)}`, body), 'The settings were saved.')
   }
   const field = (name: string) => ({ name, value: shownValue(entry, name) })
   const choice = (name: keyof typeof CHOICES) => {
@@ -48,7 +51,7 @@ export function TopicSettingsForm({ api, actions, entry }: TopicSettingsFormProp
   }
   return (
     <DialogForm text={entry ? 'Edit' : 'Add settings'} submitLabel="Save" isPrimary={entry === undefined} onSend={save}>
-      {entry === undefined && <Field name="name" label="Name" isRequired note="An existing entry with this name is updated" />}
+      {entry === undefined && <Field name="name" label="Name" isRequired />}
       <Field {...field('filter')} label="Topic filter" placeholder="plant/#" isRequired />
       <SelectField {...choice('inherit')} label="Keys that are not set" />
       <Field {...field('max_age')} label="Retention time" placeholder="1h" />

@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { SchemaVersion } from '../../api/types.ts'
+import { requireUnusedName } from '../../api/unused-name.ts'
 import { DialogForm, Field, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
 import { linkTo } from '../route.ts'
@@ -20,7 +21,9 @@ export function SchemaForm({ api, actions, text, latest }: SchemaFormProps) {
   const [type, setType] = useState<string>(latest?.type ?? 'json')
   const send = async (fields: FormData): Promise<void> => {
     const name = latest?.name ?? textIn(fields, 'name') ?? ''
-    const added = api.send<SchemaVersion>('POST', `/schemas/${segmentOf(name)}`, { type, schema: String(fields.get('schema')) })
+    const path = `/schemas/${segmentOf(name)}`
+    if (latest === undefined) await requireUnusedName(api, `The schema '${name}'`, { path })
+    const added = api.send<SchemaVersion>('POST', path, { type, schema: String(fields.get('schema')) })
     const { version } = await added
     const isNew = version !== latest?.version
     await actions.send(added, isNew ? `Version ${version} of ${name} is active.` : `Version ${version} is identical, so nothing changed.`)

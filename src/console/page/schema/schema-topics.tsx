@@ -25,10 +25,12 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
     api.get<ListResponse<TopicSettings>>('/topic-settings'),
   )
   const all = settings.value?.data ?? []
-  const bind = (fields: FormData): Promise<unknown> => {
+  const bind = async (fields: FormData): Promise<unknown> => {
+    // An outdated list could offer the name of another entry.
+    const { data: current } = await api.get<ListResponse<TopicSettings>>('/topic-settings')
     const filter = textIn(fields, 'filter')
-    const known = all.find((one) => one.settings['filter'] === filter)
-    const path = `/topic-settings/${segmentOf(known?.name ?? unusedName(schema, all))}`
+    const known = current.find((one) => one.settings['filter'] === filter)
+    const path = `/topic-settings/${segmentOf(known?.name ?? unusedName(schema, current))}`
     const body = { settings: { filter, schema, on_invalid: fields.get('onInvalid') } }
     return actions.send(api.send('PATCH', path, body), `Messages on ${filter} are now validated.`)
   }
