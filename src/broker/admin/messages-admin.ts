@@ -59,6 +59,8 @@ const SHORT = z
   .refine((text) => Buffer.byteLength(text) <= FIELD_BYTES_MAX, FIELD_TOO_LONG)
   .refine((text) => !/[\0\p{Surrogate}]/u.test(text), 'expected valid Unicode without U+0000')
 
+export const USER_PROPERTY = z.tuple([SHORT, SHORT])
+
 const PROPERTIES = z
   .strictObject({
     payloadFormatIndicator: z.boolean().optional().describe('The payload is UTF-8.'),
@@ -70,11 +72,7 @@ const PROPERTIES = z
       .refine(isBase64, 'expected base64')
       .optional()
       .describe('In base64.'),
-    userProperties: z
-      .array(z.tuple([SHORT, SHORT]))
-      .max(1000)
-      .optional()
-      .describe('Pairs of name and value, in order.'),
+    userProperties: z.array(USER_PROPERTY).optional().describe('Pairs of name and value, in order.'),
   })
   .meta({ id: 'MessageProperties' })
 

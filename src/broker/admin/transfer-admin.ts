@@ -7,11 +7,12 @@ import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { MessageClient, NewMessage, StoredMessage } from '#contract/client/message-client'
+import { parseHeaderList } from '#contract/http/import-line'
 import { decodeCursor, EXPORT_CURSOR, encodeCursor, exportPage, WHOLE_PAYLOAD, wholePayload } from '#contract/http/message-export'
 import { IMPORT_ROUTE, importLines } from '#contract/http/message-import'
 import { type ApiRoute, tenantRoute } from '#contract/http/route'
 import type { ShardStore } from '#messaging'
-import { decodeMessage, MESSAGE, NEW_MESSAGE, shownProperties } from './messages-admin.ts'
+import { decodeMessage, MESSAGE, NEW_MESSAGE, shownProperties, USER_PROPERTY } from './messages-admin.ts'
 import { FILTER, problemIn, TIME_FORMS, timeIn } from './search-admin.ts'
 import { type ExportRange, TopicExport } from './topic-export.ts'
 
@@ -92,6 +93,11 @@ function importRoute(messages: MessageClient, clock: Clock): ApiRoute {
       const decoded: (NewMessage | undefined)[] = []
       const report = await importLines(body, share, {
         line: IMPORTED,
+        headersPath: ['properties', 'userProperties'],
+        withHeaders: async (line, json, field) => ({
+          ...line,
+          properties: { ...line.properties, userProperties: await parseHeaderList(json, USER_PROPERTY, field, share) },
+        }),
         decode: async ({ expiresAt, ...line }) => {
           const leftSeconds = expiresAt === undefined ? undefined : Math.ceil((expiresAt - clock.realtime()) / 1000)
           const expiry = line.expiry ?? leftSeconds

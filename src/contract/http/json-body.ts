@@ -15,20 +15,31 @@ export const BODY_BYTES_MAX = 1024 * 1024
 export const DEPTH_MAX = 100
 const VALUES_MAX = 10_000
 
+interface ReadOptions {
+  readonly keepsExactNumbers?: boolean
+  readonly bytesMax?: number
+  readonly valuesMax?: number
+}
+
 /**
  * Ignores the content type: tools that send JSON often call it something else. The member named `verbatim` is returned as a Buffer of its JSON text, and
  * only the limit on depth applies to it. Numbers that a double cannot hold are refused, or else become the exact numbers
  * of `base/value`. Rejects with RequestProblem or tooLarge.
  */
-export async function readJson(bytes: Buffer, share: LoopShare, verbatim?: string, { keepsExactNumbers = false } = {}): Promise<unknown> {
+export async function readJson(
+  bytes: Buffer,
+  share: LoopShare,
+  verbatim?: string,
+  { keepsExactNumbers = false, bytesMax = BODY_BYTES_MAX, valuesMax = VALUES_MAX }: ReadOptions = {},
+): Promise<unknown> {
   const parse = keepsExactNumbers ? parseExactly : parsePlainly
   if (bytes.length === 0) return undefined
-  const outline = await outlineJson(bytes, { depthMax: DEPTH_MAX, membersMax: verbatim === undefined ? 0 : VALUES_MAX }, share)
+  const outline = await outlineJson(bytes, { depthMax: DEPTH_MAX, membersMax: verbatim === undefined ? 0 : valuesMax }, share)
   if (outline.kind !== 'valid') throw problem(outline.reason)
   const member = outline.members.findLast(({ name }) => name !== undefined && name.length < SLICE_BYTES && String(name) === `"${verbatim}"`)
   const { start = 0, end = 0, valueCount = 0 } = member ?? {}
-  if (outline.valueCount - valueCount > VALUES_MAX) throw tooLarge(`${VALUES_MAX} JSON values`, verbatim)
-  if (bytes.length - (end - start) > BODY_BYTES_MAX) throw tooLarge(`${BODY_BYTES_MAX} bytes`, verbatim)
+  if (outline.valueCount - valueCount > valuesMax) throw tooLarge(`${valuesMax} JSON values`, verbatim)
+  if (bytes.length - (end - start) > bytesMax) throw tooLarge(`${bytesMax} bytes`, verbatim)
   if (member === undefined || verbatim === undefined) return parse(bytes)
   const others = parse(Buffer.concat([bytes.subarray(0, start), Buffer.from('null'), bytes.subarray(end)]))
   return { ...(others as object), [verbatim]: bytes.subarray(start, end) }

@@ -6,9 +6,7 @@ import type { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { IMPORT_BYTES_MAX, IMPORT_LINES_MAX } from './import-limits.ts'
-import { PLAIN_MESSAGES } from './issue-message.ts'
-import { readJson } from './json-body.ts'
-import { fieldProblems, RequestProblem } from './route.ts'
+import { type LineForm, parseLine } from './import-line.ts'
 
 const NEWLINE = 0x0a
 
@@ -49,8 +47,7 @@ export const IMPORT_ROUTE = {
 
 export const IGNORED = z.unknown().optional()
 
-export interface Importer<Line extends z.ZodType, Message> {
-  readonly line: Line
+export interface Importer<Line extends z.ZodType, Message> extends LineForm<Line> {
   /** Rejects with a PlatformError if the line cannot be imported. */
   decode(line: z.output<Line>): Promise<Message>
   /** Stores the messages in order, and returns a promise for each. Only outcomeUnknown may reject one that was stored. */
@@ -67,9 +64,7 @@ export async function importLines<Line extends z.ZodType, Message>(
   for (const line of linesOf(body as Buffer)) {
     await share.enter()
     try {
-      const parsed = importer.line.safeParse(await readJson(line, share, 'payload'), PLAIN_MESSAGES)
-      if (!parsed.success) throw new RequestProblem(fieldProblems('body', parsed.error))
-      messages.push(await importer.decode(parsed.data))
+      messages.push(await importer.decode(await parseLine(line, importer, share)))
     } catch (error) {
       badLine = error
       break

@@ -271,6 +271,48 @@ for (const [kind, table] of Object.entries({ priority: { 'x-max-priority': 5 }, 
     assert.deepEqual(await drain(copy, count), await drain(kind, count))
   })
 
+test('messages with very many or very large properties and headers go back in', async () => {
+  const client = await connectAsync(`mqtt://127.0.0.1:${broker.port}`, { protocolVersion: 5, reconnectPeriod: 0 })
+  scope.after(() => client.endAsync(true).then(() => {}))
+  for (const values of [range(1001).map(String), range(65_535).map(String), range(40).map(() => 'x'.repeat(65_535))])
+    await client.publishAsync('laden', 'x', { qos: 1, properties: { contentType: 'a/b', userProperties: { n: values } } })
+  await api.ask('POST', '/kafka/topics', { name: 'laden-records', partitions: 1 })
+  const producer = kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
+  await producer.connect()
+  scope.after(() => producer.disconnect())
+  const large = Buffer.alloc(900_000, BINARY)
+  // With a partition, kafkajs does not hash the key, which takes it quadratic time.
+  for (const message of [{ headers: { n: range(5000).map(String) } }, { headers: { large } }, { key: large }])
+    await producer.send({ topic: 'laden-records', messages: [{ value: 'x', partition: 0, ...message }] })
+  await channel.assertQueue('laden')
+  channel.sendToQueue('laden', Buffer.from('x'), { headers: { n: range(20_000).map((n) => n % 100) }, messageId: 'm' })
+  await channel.waitForConfirms()
+
+  for (const [at, [source, count]] of Object.entries({ laden: 3, 'laden-records': 3, '--queue laden': 1 }).entries()) {
+    const exported = async (file: string) => {
+      await succeeds(`messages export ${source} --file ${file}`)
+      return linesOf(readFileSync(join(directory, file), 'utf8')).map(({ storedAt: _, offset: __, ...content }) =>
+        digest(Buffer.from(JSON.stringify(content))),
+      )
+    }
+    const original = await exported(`laden-${at}.ndjson`)
+    await succeeds(`messages import laden-${at}.ndjson`)
+    assert.equal(original.length, count)
+    assert.deepEqual(await exported(`twice-${at}.ndjson`), [...original, ...original])
+  }
+})
+
+test('a bad property among very many is named', async () => {
+  const pairs = (count: number) => range(count).map(() => ['n', ''])
+  for (const [userProperties, problem] of [
+    [[...pairs(5000), ['n', 7]], /line 1: properties.userProperties.5000.1: expected/],
+    [pairs(100_001), /line 1: properties.userProperties: expected at most 100000 entries/],
+  ] as const) {
+    write('overladen.ndjson', [{ topic: 'overladen', payload: 'x', properties: { userProperties } }])
+    assert.match((await ctl('messages import overladen.ndjson')).stderr, problem)
+  }
+})
+
 test('a failed export leaves no file', async () => {
   const { code, stderr } = await ctl('messages export --queue missing --file missing.ndjson')
 

@@ -6,6 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { isJsonObject } from '#base/text/json'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { QueueMessage } from '#contract/client/queue-client'
+import { readJson } from '#contract/http/json-body'
 import {
   decodeCursor,
   EXPORT_CURSOR,
@@ -17,7 +18,8 @@ import {
 } from '#contract/http/message-export'
 import { IGNORED, IMPORT_ROUTE, importLines } from '#contract/http/message-import'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
-import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, RequestProblem, TIME, tenantRoute } from '#contract/http/route'
+import { FRAME_BYTES_MAX } from '../codec/frame.ts'
 import { decodeProperties } from '../codec/properties.ts'
 import { integerOf, tableFromTypedJson, tableToTypedJson } from '../codec/typed-json.ts'
 import { type AmqpMessage, decodeMessage } from '../message.ts'
@@ -44,6 +46,8 @@ const EXPORTED = z
 /** Not SHORT_STRING: a property may hold binary data, which is exported as lone surrogates. */
 const TEXT = z.string().optional()
 const OCTET = WHOLE.max(255).optional()
+/** Headers fit in one frame, of which two bytes can become three JSON values, such as {"@type":"uint8","value":255}. */
+const HEADER_LIMITS = { valuesMax: 1.5 * FRAME_BYTES_MAX, bytesMax: 16 * FRAME_BYTES_MAX } as const
 const LINE = z.strictObject({
   queue: z.string().optional(),
   vhost: z.string().default('/'),
@@ -141,6 +145,12 @@ function importRoute(deps: AdminDeps): ApiRoute {
     ({ query, body }) =>
       importLines(body, deps.share, {
         line: LINE,
+        headersPath: ['properties', 'headers'],
+        withHeaders: async (line, json, field) => {
+          const headers = await readJson(json, deps.share, undefined, HEADER_LIMITS)
+          if (!isJsonObject(headers)) throw new RequestProblem([{ field, message: 'expected an object' }])
+          return { ...line, properties: { ...line.properties, headers } }
+        },
         decode: async (line) => {
           const name = query.queue ?? line.queue
           if (name === undefined) throw new PlatformError(ERROR_CODES.invalid, 'queue: expected the name of a queue')

@@ -5,6 +5,7 @@ import { LoopShare } from '#base/async/loop-share'
 import { groupBy } from '#base/collection/group-by'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { parseHeaderList } from '#contract/http/import-line'
 import { IMPORT_ROUTE, importLines } from '#contract/http/message-import'
 import { decodeBytes, decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, RequestProblem, tenantRoute } from '#contract/http/route'
@@ -20,6 +21,7 @@ import { type NewRecord, produceBatch, requirePartition, writableTopic } from '.
 const BATCH_BYTES = 256 * 1024
 
 const LINE = EXPORTED_RECORD.partial().extend(PAYLOAD_INPUT).strict()
+const HEADER = EXPORTED_RECORD.shape.headers.element
 type Line = z.output<typeof LINE>
 
 interface PlacedRecord extends NewRecord {
@@ -45,6 +47,8 @@ export function kafkaImportRoute({ ports: { clock }, shared }: KafkaContext, top
       }
       const report = await importLines(body, share, {
         line: LINE,
+        headersPath: ['headers'],
+        withHeaders: async (line, json, field) => ({ ...line, headers: await parseHeaderList(json, HEADER, field, share) }),
         decode: async (line): Promise<PlacedRecord> => {
           const name = query.topic ?? line.kafkaTopic
           if (name === undefined) throw new PlatformError(ERROR_CODES.invalid, 'kafkaTopic: expected the name of a topic')
