@@ -26,8 +26,6 @@ export class SweepState {
   after: string | undefined
   /** When the listing begins or continues, monotonic. Undefined until it is scheduled. */
   dueMs: number | undefined
-  /** The candidates that were added again since the sweeper last cleared this. */
-  readonly addedAgain = new Set<string>()
   readonly #kv: Kv
   readonly #clock: Clock
   readonly #prefix: Buffer
@@ -54,8 +52,9 @@ export class SweepState {
       }
   }
 
+  /** The delay of an existing candidate starts again. */
   async add(names: readonly string[]): Promise<void> {
-    for (const name of names) if (this.#candidates.has(name)) this.addedAgain.add(name)
+    this.postpone(names)
     const added = names.filter((name) => !this.#candidates.has(name)).slice(0, CANDIDATES_MAX - this.#candidates.size)
     for (const name of added) this.#candidates.set(name, this.#clock.monotonic())
     await this.#write(added.map((name) => this.#rowOf(name, EMPTY)))

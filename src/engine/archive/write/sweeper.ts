@@ -69,7 +69,7 @@ export class Sweeper {
     this.#deps = deps
   }
 
-  /** The objects are deleted after `delete_after`, if they are orphans then. */
+  /** The objects are deleted `delete_after` after they were last added, if they are orphans then. */
   async addCandidates(archive: string, names: readonly string[]): Promise<void> {
     await (await this.#stateOf(archive)).add(names)
   }
@@ -125,6 +125,7 @@ export class Sweeper {
     countMin: number,
   ): Promise<{ readonly after: string | undefined; readonly count: number } | undefined> {
     const { access, isStopping } = this.#context
+    const state = await this.#stateOf(archive)
     const fates = await this.#readFates()
     let [after, count] = [from, 0]
     while (count < countMin && !isStopping()) {
@@ -136,7 +137,8 @@ export class Sweeper {
         if (await this.#isAhead(name)) await this.#deps.writer.reportAhead(archive, name)
         unlisted.push(name)
       }
-      await this.addCandidates(archive, unlisted)
+      // A step that keeps failing lists the same objects again, which must not delay their deletion.
+      await state.add(unlisted.filter((name) => !state.candidates.has(name)))
       after = objects.at(-1)?.name
       count += objects.length
     }
@@ -156,30 +158,27 @@ export class Sweeper {
   async #deleteDue({ name: archive, deleteAfterMs }: Archive, state: SweepState): Promise<void> {
     const { clock, owner, isStopping } = this.#context
     while (!isStopping()) {
-      const due: string[] = []
+      const due = new Map<string, number>()
       for (const [name, sinceMs] of state.candidates) {
-        if (due.length === DELETED_AT_ONCE || clock.monotonic() - sinceMs < deleteAfterMs) break
-        due.push(name)
+        if (due.size === DELETED_AT_ONCE || clock.monotonic() - sinceMs < deleteAfterMs) break
+        due.set(name, sinceMs)
       }
-      if (due.length === 0) return
-      for (const name of due.filter((one) => one.startsWith(WHOLE_LOG))) {
+      if (due.size === 0) return
+      for (const name of [...due.keys()].filter((one) => one.startsWith(WHOLE_LOG))) {
         const prefix = logPrefixOf(await owner(), Number(name.slice(WHOLE_LOG.length)))
         if ((await this.#list(archive, prefix, undefined, Number.POSITIVE_INFINITY)) !== undefined) return
       }
       const fates = await this.#readFates()
-      const verdicts: Verdict[] = []
-      state.addedAgain.clear()
-      for (const name of due) verdicts.push(await this.#classify(name, fates))
-      const orphans = due.filter((_, at) => verdicts[at] === 'orphan')
+      const verdicts: Record<Verdict, string[]> = { listed: [], open: [], orphan: [] }
+      for (const name of due.keys()) verdicts[await this.#classify(name, fates)].push(name)
+      const isStillDue = (name: string): boolean => state.candidates.get(name) === due.get(name)
+      const orphans = verdicts.orphan.filter(isStillDue)
       // The points are read after the verdicts, so no later point lists these objects.
       const kept = orphans.length > 0 ? await this.#deps.points.confirmKept() : undefined
       if (kept === undefined) await this.#remove(archive, orphans)
       else await this.#deferredIn(archive).add(kept.last, orphans)
-      // A listed pack may have been dropped since its verdict.
-      const isUndecided = (name: string, at: number): boolean =>
-        verdicts[at] === 'open' || (verdicts[at] === 'listed' && state.addedAgain.has(name))
-      state.postpone(due.filter(isUndecided))
-      await state.remove(due.filter((name, at) => !isUndecided(name, at)))
+      state.postpone(verdicts.open)
+      await state.remove([...verdicts.listed, ...orphans].filter(isStillDue))
     }
   }
 

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The listing of a large archive is paced, and resumes after a restart.
+// The listing of a large archive is paced, and resumes after a restart. A candidate that is added again waits again.
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
+import { must } from '#base/assert'
 import { formatPackName, packPrefixOf } from '../../../../src/engine/archive/pack-name.ts'
+import { Sweeper } from '../../../../src/engine/archive/write/sweeper.ts'
 import { ArchivingNode, OWNER, PLANT, SECOND } from './archiving-node.ts'
 
 const LOG = 2
@@ -62,4 +64,59 @@ test('before an upgrade is finalized, nothing is saved and a restart lists the a
   await restart()
   await one.pass(30 * SECOND)
   assert.equal(counts.listed, 1000 + OBJECTS)
+})
+
+const DELETE_AFTER_MS = 20 * SECOND
+
+async function passUntil(one: ArchivingNode, isReached: () => boolean): Promise<void> {
+  for (let steps = 0; !isReached(); steps++) {
+    assert.ok(steps < 200, `${isReached} is not reached`)
+    await one.pass(SECOND / 4)
+  }
+}
+
+/** After the first listing, a listed pack and an orphan become candidates, as they do when the outcome of a proposal is unknown. */
+async function withListedCandidate(context: TestContext) {
+  const runs = context.mock.method(Sweeper.prototype, 'run').mock
+  const one = await ArchivingNode.start([PLANT])
+  one.relocateCold(one.cold, { deleteAfterMs: DELETE_AFTER_MS })
+  await one.write(LOG, ['plant/1'], 3)
+  await one.pass(DELETE_AFTER_MS + 5 * SECOND)
+  const pack = must(one.cold.packs[0], 'the records are archived')
+  const orphan = formatPackName({ owner: OWNER, log: LOG, series: 0, from: 0, to: 1, stamp: 'ff' })
+  one.cold.objects.set(orphan, Buffer.of(1))
+  const sweeper = runs.calls.at(-1)?.this as Sweeper
+  await sweeper.addCandidates('cold', [pack, orphan])
+  const expire = (): Promise<void> => {
+    one.setTopics([{ ...PLANT, maxAge: 15 * SECOND }])
+    return passUntil(one, () => one.archives.report()[0]?.records === 0)
+  }
+  return { one, pack, orphan, expire }
+}
+
+test('a pack that expires while the sweeper examines it is deleted without another listing', async (context) => {
+  const { one, pack, orphan, expire } = await withListedCandidate(context)
+  // The sweeper has found the pack listed by the time it deletes the orphan.
+  const remove = one.cold.remove.bind(one.cold)
+  const held: (() => void)[] = []
+  one.cold.remove = async (names) => {
+    if (names.includes(orphan)) await new Promise<void>((resolve) => held.push(resolve))
+    await remove(names)
+  }
+  await passUntil(one, () => held.length > 0)
+  await expire()
+  assert.ok(one.cold.objects.has(pack))
+  for (const resume of held) resume()
+  await one.pass(DELETE_AFTER_MS + 2 * SECOND)
+  assert.deepEqual(one.cold.packs, [])
+})
+
+test('a pack that expires while it is a candidate stays for the whole of delete_after', async (context) => {
+  const { one, pack, expire } = await withListedCandidate(context)
+  await one.pass(DELETE_AFTER_MS / 4)
+  await expire()
+  await one.pass(DELETE_AFTER_MS - 2 * SECOND)
+  assert.deepEqual(one.cold.packs, [pack])
+  await one.pass(4 * SECOND)
+  assert.deepEqual(one.cold.packs, [])
 })
