@@ -95,7 +95,13 @@ export const FULL_AREAS = {
   },
   helm: {
     debian: ['openssl', 'iproute2', 'curl', 'kcat'],
-    conda: { helm: 'kubernetes-helm', etcd: 'etcd', kubectl: 'kubernetes-client=1.34', 'kube-apiserver': 'kubernetes-server=1.34' },
+    conda: {
+      weed: 'seaweedfs',
+      helm: 'kubernetes-helm',
+      etcd: 'etcd',
+      kubectl: 'kubernetes-client=1.34',
+      'kube-apiserver': 'kubernetes-server=1.34',
+    },
     units: files('helm'),
   },
   tenants: { debian: [...CLIENTS, 'chromium', 'openssl'], npm: ROCKETMQ_CLIENT, units: files('tenants') },

@@ -24,16 +24,17 @@ export const addEngine: Operation = async ({ scope, deployment, random }, fault)
   await fault()
 }
 
-/** Drains and removes the older engine of the zone that has two. */
+/** Drains and removes the older engine of the zone that has two. Both commands wait through faults, so neither is repeated. */
 export const removeEngine: Operation = async (soak, fault) => {
   const { deployment } = soak
   const engines = deployment.having('engine')
   const engine = engines.find(({ zone }) => zone === engines.at(-1)?.zone) as SoakNode
   const { nodeId } = (await (await engine.login()).ask('GET', '/node')) as { readonly nodeId: number }
   soak.scope.log(`removing ${engine.name}`)
-  await ctl(soak, deployment.stable('meta'), fault, 'cluster', 'drain', String(nodeId))
+  const run = (verb: string): Promise<void> => deployment.stable('meta').command('ctl', 'cluster', verb, String(nodeId), '--timeout', '5m')
+  await Promise.all([run('drain'), fault()])
   engine.expectExit()
-  await ctl(soak, deployment.stable('meta'), noFault, 'cluster', 'remove', String(nodeId))
+  await run('remove')
   deployment.nodes.delete(engine)
   await engine.kill()
 }

@@ -189,6 +189,18 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasTenants: true,
     clusterVersion: 11,
   },
+  {
+    commit: '446f780ae45009fe7011587ed16da759e27e8ae3',
+    reason: 'Format 11, shortly before 0.4.0.',
+    isIntermediate: true,
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+    hasTenants: true,
+    clusterVersion: 12,
+  },
 ]
 
 /** The row of the compatibility table whose version a cluster of this commit has. */
