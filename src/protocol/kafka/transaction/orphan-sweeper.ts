@@ -17,10 +17,12 @@ interface SweeperContext {
   readonly partitions: Pick<KafkaContext['partitions'], 'openTransactions' | 'endTransaction'>
 }
 
+/** Aborts a transaction in one local participant, and resolves with what that has discarded. */
+type Abort = () => Promise<'records' | 'offsets' | undefined>
+
 interface Held {
   readonly transaction: TransactionRef
-  /** One for each local participant. */
-  readonly aborts: (() => Promise<unknown>)[]
+  readonly aborts: Abort[]
 }
 
 const PAUSE_MS = 3_000
@@ -57,25 +59,37 @@ export class OrphanSweeper implements Component {
     const all = this.#held()
     for (const key of this.#skips.keys()) if (!all.has(key)) this.#skips.delete(key)
     const limit = new Semaphore(CONCURRENCY)
-    const checks: Promise<void>[] = []
-    for (const [key, held] of all) {
+    const checks: Promise<string | undefined>[] = []
+    for (const [key, { transaction }] of all) {
       const skips = this.#skips.get(key) ?? 1
       if (skips > 0) this.#skips.set(key, skips - 1)
-      else checks.push(limit.run(() => this.#check(key, held)))
+      else checks.push(limit.run(async () => ((await this.#hasEnded(key, transaction)) ? key : undefined)))
     }
-    await Promise.all(checks)
+    const ended = (await Promise.all(checks)).filter((key) => key !== undefined)
+    if (ended.length === 0) return
+    // A coordinator ends a transaction only after its participants have, so one that ended normally during its check is gone by now.
+    const remaining = this.#held()
+    await Promise.all(ended.flatMap((key) => remaining.get(key) ?? []).map((orphan) => limit.run(() => this.#abort(orphan))))
   }
 
-  /** An abort changes nothing if the transaction has ended regularly since it was listed. */
-  async #check(key: string, { transaction, aborts }: Held): Promise<void> {
-    if (!this.#sweeps.isRunning) return
+  async #hasEnded(key: string, transaction: TransactionRef): Promise<boolean> {
+    if (!this.#sweeps.isRunning) return false
     const id = await this.#transactions.idOf(transaction)
     if (typeof id === 'string') this.#skips.set(key, RECHECK_SWEEPS)
-    if (id !== KAFKA_ERROR.transactionalIdNotFound) return
-    this.#context.ports.logger.log('info', 'discarding the remains of a transaction that is no longer open', {
-      producerId: transaction.producer,
-    })
-    await Promise.all(aborts.map((abort) => abort().catch(ignoreFailure)))
+    return id === KAFKA_ERROR.transactionalIdNotFound
+  }
+
+  async #abort({ transaction, aborts }: Held): Promise<void> {
+    if (!this.#sweeps.isRunning) return
+    const discarded = await Promise.all(aborts.map((abort) => abort().catch(ignoreFailure)))
+    const partitions = discarded.filter((kind) => kind === 'records').length
+    const groups = discarded.filter((kind) => kind === 'offsets').length
+    if (partitions + groups === 0) return
+    this.#context.ports.logger.log(
+      'info',
+      'aborted a hanging transaction and discarded its uncommitted records or offsets; committed data is not affected',
+      { producerId: transaction.producer, partitions, groups },
+    )
   }
 
   /** The open transactions of the partitions that this node leads and the groups that it coordinates. */
@@ -83,16 +97,21 @@ export class OrphanSweeper implements Component {
     const { partitions } = this.#context
     const groups = this.#groups
     const all = new Map<string, Held>()
-    const add = (transaction: TransactionRef, abort: () => Promise<unknown>): void => {
+    const add = (transaction: TransactionRef, abort: Abort): void => {
       const key = `${transaction.producer}/${transaction.token}`
       const held = all.get(key) ?? { transaction, aborts: [] }
       held.aborts.push(abort)
       all.set(key, held)
     }
-    for (const open of partitions.openTransactions()) add(refOf(open), () => abortInLog(partitions, open))
+    for (const open of partitions.openTransactions())
+      add(refOf(open), async () => ((await abortInLog(partitions, open)) === 'done' && open.first !== undefined ? 'records' : undefined))
     if (groups === undefined) return all
     for (const { id, staged } of groups.groups.values())
-      for (const transaction of staged.transactions) add(transaction, () => endInGroup(groups, id, transaction, false))
+      for (const transaction of staged.transactions)
+        add(transaction, async () => {
+          const hasOffsets = staged.hasOffsets(transaction)
+          return (await endInGroup(groups, id, transaction, false)) && hasOffsets ? 'offsets' : undefined
+        })
     return all
   }
 }

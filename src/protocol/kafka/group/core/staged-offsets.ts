@@ -50,6 +50,10 @@ export class StagedOffsets {
     return partitionSetOf(topics.map(([topicId, offsets]) => ({ topicId, partitions: [...offsets.keys()] })))
   }
 
+  hasOffsets(transaction: TransactionRef): boolean {
+    return (this.#staged.get(keyOf(transaction))?.table.topics.size ?? 0) > 0
+  }
+
   /** The table in which a transaction stages its offsets. */
   tableOf({ producer, token }: TransactionRef): OffsetTable {
     const staged = this.#staged.get(keyOf({ producer, token })) ?? { producer, token, table: new OffsetTable() }

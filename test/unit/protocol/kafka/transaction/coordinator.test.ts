@@ -207,6 +207,33 @@ test('the sweep aborts an open transaction after a restore that skipped producer
   }
 })
 
+test('the sweep logs an abort only if it discards records', async () => {
+  const cases = [
+    { name: 'ended during the check', first: 0, outcome: 'done', lines: 0, endsNormally: true },
+    { name: 'without records', first: undefined, outcome: 'done', lines: 0 },
+    { name: 'fenced', first: 0, outcome: 'coordinator-epoch', lines: 0 },
+    { name: 'an orphan', first: 0, outcome: 'done', lines: 1 },
+  ] as const
+  for (const { name, first, outcome, lines, ...rest } of cases) {
+    const world = await GroupWorld.create()
+    let open = [{ producer: 8, epoch: 0, coordinatorEpoch: 2, log: 0, first, sinceMs: 0 }]
+    const logged: unknown[] = []
+    const logger = { log: (_level: string, _message: string, fields: unknown) => void logged.push(fields), scope: () => logger }
+    const endTransaction = async () => {
+      open = []
+      return outcome
+    }
+    const idOf = async () => {
+      if ('endsNormally' in rest) open = []
+      return KAFKA_ERROR.transactionalIdNotFound
+    }
+    const context = { ports: { clock: world.clock, logger }, partitions: { openTransactions: () => open, endTransaction } }
+    await new OrphanSweeper(context, { idOf }, undefined).start()
+    for (let sweep = 0; sweep < 3; sweep++) await world.pass(3000)
+    assert.deepEqual([open.length, logged], [0, Array(lines).fill({ producerId: 7, partitions: 1, groups: 0 })], name)
+  }
+})
+
 test('adding a partition waits for its log to elect a leader, but not indefinitely', async () => {
   const world = await GroupWorld.create()
   const { coordinator, logs, stateOf, init } = await start(world, 1)
