@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wires up the request handlers of share groups.
+import { PullScheduler } from '#messaging'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
 import type { Coordinator } from '../group/coordinator.ts'
@@ -10,12 +11,12 @@ import { LastAttempts } from './last-attempts.ts'
 import { membershipServices } from './membership-services.ts'
 import { shareOffsetServices } from './offset-services.ts'
 import { sessionServices } from './session-services.ts'
-import { type FetcherDeps, ShareFetcher } from './share-fetcher.ts'
+import { type FetcherDeps, type PulledRecords, ShareFetcher } from './share-fetcher.ts'
 import { ShareSessions } from './share-sessions.ts'
 
 const REPLY_MS = 5_000
 
-export function shareServices(context: KafkaContext, deps: Omit<FetcherDeps, 'topicsOf' | 'lastAttempts'>): readonly Service[] {
+export function shareServices(context: KafkaContext, deps: Omit<FetcherDeps, 'topicsOf' | 'lastAttempts' | 'pulls'>): readonly Service[] {
   const { coordinator } = deps
   const nodes = context.nodes.share('kafkaShareGroups', {
     topics: (groupId: string) => storedTopics(coordinator, groupId),
@@ -24,8 +25,9 @@ export function shareServices(context: KafkaContext, deps: Omit<FetcherDeps, 'to
     const node = await coordinator.nodeOf(groupId)
     return (await nodes.at(node, 'topics', [groupId], REPLY_MS)) ?? []
   }
-  const sessions = new ShareSessions(context)
-  const fetcher = new ShareFetcher({ ...deps, topicsOf, lastAttempts: new LastAttempts(context, sessions) })
+  const pulls = new PullScheduler<PulledRecords>(context.ports)
+  const sessions = new ShareSessions(context, pulls)
+  const fetcher = new ShareFetcher({ ...deps, topicsOf, pulls, lastAttempts: new LastAttempts(context, sessions) })
   return [...membershipServices(deps), ...sessionServices({ ...deps, fetcher, sessions }), ...shareOffsetServices(deps)]
 }
 

@@ -2,15 +2,21 @@
 // The fetching half of ShareFetch. It waits until partitions report records, and only then acquires from them, so that one request
 // can wait on many partitions without locking more than it asked for (D-1261).
 //
-// A call to a partition without a leader takes seconds to fail. The fetch leaves such a call running and serves the other partitions,
-// whose records would otherwise use up their delivery attempts in responses that arrive too late (D-1263).
+// A pull from a slow partition may outlive its request, and the member's next fetch then delivers the records (D-1263).
 
-import { waitAtMost } from '#base/async/deadline'
 import { Semaphore } from '#base/async/semaphore'
 import { sleep } from '#base/async/sleep'
 import { groupBy } from '#base/collection/group-by'
-import { errorOf, ignoreFailure } from '#base/error'
-import { isLastAttempt, type LeasedRange, type Pull, type RangeQueueId, type RangeSettlement } from '#contract/client/range-queue-client'
+import { ignoreFailure } from '#base/error'
+import {
+  isLastAttempt,
+  type LeasedRange,
+  type LeasePolicy,
+  type Pull,
+  type RangeQueueId,
+  type RangeSettlement,
+} from '#contract/client/range-queue-client'
+import type { Pulled, PullScheduler, PullTask, RequestPulls } from '#messaging'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { awaitDeliveries, mustAwaitDeliveries } from '../fetch/delivery-wait.ts'
@@ -33,29 +39,46 @@ export type FetchedPartition = PartitionId & NonNullable<ResponseOf<typeof SHARE
 export interface FetcherDeps extends ShareDeps {
   readonly reader: PartitionReader
   readonly lastAttempts: LastAttempts
+  readonly pulls: PullScheduler<PulledRecords>
   /** Asks the group's coordinator for the topics that it has stored. */
   topicsOf(groupId: string): Promise<readonly TrackedTopic[]>
   onSent(caller: Caller, messages: number, bytes: number): void
 }
 
+export interface PulledRecords extends Pulled, Pick<LeasedRead, 'batches' | 'acquired'> {
+  readonly target: OpenTarget
+  readonly round: Round
+  readonly policy: LeasePolicy
+  readonly isLastAttempt: boolean
+  /** A last attempt that must wait for one from another broker. */
+  isContended: boolean
+}
+
+/** What a request allows its response to hold. */
+interface Limits extends Pick<Request, 'recordsMax' | 'bytesMax'>, Pick<Pull, 'isBatchAligned'> {}
+
 /** One request. */
 interface Fetch {
   readonly session: ShareSession
   readonly caller: Caller
-  /** The only round that may still add records. Undefined once the request is answered. */
-  round: Round | undefined
-  pendingCalls: number
+  readonly limits: Limits
+  readonly pulls: RequestPulls<PulledRecords>
+  /** Monotonic. Ends the wait for running pulls. */
+  readonly deadlineMs: number
   /** Partitions with records or an error. */
   readonly results: FetchedPartition[]
   topics?: Promise<readonly TrackedTopic[]>
 }
 
-/** Concurrent acquisitions that share one response. */
+/** Concurrent pulls that divide the limits of one request. A response has the records of one round. */
 interface Round extends ResponseBudget {
+  readonly caller: Caller
+  readonly limits: Limits
   readonly partitionCount: number
 }
 
 interface Target extends TopicPartition {
+  readonly key: string
   readonly partition: SessionPartition
 }
 
@@ -67,9 +90,7 @@ const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The partitions that share one response. */
 const ROUND_PARTITIONS_MAX = 16
 const CONCURRENT_READS_MAX = 32
-/** How long other partitions wait for a slow one. */
-const STRAGGLER_MS = 500
-/** How long a fetch without records waits for its pending calls, even if it asked for a shorter wait. */
+/** How long a fetch without records waits for its running pulls, even if it asked for a shorter wait. */
 const PENDING_MS = 4_000
 /** The pause of a partition whose last attempt must wait for one from another broker. */
 const CLAIM_RETRY_MS = { min: 20, max: 200 } as const
@@ -90,19 +111,26 @@ export class ShareFetcher {
     const startMs = clock.monotonic()
     if (mustAwaitDeliveries(caller) && !(await awaitDeliveries(caller))) return []
     const waitMs = request.bytesMin > 0 ? Math.min(request.waitMsMax, WAIT_MS_MAX) : 0
-    const fetch: Fetch = { session, caller, round: undefined, pendingCalls: 0, results: [] }
-    while (!isAbandoned(fetch) && fetch.results.length === 0) {
-      const { lateCalls } = session
-      const targets = await this.#resolve(fetch)
-      await this.#acquireFrom(fetch, this.#readyOf(session, targets), request)
-      reportFailures(fetch)
-      if (fetch.results.length > 0 || isAbandoned(fetch)) break
-      const hasChanged = session.lateCalls !== lateCalls
-      const leftMs = Math.ceil(startMs + Math.max(waitMs, hasChanged || fetch.pendingCalls > 0 ? PENDING_MS : 0) - clock.monotonic())
-      if (leftMs <= 0) break
-      if (!hasChanged && this.#readyOf(session, targets).length === 0) await this.#wait(fetch, targets, leftMs)
+    const { recordsMax, acquireMode } = request
+    const bytesMax = Math.max(0, Math.min(request.bytesMax, RESPONSE_BYTES_MAX, caller.scope?.deliveryBytesMax ?? request.bytesMax))
+    const limits = { recordsMax, bytesMax, isBatchAligned: acquireMode === 0 }
+    const pulls = this.#deps.pulls.begin(session.id, this.#deps.settings.of(session.groupId).leaseMs, session.sleeper)
+    const fetch: Fetch = { session, caller, limits, pulls, deadlineMs: startMs + Math.max(waitMs, PENDING_MS), results: [] }
+    try {
+      while (!isAbandoned(fetch) && fetch.results.length === 0) {
+        const { lateEvents } = pulls
+        const targets = await this.#resolve(fetch)
+        await this.#acquireFrom(fetch, targets)
+        reportFailures(fetch)
+        if (fetch.results.length > 0 || isAbandoned(fetch)) break
+        const hasChanged = pulls.lateEvents !== lateEvents
+        const leftMs = Math.ceil((hasChanged || pulls.isPulling ? fetch.deadlineMs : startMs + waitMs) - clock.monotonic())
+        if (leftMs <= 0) break
+        if (!hasChanged && this.#readyOf(fetch, targets).length === 0) await this.#wait(fetch, targets, leftMs)
+      }
+    } finally {
+      pulls.end(isAbandoned(fetch))
     }
-    fetch.round = undefined
     return fetch.results
   }
 
@@ -117,11 +145,13 @@ export class ShareFetcher {
     await this.#deps.lookup.find<SessionPartition, unknown>(
       named,
       caller,
-      (topic, partition) => targets.push({ topic, index: partition.index, partition }),
+      (topic, partition) => targets.push({ key: keyOf(partition), topic, index: partition.index, partition }),
       (error, partition) => results.push({ ...partition, error }),
     )
-    const unopened = targets.filter(({ partition }) => partition.state !== 'open' && isIdle(partition))
-    await this.#callEach(fetch, unopened, (target) => this.#open(fetch, target))
+    const openings = targets
+      .filter((target) => target.partition.state !== 'open' && isIdle(fetch, target))
+      .map((target) => taskOf(fetch, target, () => this.#open(fetch, target)))
+    if (openings.length > 0) await fetch.pulls.run(openings, fetch.deadlineMs)
     return targets.flatMap((target) => {
       const queue = this.#deps.shares.queueOf(session.groupId, target)
       return queue !== undefined && target.partition.state === 'open' ? { ...target, queue } : []
@@ -150,34 +180,46 @@ export class ShareFetcher {
   }
 
   /** Least recently served first. */
-  #readyOf({ groupId }: ShareSession, targets: readonly OpenTarget[]): OpenTarget[] {
-    const policy = this.#deps.settings.of(groupId)
+  #readyOf(fetch: Fetch, targets: readonly OpenTarget[]): OpenTarget[] {
+    const policy = this.#deps.settings.of(fetch.session.groupId)
     return targets
-      .filter(({ queue, partition }) => isIdle(partition) && this.#deps.queues.mayBeReady(queue, policy))
+      .filter((target) => isIdle(fetch, target) && this.#deps.queues.mayBeReady(target.queue, policy))
       .sort((a, b) => a.partition.turn - b.partition.turn)
   }
 
   /** Divides the request's limits among a few partitions at a time, until some yield records. */
-  async #acquireFrom(fetch: Fetch, ready: readonly OpenTarget[], { recordsMax, bytesMax, acquireMode }: Request): Promise<void> {
-    const { session, results, caller } = fetch
-    const responseBytesMax = Math.min(bytesMax, RESPONSE_BYTES_MAX, caller.scope?.deliveryBytesMax ?? bytesMax)
-    for (const targets of roundsOf(ready, Math.min(recordsMax, ROUND_PARTITIONS_MAX))) {
-      if (results.some(({ acquired }) => acquired !== undefined) || isAbandoned(fetch)) return
-      const round = { takenBytes: 0, bytesMax: Math.max(0, responseBytesMax), partitionCount: targets.length }
-      fetch.round = round
-      const pull = { owner: session.memberId, isBatchAligned: acquireMode === 0, bytesMax: Math.floor(round.bytesMax / targets.length) }
-      await this.#callEach(fetch, targets, (target, at) =>
-        this.#acquire(fetch, round, target, { ...pull, count: Math.floor((recordsMax + at) / targets.length) }),
-      )
+  async #acquireFrom(fetch: Fetch, all: readonly OpenTarget[]): Promise<void> {
+    const { session, caller, limits, pulls } = fetch
+    const { recordsMax, bytesMax, isBatchAligned } = limits
+    if (await this.#deliver(fetch, all)) return
+    for (const planned of roundsOf(fetch, this.#readyOf(fetch, all))) {
+      if (isAbandoned(fetch)) return
+      const targets = planned.filter((target) => isIdle(fetch, target))
+      if (targets.length === 0) continue
+      const round = { caller, limits, takenBytes: 0, bytesMax, partitionCount: targets.length }
+      const tasks = targets.map((target, at) => {
+        const count = Math.min(Math.floor((recordsMax + at) / targets.length), pulls.countMax(target.key))
+        const pull = { owner: session.memberId, count, isBatchAligned, bytesMax: Math.floor(bytesMax / targets.length) }
+        return taskOf(fetch, target, (offer) => this.#acquire(session, round, target, pull, offer))
+      })
+      await pulls.run(tasks, fetch.deadlineMs)
+      if (await this.#deliver(fetch, all)) return
     }
   }
 
   /** A partition that delivers nothing for lack of space keeps its place in line. */
-  async #acquire(fetch: Fetch, round: Round, target: OpenTarget, pull: Pull): Promise<void> {
-    const { queues, settings, lastAttempts, ports } = this.#deps
-    const { session } = fetch
+  async #acquire(
+    { groupId }: ShareSession,
+    round: Round,
+    target: OpenTarget,
+    pull: Pull,
+    offer: (pulled: PulledRecords) => void,
+  ): Promise<void> {
+    const { queues, settings, ports } = this.#deps
     const { queue, partition } = target
-    const policy = settings.of(session.groupId)
+    const policy = settings.of(groupId)
+    const settle = (settlements: readonly RangeSettlement[]): Promise<unknown> =>
+      queues.settle(queue, policy, pull.owner, settlements).catch(ignoreFailure)
     const { turn } = partition
     partition.turn = ++this.#turns
     const ranges = await queues.acquire(queue, policy, pull)
@@ -185,36 +227,82 @@ export class ShareFetcher {
     if (ranges === 'deleted' || ranges.length === 0) return
     partition.isIsolated = ranges.some((range) => isLastAttempt(range, policy))
     let undelivered = ranges.map((range): RangeSettlement => ({ ...range, action: 'revoke' }))
-    let isClaimed = true
-    let isDelivered = false
     try {
       if (partition.isIsolated && round.partitionCount > 1) {
         partition.turn = turn
         return
       }
-      const options = { caller: fetch.caller, isReadCommitted: policy.isReadCommitted }
+      const options = { caller: round.caller, isReadCommitted: policy.isReadCommitted }
       const { batches, acquired, settlements } = await this.#read(round, target, ranges, options)
-      if (partition.isIsolated && batches.length > 0) isClaimed = await lastAttempts.claim(session, policy.leaseMs)
-      partition.isSlow = fetch.round !== round
-      if (partition.isSlow || isAbandoned(fetch) || !isClaimed) return
       undelivered = settlements
       if (batches.length === 0) {
         partition.turn = turn
         return
       }
-      isDelivered = true
-      session.queues.set(keyOf(partition), queue)
-      fetch.results.push({ ...partition, records: piecesOf(batches), acquired })
-      this.#deps.onSent(
-        fetch.caller,
-        acquired.reduce((sum, { first, last }) => sum + last - first + 1, 0),
-        batches.reduce((sum, { bytes }) => sum + bytes.length, 0),
-      )
+      const pulled: PulledRecords = {
+        target,
+        round,
+        policy,
+        batches,
+        acquired,
+        count: acquired.reduce((sum, { first, last }) => sum + last - first + 1, 0),
+        bytes: batches.reduce((sum, { bytes }) => sum + bytes.length, 0),
+        isLastAttempt: partition.isIsolated,
+        isContended: false,
+        async release() {
+          await settle(acquired.map(({ first, last }) => ({ from: first, to: last + 1, action: 'revoke' })))
+          if (pulled.isContended) await sleep(ports.clock, ports.random.range(CLAIM_RETRY_MS.min, CLAIM_RETRY_MS.max))
+        },
+      }
+      offer(pulled)
     } finally {
-      if (partition.isIsolated && !isDelivered) session.lastAttemptUntilMs = 0
-      if (undelivered.length > 0) await queues.settle(queue, policy, pull.owner, undelivered).catch(ignoreFailure)
-      if (!isClaimed) await sleep(ports.clock, ports.random.range(CLAIM_RETRY_MS.min, CLAIM_RETRY_MS.max))
+      if (undelivered.length > 0) await settle(undelivered)
     }
+  }
+
+  /** Adds the records of the oldest round that has any to the response. Returns false if none has. */
+  async #deliver(fetch: Fetch, targets: readonly OpenTarget[]): Promise<boolean> {
+    const { session, caller, pulls, results } = fetch
+    while (!isAbandoned(fetch)) {
+      const offered = pulls.results((pulled) => this.#fits(fetch, targets, pulled))
+      const [oldest] = offered
+      if (oldest === undefined) break
+      if (oldest.isLastAttempt && !(await this.#claim(fetch, oldest))) continue
+      for (const pulled of offered.filter(({ round }) => round === oldest.round)) {
+        const { target, batches, acquired, count, bytes } = pulled
+        pulls.take(pulled)
+        session.queues.set(target.key, target.queue)
+        results.push({ ...target.partition, records: piecesOf(batches), acquired })
+        this.#deps.onSent(caller, count, bytes)
+      }
+      return true
+    }
+    return false
+  }
+
+  /** Whether this fetch could have made the pull itself. A new session has new partition objects, and so takes over no records. */
+  #fits({ session, caller, limits }: Fetch, targets: readonly OpenTarget[], { target, round, policy }: PulledRecords): boolean {
+    const { leaseMs, isReadCommitted } = this.#deps.settings.of(session.groupId)
+    const { recordsMax, bytesMax, isBatchAligned } = round.limits
+    return (
+      round.caller === caller &&
+      recordsMax <= limits.recordsMax &&
+      bytesMax <= limits.bytesMax &&
+      (limits.isBatchAligned || !isBatchAligned) &&
+      policy.leaseMs === leaseMs &&
+      policy.isReadCommitted === isReadCommitted &&
+      targets.some(({ partition, queue }) => partition === target.partition && queue.log === target.queue.log)
+    )
+  }
+
+  /** Takes a last attempt, unless the member has one from another broker. It stays on offer meanwhile, so closing the session revokes it. */
+  async #claim(fetch: Fetch, pulled: PulledRecords): Promise<boolean> {
+    const { session, pulls } = fetch
+    pulled.isContended = !(await this.#deps.lastAttempts.claim(session, pulled.policy.leaseMs))
+    if (!pulled.isContended && !isAbandoned(fetch) && pulls.take(pulled)) return true
+    session.lastAttemptUntilMs = 0
+    pulls.release(pulled)
+    return false
   }
 
   /** Records that were first locked with a weaker isolation level may be aborted, so the read applies the level again. */
@@ -231,36 +319,6 @@ export class ShareFetcher {
     return read
   }
 
-  /** Calls the partitions concurrently, and leaves stragglers running. A straggler wakes the session's fetch when it ends. */
-  async #callEach<T extends Target>(fetch: Fetch, targets: readonly T[], call: (target: T, at: number) => Promise<void>): Promise<void> {
-    if (targets.length === 0) return
-    const { clock, crash } = this.#deps.ports
-    const { session, caller } = fetch
-    let isLate = false
-    const run = async (target: T, at: number): Promise<void> => {
-      const { partition } = target
-      partition.isSlow = false
-      fetch.pendingCalls++
-      try {
-        await call(target, at)
-      } catch (error) {
-        partition.failure = refusalOf(error, caller)
-      }
-      partition.call = undefined
-      fetch.pendingCalls--
-      if (!isLate) return
-      session.lateCalls++
-      session.sleeper.wake()
-    }
-    const wasSlow = targets.map(({ partition }) => partition.isSlow)
-    const calls = targets.map((target, at) => {
-      target.partition.call = run(target, at).catch((error: unknown) => crash(errorOf(error)))
-      return target.partition.call
-    })
-    await Promise.all([waitAtMost(clock, STRAGGLER_MS, Promise.all(calls)), ...calls.filter((_, at) => wasSlow[at])])
-    isLate = true
-  }
-
   async #wait({ session, caller }: Fetch, targets: readonly OpenTarget[], waitMs: number): Promise<void> {
     const wake = (): void => session.sleeper.wake()
     const stops = [caller.whenClosed(wake), ...targets.map(({ queue }) => this.#deps.queues.watch(queue, wake))]
@@ -271,14 +329,23 @@ export class ShareFetcher {
 
 const isAbandoned = ({ session, caller }: Fetch): boolean => session.isClosed || caller.isClosed
 
-const isIdle = ({ call, failure }: SessionPartition): boolean => call === undefined && failure === undefined
+const isIdle = ({ pulls }: Fetch, { key, partition }: Target): boolean => partition.failure === undefined && pulls.mayStart(key)
 
-/** Keeps the order of the targets. An isolated partition has a round to itself. */
-function roundsOf(targets: readonly OpenTarget[], sizeMax: number): readonly (readonly OpenTarget[])[] {
+const taskOf = ({ caller }: Fetch, { key, partition }: Target, run: PullTask<PulledRecords>['run']): PullTask<PulledRecords> => ({
+  key,
+  run,
+  onFailure(error) {
+    partition.failure = refusalOf(error, caller)
+  },
+})
+
+/** Keeps the order of the targets. An isolated partition has a round to itself, and so has a slow one, to leave others the limits. */
+function roundsOf({ limits, pulls }: Fetch, targets: readonly OpenTarget[]): readonly (readonly OpenTarget[])[] {
+  const sizeMax = Math.min(limits.recordsMax, ROUND_PARTITIONS_MAX)
   const rounds: OpenTarget[][] = []
   let shared: OpenTarget[] = []
   for (const target of targets)
-    if (target.partition.isIsolated) rounds.push([target])
+    if (target.partition.isIsolated || pulls.isSlow(target.key)) rounds.push([target])
     else {
       if (shared.length === sizeMax) shared = []
       if (shared.push(target) === 1) rounds.push(shared)

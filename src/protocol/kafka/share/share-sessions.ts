@@ -4,6 +4,7 @@
 import { Sleeper } from '#base/async/sleep'
 import { errorOf, ignoreFailure } from '#base/error'
 import type { RangeQueueId } from '#contract/client/range-queue-client'
+import type { Pulled, PullScheduler } from '#messaging'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
 import { partitionKey } from '../group/core/partition-set.ts'
@@ -28,17 +29,15 @@ export interface SessionPartition extends PartitionId {
   state: 'unknown' | 'missing' | 'empty' | 'open'
   /** When the partition was last served, counted in acquisitions. */
   turn: number
-  /** The pending call to its log, possibly from an earlier fetch. Never rejects. */
-  call: Promise<void> | undefined
   /** Its last grant was a last attempt, so the next one gets a response to itself. */
   isIsolated: boolean
-  /** Its last records came too late for their response. The next call is awaited in full, so that the partition does not starve. */
-  isSlow: boolean
   /** The failure of the last call, until a response reports it. */
   failure: Refusal | undefined
 }
 
 export interface ShareSession {
+  /** The same for all sessions of a member. */
+  readonly id: string
   readonly groupId: string
   readonly memberId: string
   readonly caller: Caller
@@ -49,26 +48,26 @@ export interface ShareSession {
   /** For a fetch that waits. */
   readonly sleeper: Sleeper
   readonly unwatch: () => void
-  /** Counts the calls to partitions that ended after their fetch had moved on. */
-  lateCalls: number
   /** Monotonic. Until then the member may hold a last attempt from this broker. */
   lastAttemptUntilMs: number
   nextEpoch: number
   isClosed: boolean
 }
 
-const UNSERVED = { state: 'unknown', turn: 0, call: undefined, isIsolated: false, isSlow: false, failure: undefined } as const
+const UNSERVED = { state: 'unknown', turn: 0, isIsolated: false, failure: undefined } as const
 
 const idOf = (groupId: string, memberId: string): string => `${memberId.length} ${memberId}${groupId}`
 
 export class ShareSessions {
   readonly #context: Pick<KafkaContext, 'ports' | 'config' | 'rangeQueues'>
+  readonly #pulls: Pick<PullScheduler<Pulled>, 'cancel'>
   readonly #sessions = new Map<string, ShareSession>()
   readonly #counts = new WeakMap<Caller, number>()
   #partitionCount = 0
 
-  constructor(context: Pick<KafkaContext, 'ports' | 'config' | 'rangeQueues'>) {
+  constructor(context: Pick<KafkaContext, 'ports' | 'config' | 'rangeQueues'>, pulls: Pick<PullScheduler<Pulled>, 'cancel'>) {
     this.#context = context
+    this.#pulls = pulls
     context.ports.metrics.gauge('robustmq_kafka_share_sessions', 'Share sessions on this node.', () => this.#sessions.size)
   }
 
@@ -87,6 +86,7 @@ export class ShareSessions {
       return limitReached(caller, `its connection has ${CONNECTION_SESSIONS_MAX} of them`)
     if (former !== undefined) this.#remove(former)
     const session: ShareSession = {
+      id,
       groupId,
       memberId,
       caller,
@@ -94,7 +94,6 @@ export class ShareSessions {
       queues: former?.queues ?? new Map(),
       sleeper: new Sleeper(ports.clock),
       unwatch: caller.whenClosed(() => void this.close(session).catch((error: unknown) => ports.crash(errorOf(error)))),
-      lateCalls: 0,
       lastAttemptUntilMs: 0,
       nextEpoch: 1,
       isClosed: false,
@@ -131,13 +130,16 @@ export class ShareSessions {
     return undefined
   }
 
-  /** Locks that cannot be released time out. A pending call first returns its undelivered records, which then cost no attempt. */
+  /** Locks that cannot be released time out. Pulls first return their undelivered records, which then cost no attempt. */
   async close(session: ShareSession): Promise<void> {
     if (session.isClosed) return
     this.#remove(session)
     await Promise.all(
-      Array.from(session.queues, async ([key, queue]) => {
-        await session.partitions.get(key)?.call
+      Array.from(new Set([...session.queues.keys(), ...session.partitions.keys()]), async (key) => {
+        const cancelled = this.#pulls.cancel(session.id, key)
+        const queue = session.queues.get(key)
+        if (queue === undefined) return
+        await cancelled
         await this.#context.rangeQueues.releaseAll(queue, session.memberId).catch(ignoreFailure)
       }),
     )
@@ -147,7 +149,7 @@ export class ShareSessions {
     session.isClosed = true
     session.unwatch()
     session.sleeper.wake()
-    this.#sessions.delete(idOf(session.groupId, session.memberId))
+    this.#sessions.delete(session.id)
     this.#counts.set(session.caller, (this.#counts.get(session.caller) ?? 0) - 1)
     this.#partitionCount -= session.partitions.size
   }

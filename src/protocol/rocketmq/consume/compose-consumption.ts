@@ -3,7 +3,6 @@
 
 import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
-import { BoundedMap } from '#base/collection/bounded-map'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,6 +13,7 @@ import {
   ReceiveMessageResponse,
   type Settings,
 } from '#contract/proto/generated/rocketmq'
+import { PullScheduler } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
 import { RETRY_MULTIPLIER } from '../group/group.ts'
@@ -37,7 +37,6 @@ export interface Consumption {
 }
 
 const CONCURRENT_READS_MAX = 32
-const SLOW_QUEUES_MAX = 10_000
 const PUSH_BATCH_SIZE = 32
 /** Short, because a push consumer waits for its polls when it shuts down. */
 const PUSH_POLL_MS = 5000
@@ -51,7 +50,7 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
     deadLetters: new DeadLetters(context, writer, metrics.deadLetters),
     reads: new Semaphore(CONCURRENT_READS_MAX),
     largeResponses: new LoopShare(context.ports.clock, 0),
-    slowQueues: new BoundedMap(SLOW_QUEUES_MAX),
+    pulls: new PullScheduler(context.ports),
   }
   const methods = [
     // All consumers share the topic's only queue, so there is no rebalancing.
@@ -76,7 +75,7 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
     }),
     ...settleMethods(deps),
   ]
-  return { components: [metrics], methods, settings: (settings, caller) => answerSettings(deps, settings, caller) }
+  return { components: [metrics, deps.pulls], methods, settings: (settings, caller) => answerSettings(deps, settings, caller) }
 }
 
 async function answerSettings(

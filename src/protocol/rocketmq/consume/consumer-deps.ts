@@ -2,10 +2,12 @@
 // What the methods of consumers share.
 import type { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
+import type { PullScheduler } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
 import type { ConsumerMetrics } from './consumer-metrics.ts'
 import type { DeadLetters } from './dead-letters.ts'
+import type { PulledMessages } from './pulled-messages.ts'
 
 export interface ConsumerDeps extends RocketmqContext, Groups {
   readonly metrics: ConsumerMetrics
@@ -14,6 +16,5 @@ export interface ConsumerDeps extends RocketmqContext, Groups {
   readonly reads: Semaphore
   /** Admits one large response per event-loop turn. */
   readonly largeResponses: LoopShare
-  /** The batch size of each queue that has missed a response, until a pull from it is quick or fails. */
-  readonly slowQueues: Map<string, number>
+  readonly pulls: PullScheduler<PulledMessages>
 }

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // One ReceiveMessage call. It pulls from the topic's logs in turn until one yields messages, and sleeps while all are drained.
-//
-// A call to a log without a leader takes seconds to fail. The poll leaves such a pull running and tries the other logs. Leases that
-// arrive too late for the response are revoked, which does not count as an attempt. For as long as a log is known to be slow, polls
-// wait for it until the call's deadline. Otherwise it would starve, and under overload most leases would be taken only to be revoked.
-import { waitAtMost } from '#base/async/deadline'
+// A pull from a slow log may outlive the call, and the consumer's next one then delivers its messages (D-1263).
 import { Sleeper, sleep } from '#base/async/sleep'
 import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
 import { IMPLIED_QOS } from '#broker'
 import { isLastAttempt, type LeasedRange, type LeasePolicy, type Pull, type RangeQueueId } from '#contract/client/range-queue-client'
 import type { Message, ReceiveMessageRequest } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
+import type { RequestPulls } from '#messaging'
 import { queueOf, type Subscription } from '../group/group.ts'
 import { fetchRecords } from '../group/leased-records.ts'
 import type { Member } from '../group/members.ts'
@@ -20,6 +17,7 @@ import type { Caller } from '../method.ts'
 import { StatusError, statusOf } from '../status.ts'
 import { msOf, timeOf } from '../wire.ts'
 import type { ConsumerDeps } from './consumer-deps.ts'
+import type { PulledMessages, Source } from './pulled-messages.ts'
 import { formatHandle, type Handle } from './receipt-handle.ts'
 import { BATCH_SIZE_MAX, invisibleMsOf, subscriptionOf, tagsOf } from './request.ts'
 
@@ -40,16 +38,13 @@ const WAIT_MS = { default: 20_000, max: 300_000 } as const
 const BUSY_MS = 2000
 /** Left for the response to arrive before the call's deadline. */
 const DEADLINE_MARGIN_MS = 500
-/** How long the other logs wait for a slow one. */
-const STRAGGLER_MS = 250
 /** How soon a sleeping poll notices a new log. */
 const RECHECK_MS = 1000
 
-/** One of the queues that a poll pulls from: a log of the topic, or of the group's retry topic. */
-interface Source extends RangeQueueId {
-  readonly key: string
-  readonly subscription: Subscription
-}
+type Pulls = RequestPulls<PulledMessages>
+
+const bytesOf = (records: PulledMessages['records']): number =>
+  [...records.values()].reduce((sum, { headers, payload }) => sum + headers.length + payload.length, 0)
 
 export class LongPoll {
   readonly #deps: ConsumerDeps
@@ -61,7 +56,8 @@ export class LongPoll {
   readonly #leaseMs: number
   readonly #pull: Pull
   readonly #sleeper: Sleeper
-  readonly #pulling = new Set<string>()
+  /** Identifies the polls that may deliver each other's messages. */
+  readonly #consumer: string
   readonly #failures = new Map<string, PlatformError | StatusError>()
   /** Undefined until the response is decided. */
   #messages: readonly MessageInit<Message>[] | undefined
@@ -87,6 +83,7 @@ export class LongPoll {
       isDetached: member === undefined,
     }
     this.#sleeper = new Sleeper(deps.ports.clock)
+    this.#consumer = JSON.stringify([group, this.#subscription.topic.name, member?.owner, caller.clientId])
   }
 
   async run(): Promise<readonly MessageInit<Message>[]> {
@@ -99,9 +96,11 @@ export class LongPoll {
     const deadlineMs = clock.monotonic() + limitMs
     await this.#deps.store.subscribe(this.#subscription)
     await this.#releaseLostResponse()
+    const pulls = this.#deps.pulls.begin(this.#consumer, this.#leaseMs, this.#sleeper)
     try {
-      await this.#poll(idleUntilMs, Math.max(idleUntilMs, clock.monotonic() + BUSY_MS), deadlineMs)
+      await this.#poll(pulls, idleUntilMs, Math.max(idleUntilMs, clock.monotonic() + BUSY_MS), deadlineMs)
     } finally {
+      pulls.end(this.#isAbandoned)
       this.#messages ??= []
     }
     const [failure] = this.#failures.values()
@@ -110,8 +109,12 @@ export class LongPoll {
   }
 
   /** A poll also ends when its consumer's telemetry stream opens or closes, because that changes the owner of the leases. */
+  get #isAbandoned(): boolean {
+    return this.#caller.isClosed || this.#findMember() !== this.#member
+  }
+
   get #isOpen(): boolean {
-    return this.#messages === undefined && !this.#caller.isClosed && this.#findMember() === this.#member
+    return this.#messages === undefined && !this.#isAbandoned
   }
 
   get #policy(): LeasePolicy {
@@ -133,23 +136,25 @@ export class LongPoll {
   }
 
   /** The deadlines are monotonic. Starting at a random log keeps one backlog from starving the others. */
-  async #poll(idleUntilMs: number, busyUntilMs: number, deadlineMs: number): Promise<void> {
-    const { clock, random, crash } = this.#deps.ports
+  async #poll(pulls: Pulls, idleUntilMs: number, busyUntilMs: number, deadlineMs: number): Promise<void> {
+    const { clock, random } = this.#deps.ports
     const { filter } = this.#subscription.topic
+    let isAdmitted = false
     while (this.#isOpen && this.#authorize().topic.filter === filter) {
       const sources = this.#sources()
       const throttleMs = this.#caller.scope.deliveryWaitMs
-      const ready = this.#isPaused || throttleMs > 0 ? [] : sources.filter((source) => this.#isReady(source))
-      const isBusy = ready.length > 0 || this.#pulling.size > 0
+      isAdmitted ||= throttleMs === 0
+      const [pulled] = isAdmitted ? pulls.results((result) => this.#fits(result, sources)) : []
+      if (pulled !== undefined) {
+        this.#deliver(pulls, pulled)
+        continue
+      }
+      const ready = this.#isPaused || throttleMs > 0 ? [] : sources.filter((source) => this.#isReady(pulls, source))
+      const isBusy = ready.length > 0 || pulls.isPulling
       const leftMs = Math.ceil((isBusy ? busyUntilMs : idleUntilMs) - clock.monotonic())
       if (leftMs <= 0 || (!isBusy && this.#failures.size > 0)) return
       if (ready.length === 0) await this.#sleep(sources, Math.min(leftMs, RECHECK_MS, throttleMs || RECHECK_MS))
-      else {
-        const source = ready[random.range(0, ready.length - 1)] as Source
-        const slowMs = this.#deps.slowQueues.has(source.key) ? Math.ceil(deadlineMs - clock.monotonic()) : 0
-        const pull = this.#pullFrom(source).catch((error: unknown) => crash(errorOf(error)))
-        await waitAtMost(clock, Math.max(STRAGGLER_MS, slowMs), pull)
-      }
+      else await this.#pullFrom(pulls, ready[random.range(0, ready.length - 1)] as Source, deadlineMs)
     }
   }
 
@@ -163,8 +168,8 @@ export class LongPoll {
     )
   }
 
-  #isReady(source: Source): boolean {
-    if (this.#pulling.has(source.key) || this.#failures.has(source.key)) return false
+  #isReady(pulls: Pulls, source: Source): boolean {
+    if (!pulls.mayStart(source.key) || this.#failures.has(source.key)) return false
     return this.#deps.engine.rangeQueues.mayBeReady(source, this.#policy)
   }
 
@@ -178,61 +183,78 @@ export class LongPoll {
     stopWatching?.()
   }
 
-  async #pullFrom(queue: Source): Promise<void> {
-    const { engine, store, slowQueues, ports } = this.#deps
+  #pullFrom(pulls: Pulls, queue: Source, deadlineMs: number): Promise<void> {
+    const { engine, store, pulls: scheduler } = this.#deps
     const { key, subscription, log } = queue
-    const count = Math.min(this.#pull.count, slowQueues.get(key) ?? BATCH_SIZE_MAX)
-    const startMs = ports.clock.monotonic()
-    this.#pulling.add(key)
-    this.#member?.queues.set(key, queue)
-    try {
-      const ranges = await engine.rangeQueues.acquire(queue, this.#policy, { ...this.#pull, count })
-      if (ranges !== 'deleted') await this.#dispatch(queue, ranges)
-      else if (this.#isOpen) await store.openQueue(subscription, log)
-    } catch (error) {
+    const pull = { ...this.#pull, count: Math.min(this.#pull.count, pulls.countMax(key)) }
+    this.#member?.queues.set(key, { queue, cancelPulls: scheduler.cancel.bind(scheduler, this.#consumer, key) })
+    const run = async (offer: (pulled: PulledMessages) => void): Promise<void> => {
+      const ranges = await engine.rangeQueues.acquire(queue, this.#policy, pull)
+      if (ranges !== 'deleted') await this.#dispatch(queue, ranges, offer)
+      // A slow log may answer only after another has filled the response.
+      else if (this.#isOpen || this.#messages?.[0] !== undefined) await store.openQueue(subscription, log)
+    }
+    const onFailure = (error: unknown): void => {
       if (!(isPlatformError(error) || error instanceof StatusError)) throw error
       this.#failures.set(key, error)
     }
-    if (this.#failures.has(key) || ports.clock.monotonic() - startMs < STRAGGLER_MS) slowQueues.delete(key)
-    this.#pulling.delete(key)
-    this.#sleeper.wake()
+    return pulls.run([{ key, run, onFailure }], deadlineMs)
   }
 
   /** Each range is one message. */
-  async #dispatch(queue: Source, ranges: readonly LeasedRange[]): Promise<void> {
+  async #dispatch(queue: Source, ranges: readonly LeasedRange[], offer: (pulled: PulledMessages) => void): Promise<void> {
     const { attemptsMax } = this.#policy
     const exhausted = ranges.filter(({ attempt }) => attempt > attemptsMax)
     const deliverable = ranges.filter(({ attempt }) => attempt <= attemptsMax)
     await Promise.all([
-      deliverable.length > 0 && this.#deliver(queue, deliverable),
+      deliverable.length > 0 && this.#load(queue, deliverable, offer),
       exhausted.length > 0 && this.#deadLetter(queue, exhausted),
     ])
   }
 
-  async #deliver(queue: Source, ranges: readonly LeasedRange[]): Promise<void> {
-    const records = await this.#read(queue, ranges).catch(async (error: unknown) => {
-      await this.#revoke(queue, ranges)
+  async #load(queue: Source, leased: readonly LeasedRange[], offer: (pulled: PulledMessages) => void): Promise<void> {
+    const pull = this.#pull
+    const records = await this.#read(queue, leased).catch(async (error: unknown) => {
+      await this.#revoke(queue, pull.owner, leased)
       throw error
     })
-    this.#adaptBatchSize(queue, ranges.length)
-    if (!this.#isOpen || this.#isPaused) return await this.#revoke(queue, ranges)
-    const found = ranges.filter(({ from }) => records.has(from))
-    const missing = ranges.filter(({ from }) => !records.has(from))
-    if (found.length > 0) {
-      this.#messages = found.map((range) => this.#messageOf(queue, records.get(range.from) as StoredRecord, range))
-      this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
-      const last = found.find((range) => isLastAttempt(range, this.#policy))
-      if (last !== undefined) this.#member?.lastAttempt.hold(queue.log, last.from, this.#leaseMs)
-    }
-    if (missing.length > 0) await this.#settle(queue, missing, 'skip')
+    const ranges = leased.filter(({ from }) => records.has(from))
+    const missing = leased.filter(({ from }) => !records.has(from))
+    const release = (): Promise<void> => this.#revoke(queue, pull.owner, ranges)
+    if (ranges.length > 0)
+      offer({ queue, pull, leaseMs: this.#leaseMs, ranges, records, count: ranges.length, bytes: bytesOf(records), release })
+    if (missing.length > 0) await this.#settle(queue, pull.owner, missing, 'skip')
   }
 
-  /** Halves the batch after a pull that missed its response, and doubles it again after each that did not. */
-  #adaptBatchSize({ key }: Source, pulled: number): void {
-    const { slowQueues } = this.#deps
-    const size = slowQueues.get(key)
-    if (!this.#isOpen) slowQueues.set(key, Math.ceil(pulled / 2))
-    else if (size !== undefined) slowQueues.set(key, Math.min(2 * size, BATCH_SIZE_MAX))
+  /** Whether this poll could have made the pull itself, apart from the number of messages. */
+  #fits({ queue, pull, leaseMs, bytes }: PulledMessages, sources: readonly Source[]): boolean {
+    const { tags, bytesMax } = this.#pull
+    if (this.#isPaused || leaseMs !== this.#leaseMs || Math.min(bytes, pull.bytesMax) > bytesMax) return false
+    return pull.tags?.join('|') === tags?.join('|') && sources.some(({ key }) => key === queue.key)
+  }
+
+  /** A message group has one leased message at most, so returning a part of the messages reorders none. */
+  #deliver(pulls: Pulls, pulled: PulledMessages): void {
+    const { queue, pull, ranges, records } = pulled
+    const { access } = this.#caller
+    const recordOf = ({ from }: LeasedRange): StoredRecord => records.get(from) as StoredRecord
+    const mayRead = (range: LeasedRange): boolean => access.mayReadCopy(recordOf(range).topic, recordOf(range).headers, IMPLIED_QOS)
+    if (this.#caller.isOverBudget) pulls.release(pulled)
+    this.#checkBudget()
+    pulls.take(pulled)
+    const found: LeasedRange[] = []
+    const withheld: LeasedRange[] = []
+    for (const range of ranges) (mayRead(range) ? found : withheld).push(range)
+    const surplus = found.splice(this.#pull.count)
+    Promise.all([
+      withheld.length > 0 && this.#settle(queue, pull.owner, withheld, 'skip'),
+      surplus.length > 0 && this.#revoke(queue, pull.owner, surplus),
+    ]).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
+    if (found.length === 0) return
+    this.#messages = found.map((range) => this.#messageOf(recordOf(range), this.#handleOf(queue, pull.owner, range)))
+    this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
+    const last = found.find((range) => isLastAttempt(range, this.#policy))
+    if (last !== undefined) this.#member?.lastAttempt.hold(queue.log, last.from, this.#leaseMs)
   }
 
   /** One message can wake many polls at once, long after their requests were admitted. */
@@ -244,13 +266,11 @@ export class LongPoll {
       if (reads.waitingCount > 0) await sleep(ports.clock, 0)
       this.#checkBudget()
       const records = await fetchRecords(this.#deps, log, positions)
-      const bytes = [...records.values()].reduce((sum, { payload }) => sum + payload.length, 0)
-      if (bytes > LARGE_RESPONSE_BYTES) {
+      if (bytesOf(records) > LARGE_RESPONSE_BYTES) {
         await largeResponses.enter()
         this.#checkBudget()
       }
-      const { access } = this.#caller
-      return new Map([...records].filter(([, { topic, headers }]) => access.mayReadCopy(topic, headers, IMPLIED_QOS)))
+      return records
     })
   }
 
@@ -262,7 +282,7 @@ export class LongPoll {
   async #deadLetter(queue: Source, ranges: readonly LeasedRange[]): Promise<void> {
     const { deadLetters } = this.#deps
     try {
-      await Promise.all(ranges.map((range) => deadLetters.move(this.#subscription, this.#handleOf(queue, range))))
+      await Promise.all(ranges.map((range) => deadLetters.move(this.#subscription, this.#handleOf(queue, this.#pull.owner, range))))
     } catch (error) {
       deadLetters.reportFailure(this.#subscription, statusOf(error).message)
     }
@@ -274,31 +294,31 @@ export class LongPoll {
     const last = this.#member?.lastResponses.get(name)
     this.#member?.lastResponses.delete(name)
     if (last?.attemptId !== this.#request.attemptId || last.attemptId === '') return
-    await this.#settle(last.queue, last.ranges, 'release')
+    await this.#settle(last.queue, this.#pull.owner, last.ranges, 'release')
     for (const { from } of last.ranges) this.#member?.lastAttempt.release(last.queue.log, from)
   }
 
   /** A read can outlast its leases, and the consumer's next poll may have leased the same messages again. */
-  async #revoke(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
-    await this.#deps.engine.rangeQueues.revoke(queue, this.#pull.owner, ranges).catch(ignoreFailure)
+  async #revoke(queue: RangeQueueId, owner: string, ranges: readonly LeasedRange[]): Promise<void> {
+    await this.#deps.engine.rangeQueues.revoke(queue, owner, ranges).catch(ignoreFailure)
   }
 
   /** After a failure, the leases run until their deadline. */
-  async #settle(queue: RangeQueueId, ranges: readonly LeasedRange[], action: 'release' | 'skip'): Promise<void> {
+  async #settle(queue: RangeQueueId, owner: string, ranges: readonly LeasedRange[], action: 'release' | 'skip'): Promise<void> {
     const settlements = ranges.map(({ from, to }) => ({ from, to, action }))
-    await this.#deps.engine.rangeQueues.settle(queue, this.#policy, this.#pull.owner, settlements).catch(ignoreFailure)
+    await this.#deps.engine.rangeQueues.settle(queue, this.#policy, owner, settlements).catch(ignoreFailure)
   }
 
-  #messageOf(queue: Source, record: StoredRecord, range: LeasedRange): MessageInit<Message> {
+  #messageOf(record: StoredRecord, handle: Handle): MessageInit<Message> {
     return toMessage(this.#deps.ports.hashing, this.#subscription.topic.name, record, {
-      receiptHandle: formatHandle(this.#handleOf(queue, range)),
-      deliveryAttempt: range.attempt,
+      receiptHandle: formatHandle(handle),
+      deliveryAttempt: handle.attempt,
       invisibleDuration: timeOf(this.#leaseMs),
     })
   }
 
-  #handleOf({ log, subscription }: Source, { from, attempt }: LeasedRange): Handle {
+  #handleOf({ log, subscription }: Source, owner: string, { from, attempt }: LeasedRange): Handle {
     const isRetry = isRetryTopic(subscription.topic.filter)
-    return { log, position: from, attempt, owner: this.#pull.owner, isPush: this.#request.autoRenew, isRetry }
+    return { log, position: from, attempt, owner, isPush: this.#request.autoRenew, isRetry }
   }
 }

@@ -19,8 +19,8 @@ export interface MemberDescription {
 export interface Member extends MemberDescription {
   /** The owner of the member's leases. */
   readonly owner: string
-  /** The queues in which the member may have leases. */
-  readonly queues: Map<string, RangeQueueId>
+  /** The queues in which the member may have leases. `cancelPulls` revokes the undelivered ones, which then cost no attempt. */
+  readonly queues: Map<string, { readonly queue: RangeQueueId; cancelPulls(): Promise<void> }>
   /** By topic. A client that repeats the attempt id has not received the response. */
   readonly lastResponses: Map<string, { readonly attemptId: string; readonly queue: RangeQueueId; readonly ranges: readonly LeasedRange[] }>
   readonly lastAttempt: LastAttempt
@@ -94,9 +94,9 @@ export class Members {
     const { engine, ports } = this.#context
     const key = keyOf(member.group, member.clientId)
     if (this.#byKey.get(key) === member) this.#byKey.delete(key)
-    for (const queue of member.queues.values())
-      engine.rangeQueues
-        .releaseAll(queue, member.owner)
+    for (const { queue, cancelPulls } of member.queues.values())
+      cancelPulls()
+        .then(() => engine.rangeQueues.releaseAll(queue, member.owner))
         .catch(ignoreFailure)
         .catch((error: unknown) => ports.crash(errorOf(error)))
   }
