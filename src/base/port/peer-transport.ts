@@ -30,7 +30,7 @@ export interface PeerTransport {
    * then sends about `bytes`. Absent where bandwidth is unlimited.
    */
   whenDrained?(to: NodeId, bytes: number, send: () => void): void
-  /** Whether so many appends are queued for the peer that a sender of `bytes` more should use `whenDrained`. Optional, as that is. */
+  /** Whether so many appends are queued for the peer that a sender of `bytes` more should use `whenDrained`. Absent if that is. */
   isCongested?(to: NodeId, bytes: number): boolean
   /** Resolves when the peer's `onSnapshot` has resolved; rejects otherwise. */
   sendSnapshot(to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void>

@@ -60,7 +60,7 @@ interface Consumer<Result> {
   readonly requests: Set<Request<Result>>
   /** By key. A pull is listed until it has ended and its result is taken or released. */
   readonly pulls: Map<string, Set<Pull<Result>>>
-  /** Those that were started on slow queues. */
+  /** The pulls that were started on slow queues. */
   readonly slowPulls: Set<Pull<Result>>
   readonly offers: Map<Result, Pull<Result>>
 }
@@ -84,7 +84,7 @@ interface Pull<Result> {
   isRunning: boolean
   isAwaited: boolean
   isCancelled: boolean
-  /** Until it is taken, or its release has ended. */
+  /** Set until the result is taken, or its release has ended. */
   result: Result | undefined
   offeredMs: number
   /** Set while the result is held for a later request. */
@@ -98,7 +98,7 @@ interface SlowQueue {
 
 interface Pace {
   endMs: number
-  /** Before the latest request. */
+  /** The consumer's absence before its latest request. */
   awayMs: number
   /** A result went unused, so the next request waits for its pulls. */
   hasMissed: boolean
@@ -112,7 +112,7 @@ const HOLD_MS_MAX = 2000
 /** Leases run while their records are held, which may cost the consumer this share of their duration. */
 const HOLD_SHARE = 1 / 20
 const HELD_BYTES_MAX = 32 * 1024 * 1024
-/** Per consumer. */
+/** The most pulls from slow queues that one consumer may have. */
 const SLOW_PULLS_MAX = 16
 const REMEMBERED_MAX = 10_000
 
@@ -122,7 +122,7 @@ const holdMsOf = (leaseMs: number, latencyMs: number): number => Math.min(HOLD_M
 export class PullScheduler<Result extends Pulled> implements Component {
   readonly name = 'pulls'
   readonly #ports: Ports
-  /** Those with a request or a pull. */
+  /** The consumers that have a request or a pull. */
   readonly #consumers = new Map<string, Consumer<Result>>()
   readonly #paces = new BoundedMap<string, Pace>(REMEMBERED_MAX)
   readonly #slowQueues = new BoundedMap<string, SlowQueue>(REMEMBERED_MAX)

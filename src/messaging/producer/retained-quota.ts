@@ -74,7 +74,10 @@ export class RetainedQuota {
     return true
   }
 
-  /** Undefined unless `admits` would refuse the shard for the tenant's quota. Resolves when it is known whether it has a message, or the read has failed. */
+  /**
+   * Undefined unless `admits` would refuse the shard for the tenant's quota. Resolves once it is known whether the shard has a
+   * message, or the read has failed.
+   */
   lookUp(shard: Shard): Promise<void> | undefined {
     return this.#isAtTenantQuota && !this.#holders.has(shard) ? this.#lookUp(shard) : undefined
   }

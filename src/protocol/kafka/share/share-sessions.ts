@@ -36,7 +36,7 @@ export interface SessionPartition extends PartitionId {
 }
 
 export interface ShareSession {
-  /** The same for all sessions of a member. */
+  /** Identifies the member, across its sessions. */
   readonly id: string
   readonly groupId: string
   readonly memberId: string
