@@ -46,6 +46,11 @@ export interface HandoverClient {
   pause(move: TopicMove): Promise<void>
   /** Call once all nodes have paused or are fenced. It needs no external store. */
   seal(move: TopicMove, fences: readonly WriterFence[]): Promise<SealedLogs>
+  /**
+   * Replicates that a source has lost its records before `position`. Retention is local, so other replicas and backups may have them.
+   * Resolves with false, and changes nothing, while the leader has any.
+   */
+  trimExpired(log: LogId, position: Position): Promise<boolean>
   /** The oldest first. This node's catalogue must be at least as new, because an unknown source counts as removed. */
   setBoundaries(boundaries: readonly Boundary[]): void
   /** Routes by `placements` from now on, and appends the held records to the logs that `logOf` then names. */

@@ -27,6 +27,7 @@ export interface KnownRecords {
 export const defineHandoverQueries = (queries: LogQueries, catchUp: (log: LogId) => Promise<void>) => ({
   seal: queries.define('sealTopics', [arrayOf(tupleOf(isCount, isCount))], seal, 'toLeader'),
   holdsTopics: queries.define('holdsTopics', [arrayOf(isString)], holdsTopics, 'toLeader'),
+  trimExpired: queries.define('trimExpired', [isCount], trimExpired, 'toLeader'),
   findKnown: queries.define(
     'findKnownRecords',
     [arrayOf(tupleOf(isCount, isCount, isCount)), arrayOf(tupleOf(isCount, isCount, isCount, isCount))],
@@ -56,6 +57,15 @@ async function holdsTopics(stripe: Stripe, filters: readonly string[]): Promise<
     if (page === undefined ? (await findTopic(stripe, filter)) !== undefined : page.topics.length > 0 || page.hasMore) return true
   }
   return false
+}
+
+/** Never deletes a record that this replica can still read. */
+async function trimExpired(stripe: Stripe, position: Position): Promise<boolean> {
+  requireLeading(stripe)
+  const { oldest, tables } = stripe.machine
+  if (oldest < position) return false
+  if (tables.trim.position < position) await stripe.trim(position)
+  return true
 }
 
 function findKnown({ machine: { tables, end } }: Stripe, sequences: readonly SequenceKey[], marks: readonly MarkKey[]): KnownRecords {

@@ -6,7 +6,7 @@ import { BoundedMap } from '#base/collection/bounded-map'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
-import type { EngineClient, LogDescription, LogId } from '#contract/client/engine-client'
+import type { EngineClient, LogDescription, LogId, Position } from '#contract/client/engine-client'
 import { type Boundary, type HandoverClient, PAUSED_LOG, type SealedLogs, type WriterFence } from '#contract/client/handover-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Placements } from '#contract/topic/placement'
@@ -126,6 +126,10 @@ export class TenantHandover implements HandoverClient {
       ends: sealed.filter(({ end }) => end > 0).map(({ id, end }) => [id, end]),
       sources: sealed.filter(({ isSource }) => isSource).map(({ id }) => id),
     }
+  }
+
+  async trimExpired(log: LogId, position: Position): Promise<boolean> {
+    return (await this.#deps.handoverQueries.trimExpired(this.#view.own(log), position)) ?? true
   }
 
   setBoundaries(boundaries: readonly Boundary[]): void {

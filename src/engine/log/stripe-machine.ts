@@ -232,6 +232,12 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return Math.min(this.first, Math.max(archive.start(transactions.abortedTo), trim.position))
   }
 
+  /** Whether this replica or its archives still have records before the trim position. */
+  get hasTrimmedRecords(): boolean {
+    const { archive, transactions, trim } = this.tables
+    return Math.min(this.#start, archive.start(transactions.abortedTo)) < trim.position
+  }
+
   /** Whether records before `localFrom` must be read from other nodes. */
   get isPartial(): boolean {
     return this.#storedLog !== undefined && (this.stored === undefined || this.tables.replicaModes.own !== undefined)

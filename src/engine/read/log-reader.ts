@@ -50,12 +50,19 @@ export class LogReader implements LogReads {
   }
 
   #readFrom(machine: StripeMachine, requested: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
-    const request = requested.from < machine.tables.trim.position ? { ...requested, from: machine.tables.trim.position } : requested
+    const { position } = machine.tables.trim
+    const request = requested.from < position && this.#skipsToTrim(machine) ? { ...requested, from: position } : requested
     const { log } = machine
     const remote = this.#remote(machine, request.from)
     const reading = remote?.read({ ...request, log }) ?? this.#readLocal(machine, request)
     this.#maintenance.watch({ ...request, log }, reading)
     return reading
+  }
+
+  /** A reader that skips reports every position as a possible loss. A log of many topics knows better which of them have lost records. */
+  #skipsToTrim(machine: StripeMachine): boolean {
+    const { topic, partition } = this.#table.describe(machine.log) ?? {}
+    return topic !== undefined || partition !== undefined || machine.hasTrimmedRecords
   }
 
   #readLocal(machine: StripeMachine, request: Omit<ReadRequest, 'log'>): Promise<ReadResult> {

@@ -89,6 +89,21 @@ export function withoutExpired(
   return [...expired.filter((boundary) => last.has(boundary)), ...current.slice(expired.length)]
 }
 
+/** The sources that `after` no longer lists although their logs exist, each with its end at the boundary. */
+export function droppedSources(
+  before: readonly Boundary[],
+  after: readonly Boundary[],
+  extents: ReadonlyMap<LogId, ConfirmedExtent>,
+): ReadonlyMap<LogId, Position> {
+  const kept = new Map(after.map(({ id, sources }) => [id, new Set(sources)]))
+  return new Map(
+    before.flatMap(({ id, sources, ends }) => {
+      const dropped = new Set(sources.filter((log) => extents.get(log)?.kind === 'current' && kept.get(id)?.has(log) !== true))
+      return ends.filter(([log]) => dropped.has(log))
+    }),
+  )
+}
+
 function withLiveSources(boundary: Boundary, extents: ReadonlyMap<LogId, ConfirmedExtent>): Boundary {
   const ends = new Map(boundary.ends)
   const sources = boundary.sources.filter((log) => {

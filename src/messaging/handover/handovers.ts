@@ -20,7 +20,15 @@ import { TopicMove } from '#contract/topic/topic-move'
 import { PagedState } from '../settings/paged-state.ts'
 import { type DriverDeps, HandoverDriver } from './handover-driver.ts'
 import { handoverRisks } from './handover-risks.ts'
-import { HANDOVER_FORMAT, type HandoverState, type HandoverTable, hasSources, isAbout, withoutExpired } from './handover-state.ts'
+import {
+  droppedSources,
+  HANDOVER_FORMAT,
+  type HandoverState,
+  type HandoverTable,
+  hasSources,
+  isAbout,
+  withoutExpired,
+} from './handover-state.ts'
 import { LocalRoutes, type LocalRoutesDeps } from './local-routes.ts'
 
 const RETRY = { initialMs: 50, maxMs: 3_000 }
@@ -252,13 +260,14 @@ export class Handovers implements Component {
   }
 
   async #expire(state: HandoverState): Promise<number | undefined> {
-    const { engine, ports } = this.#deps
+    const { engine, meta, ports } = this.#deps
     const logs = new Set(state.boundaries.filter(hasSources).flatMap(({ ends }) => ends.map(([log]) => log)))
-    const boundaries = withoutExpired(
-      state.boundaries,
-      logs.size === 0 ? new Map() : await engine.confirm([...logs]),
-      ports.clock.realtime(),
-    )
+    const extents = logs.size === 0 ? new Map() : await engine.confirm([...logs])
+    const boundaries = withoutExpired(state.boundaries, extents, ports.clock.realtime())
+    // A recovery point would otherwise bring back the earlier records without the boundary that orders them.
+    if (meta.compatibility.allows('continuousBackup'))
+      for (const [log, end] of droppedSources(state.boundaries, boundaries, extents))
+        if (!(await engine.handover.trimExpired(log, end))) return this.#expiryChecks.next()
     if (!isSameList(boundaries, state.boundaries)) await this.#table.replace(state, { ...state, boundaries })
     return logs.size === 0 ? undefined : this.#expiryChecks.next()
   }
