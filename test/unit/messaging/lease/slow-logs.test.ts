@@ -76,7 +76,7 @@ for (const [protocol, connect] of [
     assert.ok(fast > 0.9 * alone, `${fast}/s instead of ${alone}/s`)
   })
 
-  test(`${protocol}: a slow log is served although the consumer is away for longer than records are held`, async () => {
+  test(`${protocol}: a slow log is served although the poll interval exceeds the time for which records are held`, async () => {
     const { rates, revoked } = await consume([FAST, SLOW], { workMs: 4000 })
     const [fast = 0, slow = 0] = rates
     assert.ok(slow > fast / 3 && revoked < slow / 2, `${fast}/s and ${slow}/s, ${revoked}/s revoked`)
