@@ -48,6 +48,8 @@ export interface ScopeDeps extends FlowDeps, Pick<Messaging, 'router' | 'publish
 
 const DROPPED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 0 })
 const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
+/** The outcome of a message with `mustRetain` at a limit on retained messages. */
+export const NOT_RETAINED: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'limit' })
 
 const REFUSALS: Readonly<Partial<Record<Pause, string>>> = Object.freeze({
   disk: 'the broker is low on disk space',
@@ -264,11 +266,12 @@ export class ClientScope implements Expiring {
     const target = this.target(message.topic)
     const draft = Draft.of(message)
     const verdict = this.admit(target, draft)
-    const isAdmitted = verdict === 'accept' || verdict === 'dead-letter' || verdict === 'quota'
+    const isAdmitted = verdict === 'accept' || verdict === 'dead-letter' || (verdict === 'quota' && message.mustRetain !== true)
     if (isAdmitted && !this.#deps.publisher.isStoreFailing(draft.deadLetterShard ?? target, draft))
       return this.publish(target, draft, owner, tag)
     const invalid: AppendOutcome = this.#reports(verdict) ? { kind: 'rejected', reason: 'invalid', problem: draft.problem } : DROPPED
-    const outcome = isAdmitted || verdict === 'full' ? BUSY : invalid
+    const refusal = verdict === 'quota' ? NOT_RETAINED : invalid
+    const outcome = isAdmitted || verdict === 'full' ? BUSY : refusal
     queueMicrotask(() => owner?.published(tag, outcome))
     return target.transient
   }

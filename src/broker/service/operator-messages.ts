@@ -13,7 +13,7 @@ import { readLimit } from '#contract/client/stripe-lineage'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type OutgoingMessage, type ShardStore, SYSTEM_UID } from '#messaging'
-import type { ClientScope } from '../client/client-scope.ts'
+import { type ClientScope, NOT_RETAINED } from '../client/client-scope.ts'
 import { byStoredTime, decodePositions, type Entry, encodePositions, entryOf, fittingCount, type Positions } from './message-page.ts'
 
 /** Maximum bytes read per log for one page. */
@@ -77,6 +77,11 @@ export class OperatorMessages implements MessageClient {
     const outcome = await new Promise<AppendOutcome>((resolve) => {
       this.#scope.submit(outgoing, { published: (_tag, how) => resolve(how) }, 0)
     })
+    if (outcome === NOT_RETAINED)
+      throw new PlatformError(
+        ERROR_CODES.quotaExceeded,
+        "the message was not stored: a limit on retained messages is reached (mqtt.retained_max_…, or the tenant's quota retained)",
+      )
     if (outcome.kind === 'rejected' && outcome.reason === 'invalid') throw new PlatformError(ERROR_CODES.invalid, outcome.problem)
     if (outcome.kind === 'rejected')
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${outcome.reason}; try again`)
@@ -106,7 +111,8 @@ export class OperatorMessages implements MessageClient {
   #outgoing({ topic, qos, retain, payload, expirySeconds, properties }: NewMessage): OutgoingMessage {
     const expiryMs = expirySeconds === undefined ? 0 : this.#clock.realtime() + expirySeconds * 1000
     const headers = encodeMessageProperties(properties)
-    return { topic, qos, qosFloor: 0, retain, publisher: SYSTEM_UID, expiryMs, sequence: -1, headers, payload, author: AUTHOR }
+    const sender = { publisher: SYSTEM_UID, sequence: -1, author: AUTHOR }
+    return { topic, qos, qosFloor: 0, retain, mustRetain: retain, expiryMs, headers, payload, ...sender }
   }
 
   #validateTopic(topic: string): string | undefined {

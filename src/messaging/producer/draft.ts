@@ -13,6 +13,8 @@ export interface OutgoingMessage {
   /** See `Draft.qosFloor`. */
   readonly qosFloor?: 0 | 1
   readonly retain: boolean
+  /** At a limit on retained messages, the message is refused. Otherwise it is published without being retained. */
+  readonly mustRetain?: boolean
   readonly publisher: number
   /** Absolute, ms since 1970; 0 for none. */
   readonly expiryMs: number

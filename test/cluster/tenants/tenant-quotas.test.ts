@@ -125,6 +125,7 @@ describe('quotas', () => {
       const { client: again } = await acme.connect('a')
       assert.deepEqual([await publish(again, 'c', 'new', true), await publish(again, 'a', 'new', true)], [QUOTA_EXCEEDED, 0])
       await acme.api.ask('POST', '/publish', { topic: 'b', payload: 'new', qos: 1, retain: true })
+      await assert.rejects(acme.api.ask('POST', '/publish', { topic: 'd', payload: 'new', retain: true }), /limit on retained messages/)
       await subscribe(again, '+')
       const retained = [await again.next('publish'), await again.next('publish')]
       assert.deepEqual(retained.map(({ topic, payload }) => `${topic} ${payload}`).sort(), ['a new', 'b new'])

@@ -81,7 +81,7 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     max: 100_000,
     reload: true,
     risk: 'none',
-    text: 'Maximum partitions in the cluster, excluding views and shared partitions. Each replica of a partition with messages takes about 45 KiB of memory and a few milliseconds at startup and shutdown.',
+    text: 'Maximum partitions in the cluster, excluding views and shared partitions. Each replica of a partition with messages takes about 70 KB of memory and a few milliseconds at startup and shutdown.',
   }),
   defaultModel: choice({
     default: 'independent',

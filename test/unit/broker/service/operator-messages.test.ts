@@ -89,7 +89,8 @@ test('failing lookups delay their own tenant by one timeout, and no other tenant
   assert.deepEqual([await acme.stored(), await other.stored()], [[], ['free']])
 
   clock.pass(TIMEOUT_MS)
-  assert.deepEqual(await acme.stored(), ['kept/1', 'a', 'kept/2', 'b'])
+  assert.deepEqual(await acme.stored(), ['a', 'b'])
+  assert.deepEqual(acme.refused, ['kept/1', 'kept/2'])
   acme.publish('c')
   assert.equal((await acme.stored()).at(-1), 'c')
 })
