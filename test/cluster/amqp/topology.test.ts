@@ -2,6 +2,7 @@
 // Topology, routing and dead-lettering on split roles. One broker declares, another publishes, and an engine without an [amqp] section
 // forwards the dead letters.
 import assert from 'node:assert/strict'
+import type { Socket } from 'node:net'
 import { test } from 'node:test'
 import type { ConfirmChannel, GetMessage, Options } from 'amqplib'
 import { eventually, until } from '../eventually.ts'
@@ -63,6 +64,27 @@ test('AMQP topology on split roles', async (context) => {
     await channel.deleteExchange('none')
     assert.deepEqual(await channel.deleteQueue('none'), { messageCount: 0 })
   })
+
+  for (const options of [{ exclusive: true }, { autoDelete: true }])
+    await context.test(`a client that reconnects at once declares its ${Object.keys(options)} queue and its exchange again`, async () => {
+      let previous = await connectAmqp(brokers[0])
+      for (let round = 0; round < 20; round++) {
+        const [connection, received] = [await connectAmqp(brokers[0]), [] as string[]]
+        const own = await openChannel(connection)
+        // The broker has seen the socket close by the time it answers a later request.
+        const { stream } = previous.connection as unknown as { stream: Socket }
+        stream.destroy(new Error('lost'))
+        await own.prefetch(1)
+        await own.assertExchange('temporary', 'direct', { autoDelete: true })
+        await own.assertQueue('temporary', options)
+        await own.bindQueue('temporary', 'temporary', 'k')
+        await own.consume('temporary', (message) => received.push(String(message?.content)), { noAck: true })
+        await publish('temporary', 'k', `${round}`)
+        await eventually(() => assert.deepEqual(received, [`${round}`]))
+        previous = connection
+      }
+      await previous.close()
+    })
 
   await context.test('bind-ok and unbind-ok are in effect on the other broker', async () => {
     const queue = await bound('amq.direct', 'other')

@@ -185,7 +185,7 @@ export class AmqpConnection implements Departing, ChannelHost, FrameHandler, Inp
   }
 
   onEnd(): void {
-    void this.#finishDisconnected().then(() => this.#end())
+    void this.#cleanUpDisconnected()
   }
 
   onClose(): void {
@@ -194,8 +194,7 @@ export class AmqpConnection implements Departing, ChannelHost, FrameHandler, Inp
     this.#closeTimer?.cancel()
     this.output.close()
     this.resumeChannels()
-    const cleanup = this.#finishDisconnected().then(() => this.#release())
-    shared.network.connections.remove(this, waitAtMost(ports.clock, CLOSE_MS_MAX, cleanup))
+    shared.network.connections.remove(this, waitAtMost(ports.clock, CLOSE_MS_MAX, this.#cleanUpDisconnected()))
     this.#onSocketClosed?.()
   }
 
@@ -415,8 +414,15 @@ export class AmqpConnection implements Departing, ChannelHost, FrameHandler, Inp
   }
 
   /** A client without confirms may disconnect right after its last publish. An alarm may last indefinitely, so it is not waited out. */
-  async #finishDisconnected(): Promise<void> {
-    if (!this.isBlocked) await waitAtMost(this.deps.ports.clock, DRAIN_MS_MAX, this.#finish())
+  #cleanUpDisconnected(): Promise<void> {
+    const { ports, topology } = this.deps
+    const finished = this.isBlocked ? Promise.resolve() : waitAtMost(ports.clock, DRAIN_MS_MAX, this.#finish())
+    const cleanup = finished.then(() => {
+      this.#end()
+      return this.#release()
+    })
+    topology.noteCleanup(cleanup)
+    return cleanup
   }
 
   /** Ends all channels now. Resolves when their messages are requeued and the exclusive queues are deleted. */
@@ -430,6 +436,7 @@ export class AmqpConnection implements Departing, ChannelHost, FrameHandler, Inp
     this.#released = Promise.all(Array.from(this.#channels.values(), (channel) => channel.abort()))
       .then(() => topology.releaseConnection(this.id))
       .catch((error: unknown) => ports.crash(errorOf(error)))
+    topology.noteCleanup(this.#released)
     this.#channels.clear()
     this.input.close()
     return this.#released

@@ -3,6 +3,7 @@
 // nodes. A refusal is an AmqpError; a PlatformError means that the cluster is unavailable. Callers check permissions.
 
 import { must } from '#base/assert'
+import { waitAtMost } from '#base/async/deadline'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
@@ -37,6 +38,8 @@ import {
 import { VirtualHosts } from './virtual-hosts.ts'
 
 const DECLARE_ATTEMPTS_MAX = 16
+/** How long the cleanup after a closed connection can delay the declarations of others. */
+const CLEANUP_MS_MAX = 2_000
 
 export interface DeclaredQueue {
   readonly queue: Queue
@@ -65,6 +68,7 @@ export class Topology implements Component {
   readonly #exclusive: ExclusiveQueues
   readonly #sweeper: Sweeper
   #hooks: TopologyHooks | undefined
+  #cleanups: Promise<void> = Promise.resolve()
 
   constructor(context: AmqpContext) {
     this.#context = context
@@ -117,6 +121,7 @@ export class Topology implements Component {
     const { vhost, name, type, isInternal } = declaration
     checkExchangeType(declaration)
     checkNotDefaultExchange(name)
+    if (this.catalog.exchange(vhost, name)?.isAutoDelete === true) await this.#cleanups
     await this.upToDate()
     if (this.catalog.exchange(vhost, name) === undefined) await this.#hooks?.beforeNewExchange(declaration)
     await this.#store.update(() => {
@@ -182,6 +187,8 @@ export class Topology implements Component {
   async declareQueue(declaration: QueueDeclaration, connection: ConnectionId | undefined, isServerNamed = false): Promise<DeclaredQueue> {
     if (!isServerNamed) checkNotReserved('queue', declaration.name)
     const owner = declaration.isExclusive ? this.#exclusive.register(must(connection, 'an exclusive queue has a connection')) : undefined
+    const found = this.catalog.queue(declaration.vhost, declaration.name)
+    if (found !== undefined && (found.isExclusive || found.isAutoDelete)) await this.#cleanups
     await this.upToDate()
     for (let attempt = 0; attempt < DECLARE_ATTEMPTS_MAX; attempt++) {
       this.#store.checkVhost(declaration.vhost)
@@ -272,6 +279,15 @@ export class Topology implements Component {
       await this.#store.autoDelete(binding.source)
     }
     await this.#store.propagate()
+  }
+
+  /**
+   * Makes declarations of temporary objects wait for the cleanup after a closed connection. A client that reconnects at once would
+   * otherwise find its exclusive queue locked, or lose an auto-delete exchange between declaring and binding it.
+   */
+  noteCleanup(cleanup: Promise<void>): void {
+    const bounded = waitAtMost(this.#context.ports.clock, CLEANUP_MS_MAX, cleanup)
+    this.#cleanups = this.#cleanups.then(() => bounded)
   }
 
   /** Deletes the exclusive queues of a closed connection. Never rejects: the sweeper retries. */
