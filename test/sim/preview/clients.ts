@@ -15,6 +15,9 @@ import { type Installation, PASSWORD, sleep } from './installation.ts'
 const REPLY_MS = 10_000
 /** A backlog has ended when nothing more arrives for this long. */
 const QUIET_MS = 400
+/** How long an empty backlog is watched, since a busy node can be late with the first message. */
+const EMPTY_MS = 4_000
+const POLL_MS = 50
 const V5 = { protocolVersion: 5 }
 const OFFSET_OUT_OF_RANGE = 1
 const UNKNOWN_TOPIC = 3
@@ -86,6 +89,7 @@ export class MqttProbe {
 
   /** Acknowledges nothing, so the session keeps its backlog. */
   async readBacklog(): Promise<readonly string[]> {
+    for (let waitedMs = 0; waitedMs < EMPTY_MS && this.received.length === 0; waitedMs += POLL_MS) await sleep(this.#installation, POLL_MS)
     for (let count = -1; count < this.received.length; await sleep(this.#installation, QUIET_MS)) count = this.received.length
     return this.received
   }
