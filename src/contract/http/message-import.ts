@@ -7,6 +7,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { IMPORT_BYTES_MAX, IMPORT_LINES_MAX } from './import-limits.ts'
 import { type LineForm, parseLine } from './import-line.ts'
+import { RequestProblem } from './route.ts'
 
 const NEWLINE = 0x0a
 
@@ -24,7 +25,7 @@ const IMPORT_REPORT = z
         uncertain: COUNT.describe('How many of the remaining lines were stored, or may have been.'),
       })
       .optional()
-      .describe('Why the next line was not imported.'),
+      .describe('Why the next line was not imported. An invalid first line gets status 400 instead.'),
   })
   .meta({ id: 'ImportReport' })
 
@@ -70,6 +71,9 @@ export async function importLines<Line extends z.ZodType, Message>(
       break
     }
   }
+  // Without progress to report, invalid input gets the status that it gets on any other route.
+  if (messages.length === 0 && (badLine === undefined || isPlatformError(badLine, ERROR_CODES.invalid)))
+    throw new RequestProblem([{ field: 'body', message: badLine === undefined ? 'expected at least one line' : problemOf(badLine) }])
   const outcomes = await Promise.allSettled(importer.store(messages))
   const count = outcomes.findIndex(({ status }) => status === 'rejected')
   const failure = outcomes[count]
@@ -82,8 +86,10 @@ export async function importLines<Line extends z.ZodType, Message>(
 
 function stopAt(error: unknown, uncertain: number): NonNullable<ImportReport['stop']> {
   if (!isPlatformError(error)) throw error
-  return { code: error.code.name, problem: error.message.replace(/(^|; )body(\.|: )/g, '$1'), uncertain }
+  return { code: error.code.name, problem: problemOf(error), uncertain }
 }
+
+const problemOf = ({ message }: PlatformError): string => message.replace(/(^|; )body(\.|: )/g, '$1')
 
 function linesOf(body: Buffer): readonly Buffer[] {
   const lines: Buffer[] = []
