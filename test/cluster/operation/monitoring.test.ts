@@ -123,7 +123,8 @@ it('every metric and label that the dashboard and alert rules use exists', async
   const labelsOf = new Map<string, ReadonlySet<string>>()
   for (const [, name = '', labels = ''] of exposition.matchAll(/^(\w+)(?:\{(.*)\})? \S+$/gm))
     labelsOf.set(name, new Set([...labels.matchAll(/(\w+)="/g)].map(([, label = '']) => label)))
-  for (const expression of expressions()) {
+  // The operands of `and` are matched after their aggregation, so each selects its own labels.
+  for (const expression of expressions().flatMap((whole) => whole.split(' and '))) {
     const names = [...expression.matchAll(/\b(?:robustmq|process|nodejs)_\w+/g)].map(([name]) => name)
     assert.ok(names.length > 0 || expression.startsWith('up{'), expression)
     const [, grouped = ''] = /\bby \(([^)]*)\)/.exec(expression) ?? []
