@@ -71,9 +71,7 @@ export async function importLines<Line extends z.ZodType, Message>(
       break
     }
   }
-  // Without progress to report, invalid input gets the status that it gets on any other route.
-  if (messages.length === 0 && (badLine === undefined || isPlatformError(badLine, ERROR_CODES.invalid)))
-    throw new RequestProblem([{ field: 'body', message: badLine === undefined ? 'expected at least one line' : problemOf(badLine) }])
+  if (messages.length === 0) refuseIfInvalid(badLine ?? new PlatformError(ERROR_CODES.invalid, 'expected at least one line'))
   const outcomes = await Promise.allSettled(importer.store(messages))
   const count = outcomes.findIndex(({ status }) => status === 'rejected')
   const failure = outcomes[count]
@@ -82,6 +80,12 @@ export async function importLines<Line extends z.ZodType, Message>(
     .slice(count)
     .filter((one) => one.status === 'fulfilled' || isPlatformError(one.reason, ERROR_CODES.outcomeUnknown))
   return { count, stop: stopAt(failure.reason, mayBeStored.length) }
+}
+
+/** Without progress to report, invalid input gets the status that it gets on any other route. */
+function refuseIfInvalid(error: unknown): void {
+  if (error instanceof RequestProblem && error.fields.some(({ field }) => field.startsWith('query.'))) throw error
+  if (isPlatformError(error, ERROR_CODES.invalid)) throw new RequestProblem([{ field: 'body', message: problemOf(error) }])
 }
 
 function stopAt(error: unknown, uncertain: number): NonNullable<ImportReport['stop']> {

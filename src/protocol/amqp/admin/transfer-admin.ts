@@ -154,7 +154,8 @@ function importRoute(deps: AdminDeps): ApiRoute {
         decode: async (line) => {
           const name = query.queue ?? line.queue
           if (name === undefined) throw new PlatformError(ERROR_CODES.invalid, 'queue: expected the name of a queue')
-          const queue = checkField('body.queue', () => deps.topology.queueFor(query.vhost ?? line.vhost, name, undefined))
+          const field = query.queue === undefined ? 'body.queue' : 'query.queue'
+          const queue = checkField(field, () => deps.topology.queueFor(query.vhost ?? line.vhost, name, undefined))
           const payload = await decodePayload(line, deps.share)
           const { headers, ...others } = line.properties
           const message = checkField('body.properties', () =>
