@@ -170,8 +170,10 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     this.#hold?.expect(chunk.length)
     const isFirst = packetsBefore === 0 && this.#reader.keptBytes === 0
     if (isFirst && resemblesProxyHeader(chunk)) this.#refuse(UNEXPECTED_PROXY_HEADER)
-    else if (isFirst && resemblesTlsHandshake(chunk)) this.#refuse(UNEXPECTED_TLS)
-    else this.#reader.push(chunk)
+    else if (isFirst && resemblesTlsHandshake(chunk)) {
+      metrics.malformedPackets.add(1)
+      this.#refuse(UNEXPECTED_TLS)
+    } else this.#reader.push(chunk)
     const packets = this.#reader.packetCount - packetsBefore
     this.#keepAlive.onReceived(chunk.length, packets > 0, nowMs)
     if (packets === 0 || packets > this.#passiveAcks) clock.coalescer?.noteInput(this.#cadence, nowMs)
