@@ -22,6 +22,7 @@ export interface TrafficFigures {
 const TOPICS = 8
 /** Unacknowledged messages per publisher. Mosquitto allows 20, and the client does not enforce that. */
 const WINDOW = 15
+const RETAINED_QUIET_MS = 1_000
 const SESSION = { clean: false, reconnectPeriod: 200, protocolVersion: 5, properties: { sessionExpiryInterval: 3_600 } } as const
 
 /** Publishes to one broker, alternating between QoS 1 and 2. Every fifth message is retained. */
@@ -162,12 +163,10 @@ async function retainedAt(place: BridgedBroker): Promise<ReadonlyMap<string, str
   client.on('message', (topic, payload, { retain }) => {
     if (retain) values.set(topic, payload.toString())
   })
-  // Retained messages arrive before a message that is published after the subscription.
-  const end = new Promise<void>((resolve) => client.on('message', (topic) => topic === 'reader/end' && resolve()))
   await client.subscribeAsync('bridged/#', { qos: 1 })
-  await client.subscribeAsync('reader/end', { qos: 1 })
-  await client.publishAsync('reader/end', '', { qos: 1 })
-  await end
+  // A live message can overtake retained ones, so none can mark their end.
+  await until(() => values.size > 0, { what: `a retained message at ${place.name}` })
+  for (let count = 0; count < values.size; await pause(RETAINED_QUIET_MS)) count = values.size
   await client.endAsync()
   return values
 }
