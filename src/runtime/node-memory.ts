@@ -5,7 +5,7 @@ import { openSync, readSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import type { Memory } from '#base/port/memory'
+import { type Memory, YOUNG_BYTES } from '#base/port/memory'
 import { HeapReserve } from './heap-reserve.ts'
 
 /** About twice the size of /proc/self/status. */
@@ -21,6 +21,8 @@ const BULK_GROWTH = { bytes: 128 * 1024 * 1024, machineShare: 1 / 16, percentMin
 const SCAVENGE_BYTES = Number.parseInt(process.versions.node, 10) >= 24 ? 12 * 1024 * 1024 : Number.POSITIVE_INFINITY
 /** The reserve opens when most of the bulk traffic comes in pieces of this size. It is capped by the machine's size. */
 const RESERVE = { pieceBytesMin: 128 * 1024, bytes: 96 * 1024 * 1024, machineShare: 1 / 16 } as const
+/** Since Node.js 24, V8's heap limit includes a larger young generation. It depends on the machine, and V8 does not report it. */
+const LARGE_YOUNG = { bytes: 192 * 1024 * 1024, machineShare: 1 / 32 } as const
 const HOLD_MS = 1_000
 export const IS_TESTED_VERSION = [20, 22, 24, 26].includes(Number.parseInt(process.versions.node, 10))
 
@@ -37,9 +39,20 @@ export function setPretenuring(isEnabled: boolean): void {
   setFlagsFromString(isEnabled ? '--allocation-site-pretenuring' : '--no-allocation-site-pretenuring')
 }
 
+/** Exact if a flag sets the limit. Otherwise the estimate errs on the low side. */
+function oldGenerationBytesMax(machineBytes: number): number {
+  const options = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ')
+  const mebibytes = Number([...options.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1])
+  const limitBytes = getHeapStatistics().heap_size_limit
+  if (mebibytes > 0 && mebibytes * 2 ** 20 < limitBytes) return mebibytes * 2 ** 20
+  const largeBytes =
+    Number.parseInt(process.versions.node, 10) >= 24 ? Math.min(LARGE_YOUNG.bytes, machineBytes * LARGE_YOUNG.machineShare) : 0
+  return limitBytes - Math.max(YOUNG_BYTES, largeBytes)
+}
+
 export class NodeMemory implements Memory {
   readonly machineBytes: number
-  readonly heapBytesMax = getHeapStatistics().heap_size_limit
+  readonly heapBytesMax: number
   readonly #status = openStatus()
   readonly #collect = collector()
   readonly #reserve: HeapReserve
@@ -51,7 +64,9 @@ export class NodeMemory implements Memory {
 
   /** The machine's memory is divided evenly among `processes`. */
   constructor(processes = 1) {
-    this.machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / processes
+    const totalBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
+    this.machineBytes = totalBytes / processes
+    this.heapBytesMax = oldGenerationBytesMax(totalBytes) + YOUNG_BYTES
     this.#reserve = new HeapReserve(Math.min(RESERVE.bytes, this.machineBytes * RESERVE.machineShare))
   }
 

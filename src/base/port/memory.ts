@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Process memory usage and limits.
 
+/** The part of `heapBytesMax` that is for V8's young generation, and cannot hold long-lived objects. */
+export const YOUNG_BYTES = 48 * 1024 * 1024
+
 export interface Memory {
   /** Resident set size. Includes freed memory that has not been returned to the system. */
   residentBytes(): number
@@ -14,6 +17,6 @@ export interface Memory {
   noteBulk?(bytes: number): void
   /** This process's share of the machine's or container's memory. */
   readonly machineBytes: number
-  /** The heap limit; exceeding it aborts the process. */
+  /** The old generation's limit, beyond which the process aborts, plus `YOUNG_BYTES`. */
   readonly heapBytesMax: number
 }

@@ -2,10 +2,8 @@
 // Admission control for long-lived heap objects: subscriptions, sessions and connections. They are refused before the heap fills up
 // and V8 aborts the process.
 import type { Clock } from '#base/port/clock'
-import type { Memory } from '#base/port/memory'
+import { type Memory, YOUNG_BYTES } from '#base/port/memory'
 
-/** Reserved for V8's young generation. */
-const YOUNG_BYTES = 48 * 1024 * 1024
 /** The usable fraction of the old generation. V8 may abort from about 80%. */
 const SHARE_MAX = 0.7
 /** The most that is admitted between two heap measurements. */
