@@ -32,6 +32,8 @@ export interface CtlOptions {
   /** The node to contact first, instead of those in meta_addrs. `address` is required if meta_addrs does not list it. */
   readonly via: { readonly node: NodeId; readonly address: string | undefined } | undefined
   readonly timeoutMs: number
+  /** The default timeout counts from the last progress. `--timeout` limits the whole command. */
+  readonly renewsTimeout: boolean
   readonly isJson: boolean
 }
 
@@ -71,7 +73,7 @@ export const CLUSTER_OPTIONS: readonly Option[] = [
   ...[
     option('config', '-c --config FILE', "A member's configuration: meta_addrs, cluster_name, node_id, and the secret or certificates"),
     option('node', '--node ID[=HOST:PORT]', 'Contact this node first; the address is needed if meta_addrs does not list it'),
-    option('timeout', '--timeout DURATION', 'Time limit of a change (default 60s; 10m for rejoin)'),
+    option('timeout', '--timeout DURATION', 'Time limit of a change (default: 60s without progress; 10m for rejoin)'),
     option('group', '--group ID', 'transfer: only this group'),
     option('valid', '--valid DURATION', 'token: its lifetime (default 1h)'),
     // These flags may also be written `--json=true`.
@@ -109,6 +111,7 @@ export function parseCtl(words: readonly string[]): CtlParseResult {
       settings: args.texts('set'),
       via,
       timeoutMs,
+      renewsTimeout: !args.has('timeout'),
       isJson: args.has('json') || args.text('output') === 'json',
     },
   }

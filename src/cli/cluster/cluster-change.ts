@@ -48,6 +48,8 @@ import { removalEffects } from './removal-effects.ts'
 
 export interface ChangeOptions {
   readonly timeoutMs: number
+  /** Whether the timeout starts again whenever a group completes a stage of the change. */
+  readonly renewsTimeout?: boolean
   /** Receives progress messages. */
   readonly onProgress: (line: string) => void
 }
@@ -59,6 +61,7 @@ const PAUSE_MS = 200
 const STARTUP_MS = 10_000
 /** The time allowed for a node that is down to restart, or to end a stall. Below the default wait of the admin API. */
 const RETURN_MS = 15_000
+const REASONS_SHOWN = 5
 
 /** Final for other callers, but here the next poll resolves them: a concurrent change, a replica that has moved, an unknown outcome. */
 const OUTDATED: readonly unknown[] = [ERROR_CODES.conflict, ERROR_CODES.notFound, ERROR_CODES.sessionExpired]
@@ -74,7 +77,7 @@ export class ClusterChange {
   readonly #access: ClusterAccess
   readonly #clock: Clock
   readonly #options: ChangeOptions
-  readonly #deadlineMs: number
+  #deadlineMs: number
   /** When each node was last up or slow, or else first seen down. */
   readonly #downSinceMs = new Map<NodeId, number>()
   #expectsCluster = false
@@ -468,9 +471,18 @@ export class ClusterChange {
     step: Step,
     obstacles = unconfirmedGroups,
   ): Promise<ClusterStatus> {
+    const completed = new Set<number>()
+    let previous: readonly GroupSummary[] = []
     for (;;) {
       const status = await this.#poll()
       const groups = pending(status)
+      const stillPending = new Set(groups.map(({ group }) => group))
+      // Each group counts once, so that one which keeps relapsing cannot postpone the timeout indefinitely.
+      for (const { group } of previous.filter(({ group }) => !stillPending.has(group) && !completed.has(group))) {
+        completed.add(group)
+        if (this.#options.renewsTimeout === true) this.#deadlineMs = this.#clock.monotonic() + this.#options.timeoutMs
+      }
+      previous = groups
       const reasons = obstacles(status, groups)
       if (groups.length === 0 && reasons.length === 0) return status
       for (const group of groups) {
@@ -532,8 +544,11 @@ export class ClusterChange {
   }
 
   #timeoutError(reasons: readonly string[]): PlatformError {
-    const { timeoutMs } = this.#options
-    const text = `not done within ${timeoutMs / 1000} s. ${reasons.join('; ')}. Fix the cause and repeat the command; completed steps are kept`
+    const { timeoutMs, renewsTimeout } = this.#options
+    const limit = `${timeoutMs / 1000} s${renewsTimeout === true ? ' of the last progress' : ''}`
+    const omitted = reasons.length > REASONS_SHOWN ? `; and ${reasons.length - REASONS_SHOWN} more` : ''
+    const causes = reasons.slice(0, REASONS_SHOWN).join('; ') + omitted
+    const text = `not done within ${limit}. ${causes}. Fix the cause and repeat the command; completed steps are kept`
     return new PlatformError(ERROR_CODES.outcomeUnknown, text)
   }
 }

@@ -29,7 +29,7 @@ export async function runCtl(
   clock: Clock,
   { out, err }: CtlOutput,
 ): Promise<boolean> {
-  const { isJson, timeoutMs } = options
+  const { isJson, timeoutMs, renewsTimeout } = options
   try {
     const inspector = new ClusterInspector(access, addresses, clock)
     if (order.action === 'status') {
@@ -42,7 +42,7 @@ export async function runCtl(
       out(isJson ? jsonLine({ done: true, ...order, token }) : `${token}\n`)
       return true
     }
-    const change = new ClusterChange(inspector, access, clock, { timeoutMs, onProgress: (line) => err(`${line}\n`) })
+    const change = new ClusterChange(inspector, access, clock, { timeoutMs, renewsTimeout, onProgress: (line) => err(`${line}\n`) })
     if (order.action === 'remove' && order.dryRun) {
       const effects = await change.previewRemoval(order.node, order.losesMessages === true)
       out(isJson ? jsonLine({ ...order, effects }) : dryRunText(effects))

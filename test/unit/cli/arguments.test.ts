@@ -5,7 +5,14 @@ import { describe, it } from 'node:test'
 import { type CtlCommand, helpText, parseCtl } from '#cli'
 
 const parse = (line: string) => parseCtl(line === '' ? [] : line.split(' '))
-const DEFAULTS: CtlCommand['options'] = { file: undefined, settings: [], via: undefined, timeoutMs: 60_000, isJson: false }
+const DEFAULTS: CtlCommand['options'] = {
+  file: undefined,
+  settings: [],
+  via: undefined,
+  timeoutMs: 60_000,
+  renewsTimeout: true,
+  isJson: false,
+}
 
 describe('arguments of ctl', () => {
   it('each command takes its operands, and options may appear anywhere', () => {
@@ -22,7 +29,14 @@ describe('arguments of ctl', () => {
     assert.deepEqual(parse('--json cluster --config c.toml status --set=a=1 --set b=2 --node 3=h:9 --timeout 5s'), {
       kind: 'ctl',
       order: { action: 'status' },
-      options: { file: 'c.toml', settings: ['a=1', 'b=2'], via: { node: 3, address: 'h:9' }, timeoutMs: 5000, isJson: true },
+      options: {
+        file: 'c.toml',
+        settings: ['a=1', 'b=2'],
+        via: { node: 3, address: 'h:9' },
+        timeoutMs: 5000,
+        renewsTimeout: false,
+        isJson: true,
+      },
     })
   })
 

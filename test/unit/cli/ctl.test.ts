@@ -215,6 +215,40 @@ describe('ctl cluster promote', () => {
     assert.match((await run(cluster, 'promote 3 --timeout 1s')).err, /not done within 1 s. group 1: node 3 does not answer/)
     assert.ok(!cluster.changes.some((change) => change.startsWith('promote')))
   })
+
+  /** Runs the command on eight logs, of which `completing` get their third voter, one every 40 s. */
+  async function promoteSlowly(line: string, completing: number): Promise<Ran & { readonly elapsedMs: number }> {
+    const cluster = new FakeCluster([1, 2])
+    await run(cluster, 'add 3 h3:1')
+    const logs = [...Array(8).keys()].map((at) => ({ group: 4100 + at, leader: 1, voters: [1, 2], learners: [3], commit: 10, votesMax: 3 }))
+    cluster.groups.push(...logs)
+    const clock = new WaitingClock()
+    const advance = (): void => {
+      for (const log of logs.slice(0, Math.min(completing, Math.floor(clock.nowMs / 40_000))))
+        Object.assign(log, { voters: [1, 2, 3], learners: [] })
+      clock.waits.push(advance)
+    }
+    advance()
+    return { ...(await run(cluster, line, clock)), elapsedMs: clock.nowMs }
+  }
+
+  it('continues past the default timeout while groups complete', async () => {
+    const { out, elapsedMs } = await promoteSlowly('promote 3', 8)
+    assert.match(out, /node 3 votes in all groups/)
+    assert.equal(elapsedMs, 320_000)
+  })
+
+  it('gives up 60 s after the last group completed, and names only the first causes', async () => {
+    const { err, elapsedMs } = await promoteSlowly('promote 3', 2)
+    assert.match(err, /not done within 60 s of the last progress\. group 4102: .*group 4106: [^;]*; and 1 more\. Fix/)
+    assert.equal(elapsedMs, 140_000)
+  })
+
+  it('--timeout limits the whole command', async () => {
+    const { err, elapsedMs } = await promoteSlowly('promote 3 --timeout 100s', 8)
+    assert.match(err, /not done within 100 s\. group 4102: /)
+    assert.equal(elapsedMs, 100_000)
+  })
 })
 
 describe('ctl cluster remove', () => {
