@@ -328,6 +328,9 @@ class PlacedShard implements Shard {
     // An ordering key can change the memory log, and the former one must not pass for a stored log.
     const wasUnstored = this.lastLog !== NO_LOG && this.lastLog === this.#transient
     this.#transient = NO_LOG
-    if (wasUnstored) this.lastLog = this.transient
+    if (!wasUnstored || this.lastLog === this.transient) return
+    this.lastLog = this.transient
+    // Each log numbers its own batches.
+    this.lastBatch = 0
   }
 }

@@ -173,6 +173,27 @@ test('a stored message does not overtake earlier messages in the in-memory log',
   }
 })
 
+test('a topic whose memory log has changed does not flush the empty batch of the new one', () => {
+  const { store, router, publish, endTurn } = setUp()
+  const publishUnstored = (topic: string): void => {
+    publish('unstored', { qos: 0, topic })
+    endTurn()
+  }
+  publishUnstored('t')
+  publishUnstored('t')
+  const other = store.create('', 'memory')
+  store.logOf = (storage) => (storage === 'memory' ? other : DURABLE)
+  router.invalidate()
+  // The open batch of the new log now has the number of the topic's last batch in the former one.
+  publishUnstored('u')
+  publish('stored')
+  endTurn()
+  assert.deepEqual(
+    store.appends.map(({ log }) => log),
+    [IN_MEMORY, IN_MEMORY, other, DURABLE],
+  )
+})
+
 test('a message at QoS 0 does not overtake one of its topic that is on its way into the durable log', () => {
   const { store, publish, endTurn } = setUp()
   const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
