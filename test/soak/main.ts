@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -28,6 +28,7 @@ import { Traffic } from './traffic.ts'
 const LEVEL_MINUTES_MIN = 5 * RETENTION_MINUTES
 /** How long the previous release runs: until it has written packs, compacted, and dropped local copies of archived messages. */
 const RELEASED_MINUTES = 2
+const OUTCOME_CHARACTERS = 4000
 
 const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
   items
@@ -91,15 +92,20 @@ assert.ok(minutes > 0 && tickSeconds > 0 && Number.isSafeInteger(seed), '--minut
 
 const cleanups: (() => unknown)[] = []
 const failure = new AbortController()
+const directory = mkdtempSync(join(tmpdir(), 'robustmq-soak-'))
 const scope: SoakScope = {
-  directory: mkdtempSync(join(tmpdir(), 'robustmq-soak-')),
+  directory,
   after: (cleanup) => void cleanups.push(cleanup),
-  log: (line) => console.log(new Date().toISOString().slice(11, 19), line),
+  log(text) {
+    const line = `${new Date().toISOString().slice(11, 19)} ${text}`
+    console.log(line)
+    appendFileSync(join(directory, 'log'), `${line}\n`)
+  },
   fail: (error) => failure.abort(error),
 }
 for (const event of ['SIGINT', 'uncaughtException']) process.on(event, scope.fail)
 
-scope.log(`seed ${seed}, ${minutes} minutes, in ${scope.directory}`)
+scope.log(`seed ${seed}, ${minutes} minutes, in ${directory}`)
 const random = new SimRandom(seed)
 const deployment = await Deployment.create(scope, random.pick(ZONES))
 const finished = deployment
@@ -108,11 +114,14 @@ const finished = deployment
 await Promise.race([finished.catch(scope.fail), once(failure.signal, 'abort')])
 
 const { aborted: hasFailed, reason } = failure.signal
-scope.log(hasFailed ? `seed ${seed} FAILED; logs and data are in ${scope.directory}\n${reason?.stack ?? reason}` : `seed ${seed} is clean`)
+const outcome = hasFailed ? `seed ${seed} FAILED; logs and data are in ${directory}\n${reason?.stack ?? reason}` : `seed ${seed} is clean`
+scope.log(outcome)
+// The ends of the nodes' logs are printed at exit, and the runner keeps only the end of the output.
+if (hasFailed) process.once('exit', () => console.error(outcome.slice(0, OUTCOME_CHARACTERS)))
 if (hasFailed && values.hold && reason !== 'SIGINT') {
   for (const node of deployment.nodes) node.saveLog()
   await once(process, 'SIGINT')
 }
 for (const cleanup of cleanups.toReversed()) await cleanup()
-if (!hasFailed) rmSync(scope.directory, { recursive: true })
+if (!hasFailed) rmSync(directory, { recursive: true })
 process.exit(hasFailed ? 1 : 0)
