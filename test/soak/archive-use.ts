@@ -44,11 +44,16 @@ export function soleOwner(directory: string): string {
 
 export const directoryUse = (directory: string): ArchiveUse => useOf(filesBelow(directory))
 
-export async function tableUse(connectionString: string, owner: string): Promise<ArchiveUse> {
+/**
+ * Leaves out the packs of the local logs, which are those that have packs in `directory`. A move to external storage archives the
+ * topic's local messages at once, at a random time, and that step is half as large as everything else in the table.
+ */
+export async function tableUse(connectionString: string, owner: string, directory: string): Promise<ArchiveUse> {
+  const localLogs = readdirSync(join(directory, 'logs')).map((log) => `${owner}/logs/${log}/`)
   const client = new pg.Client({ connectionString })
   await client.connect()
   const { rows } = await client.query('select name, octet_length(content) as bytes from robustmq_archive').finally(() => client.end())
-  return useOf(rows.filter(({ name }) => name.startsWith(owner)))
+  return useOf(rows.filter(({ name }) => name.startsWith(owner) && !localLogs.some((log) => name.startsWith(log))))
 }
 
 /** The revisions of history in the newest snapshot, and the size of everything else in it. */

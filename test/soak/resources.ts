@@ -74,7 +74,7 @@ export class ResourceUse {
       })
     }
     const archivePath = join(this.#deployment.archivePath, this.#folder)
-    const store = await tableUse(this.#deployment.storeUrl, this.#folder)
+    const store = await tableUse(this.#deployment.storeUrl, this.#folder, archivePath)
     for (const [owner, use] of Object.entries({ archive: directoryUse(archivePath), store }))
       record(owner, { 'messages, MiB': use.messageBytes / MIB, snapshots: use.snapshots })
     const points = filesBelow(join(this.#deployment.vaultPath, this.#folder, 'backups'))
