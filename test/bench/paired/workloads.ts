@@ -91,6 +91,7 @@ export const WORKLOADS: Readonly<Record<string, Workload>> = {
   'fleet fan-in, QoS 1': messages({ ...fleet(1, 10), shape: 'fan', subscribers: 1 }),
   'fleet on a cluster, QoS 1': messages({ ...pairs(200, 1), rate: 5, isSpread: true }, 3),
   'lone message, QoS 1': messages({ ...pairs(1, 1), rate: 500 }),
+  'closed loop, QoS 1': messages({ ...pairs(1, 1), isClosedLoop: true }),
   'batches, QoS 0': messages(pairs(50, 0)),
   'batches, QoS 1': messages(pairs(50, 1)),
   'batches of 1 KiB, QoS 1': messages({ ...pairs(50, 1), payloadBytes: 1024, version: 5 }),
