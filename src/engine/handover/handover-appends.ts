@@ -44,7 +44,8 @@ interface SearchedBatch extends HeldBatch {
 }
 
 interface UnansweredBatch {
-  readonly batch: RecordBatch
+  /** Not the batch: a Set's replaced tables would keep its buffer until a full collection (D-156). */
+  readonly topics: readonly string[]
   /** Set once a pause waits for the outcome. */
   waiters?: (() => void)[]
 }
@@ -72,7 +73,7 @@ export class HandoverAppends {
     const description = this.#deps.describe(log)
     if (description === undefined || description.storage === 'memory' || description.partition !== undefined)
       return this.#deps.append(log, batch, done)
-    const unanswered: UnansweredBatch = { batch }
+    const unanswered: UnansweredBatch = { topics: batch.topics }
     const settle: AppendDone = (outcome) => {
       this.#unanswered.delete(unanswered)
       if (isRetried(outcome)) this.#onFailed(description, unanswered, outcome)
@@ -92,7 +93,7 @@ export class HandoverAppends {
       new Promise((resolve) => {
         unanswered.waiters = [...(unanswered.waiters ?? []), resolve]
       })
-    await Promise.all([...this.#unanswered].filter(({ batch }) => batch.topics.some((topic) => move.concerns(topic))).map(outcomeOf))
+    await Promise.all([...this.#unanswered].filter(({ topics }) => topics.some((topic) => move.concerns(topic))).map(outcomeOf))
   }
 
   resume(logOf: (topic: string) => LogId): void {
