@@ -171,9 +171,11 @@ export class TopicResolver {
     let archive = current.own('archive')
     for (let at = this.holds.length - 1; at >= 0 && archive === undefined; at--) {
       const { policy, after } = this.holds[at] as HeldPolicy
-      if (after?.resolve(topic).own('archive') !== undefined) continue
+      const changed = after?.resolve(topic)
+      if (changed?.own('archive') !== undefined) continue
       const held = policy.resolve(topic)
-      if (held.externalArchive === undefined || current.own('storage') === undefined) archive = held.own('archive')
+      const hasLeft = held.externalArchive !== undefined && (changed?.own('storage') ?? current.own('storage')) !== undefined
+      if (!hasLeft) archive = held.own('archive')
     }
     return archive
   }

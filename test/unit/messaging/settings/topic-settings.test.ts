@@ -185,6 +185,15 @@ describe('a side effect', () => {
     await eventually(() => assert.deepEqual([days('plant/1'), settings.resolver.archiveOf('plant/1'), ids()], [7, undefined, []]))
   })
 
+  it('does not return a topic to the external store that it has left', async (context) => {
+    const { settings, set, ids } = await setUp(context, configOf([]))
+    await set('plant', { ...PLANT, storage: 'external' })
+    await set('plant', { filter: 'plant/#', storage: 'segment' })
+    assert.deepEqual([ids().length, settings.resolver.archiveOf('plant/1')], [1, undefined])
+    await set('plant', { filter: 'plant/#', schema: 'reading' })
+    assert.deepEqual([ids().length, settings.resolver.archiveOf('plant/1')], [1, undefined])
+  })
+
   it('acts when it is confirmed, and never if it is undone', async (context) => {
     const { holds, editor, set, days, ids } = await setUp(context, configOf([]))
     await set('plant', PLANT)
