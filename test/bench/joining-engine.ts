@@ -79,7 +79,7 @@ function report(when: string): void {
 
 /** Runs a `robustmq ctl cluster` command in-process, because spawning it would take a core from the nodes for a second. */
 async function runCommand(order: CtlCommand['order']): Promise<void> {
-  const options = { file: undefined, settings: [], via: undefined, timeoutMs: 120_000, isJson: false }
+  const options = { file: undefined, settings: [], via: undefined, timeoutMs: 120_000, renewsTimeout: false, isJson: false }
   const addresses = new Map([1, 2, 3].map((node) => [node, cluster.addressOf(node)]))
   const links = { admin: cluster.admin.bind(cluster), setPeers: () => {} }
   assert.ok(await runCtl({ kind: 'ctl', order, options }, addresses, links, new NodeClock(), { out: () => {}, err: console.error }))

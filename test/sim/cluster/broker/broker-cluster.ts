@@ -296,7 +296,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const note = (line: string): void => this.#nodes[0]?.note(`operator: ${line}`)
     const addresses = new Map(this.#nodes.slice(0, this.configuration.voters).map(({ id }) => [id, addressOf(id)]))
     const clock = new NodeTime(1, 0, 0).clock(this.world, incarnation, this.#random.stream('operator'))
-    const options = { file: undefined, settings: [], via: undefined, timeoutMs: ORDER_MS, isJson: false }
+    const options = { file: undefined, settings: [], via: undefined, timeoutMs: ORDER_MS, renewsTimeout: false, isJson: false }
     return runCtl({ kind: 'ctl', order, options }, addresses, { admin, setPeers: () => {} }, clock, { out: note, err: note })
   }
 

@@ -140,7 +140,7 @@ export class MetaOperator {
   #runCommand(order: Order): Promise<boolean> {
     const { note } = this.#cluster
     note(`order: ${Object.values(order).join(' ')}`)
-    const options = { file: undefined, settings: [], via: undefined, timeoutMs: ORDER_MS, isJson: false }
+    const options = { file: undefined, settings: [], via: undefined, timeoutMs: ORDER_MS, renewsTimeout: false, isJson: false }
     const output = { out: note, err: note }
     const addresses = new Map(this.#cluster.members().map(({ id }) => [id, addressOf(id)]))
     return runCtl({ kind: 'ctl', order, options }, addresses, this.#access, this.#clock, output)
