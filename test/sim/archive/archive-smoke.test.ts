@@ -14,6 +14,8 @@ const SEEDS = [
   36,
   // MQTT clients.
   35,
+  // Reads that merge packs with local records.
+  3,
 ]
 const PATHS = ['packed', 'pack-abandoned', 'thinned', 'read', 'read-merged', 'expired', 'swept']
 

@@ -17,6 +17,14 @@ interface Parameter {
   readonly name: string
 }
 
+/** Routes that a command calls besides the one that it declares. */
+const DECLARED_AS: Readonly<Record<string, string>> = {
+  'GET /kafka/export': 'GET /messages/export',
+  'GET /amqp/queues/{name}/export': 'GET /messages/export',
+  'POST /kafka/import': 'POST /messages/import',
+  'POST /amqp/import': 'POST /messages/import',
+}
+
 let directory: string
 let config: string
 let node: Run
@@ -72,7 +80,7 @@ it('every route has a command, and every command has a route that accepts its ar
     })),
   )
   const calls = COMMANDS.filter(({ call }) => call !== '')
-  assert.deepEqual(routes.map(({ call }) => call).sort(), [...new Set(calls.map(({ call }) => call))].sort())
+  assert.deepEqual(routes.map(({ call }) => call).sort(), [...new Set(calls.map(({ call }) => call)), ...Object.keys(DECLARED_AS)].sort())
   const risky = new Set(routes.filter(({ isRisky }) => isRisky).map(({ call }) => call))
   const misdeclared = calls.filter(({ call, preview }) => risky.has(call) !== (preview !== undefined))
   assert.deepEqual(
@@ -80,7 +88,9 @@ it('every route has a command, and every command has a route that accepts its ar
     [],
     'exactly the commands of risky routes have a preview',
   )
-  for (const { call, parameters } of routes) {
+  for (const { call, parameters: own } of routes.filter(({ call }) => !(call in DECLARED_AS))) {
+    const others = routes.filter((route) => DECLARED_AS[route.call] === call).flatMap(({ parameters }) => parameters)
+    const parameters = new Set([...own, ...others.filter((place) => place.startsWith('query.'))])
     const fields = calls.filter((command) => command.call === call).flatMap(({ operands, options }) => [...operands, ...options])
     const given = fields.map(({ key }) => key).filter((key) => !/^(body|local)\.|^query\.(limit|after|dryRun)$/.test(key))
     assert.deepEqual([...new Set(given)].sort(), [...parameters].sort(), call)
