@@ -12,6 +12,7 @@ const BUFFER_BYTES_MAX = 1024 * KIB
 const LIMITS: readonly (readonly [holder: RegExp, limit: string])[] = [
   [/\((BoundedMap|Lru)\)$/, 'that of its class'],
   [/ (EntryBatches.#cached|EntryCache.#slots)$/, '4 MiB'],
+  [/ Tail.#contents$/, 'the budget of all tails'],
   [/ IndexPages.#cache$/, '1 MiB per log store'],
   [/ ExtentCache.#byPiece$/, '32 MiB and engine.archive_cache_bytes'],
   [/ PayloadResolver.#idle$/, 'the keys of its cache'],

@@ -8,8 +8,8 @@ import { growthBetween } from './growth.ts'
 import { measureReachable, type Reachable } from './reachable.ts'
 import { withSmallLimits } from './small-limits.ts'
 
-/** A round takes a second. With fewer, what is kept for a minute would not have levelled off. */
-const ROUNDS = Number(process.argv[2] ?? 60)
+/** A round takes a second. With fewer, what is kept for a minute, and its timers, would not have levelled off. */
+const ROUNDS = Number(process.argv[2] ?? 80)
 
 // The slab size of recent Node.js versions, at which a pinned slice costs most.
 Buffer.poolSize = 64 * 1024

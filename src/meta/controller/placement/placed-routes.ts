@@ -48,7 +48,10 @@ export class PlacedRoutes implements GroupRoutes {
     this.#confirmations = new PeriodicTask(clock, CONFIRM_INTERVAL_MS, () => this.#confirmReleases(table).catch(ignoreFailure))
     const start = async (): Promise<void> => {
       await nodes.load(() => this.#notify(undefined))
-      await table.load((group) => this.#notify(group))
+      await table.load(
+        (group) => this.#notify(group),
+        (group) => this.#forget(group),
+      )
       this.#source = { table, nodes }
       this.#notify(undefined)
     }

@@ -59,8 +59,8 @@ export class PlacementTable {
     this.#groups = new Map(options.initial.map((group) => [group.id, group]))
   }
 
-  /** Reports each later change of a row, or undefined if it affects all groups. */
-  async load(changed: (group: number | undefined) => void): Promise<void> {
+  /** Reports each later change of a row, or undefined if it affects all groups. A removed log may have had no row. */
+  async load(changed: (group: number | undefined) => void, onRemoved?: (group: number) => void): Promise<void> {
     const { firstLogGroup, poolOf } = this.#options
     const added = (logs: readonly CataloguedLog[]): void => {
       this.#version++
@@ -72,6 +72,7 @@ export class PlacementTable {
     const removed = (log: number): void => {
       this.#version++
       this.#groups.delete(firstLogGroup + log)
+      onRemoved?.(firstLogGroup + log)
     }
     added((await this.#catalogue.watch({ added, removed })).logs)
     await this.#options.splitGroups?.watch((group) => {
