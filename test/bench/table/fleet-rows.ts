@@ -2,6 +2,7 @@
 // The rows about a fleet: thousands of devices that each send a few small messages per second. Every row starts its own brokers.
 import { readFileSync } from 'node:fs'
 import { must } from '#base/assert'
+import { messageOf } from '#base/error'
 import { Authority } from '../../cluster/certificates.ts'
 import type { TestScope } from '../../cluster/server-process.ts'
 import { type Arrivals, persistentDevices, shortConnections } from './arrivals.ts'
@@ -23,6 +24,8 @@ const SUSTAINED_P99_MS = 20
 /** The search for the highest rate ends when its bounds are within this factor, or below one message per device in two seconds. */
 const SEARCH = { precision: 1.1, rateMin: 0.5 } as const
 const ARRIVALS = { warmUp: 3000, round: 1000 } as const
+/** Go needs no warm-up, and a replicated NATS session takes several times as long to open. */
+const NATS_ARRIVALS = { warmUp: 20, round: 200 } as const
 
 const LOW_LATENCY = 'broker.coalesce = false\ntopic = [{ filter = "#", storage = "memory" }]\n'
 /** Earlier builds have no such key. */
@@ -59,7 +62,8 @@ async function measureEach(
   brokers = BROKERS,
 ): Promise<Readings> {
   const readings: Readings = new Map()
-  for (const broker of brokers) {
+  const failed = await contenders.kept('failed', async () => new Set<BrokerName>())
+  for (const broker of brokers.filter((name) => !failed.has(name))) {
     const setUp = async (scope: TestScope): Promise<(() => Promise<Figures>) | undefined> => {
       const contender = await start(broker)
       if (contender === undefined) return undefined
@@ -68,7 +72,10 @@ async function measureEach(
     }
     const figures = KEPT.includes(broker)
       ? await (await contenders.kept(broker, setUp))?.()
-      : await inScope(async (scope) => await (await setUp(scope))?.())
+      : await inScope(async (scope) => await (await setUp(scope))?.()).catch((error: unknown) => {
+          failed.add(broker)
+          console.log(`| ${broker} is left out of the next row | ${messageOf(error).split('\n')[0]} | | | |`)
+        })
     if (figures !== undefined) readings.set(broker, figures)
   }
   return readings
@@ -122,12 +129,14 @@ const halfRateRow = (qos: 0 | 1): Row => ({
 })
 
 /** Each device's subscriber is on another node. The nodes use all cores, because three would saturate one. */
-const clusterRow = (shape: Shape, qos: 0 | 1, rate: number): Row => ({
-  name: `fleet on three nodes, ${shape}, QoS ${qos}, ${(rate * DEVICES).toLocaleString('en')} a second`,
+const clusterRow = (shape: Shape, qos: 0 | 1, rate: number, devices = DEVICES): Row => ({
+  name: `fleet on three nodes, ${shape}, QoS ${qos}, ${(rate * devices).toLocaleString('en')} a second`,
   seconds: 30,
   measure: async (contenders, seconds) => {
     const trafficOf = (broker: BrokerName): Traffic => ({
       ...fleetOf(broker, shape, qos, qos === 0 ? 'plain' : 'bursts'),
+      publishers: devices,
+      subscribers: shape === 'pairs' ? devices : 1,
       rate,
       isSpread: true,
     })
@@ -209,13 +218,14 @@ const closedLoopRow = (qos: 0 | 1): Row => ({
 const connectionRow = (name: string, arrivals: Arrivals, nodes: 1 | 3, brokers: readonly BrokerName[]): Row => ({
   name,
   measure: (contenders) => {
-    const prepare: Prepare = async (scope, contender) => {
+    const prepare: Prepare = async (scope, contender, broker) => {
+      const { warmUp, round } = broker === 'NATS' && nodes === 3 ? NATS_ARRIVALS : ARRIVALS
       const arrive = arrivals(scope, contender)
-      await arrive(ARRIVALS.warmUp)
+      await arrive(warmUp)
       return async () => {
         const beforeUs = spentUs(contender)
-        await arrive(ARRIVALS.round)
-        return { 'CPU us per connection': (spentUs(contender) - beforeUs) / ARRIVALS.round }
+        await arrive(round)
+        return { 'CPU us per connection': (spentUs(contender) - beforeUs) / round }
       }
     }
     const start = (broker: BrokerName): Promise<Contender | undefined> =>
@@ -230,7 +240,7 @@ export const FLEET_ROWS: readonly Row[] = [
   ...VARIANTS.flatMap((variant) => eachLoad((shape, qos) => steadyRow(variant, shape, qos))),
   clusterRow('pairs', 0, RATE),
   ...SHAPES.map((shape) => clusterRow(shape, 1, 1.5)),
-  clusterRow('pairs', 1, 0.1),
+  clusterRow('pairs', 1, 1, 200),
   ...QOS.map(halfRateRow),
   ...QOS.map(memoryRow),
   ...eachLoad(highestRateRow),
