@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the keys and values in a configuration that an earlier release rejects. It refuses to start with one of them, from any source.
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
+import { type RollbackRisk, riskOf, spellingRisk } from '#base/compatibility/rollback-risk'
 import { FEATURES, RELEASES } from '#base/compatibility/table'
 import { hasConfiguredLogins } from '#base/config/authentication'
 import { exposingKeys } from '#base/config/check/listener-check'
@@ -71,11 +71,21 @@ export function prematureOverrides(before: LoadedConfig | undefined, after: Load
   return subjectsIn(after).filter((subject) => !existing.includes(subject))
 }
 
+const spellingRisksIn = ({ settings }: LoadedConfig): readonly RollbackRisk[] =>
+  [...settings].flatMap(([path, setting]) =>
+    (setting.respellings ?? []).map((respelling) => {
+      const { cell } = respelling
+      const source = cell === undefined ? setting.source : sourceInTable(setting, cell.table, cell.key)
+      return riskOf(formatSource(source), spellingRisk(cell === undefined ? path : `${path}[].${cell.key}`, respelling))
+    }),
+  )
+
 export const configRollbackRisks = (loaded: LoadedConfig): readonly RollbackRisk[] => [
   ...addedSettingsIn(loaded).map(({ subject, since, source }) => ({
     since,
     text: `the node does not start until ${subject} is removed from the configuration: ${formatSource(source)}`,
   })),
+  ...spellingRisksIn(loaded),
   ...exposedKeysIn(loaded).map((path) => ({
     since: FEATURES.exposureWithStoredUsers.since,
     text: `the node does not start until security.allow_anonymous is set, because ${path} exposes a listener`,

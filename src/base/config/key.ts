@@ -30,6 +30,20 @@ export interface Kind<T> {
   portable?(text: string): string
 }
 
+/** A size or duration that 0.2.0 and 0.3.0 read only in its portable form. */
+export interface Respelling {
+  readonly written: string
+  readonly portable: string
+  /** Its place, if it is in a list's tables. */
+  readonly cell?: { readonly table: number; readonly key: string }
+}
+
+export function respellingOf(kind: Kind<unknown>, written: unknown): Respelling | undefined {
+  if (typeof written !== 'string') return undefined
+  const portable = kind.portable?.(written) ?? written
+  return portable === written ? undefined : { written, portable }
+}
+
 export interface Key<T> extends Kind<T> {
   /** What the key does, in one line. */
   readonly text: string

@@ -10,7 +10,7 @@ import { exposingKeys } from './check/listener-check.ts'
 import { type ConfigError, type Conflict, formatSource, type Source, showShape, showValue } from './config-error.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
 import { readJoinToken } from './join-token.ts'
-import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
+import { HIDDEN, type Key, respellingOf, type Section, type Tables } from './key.ts'
 import { LISTENER_SECTIONS } from './listener.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
 import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
@@ -246,9 +246,10 @@ class Loader {
   }
 
   #setTables(path: string, tables: Tables, value: unknown, sourceOf: SourceOf, lines?: TableLines): void {
-    const { rows, problems, addedValues } = readTables(path, tables, value, sourceOf, this.#home)
+    const { rows, problems, addedValues, respellings } = readTables(path, tables, value, sourceOf, this.#home)
     for (const problem of problems) this.problems.push(problem)
-    this.#put(path, { value: rows, source: sourceOf(), lines, ...(addedValues.length > 0 && { addedValues }) })
+    const added = { ...(addedValues.length > 0 && { addedValues }), ...(respellings.length > 0 && { respellings }) }
+    this.#put(path, { value: rows, source: sourceOf(), lines, ...added })
   }
 
   /** Sets a key from its string form. */
@@ -280,7 +281,8 @@ class Loader {
 
   #set(path: string, value: unknown, written: unknown, source: Source): void {
     const key = KEYS_BY_PATH.get(path)?.key
-    if (value !== undefined) this.#put(path, { value, source })
+    const respelling = key && respellingOf(key, written)
+    if (value !== undefined) this.#put(path, { value, source, ...(respelling && { respellings: [respelling] }) })
     else this.#refuse(path, key?.secret !== undefined ? HIDDEN : showValue(written), key?.explain?.(written) ?? key?.expected, source)
   }
 

@@ -3,7 +3,7 @@
 
 import type { Feature } from '../compatibility/table.ts'
 import { type ConfigError, type Source, showShape, showValue } from './config-error.ts'
-import { HIDDEN, type Tables } from './key.ts'
+import { HIDDEN, type Respelling, respellingOf, type Tables } from './key.ts'
 import { rowPath, snakeCase } from './schema.ts'
 import { nearest, SUGGESTIONS_MAX } from './text/nearest.ts'
 import { canonicalName } from './text/normalize.ts'
@@ -17,6 +17,7 @@ export interface TablesResult {
   readonly rows: readonly Row[]
   readonly problems: readonly ConfigError[]
   readonly addedValues: readonly AddedValue[]
+  readonly respellings: readonly Respelling[]
 }
 
 /** A value that has its column's `AddedForm`. */
@@ -42,10 +43,11 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
     const holdsSecrets = Object.values(columns).some(({ secret, takesOthers }) => secret !== undefined || takesOthers === true)
     const shown = holdsSecrets ? showShape(value) : showValue(value)
     const problem = { path, value: shown, expected: `a list of tables, each under [[${path}]]`, nearest: undefined }
-    return { rows: [], problems: [{ ...problem, source: sourceOf() }], addedValues: [] }
+    return { rows: [], problems: [{ ...problem, source: sourceOf() }], addedValues: [], respellings: [] }
   }
   const problems: ConfigError[] = []
   const addedValues: AddedValue[] = []
+  const respellings: Respelling[] = []
   const places = Object.entries(columns).flatMap(([name, column]) =>
     column.takesOthers === true ? [] : [{ name, key: snakeCase(name), column }],
   )
@@ -66,6 +68,8 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
       if (accepted !== undefined && column.added !== undefined)
         for (const part of column.added.partsOf(given))
           addedValues.push({ feature: column.added.feature, table: index, key, text: JSON.stringify(part) })
+      const respelling = respellingOf(column, given)
+      if (respelling !== undefined) respellings.push({ ...respelling, cell: { table: index, key } })
       if (accepted !== undefined) row[name] = accepted
       else
         problems.push({
@@ -78,7 +82,7 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
     }
     return Object.freeze(row)
   })
-  return { rows: Object.freeze(rows), problems, addedValues }
+  return { rows: Object.freeze(rows), problems, addedValues, respellings }
 }
 
 /** Resolves alternative spellings of the keys in one list's tables. */

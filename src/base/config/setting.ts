@@ -2,6 +2,7 @@
 // The value of a key or list, together with where and how it was written.
 
 import type { Source } from './config-error.ts'
+import type { Respelling } from './key.ts'
 import type { AddedValue } from './read-tables.ts'
 import { lineInTable, type TableLines } from './text/toml-lines.ts'
 
@@ -18,6 +19,7 @@ export interface Setting {
   readonly writtenCells?: Readonly<Record<string, string>>
   /** The values in a list's tables that an earlier release rejects. */
   readonly addedValues?: readonly AddedValue[]
+  readonly respellings?: readonly Respelling[]
 }
 
 export const cellKey = (index: number, column: string): string => `${index}.${column}`

@@ -1,12 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // The connectors and links that an earlier release would reject after a rollback, whether they run, are paused or are blocked.
 import type { LoopShare } from '#base/async/loop-share'
-import { notExamined, type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
+import { notExamined, type RollbackRisk, riskOf, riskWithout, spellingRisk } from '#base/compatibility/rollback-risk'
 import { isPlatformError } from '#base/error'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { SchemaCatalog } from '#schema'
 import { type ConnectorTable, readDefinition } from '../definition/definition.ts'
-import { addedFeaturesOf, addedSettingsOf, laterFeaturesOf, readEarlierDefinition } from '../definition/previous-release.ts'
+import {
+  addedFeaturesOf,
+  addedSettingsOf,
+  laterFeaturesOf,
+  readEarlierDefinition,
+  withPortableValues,
+} from '../definition/previous-release.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { type ConnectorEntry, openConnectorEntries } from './connector-entries.ts'
 import { hasCurrentDefaults, type ProgressStore } from './progress-store.ts'
@@ -38,6 +44,9 @@ export async function fileConnectorRisks(name: string, table: ConnectorTable, de
   const subject = `the connector '${name}' in the configuration file`
   const risks = [...settingRisks(subject, table)]
   if (table['server_name'] !== undefined) risks.push(riskWithout('connectorServerName', `${subject} is rejected while it has server_name`))
+  for (const [key, portable] of Object.entries(withPortableValues(table)))
+    if (typeof portable === 'string' && portable !== table[key])
+      risks.push(riskOf(subject, spellingRisk(key, { written: String(table[key]), portable })))
   try {
     const read = hasCurrentDefaults((await deps.progress.readStale(name))?.progress) ? readDefinition : readEarlierDefinition
     const definition = await read(name, table, deps.secrets, deps.share)

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compares the values that today's validators accept with those of each release that can take over. A value that only today's accept
-// needs a row in FEATURES.
+// needs a row in FEATURES, or a portable form that means the same to the release.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import * as z from 'zod'
 import { FEATURES, type Feature } from '#base/compatibility/table'
-import type { Column, Kind } from '#base/config/key'
+import { type Column, type Kind, respellingOf } from '#base/config/key'
 import * as config from '#base/config/schema'
+import { FORMER_MESSAGE_BYTES_MAX } from '#base/message-size'
 import { isTooLong } from '../../../src/broker/schema/previous-release.ts'
 import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
 import * as schemaSetting from '../../../src/broker/schema/schema-setting.ts'
@@ -20,8 +21,11 @@ import { buildReleased } from './program.ts'
 /** Spellings that a parser might learn. The choices and bounds of each key are added from its description. */
 const SPELLINGS: readonly unknown[] = [
   ...[-1, 0, 1, 1.5, true, '', '1', '0,1', '[0, 1]', '[]', [], [0, 1], 'never', 'auto', '1w', '1y', '1.5h', '1h30m', '1kB', '1PiB', '50%'],
+  ...['10Gi', '1.3KiB', 'unlimited'],
   ...['db', 'db:5432', '*.example', '[fd00::1]', '[fd00::1]:80', '10.0.0.0/8', '10.0.0.0/8:80', 'a b', 'a/#', '$a', 'ä', 'https://a/b'],
 ]
+
+const MESSAGE_LIMITS = ['amqp.message_bytes_max', 'kafka.batch_bytes_max']
 
 const samplesOf = ({ expected }: Kind<unknown>): readonly unknown[] =>
   [...SPELLINGS, ...(expected.match(/[\w.-]+/g) ?? [])].flatMap((sample) => [sample, [sample]])
@@ -53,6 +57,10 @@ for (const commit of ROLLING_UPGRADE_FROM)
         samplesOf(kind)
           .filter((sample) => known.has(path) && kind.parse(sample) !== undefined && known.get(path)?.parse(sample) === undefined)
           .filter((sample) => !(kind.added && lacks(kind.added.feature) && kind.added.partsOf(sample).length > 0))
+          .filter((sample) => known.get(path)?.parse(respellingOf(kind, sample)?.portable) !== kind.parse(sample))
+          .filter(
+            (sample) => !(lacks('largeMessages') && MESSAGE_LIMITS.includes(path) && Number(kind.parse(sample)) > FORMER_MESSAGE_BYTES_MAX),
+          )
           .map((sample) => `${path} = ${JSON.stringify(sample)}`),
       )
       assert.deepEqual(rejected, [])
@@ -65,6 +73,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
         const withheld = [
           ...(lacks('addedConnectorSettings') ? ADDED_KEYS : []),
           ...(lacks('addedSinkSettings') ? addedSettingsOf({ ...today, type }) : []),
+          ...(lacks('connectorServerName') ? ['server_name'] : []),
         ]
         const accepted = Object.fromEntries(Object.entries(today).filter(([key]) => !withheld.includes(key)))
         assert.deepEqual({ [type]: accepted }, { [type]: constraintsOf(known, type) })

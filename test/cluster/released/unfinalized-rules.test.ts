@@ -205,3 +205,21 @@ test("a suspended tenant's risks are listed by a meta-only node, and without a q
   assert.match(unexamined ?? '', /^not examined: nodes 1, 2:/)
   assertListed(others, [/'acme': any messages of 'long/])
 })
+
+test('0.3.0 starts with a file whose sizes and durations are written as the listed risks advise', async (context) => {
+  const directory = temporaryDirectory(context)
+  const { executable } = buildReleased(RELEASE_0_3_0)
+  await (await startNode(context, { directory, executable })).node.stop()
+  const link = `type = "link"\nurl = "ws://${await closingServer(context)}/link"\nusername = "a"\npassword = "b"\nup = [{ filter = "up/#" }]`
+  let config = `[[topic]]\nfilter = "a/#"\nmax_age = "1y"\n[[connector]]\nname = "slow"\n${link}\nbyte_rate = "10Mi"\n`
+
+  const { node, api } = await startNode(context, { directory, config })
+  const risks = await risksAt(api)
+  assertListed(risks, [/topic\[\]\.max_age = "1y" is refused/, /'slow' in the configuration file: byte_rate = "10Mi" is refused/])
+  await node.stop()
+
+  for (const [, written = '', portable = ''] of risks.join('\n').matchAll(/(".*") is refused until it is written as (".*")/g))
+    config = config.replace(written, portable)
+  const rolledBack = await startNode(context, { directory, executable, config })
+  assert.deepEqual(await risksAt(rolledBack.api), [])
+})

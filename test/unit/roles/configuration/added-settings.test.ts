@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Values that release 0.2.0 rejects in keys that it knows.
+// Values that earlier releases reject in keys that they know.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { parse } from 'smol-toml'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
 import { configRollbackRisks, prematureOverrides } from '../../../../roles/configuration/added-settings.ts'
 
@@ -37,3 +38,21 @@ for (const path of ['amqp.message_bytes_max', 'kafka.batch_bytes_max'])
     assert.deepEqual(prematureOverrides(before, after, 12), [])
     assert.match(configRollbackRisks(load({}, [`${path}=64MiB`]))[0]?.text ?? '', /does not start until .* above 16MiB/)
   })
+
+test('sizes and durations that 0.3.0 cannot read are risks, with their line and a spelling that it reads', () => {
+  const text = [
+    'engine.retention.max_age = "1y"',
+    'engine.retention.max_bytes = "10GiB"',
+    'mqtt.session_expiry_max = "never"',
+    '[[topic]]',
+    'filter = "a/#"',
+    'max_bytes = "10Gi"',
+  ].join('\n')
+  const outcome = loadConfig({ file: { name: 'a.toml', text, table: parse(text) }, settings: ['audit.max_age=never'] })
+  assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
+  assert.deepEqual(configRollbackRisks(outcome), [
+    { since: 12, text: '--set: audit.max_age = "never" is refused until it is written as "36500d"' },
+    { since: 12, text: 'a.toml:1: engine.retention.max_age = "1y" is refused until it is written as "365d"' },
+    { since: 12, text: 'a.toml:6: topic[].max_bytes = "10Gi" is refused until it is written as "10GiB"' },
+  ])
+})
