@@ -3,6 +3,7 @@
 // node.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { until } from '../../cluster/eventually.ts'
 import { metric } from '../../cluster/process-figures.ts'
 import { Broker } from '../harness/broker.ts'
 import type { Client } from '../harness/client.ts'
@@ -91,14 +92,20 @@ for (const storage of ALL) {
       const publisher = await broker.client()
       for (const topic of ['a', 'b']) await publish(publisher, `${base}/${topic}`, numbered(0, 10))
       const got: string[] = []
-      for (const member of members) {
-        for (const packet of await member.drain()) {
-          if (packet.type !== 'publish') continue
-          got.push(`${packet.topic} ${packet.payload}`)
-          await member.acknowledge(packet)
+      const collect = async (): Promise<number> => {
+        for (const member of members) {
+          for (const packet of await member.drain()) {
+            if (packet.type !== 'publish') continue
+            got.push(`${packet.topic} ${packet.payload}`)
+            await member.acknowledge(packet)
+          }
         }
+        return got.length
       }
       const sent = ['a', 'b'].flatMap((topic) => numbered(0, 10).map((payload) => `${base}/${topic} ${payload}`))
+      // In a cluster, a PINGRESP can overtake a message that another node dispatches.
+      await until(async () => (await collect()) >= sent.length)
+      await collect()
       assert.deepEqual(got.sort(), sent.sort())
     })
   })
