@@ -41,6 +41,7 @@ import {
   isRunning,
   operatorGroups,
   underReplicatedGroups,
+  unpromotedVoter,
 } from './managed-groups.ts'
 import { rejoinObjection, remainingCatchUp } from './rejoin.ts'
 import { discardObjection, lostLogs, type Objection, quorumObjection, removalObjection, successorsOf } from './removal-checks.ts'
@@ -242,13 +243,22 @@ export class ClusterChange {
     return `node ${node} is back in service: replicas are rebalanced within minutes`
   }
 
-  /** Resolves once every group has a leader, every replica has applied the current commit index, and every reachable node is ready. */
+  /**
+   * Resolves once every group has a leader and its assigned voters, every replica has applied the current commit index, and every
+   * reachable node is ready.
+   */
   async untilCaughtUp(): Promise<string> {
     const { groups } = await this.#pollLeaders()
     const targets = new Map(groups.map(({ group, commit }) => [group, commit]))
+    const lack = (group: GroupSummary, now: ClusterStatus): string | undefined => {
+      const lagging = laggingMember(group, now, targets.get(group.group) ?? 0)
+      if (lagging !== undefined) return `node ${lagging} has not caught up`
+      const unpromoted = unpromotedVoter(group, now)
+      return unpromoted === undefined ? undefined : `node ${unpromoted} does not vote yet`
+    }
     const status = await this.#converge(
-      (now) => now.groups.filter((group) => group.isSaidByLeader && laggingMember(group, now, targets.get(group.group) ?? 0) !== undefined),
-      async (group, now) => ({ waits: `node ${laggingMember(group, now, targets.get(group.group) ?? 0)} has not caught up` }),
+      (now) => now.groups.filter((group) => group.isSaidByLeader && lack(group, now) !== undefined),
+      async (group, now) => ({ waits: lack(group, now) ?? '' }),
       (now) => [
         ...unreadyNodes(now.nodes),
         ...now.groups.filter(({ isSaidByLeader }) => !isSaidByLeader).map(missingLeader),

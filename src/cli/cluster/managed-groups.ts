@@ -41,6 +41,13 @@ const votesDue = (group: GroupSummary, status: ClusterStatus): number =>
 export const underReplicatedGroups = (status: ClusterStatus): readonly GroupSummary[] =>
   managedGroups(status).filter((group) => group.voters.length < votesDue(group, status) && hasQuorum(group, status))
 
+/** Finds a node that the placement has chosen as a voter and that is yet to be promoted. That may depend on all other chosen nodes. */
+export function unpromotedVoter(group: GroupSummary, status: ClusterStatus): NodeId | undefined {
+  const chosen = group.assigned?.voters ?? []
+  const isReachable = chosen.every((node) => isRunning(node, status) && canHost(status, node, group))
+  return isReachable && isManaged(group, status) ? chosen.find((node) => !group.voters.includes(node)) : undefined
+}
+
 export const groupsWithVoteOf = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
   managedGroups(status).filter(({ voters }) => voters.includes(node))
 

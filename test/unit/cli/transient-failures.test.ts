@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `ctl cluster drain` and `remove` wait through transient failures, and their safety checks stay in force meanwhile.
+// `ctl cluster drain`, `remove` and `wait` outlast transient states, and their safety checks stay in force meanwhile.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
@@ -144,4 +144,16 @@ test('a slow node is drained at once if no node can take its replicas', async ()
   addLog([1, 2, 3])
   stall(3)
   assert.match((await run('drain 3')).text, /^node 3 is drained/)
+})
+
+test('wait returns only when the assigned voters have been added and promoted', async () => {
+  const { cluster, clock, at, addLog, run } = setUp()
+  const log = addLog([1])
+  cluster.assignments = () => [{ group: log.group, replicas: 3, voters: [1, 2, 3], learners: [], leaving: [] }]
+  at(1000, () => log.learners.push(2, 3))
+  at(2000, () => Object.assign(log, { voters: [1, 2, 3], learners: [] }))
+  const { isDone, text } = await run('wait')
+  assert.ok(isDone, text)
+  assert.match(text, /group 4100: node 2 does not vote yet/)
+  assert.ok(clock.nowMs >= 2000, `returned after ${clock.nowMs} ms`)
 })
