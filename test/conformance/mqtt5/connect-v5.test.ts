@@ -2,6 +2,7 @@
 // CONNECT and CONNACK (MQTT 5 sections 3.1, 3.2, 3.12).
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Broker } from '../harness/broker.ts'
 import { propertyOf } from '../harness/decode.ts'
 import {
@@ -266,8 +267,12 @@ test('MQTT-3.1.4-5 clients that close before CONNACK do not obstruct later conne
 
 test('MQTT-4.2-1 packets may come one byte at a time', async () => {
   const client = await broker.open()
-  const bytes = Buffer.concat([encodeConnect({ clientId: broker.name('client') }), PINGREQ])
-  for (const byte of bytes) client.send(Buffer.of(byte))
+  // 22 is also the first byte of a TLS handshake.
+  const bytes = Buffer.concat([encodeConnect({ clientId: broker.name('client'), keepAliveSeconds: 22 }), PINGREQ])
+  for (const byte of bytes) {
+    client.send(Buffer.of(byte))
+    await sleep(5)
+  }
   await client.next('connack')
   await client.next('pingresp')
 })

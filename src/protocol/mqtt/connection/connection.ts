@@ -168,7 +168,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     const packetsBefore = this.#reader.packetCount
     this.#passiveAcks = 0
     this.#hold?.expect(chunk.length)
-    const isFirst = packetsBefore === 0 && this.#reader.keptBytes === 0
+    const isFirst = packetsBefore === 0 && this.#reader.unread.length === 0
     if (isFirst && resemblesProxyHeader(chunk)) this.#refuse(UNEXPECTED_PROXY_HEADER)
     else if (isFirst && resemblesTlsHandshake(chunk)) {
       metrics.malformedPackets.add(1)
