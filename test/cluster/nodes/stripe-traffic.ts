@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Numbered QoS 2 messages on many topics of every kind of stripe, and readers that must get each topic's messages once and in order.
 import assert from 'node:assert/strict'
-import type { IConnectPacket, IPublishPacket } from 'mqtt-packet'
+import type { IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet'
 import { groupBy } from '#base/collection/group-by'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
@@ -132,13 +132,18 @@ export async function openReader(scope: TestScope, port: number, name: string, f
     packets.push(packet)
     if (packet.qos > 0) client.send({ cmd: packet.qos === 2 ? 'pubrec' : 'puback', messageId: packet.messageId as number })
   }
-  scope.after(() => client.destroy())
-  for (const early of await client.drain()) if (early.cmd === 'publish') take(early)
-  client.onPacket = (packet) => {
+  const handle = (packet: Packet): boolean => {
     if (packet.cmd === 'publish') take(packet)
     if (packet.cmd === 'pubrel') client.send({ cmd: 'pubcomp', messageId: packet.messageId as number })
     return packet.cmd === 'publish' || packet.cmd === 'pubrel'
   }
+  scope.after(() => client.destroy())
+  // Messages may arrive in one chunk with the CONNACK, or with the PINGRESP that ends the drain.
+  const later: Packet[] = []
+  client.onPacket = (packet) => packet.cmd !== 'pingresp' && later.push(packet) > 0
+  const early = await client.drain()
+  for (const packet of [...early, ...later]) handle(packet)
+  client.onPacket = handle
   if (filter !== undefined) {
     const properties = replayFrom === undefined ? {} : { userProperties: { 'replay-from': replayFrom } }
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter, qos: 2 }], properties })
