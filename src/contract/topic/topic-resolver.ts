@@ -79,7 +79,11 @@ export class TopicResolver {
   /** The age at which a message is gone for good. */
   age(topic: string, log: LogKind): Limit {
     const age = this.#limit(topic, (settings) => settings.age(log))
-    return canArchive(log) && this.archiveOf(topic) !== undefined ? lower(age, this.archivedAge(topic)) : age
+    if (!canArchive(log) || this.archiveOf(topic) === undefined) return age
+    const limit = lower(age, this.archivedAge(topic))
+    // An archived age between the current age and the held one applies only until that hold ends.
+    const heldBy = limit.heldBy ?? (limit.value > this.resolve(topic).age(log).value ? age.heldBy : undefined)
+    return heldBy === undefined ? limit : { ...limit, heldBy }
   }
 
   /** Whether a topic's messages outlive the default limits of shared logs. */
