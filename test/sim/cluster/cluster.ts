@@ -26,6 +26,8 @@ export class Cluster {
   readonly peers: PeerNetwork
   readonly checker = new RaftChecker(GROUP)
   readonly configuration: ClusterConfiguration
+  /** Lets a recurring fault end when the cluster is healed. */
+  healCount = 0
   readonly #random: SimRandom
   readonly #log: LogCollector
   readonly #probe: SimProbe
@@ -169,6 +171,7 @@ export class Cluster {
 
   /** Clears all node and network faults. */
   heal(): void {
+    this.healCount++
     this.peers.heal()
     for (const node of this.nodes()) node.heal()
   }

@@ -155,7 +155,9 @@ function cutBoth({ peers }: Cluster, a: NodeId, b: NodeId): void {
   peers.cut(b, a)
 }
 
-function flap(cluster: Cluster, node: NodeId, cut: boolean): void {
+/** Cuts and restores the node's links in turn, until the cluster is healed. */
+function flap(cluster: Cluster, node: NodeId, cut: boolean, healCount = cluster.healCount): void {
+  if (healCount !== cluster.healCount) return
   for (const other of othersThan(cluster, node)) {
     if (cut) cutBoth(cluster, node, other)
     else
@@ -165,5 +167,5 @@ function flap(cluster: Cluster, node: NodeId, cut: boolean): void {
       ] as const)
         cluster.peers.restore(a, b)
   }
-  cluster.world.schedule('fault', undefined, FLAP_MS, () => flap(cluster, node, !cut))
+  cluster.world.schedule('fault', undefined, FLAP_MS, () => flap(cluster, node, !cut, healCount))
 }
