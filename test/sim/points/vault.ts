@@ -25,6 +25,8 @@ const ARCHIVE = { packBytes: KIB, packAgeMs: 1_000, flushBytes: KIB, flushInterv
 const SMALL_WAL = { walBytes: 32 * KIB, segmentBytes: 8 * KIB }
 /** Covers the longest fault, and two of the writer's longest backoffs. */
 const RESUMPTION_MS_MAX = 90_000
+/** Dead brokers delay finalizing until they are removed. That takes a minute, which begins again under a new leader. */
+const FINALIZING_MS_MAX = 180_000
 const POLL_MS = 500
 /** The part of the points that is also restored to a spare disk. */
 const REHEARSAL_RATIO = 0.25
@@ -132,8 +134,10 @@ export class Vault implements PointSource {
   /** No operator helps. */
   async #untilResumed({ cluster: { world, probe }, admin }: OperationContext): Promise<void> {
     const fromMs = world.nowMs
+    let enabledMs = fromMs
     for (let status: Status | undefined; status?.state !== 'ok' || this.#completeSince(fromMs).length === 0; await admin.sleep(POLL_MS)) {
-      if (world.nowMs > fromMs + RESUMPTION_MS_MAX)
+      if (status?.state === 'waiting') enabledMs = world.nowMs
+      if (world.nowMs > enabledMs + RESUMPTION_MS_MAX || enabledMs > fromMs + FINALIZING_MS_MAX)
         throw new PointViolation('resumption', `${this.#completeSince(fromMs).length} points after the faults; ${JSON.stringify(status)}`)
       status = await admin.request<Status>('GET /backups', {})
     }
