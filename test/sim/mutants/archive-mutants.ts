@@ -100,6 +100,13 @@ const INJECTED: readonly ArchiveMutant[] = [
     expected: ['time'],
   },
   {
+    name: 'archive-time-skips-unwritten-records',
+    file: 'src/engine/archive/read/archived-searches.js',
+    from: 'chunk?.base ?? unwritten',
+    to: 'chunk?.base ?? to',
+    expected: ['time'],
+  },
+  {
     name: 'archive-shows-removed-topics',
     file: 'src/engine/log/archived/archive-table.js',
     from: 'this.#hidden.set(topic, before);',

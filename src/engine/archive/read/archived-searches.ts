@@ -35,11 +35,13 @@ export class ArchivedSearches {
     return await machine.replacement.read(async () => {
       // The local search stops at the start of an evicted range, whatever the age of its records.
       const { log } = must(machine.stored, 'a log with archives is stored')
+      // The writer of a replica that is catching up may be far behind, and then the tail has records that are in no chunk yet.
+      const unwritten = Math.min(to, machine.tail.first)
       // A result from the tail is a batch position, which may lie inside a chunk.
       const [chunk] = await log.chunks(await log.chunkBaseAt(local), to, 1)
       // A packed record may have the time of the first record of its chunk.
       const found = await Promise.all(all.map((series) => this.#positionIn(machine, series, timeMs - CHUNK_SPAN_MS_MAX, to)))
-      return Math.min(Math.max(local, chunk?.base ?? to), ...found)
+      return Math.min(Math.max(local, chunk?.base ?? unwritten), ...found)
     })
   }
 
