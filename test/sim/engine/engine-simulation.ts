@@ -86,7 +86,9 @@ export class EngineSimulation {
     faults.heal()
     this.#meta.heal()
     for (const actor of this.#actors) actor.settle()
-    await this.#until('everything that was begun has ended', () => machine.serving && this.#actors.every(({ settled }) => settled))
+    // A process whose disk has just failed still serves until it exits.
+    const isStable = (): boolean => machine.serving && !machine.mayExit
+    await this.#until('everything that was begun has ended', () => isStable() && this.#actors.every(({ settled }) => settled))
     await this.#checkAll()
     machine.crash()
     await this.#until('the engine serves after the last power loss', () => machine.serving)
