@@ -140,8 +140,8 @@ const INJECTED: readonly EngineMutant[] = [
     name: 'evicted-topic-gets-a-new-id',
     rule: 'D6',
     file: 'src/engine/log/store/state-writer.js',
-    from: 'if (this.#needsLookup(entries))',
-    to: 'if (false)',
+    from: 'if (dictionary.isFullyCached)',
+    to: 'if (true)',
     expected: ['lost'],
   },
   {
