@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair } from '#base/port/kv'
-import { MetaObjectCounter, RestoredMeta, skipProducerIds } from '#meta'
+import { MetaObjectCounter, RestoredMeta, skipDelayedIds, skipProducerIds } from '#meta'
 import { encodeApplied } from '../../../src/meta/codec/applied-codec.ts'
+import { decodeCount, encodeCount } from '../../../src/meta/codec/count-codec.ts'
 import { GroupKeys } from '../../../src/meta/codec/key.ts'
 import { decodePair, encodePair } from '../../../src/meta/codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from '../../../src/meta/codec/log-codec.ts'
@@ -38,6 +39,17 @@ test('the Kafka producer ids of every tenant resume beyond those in the snapshot
   await skipProducerIds(kv, KEYS.group, 2 ** 32)
   const stored = await kv.getMany([0, 1, 2, 3].map((tenant) => producerIds(tenant).key))
   assert.deepEqual(stored.map(numberIn), [2 ** 32, 2 ** 32 + 2000, 2 ** 32, undefined])
+})
+
+test('the ids of delayed messages resume beyond those in the snapshot, in every tenant and data group', async () => {
+  const groups = [256, 257]
+  const counters = groups.flatMap((group) => [0, 1, 2].map((tenant) => new GroupKeys(group).delayedCounter(tenant)))
+  const user = pairOf('table/mqtt-users/ann', Buffer.from('{}'), 1)
+  const kv = new MemoryKv()
+  await kv.write([APPLIED, user, { key: new GroupKeys(257).delayedCounter(1), value: encodeCount(70) }], { sync: false })
+  await skipDelayedIds(kv, KEYS.group, groups)
+  const gap = 2 ** 22
+  assert.deepEqual((await kv.getMany(counters)).map(decodeCount), [gap, gap, 0, gap, gap + 70, 0])
 })
 
 test('a tenant of a restored cluster gets new record ids, and keeps its users', () => {
