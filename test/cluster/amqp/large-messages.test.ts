@@ -70,6 +70,8 @@ test('the largest messages are replicated, caught up with, dead-lettered and del
 
   limits = []
   await (await cluster.spawn(3)).untilReady()
+  // Until node 3 has caught up, the logs would have no quorum without node 1.
+  await cluster.mustCtl('wait')
   await cluster.process(1).kill()
   const third = await channelAt(3)
   await until(() => third.get('dead', { noAck: true }))
