@@ -149,7 +149,10 @@ for (const qos of QOS) {
     while (received.length < payloads.length) received.push((await subscriber.receive()).payload)
     assert.deepEqual(received, payloads)
     if (qos > 0) {
-      const answers = (await publisher.drain()).map((packet) => 'packetId' in packet && packet.packetId)
+      // The subscriber's broker may learn of the commit before the publisher's does.
+      const answers: number[] = []
+      while (answers.length < payloads.length) answers.push((await publisher.next(qos === 1 ? 'puback' : 'pubrec')).packetId)
+      assert.deepEqual(await publisher.drain(), [])
       assert.deepEqual(
         answers,
         payloads.map((_, at) => at + 1),
