@@ -97,7 +97,9 @@ test('at the retained quota, new topics are refused with 0x97, and existing ones
   const base = broker.name()
   const subscriber = await broker.client()
   await subscriber.subscribe(`${base}/#`)
-  for (const topic of ['a', 'b', 'c']) assert.equal(await retain(`${base}/${topic}`, 'x'), 0)
+  for (const topic of ['a', 'b']) assert.equal(await retain(`${base}/${topic}`, 'x'), 0)
+  // A broker without metadata counts a message as in flight until it has refreshed its totals, which may already include it.
+  await until(async () => (await retain(`${base}/c`, 'x')) === 0)
   await untilRetained(3)
   assert.equal(await retain(`${base}/d`, 'refused'), 0x97)
   assert.equal(await retain(`${base}/d`, 'refused', 2), 0x97)
