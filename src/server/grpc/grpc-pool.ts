@@ -116,11 +116,13 @@ export class GrpcPool {
     return this.#attempt(to, this.#entry(to))
   }
 
-  /** Closes a broken shared connection. The next call opens a new one. */
+  /** Closes a broken shared connection. The next call opens a new one, which later failures of the old one leave alone. */
   discard(to: NodeId, link: GrpcLink): void {
     link.close()
     const entry = this.#calls.get(to)
-    if (entry?.opened === link) entry.link = undefined
+    if (entry?.opened !== link) return
+    entry.link = undefined
+    entry.opened = undefined
   }
 
   /** Logs a connection failure with rate limiting, or ends the process if it shows that this node has lost its data. */

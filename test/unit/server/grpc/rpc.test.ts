@@ -2,6 +2,7 @@
 // Calls of services between nodes.
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { RpcService, RpcSink, RpcSource, RpcStreamHandler } from '#contract/client/cluster/rpc'
@@ -114,6 +115,31 @@ describe('unary calls', () => {
         return undefined
       })
     assert.equal(answer.toString(), 'back')
+  })
+
+  it('concurrent calls share one new connection after each restart of a node', async (context) => {
+    const echo = { unary: new Map([['echo', (request: Buffer) => Promise.resolve(request)]]), serverStream: new Map() }
+    let [one, two] = await callers(context, echo)
+    // Without Raft's streams, every handshake belongs to a call.
+    await one.transport.stop()
+    one.server.register('Test', echo)
+    await one.client.unary(2, 'Test/echo', Buffer.from('first'), LONG_MS)
+    const questions = ['a', 'b', 'c']
+    for (const bootEpoch of [6, 7, 8]) {
+      two = await two.restart(context, { bootEpoch })
+      two.server.register('Test', echo)
+      await two.transport.stop()
+      two.knows(one)
+      // After this round trip the caller has seen its connection close, so its calls reach the new incarnation and are refused one by one.
+      await two.client.unary(1, 'Test/echo', Buffer.from('back'), LONG_MS)
+      // Only the first handshake with a new incarnation waits for the disk, so a second one would overtake it.
+      const { mock } = context.mock.method(one.known, 'remember')
+      mock.mockImplementationOnce(() => setTimeout(100))
+      const ask = (question: string) => one.client.unary(2, 'Test/echo', Buffer.from(question), LONG_MS)
+      assert.deepEqual((await Promise.all(questions.map(ask))).map(String), questions)
+      assert.equal(mock.callCount(), 1)
+      mock.restore()
+    }
   })
 
   it('an unknown or stopped node is unreachable, and a missing service is not ready', async (context) => {
