@@ -241,8 +241,10 @@ export class GrpcTransport implements PeerTransport {
   }
 
   async #receiveSnapshot(from: NodeId, parts: AsyncIterable<Buffer>): Promise<void> {
+    // This is backpressure, not a failure: the sender tries again.
+    if (this.#snapshots.in >= SNAPSHOTS_MAX) throw tooManySnapshots('receives')
+    this.#snapshots.in++
     try {
-      if (++this.#snapshots.in > SNAPSHOTS_MAX) throw tooManySnapshots('receives')
       const { header, chunks } = await receiveSnapshot(parts)
       if (this.#handler === undefined) throw notReady()
       await this.#handler.onSnapshot(from, header, chunks)

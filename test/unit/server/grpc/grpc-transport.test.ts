@@ -243,6 +243,22 @@ describe('snapshots', () => {
     await Promise.all([first, second])
   })
 
+  it("a busy receiver refuses another sender's snapshot without a warning, and accepts it later", async (context) => {
+    const release: (() => void)[] = []
+    const hold = (from: number) => new Promise<void>((resolve) => (from === 1 ? release.push(resolve) : resolve()))
+    const [one, two] = await pair(context, {}, { onSnapshot: hold })
+    const three = await GrpcTestNode.start(context, { nodeId: 3 })
+    three.knows(two)
+    const send = (from: GrpcTestNode) => from.transport.sendSnapshot(2, Buffer.alloc(1), chunksOf())
+    const held = [send(one), send(one)]
+    while (release.length < 2) await new Promise((resolve) => setImmediate(resolve))
+    await assert.rejects(send(three), (error) => isPlatformError(error, ERROR_CODES.quotaExceeded))
+    for (const resolve of release) resolve()
+    await Promise.all(held)
+    await send(three)
+    assert.deepEqual(two.lines, [])
+  })
+
   it('sending to an unknown or stopped node rejects as unreachable', async (context) => {
     const one = await GrpcTestNode.start(context, { nodeId: 1 })
     one.transport.setPeers(new Map([[2, '127.0.0.1:1']]))
