@@ -17,6 +17,8 @@ import { type ConsumerPlan, type Namespace, planWorkload } from './workload.ts'
 /** Each series gets this many at each tick, unless its last batch is unanswered. */
 const MESSAGES_PER_TICK = 10
 const DEVICES_PER_TENANT = 300
+/** Four retention checks, each of which starts a compaction. */
+const COMPACTION_MS = 60_000
 /** The age up to which a replay must be complete. Older messages could expire before it has read them. */
 const HISTORY_MS = RETENTION_MINUTES * 60_000 - RECOVERY.timeoutMs
 
@@ -175,7 +177,8 @@ export class Traffic {
     })
     await this.#catchUp(consumers, mark)
     await Promise.all(consumers.map(({ client }) => client.stop()))
-    const replayed = await this.#verifyStored(mark, restored, after)
+    // Compaction writes no log entry, so a point has what was replaced since its base. The restored node must compact that itself.
+    const replayed = await this.#verifyStored(mark, restored, after, COMPACTION_MS)
     this.#isPaused = false
     return replayed
   }
@@ -196,9 +199,9 @@ export class Traffic {
 
   /**
    * Replays the recent history and reads the compacted and retained messages, on the cluster or on `restored`, whose data is no
-   * newer than `end`. Returns their number.
+   * newer than `end`. Compaction may take another `compactionMs`. Returns the number of messages.
    */
-  async #verifyStored(mark: Mark, restored?: Endpoint, end = this.#moment()): Promise<number> {
+  async #verifyStored(mark: Mark, restored?: Endpoint, end = this.#moment(), compactionMs = 0): Promise<number> {
     const recent = this.#firstAfter(Date.now() - HISTORY_MS).sent
     const compacted = this.#firstAfter(end.atMs - HISTORY_MS).sent
     const newest = new Map(this.#series.map((series) => [series, series.outcomes.length - 1]))
@@ -207,17 +210,27 @@ export class Traffic {
       compacted: new Map(),
       ...(restored === undefined && { retained: newest }),
     }
-    const consumers = this.#plans.flatMap((plan) => {
-      const from = starts[plan.kind]
-      if (from === undefined || (restored !== undefined && plan.namespace === 'edge')) return []
-      return this.#startConsumer(plan, new Ledger(`${restored ? 'restored ' : ''}${plan.name}`, plan.routes, { ...plan, from }), restored)
-    })
-    await this.#catchUp(consumers, mark)
-    await Promise.all(consumers.map(({ client }) => client.stop()))
-    for (const { ledger } of consumers) {
-      assert.equal(ledger.replacedBefore(compacted), 0, `${ledger.name} was not compacted`)
-      assert.deepEqual(ledger.receivedAfter(end.sent), [], `${ledger.name} has messages that are newer than its data`)
+    const read = async (plans: readonly ConsumerPlan[]): Promise<readonly Consumer[]> => {
+      const consumers = plans.flatMap((plan) => {
+        const from = starts[plan.kind]
+        if (from === undefined || (restored !== undefined && plan.namespace === 'edge')) return []
+        return this.#startConsumer(plan, new Ledger(`${restored ? 'restored ' : ''}${plan.name}`, plan.routes, { ...plan, from }), restored)
+      })
+      await this.#catchUp(consumers, mark)
+      await Promise.all(consumers.map(({ client }) => client.stop()))
+      for (const { ledger } of consumers)
+        assert.deepEqual(ledger.receivedAfter(end.sent), [], `${ledger.name} has messages that are newer than its data`)
+      return consumers
     }
+    const uncompacted = (some: readonly Consumer[]): readonly ConsumerPlan[] =>
+      some.filter(({ ledger }) => ledger.replacedBefore(compacted) > 0).map(({ plan }) => plan)
+    const consumers = await read(this.#plans)
+    let pending = uncompacted(consumers)
+    for (const endMs = performance.now() + compactionMs; pending.length > 0 && performance.now() < endMs; ) {
+      await pause(2000)
+      pending = uncompacted(await read(pending))
+    }
+    assert.ok(pending.length === 0, `not compacted${restored ? ' after the restore' : ''}: ${pending.map(({ name }) => name).join(', ')}`)
     return consumers.reduce((sum, { ledger }) => sum + ledger.deliveries, 0)
   }
 
