@@ -408,8 +408,7 @@ export class EngineService implements Component {
 
   /** The uncompressed size of the records in the local replica; 0 if there is none. */
   storedBytesOf(log: LogId): number {
-    const { storedBytes = 0, backlogBytes = 0 } = this.#table.get(log)?.machine.stored?.writer ?? {}
-    return storedBytes + backlogBytes
+    return this.#table.get(log)?.machine.stored?.writer.totalBytes ?? 0
   }
 
   /** The topic logs of all tenants, for measuring their load. */

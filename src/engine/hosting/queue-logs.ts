@@ -218,7 +218,4 @@ export class QueueLogs {
   }
 }
 
-function storedBytesOf({ machine }: Stripe): number {
-  const { storedBytes = 0, backlogBytes = 0 } = machine.stored?.writer ?? {}
-  return storedBytes + backlogBytes
-}
+const storedBytesOf = ({ machine }: Stripe): number => machine.stored?.writer.totalBytes ?? 0

@@ -93,7 +93,6 @@ export class PartitionRegistry {
   /** The size of the partition's files, or of its records if the key-value store holds more of them. */
   bytesOf(log: LogId): number {
     const { files, machine } = this.#partitions.get(log) ?? {}
-    const { storedBytes = 0, backlogBytes = 0 } = machine?.stored?.writer ?? {}
-    return Math.max(files?.pressure().bytes ?? 0, storedBytes + backlogBytes)
+    return Math.max(files?.pressure().bytes ?? 0, machine?.stored?.writer.totalBytes ?? 0)
   }
 }

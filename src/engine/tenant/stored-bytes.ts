@@ -40,7 +40,7 @@ export class StoredBytes {
       const { log, stored, isPartial } = machine
       // A new replica is incomplete until it takes over from the feed.
       if (stored === undefined || isPartial || this.#table.remote(log) !== undefined) continue
-      const bytes = stored.writer.storedBytes + stored.writer.backlogBytes
+      const bytes = stored.writer.totalBytes
       logs.set(log, this.#table.holdsQueues(log) ? this.#queuedBytes(machine.tables.queues) : withoutTrimmed(machine, bytes))
     }
     return logs

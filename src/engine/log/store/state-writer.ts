@@ -105,6 +105,8 @@ export class StateWriter {
   readonly #cursor = new RecordCursor()
   #queue: AppliedEntry[] = []
   #backlogBytes = 0
+  /** The part of the backlog that is being written, which `#storedBytes` already includes. */
+  #inFlightBytes = 0
   #writing = false
   #timer: Timer | undefined
   #waiters: WriteWaiter[] = []
@@ -160,9 +162,14 @@ export class StateWriter {
     return this.#rewrites
   }
 
-  /** The size of all written records, excluding the backlog. */
+  /** The size of the records that are written or being written. */
   get storedBytes(): number {
     return this.#storedBytes
+  }
+
+  /** The size of all applied records, including those that wait for a write. */
+  get totalBytes(): number {
+    return this.#storedBytes + this.#backlogBytes - this.#inFlightBytes
   }
 
   /** The number of topics. New ones in the backlog are included only if they can be told without a lookup. */
@@ -293,6 +300,7 @@ export class StateWriter {
     const end = drainsQueue ? this.#appliedEnd : must(last, 'a write that leaves entries behind has some').end
     if (this.#needsLookup(entries)) await this.#dictionary.prefetch(entries.flatMap(namesOf))
     const operations = this.#encode(entries)
+    for (const entry of entries) this.#inFlightBytes += sizeOf(entry)
     this.#dictionary.save(end, operations)
     operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) })
     const covered = this.#waiters.filter((waiter) => waiter.index <= index && waiter.queued <= this.#dequeued)
@@ -301,7 +309,8 @@ export class StateWriter {
     if (operations.some(({ key }) => isChunkKey(key) && chunkBaseOf(key) < this.#writtenEnd)) this.#rewrites++
     this.#writtenEnd = end
     this.#dictionary.onWritten()
-    for (const entry of entries) this.#backlogBytes -= sizeOf(entry)
+    this.#backlogBytes -= this.#inFlightBytes
+    this.#inFlightBytes = 0
     this.#writtenIndex = Math.max(this.#writtenIndex, index)
     this.#source.onStored(end)
     this.#waiters = this.#waiters.filter((waiter) => !covered.includes(waiter))
