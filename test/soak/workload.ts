@@ -5,7 +5,7 @@ import { matches } from '#base/topic-filter'
 import type { SimRandom } from '../sim/world/random.ts'
 import { amqpConsumer, amqpPublisher } from './client/amqp.ts'
 import type { Consume, Produce } from './client/client.ts'
-import { kafkaConsumer, kafkaProducer } from './client/kafka.ts'
+import { kafkaConsumer, kafkaProducer, kafkaReplay } from './client/kafka.ts'
 import { mqttCleanPublisher, mqttPublisher, mqttSubscriber } from './client/mqtt.ts'
 import { rocketmqConsumer, rocketmqProducer } from './client/rocketmq.ts'
 import { shareConsumer } from './client/share-group.ts'
@@ -99,7 +99,7 @@ export function planWorkload(random: SimRandom, storeUrl: string): Workload {
     consumer('resumable', 'AMQP stream', producer(stream.name, 1, amqpPublisher('')), true, amqpConsumer(stream))
     consumer('resumable', 'Kafka group', kafka, true, kafkaConsumer('group', [...new Set(kafka.map(({ topic }) => topic))]))
     consumer('resumable', 'share group', matching(kafka, ['orders']), false, shareConsumer('orders'))
-    consumer('compacted', 'compacted topic', producer('states', 1, kafkaProducer(), 'compacted'), true, kafkaConsumer('table', ['states']))
+    consumer('compacted', 'compacted topic', producer('states', 1, kafkaProducer(), 'compacted'), true, kafkaReplay(['states']))
     if (!isDefault) continue
     consumer('live', 'PostgreSQL sink', matching(stored, SINK_FILTERS), false, sinkTableReader(storeUrl))
     edge.consumer('history', 'MQTT replay', derived, true, mqttSubscriber({ filters: ['derived/#'], qos: 1, start: 'earliest' }))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka clients on librdkafka. A connection is one process of `kafka-client.py`, which ends with SIGKILL.
 import { spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { PYTHON } from '../../cluster/kafka/steady-clients.ts'
@@ -60,4 +61,9 @@ export function kafkaConsumer(group: string, topics: readonly string[]): Consume
     state.isSubscribed = true
     for (;;) ledger.receive(await read())
   }
+}
+
+/** Reads the topics from their beginning. Each connection has a new group, because an earlier one may have committed its offsets. */
+export function kafkaReplay(topics: readonly string[]): Consume {
+  return (connection, ledger, state) => kafkaConsumer(`replay-${randomUUID()}`, topics)(connection, ledger, state)
 }
