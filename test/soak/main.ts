@@ -18,6 +18,7 @@ import { changeSettings, changeStorage, undoMistake } from './changes.ts'
 import { RETENTION_MINUTES } from './configuration.ts'
 import { Deployment, ZONES } from './deployment.ts'
 import { crash, FAULTS, reconnectStorm, type Soak } from './faults.ts'
+import { MachineLoad } from './machine-load.ts'
 import type { SoakScope } from './node.ts'
 import { addEngine, removeEngine, split, upgrade } from './operations.ts'
 import type { Operation } from './operator.ts'
@@ -53,7 +54,7 @@ function* faults(random: SimRandom): Generator<(typeof FAULTS)[number], never> {
   for (;;) yield* shuffled(random, FAULTS)
 }
 
-async function run(soak: Soak, minutes: number, tickSeconds: number): Promise<void> {
+async function run(soak: Soak, load: MachineLoad, minutes: number, tickSeconds: number): Promise<void> {
   const { scope, deployment, traffic, random } = soak
   await traffic.start(tickSeconds * 1000)
   await traffic.verify()
@@ -70,7 +71,7 @@ async function run(soak: Soak, minutes: number, tickSeconds: number): Promise<vo
   const resources = new ResourceUse(deployment)
   for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; ) {
     await round(nextOperations.next().value)
-    scope.log(`verified; ${await resources.sample()}`)
+    scope.log(`verified; ${await resources.sample()}; ${load.sample()}`)
     for (const node of deployment.nodes) node.saveLog()
   }
   const gauges = resources.summary()
@@ -108,13 +109,18 @@ for (const event of ['SIGINT', 'uncaughtException']) process.on(event, scope.fai
 scope.log(`seed ${seed}, ${minutes} minutes, in ${directory}`)
 const random = new SimRandom(seed)
 const deployment = await Deployment.create(scope, random.pick(ZONES))
+const load = new MachineLoad()
 const finished = deployment
   .start()
-  .then(() => run({ scope, deployment, random, traffic: new Traffic(scope, deployment, random.stream('traffic')) }, minutes, tickSeconds))
+  .then(() =>
+    run({ scope, deployment, random, traffic: new Traffic(scope, deployment, random.stream('traffic')) }, load, minutes, tickSeconds),
+  )
 await Promise.race([finished.catch(scope.fail), once(failure.signal, 'abort')])
 
 const { aborted: hasFailed, reason } = failure.signal
-const outcome = hasFailed ? `seed ${seed} FAILED; logs and data are in ${directory}\n${reason?.stack ?? reason}` : `seed ${seed} is clean`
+const outcome = hasFailed
+  ? `seed ${seed} FAILED at ${load.sample()}; logs and data are in ${directory}\n${reason?.stack ?? reason}`
+  : `seed ${seed} is clean`
 scope.log(outcome)
 // The ends of the nodes' logs are printed at exit, and the runner keeps only the end of the output.
 if (hasFailed) process.once('exit', () => console.error(outcome.slice(0, OUTCOME_CHARACTERS)))
