@@ -143,17 +143,8 @@ interface OldCluster {
   stop(): Promise<unknown>
 }
 
-/** Only tests honour the reservation of ports, so another program can take one before a node binds it. One more attempt uses new ports. */
-function startOld(context: TestContext, layout?: RoleLayout, config = TABLES): Promise<OldCluster> {
-  return startOnFreePorts(context, layout, config).catch((error: Error) => {
-    if (!error.message.includes('another process uses it')) throw error
-    context.diagnostic(`starting again on other ports: ${error.message}`)
-    return startOnFreePorts(context, layout, config)
-  })
-}
-
 /** Without a layout, the old cluster is a standalone node. Otherwise its last node serves the clients. */
-async function startOnFreePorts(context: TestContext, layout: RoleLayout | undefined, config: string): Promise<OldCluster> {
+async function startOld(context: TestContext, layout?: RoleLayout, config = TABLES): Promise<OldCluster> {
   const listeners = await chooseListeners()
   const settings = [...OLD_SETTINGS, ...listenerSettings(listeners)]
   const ctlOf = ({ httpPort }: ServerProcess): string => `robustmq ctl --set http_port=${httpPort} --set 'admin.password=${PASSWORD}'`
