@@ -68,6 +68,7 @@ export interface Kv {
   tableBytes?(): number
   /** The approximate part of `tableBytes` that a range takes. Reads no pair. */
   rangeBytes?(range: KvRange): Promise<number>
+  /** All writers must have stopped. A client's read may outlive its connection, so later reads reject with PlatformError stopping. */
   close(): Promise<void>
 }
 

@@ -19,6 +19,10 @@ export function tableCorrupt(directory: string, found: string, cause?: Error): P
   return new PlatformError(ERROR_CODES.dataDamaged, message, { detail: { directory, isTable: true, found }, cause })
 }
 
+export function storeClosed(): PlatformError {
+  return new PlatformError(ERROR_CODES.stopping, 'the store is closed: this node is stopping')
+}
+
 /** `operation` completes 'cannot …'. */
 export function storeError(directory: string, operation: string, cause: Error): PlatformError {
   if (isPlatformError(cause)) return cause

@@ -60,6 +60,7 @@ export class RocksdbIterator implements KvIterator {
   }
 
   next(count: number): Promise<readonly KvPair[]> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure)
     assert(this.#closed === undefined, 'an iterator is not used after it is closed')
     assert(this.#reading === undefined, 'an iterator serves one call at a time')
     this.#reading = this.#read(count)
@@ -78,9 +79,14 @@ export class RocksdbIterator implements KvIterator {
     return this.#closed
   }
 
+  /** Closes an iterator that its reader may still use. A read in flight completes, and later ones reject with `reason`. */
+  abort(reason: Error): Promise<void> {
+    this.#failure ??= reason
+    return this.close()
+  }
+
   async #read(count: number): Promise<readonly KvPair[]> {
     this.#guard.throwIfFailed()
-    if (this.#failure !== undefined) throw this.#failure
     const pairs: KvPair[] = []
     this.#drain(pairs, count)
     while (pairs.length < count && (await this.#fetch(pairs))) this.#drain(pairs, count)

@@ -24,7 +24,7 @@ import type { Logger } from '#base/port/logger'
 import { type ScrubCursor, unpacedCursor } from '#base/port/scrub'
 import { DetachableIterator } from './detachable-iterator.ts'
 import { loadRocksdb } from './rocksdb-binding.ts'
-import { storeCorrupt, storeError, tableCorrupt } from './rocksdb-error.ts'
+import { storeClosed, storeCorrupt, storeError, tableCorrupt } from './rocksdb-error.ts'
 import { requireFiles, restoreChain } from './rocksdb-format.ts'
 import { hexOfKey, StoreGuard, type StoreGuardOptions } from './rocksdb-guard.ts'
 import { type PairValidator, RocksdbIterator } from './rocksdb-iterator.ts'
@@ -153,6 +153,7 @@ export class RocksdbKv implements Kv {
   }
 
   async write(batch: readonly KvOperation[], { sync }: { readonly sync: boolean }): Promise<void> {
+    assert(this.#closed === undefined, 'the store is not written after it is closed')
     this.#requireUsable()
     if (batch.length > 0 || sync) await this.#writer.write(batch, sync)
   }
@@ -286,7 +287,7 @@ export class RocksdbKv implements Kv {
   async #close(): Promise<void> {
     await this.#writer.settled()
     await Promise.allSettled([this.#compaction])
-    await Promise.all(Array.from(this.#iterators, (iterator) => iterator.close()))
+    await Promise.all(Array.from(this.#iterators, (iterator) => iterator.abort(storeClosed())))
     this.#guard.close()
     await this.#tables.close()
     await promised(this.#directory, 'close', (done) => this.#database.close(done))
@@ -357,7 +358,7 @@ export class RocksdbKv implements Kv {
   /** The binding does not check: a call on a closed database would be a segmentation fault. */
   #requireUsable(): void {
     this.#guard.throwIfFailed()
-    assert(this.#closed === undefined, 'the store is not used after it is closed')
+    if (this.#closed !== undefined) throw storeClosed()
   }
 }
 

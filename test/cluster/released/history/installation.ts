@@ -130,7 +130,7 @@ export async function runHistory(scope: TestScope, { phases, settings = [], omit
     }
     const isCrash = random.once(2)
     if (isCrash) await node.kill()
-    else assert.equal(await node.stop(), 0)
+    else assert.equal(await node.stop(), 0, `${main.ledger.step} did not stop cleanly:\n${node.stderr}`)
     for (const { ledger } of [main, other]) ledger.nodeEnded(isCrash)
   }
   return [main, other].flatMap(({ ledger }) => ledger.findings())

@@ -55,7 +55,21 @@ describe('RocksdbKv', () => {
     await Promise.all([kv.close(), kv.close()])
     assert.equal((await reading).length, 1)
     await iterator.close()
-    await assert.rejects(kv.get(Buffer.from('a')), /not used after it is closed/)
+  })
+
+  it('a read that outlives the store fails as stopping, but a write is a bug', async (context) => {
+    const kv = await RocksdbKv.open(await scratch(context), OPTIONS)
+    const [key, range] = [Buffer.from('a'), { gte: Buffer.from('a'), lt: Buffer.from('b') }]
+    const batch = [{ key, value: Buffer.from('1') }]
+    await kv.write(batch, { sync: false })
+    const iterator = kv.iterate(range)
+    const reads = [() => kv.get(key), () => kv.getMany([key]), () => kv.scan(range), async () => kv.iterate(range)]
+    const isStopping = (error: unknown) => isPlatformError(error, ERROR_CODES.stopping)
+    const closed = kv.close()
+    for (const read of reads) await assert.rejects(read, isStopping)
+    await closed
+    for (const read of [...reads, () => iterator.next(1)]) await assert.rejects(read, isStopping)
+    await assert.rejects(kv.write(batch, { sync: false }), /not written after it is closed/)
   })
 
   it('an empty synced batch leaves a record in the log of RocksDB, so that it syncs what came before it', async (context) => {
