@@ -104,12 +104,13 @@ const scope: SoakScope = {
   },
   fail: (error) => failure.abort(error),
 }
+const load = new MachineLoad()
+await load.untilIdle(scope.log)
 for (const event of ['SIGINT', 'uncaughtException']) process.on(event, scope.fail)
 
 scope.log(`seed ${seed}, ${minutes} minutes, in ${directory}`)
 const random = new SimRandom(seed)
 const deployment = await Deployment.create(scope, random.pick(ZONES))
-const load = new MachineLoad()
 const finished = deployment
   .start()
   .then(() =>
