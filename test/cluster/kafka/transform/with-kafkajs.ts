@@ -5,6 +5,7 @@ import kafkajs from 'kafkajs'
 
 const { Kafka, logLevel, Partitioners } = kafkajs
 const NAME = 'kafkajs'
+const PARTITIONS = [0, 1, 2]
 
 const kafka = new Kafka({
   brokers: String(process.argv[2]).split(','),
@@ -28,7 +29,10 @@ let rounds = 0
 
 async function send(value: string): Promise<kafkajs.Transaction> {
   const transaction = await producer.transaction()
-  await transaction.send({ topic: 'output', messages: [0, 1, 2].map((partition) => ({ partition, value })) })
+  const results = await transaction.send({ topic: 'output', messages: PARTITIONS.map((partition) => ({ partition, value })) })
+  // A retry of kafkajs omits a partition that has moved to a broker that already answered, and still succeeds (D-863).
+  const acknowledged = results.map(({ partition }) => partition).sort()
+  if (acknowledged.join() !== PARTITIONS.join()) throw new Error(`"${value}" was acknowledged for partitions ${acknowledged}`)
   return transaction
 }
 
