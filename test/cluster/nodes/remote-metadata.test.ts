@@ -7,7 +7,7 @@ import mqtt, { type MqttClient } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import type { ServerProcess } from '../server-process.ts'
+import { type ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const DEVICES = 100
 const PAYLOAD_BYTES = 100_000
@@ -24,8 +24,10 @@ const bytesWritten = ({ pid }: ServerProcess): number => Number(/wchar: (\d+)/.e
 test('a broker-only node serves sessions and retained messages without storing them', async (context) => {
   const settings = [`admin.password=${PASSWORD}`, 'engine.stripes=1', 'meta.data_groups=2', `mqtt.retained_max_messages=${RETAINED_MAX}`]
   const cluster = await MetaCluster.startLayout(context, { founders: ['meta,engine', 'meta,engine', 'meta,engine'] }, { settings })
+  // Coverage disables the code cache, whose writes depend on earlier processes and would count in `bytesWritten`.
+  const environment = { NODE_V8_COVERAGE: process.env['NODE_V8_COVERAGE'] ?? temporaryDirectory(context) }
   const startBroker = async (name: string): Promise<ServerProcess> => {
-    const broker = await cluster.spawnBroker(name, { settings })
+    const broker = await cluster.spawnBroker(name, { settings }, environment)
     await broker.untilReady()
     return broker
   }
