@@ -66,4 +66,6 @@ export interface RaftGroup {
   changeMembers(change: ConfChange): Promise<void>
   /** Only on the leader. Resolves when this replica no longer leads. Rejects with notLeader, notReady, invalid or outcomeUnknown. */
   transferLeadership(to: NodeId): Promise<void>
+  /** Fails the pending requests, proposals with outcomeUnknown, and refuses all further ones. */
+  abandonRequests(): void
 }

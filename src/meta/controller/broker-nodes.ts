@@ -48,6 +48,8 @@ export interface NodeAddresses {
   removeAddress(node: NodeId): Promise<void>
 }
 
+type FollowedGroup = Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers' | 'abandonRequests'>
+
 /** Any call that a node answers while it starts. Rejects with a PlatformError when the node does not answer. */
 type Probe = (node: NodeId) => Promise<object>
 
@@ -60,7 +62,7 @@ export class BrokerNodes implements Component {
   readonly #incarnations: NodeIncarnations
   readonly #probe: Probe
   /** The first group is the root metadata group, whose leader removes dead brokers. */
-  readonly #groups: () => readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[]
+  readonly #groups: () => readonly FollowedGroup[]
   /** For each node without a live incarnation: when that was noticed, or when the node last answered a probe. */
   #deadSinceMs = new Map<NodeId, number>()
   readonly #removesSelf: boolean
@@ -77,7 +79,7 @@ export class BrokerNodes implements Component {
     addresses: NodeAddresses,
     incarnations: NodeIncarnations,
     probe: Probe,
-    groups: () => readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[],
+    groups: () => readonly FollowedGroup[],
     removesSelf = true,
   ) {
     this.#ports = { ...ports, logger: ports.logger.scope('members') }
@@ -116,6 +118,8 @@ export class BrokerNodes implements Component {
       // The leader will remove this broker after the grace period.
       if (!isPlatformError(error)) throw error
       this.#ports.logger.log('info', 'could not leave the cluster', { reason: messageOf(error) })
+      // Otherwise the meta service and Raft would each wait for the same confirmation when they stop.
+      this.#groups()[0]?.abandonRequests()
     }
   }
 

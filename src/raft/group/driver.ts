@@ -415,6 +415,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     this.#conditions.check()
   }
 
+  abandonRequests(): void {
+    this.close()
+    this.#requests.abandon()
+  }
+
   /** Resolves when no apply or store read is in flight. Call it only once no new input can arrive. */
   drained(): Promise<void> {
     return this.#conditions.until(() => this.#loads.isIdle && (this.#applier.isIdle || this.#applier.isHalted))
@@ -433,8 +438,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
    * no new input can arrive.
    */
   async abandon(): Promise<void> {
-    this.close()
-    this.#requests.abandon()
+    this.abandonRequests()
     await this.#conditions.until(() => this.#inFlight === undefined && !this.#restored().hasReady() && this.#installation?.isBusy !== true)
     await this.drained()
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Broker-only nodes: their ids are unique, and only dead ones are evicted.
 import assert from 'node:assert/strict'
-import { it } from 'node:test'
+import { it, mock } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -44,7 +44,12 @@ function nodeOf(stored: Stored, clock = new HandClock(), answering: ReadonlySet<
     if (!answering.has(node)) throw new PlatformError(ERROR_CODES.unreachable, 'no answer')
     return {}
   }
-  const metadata = { isLeader: true, status: () => ({ id: 0, ...INITIAL_STATUS }), changeMembers: async () => undefined }
+  const metadata = {
+    isLeader: true,
+    status: () => ({ id: 0, ...INITIAL_STATUS }),
+    changeMembers: async () => undefined,
+    abandonRequests() {},
+  }
   return new BrokerNodes({ clock, logger }, 1, tables, addresses, incarnations, probe, () => [metadata])
 }
 
@@ -96,10 +101,12 @@ it('a broker stops in time although it is dropped from the root group before its
   const addresses = { setAddress: async () => undefined, removeAddress: () => new Promise<void>(() => {}) }
   const incarnations = { incarnations: async () => [], isFenced: () => false }
   const [tables, probe] = [{ table: () => stored.table() } as never, async () => ({})]
-  const broker = new BrokerNodes({ clock, logger }, self, tables, addresses, incarnations, probe, () => [])
+  const root = { isLeader: false, abandonRequests: mock.fn() }
+  const broker = new BrokerNodes({ clock, logger }, self, tables, addresses, incarnations, probe, () => [root] as never)
   await broker.start()
   const stopped = broker.stop().then(() => 'stopped')
   await setImmediate()
   clock.pass(4_000)
   assert.equal(await Promise.race([stopped, setImmediate('waiting')]), 'stopped')
+  assert.equal(root.abandonRequests.mock.callCount(), 1)
 })
