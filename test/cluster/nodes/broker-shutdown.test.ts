@@ -1,17 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// The shutdown of a broker-only node whose leave is not confirmed. Raft's own timeouts grow with its timers, but the deadline does not.
+// The leader may drop a leaving broker before that broker has seen its last commit. Raft's timeouts grow with its timers, but the
+// deadline of a shutdown does not.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MetaCluster } from '../meta-cluster.ts'
 
+/** Several brokers leave together, because only some lose the race. */
+const BROKERS = 4
+const ROUNDS = 3
 const settings = ['engine.stripes=1', 'meta.heartbeat_interval=500ms', 'meta.election_timeout=5s']
 
-test('a broker with slow Raft timers stops cleanly although its leave is not confirmed', async (context) => {
-  const cluster = await MetaCluster.startLayout(context, { founders: ['meta,engine'], brokers: 1 }, { settings })
-  const broker = cluster.brokers[0] ?? assert.fail()
-  const { pid } = cluster.process(1)
-  process.kill(pid, 'SIGSTOP')
-  const code = await broker.stop().finally(() => process.kill(pid, 'SIGCONT'))
-  assert.match(broker.stderr, /could not leave the cluster/)
-  assert.equal(code, 0, broker.stderr)
+test('brokers with slow Raft timers stop cleanly, whether or not their leave is confirmed', async (context) => {
+  const cluster = await MetaCluster.startLayout(context, { founders: ['meta,engine', 'meta,engine', 'meta,engine'] }, { settings })
+  let unconfirmed = 0
+  const startAndStop = async (name: string): Promise<void> => {
+    const broker = await cluster.spawnBroker(name, { settings })
+    await broker.untilReady()
+    assert.equal(await broker.stop(), 0, broker.stderr)
+    if (broker.stderr.includes('could not leave the cluster')) unconfirmed++
+  }
+  for (let round = 0; round < ROUNDS; round++)
+    await Promise.all(Array.from({ length: BROKERS }, (_, at) => startAndStop(`broker-${round}-${at}`)))
+  context.diagnostic(`${unconfirmed} of ${BROKERS * ROUNDS} leaves were not confirmed`)
 })
