@@ -382,9 +382,9 @@ export class EngineService implements Component {
     const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
     // Other replicas may still have copies that this one has evicted.
     if (!wasArchived && (await stripe.machine.findTopic(topic)) === undefined) return false
-    // The other replicas remove it with their next round of retention. A standalone segment log needs the entry too, because a
-    // replica that is added later replays the topic's batches.
-    if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)
+    // The other replicas remove it with their next round of retention. A standalone log needs the entry too, because a recovery point
+    // or a replica that is added later replays the topic's batches.
+    await stripe.removeTopic(topic)
     await this.#maintenance.removeTopic(log, topic)
     // A dedicated log's files hold nothing else, so they need not wait for retention. Retained values that meta lacks must stay.
     if (this.#table.describe(log)?.topic !== undefined) await stripe.trim(Math.min(end, stripe.machine.retainedUpTo))
