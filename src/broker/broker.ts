@@ -108,6 +108,7 @@ export class Broker implements Component {
       sessionCounts: { connected: () => this.#countSessions('connected'), offline: () => this.#countSessions('offline') },
     })
     this.shared = shared
+    shared.scopes.security.catchUpUser = (userName) => this.#managedSecurity.catchUpUser(userName)
     this.schemas = schemas
     this.guards = guards
     this.catalog = new StoredSchemaCatalog(schemas, (topic) => shared.messaging.router.schemaOf(topic))

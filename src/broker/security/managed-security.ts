@@ -2,9 +2,10 @@
 // Users, permissions, ACL rules and bans that are managed at runtime. The cluster stores them, and every node watches them and merges them
 // with its configuration file.
 
+import { withTimeout } from '#base/async/deadline'
 import type { Compatibility } from '#base/compatibility/compatibility'
 import { readRule, readUser } from '#base/config/security-table'
-import { PlatformError } from '#base/error'
+import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import { SIGNING_KEY } from '#base/secret/signing-key'
@@ -38,6 +39,10 @@ export interface StoredSecurity {
 }
 
 const DEBOUNCE_MS = 50
+/** A stream of changes, such as an import, must not postpone a ban or a deletion for as long as it lasts. */
+const DELAY_MS_MAX = 1_000
+/** Without a leader, a login is refused after this long. */
+const USER_READ_MS_MAX = 1_000
 
 export class ManagedSecurity {
   readonly users: ClusterTable<UserEntry>
@@ -56,7 +61,12 @@ export class ManagedSecurity {
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   #timer: Timer | undefined
+  #dueByMs: number | undefined
   #applying: Promise<void> = Promise.resolve()
+  #isQueued = false
+  /** The changed users that await the next call of `changed`, and those of the running one. */
+  #pendingUsers: Set<string> | undefined
+  #applyingUsers: Set<string> | undefined
 
   /** `changed` applies the current state. Calls never overlap. */
   constructor(tables: ClusterTables, compatibility: Compatibility, clock: Clock, changed: () => Promise<void>) {
@@ -74,11 +84,14 @@ export class ManagedSecurity {
 
   /** Resolves when the tables have loaded. */
   async start(): Promise<void> {
-    await Promise.all(
-      [this.users, this.permissions, this.rules, this.bindings, this.bans, this.#anonymousSetting, this.#signatureLogins].map((table) =>
-        table.watch(this.scheduleApply),
-      ),
-    )
+    const others = [this.permissions, this.rules, this.bindings, this.bans, this.#anonymousSetting, this.#signatureLogins]
+    await Promise.all([this.users.watch((names) => this.#onUsersChanged(names)), ...others.map((table) => table.watch(this.scheduleApply))])
+  }
+
+  #onUsersChanged(names: readonly string[]): void {
+    this.#pendingUsers ??= new Set()
+    for (const name of names) this.#pendingUsers.add(name)
+    this.scheduleApply()
   }
 
   stop(): void {
@@ -163,6 +176,14 @@ export class ManagedSecurity {
     await this.#applying
   }
 
+  /** Resolves when the leader's entry of this user is applied, or its read has failed. Other users' changes stay scheduled. */
+  async catchUpUser(userName: string): Promise<void> {
+    const tooSlow = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'the stored user could not be read in time')
+    await withTimeout(this.#clock, USER_READ_MS_MAX, this.users.refresh(userName), tooSlow).catch(ignoreFailure)
+    if (this.#pendingUsers?.has(userName)) await this.applyNow()
+    else if (this.#applyingUsers?.has(userName)) await this.#applying
+  }
+
   get stored(): StoredSecurity {
     return {
       users: this.users.entries,
@@ -187,12 +208,24 @@ export class ManagedSecurity {
 
   /** Applies the current state soon. */
   readonly scheduleApply = (): void => {
+    const nowMs = this.#clock.monotonic()
+    this.#dueByMs ??= nowMs + DELAY_MS_MAX
+    if (nowMs + DEBOUNCE_MS > this.#dueByMs) return
     this.#timer?.cancel()
     this.#timer = this.#clock.after(DEBOUNCE_MS, () => this.#apply())
   }
 
   #apply(): void {
-    this.#applying = this.#applying.then(this.#changed)
+    this.#dueByMs = undefined
+    if (this.#isQueued) return
+    this.#isQueued = true
+    this.#applying = this.#applying.then(async () => {
+      this.#isQueued = false
+      this.#applyingUsers = this.#pendingUsers
+      this.#pendingUsers = undefined
+      await this.#changed()
+      this.#applyingUsers = undefined
+    })
   }
 }
 

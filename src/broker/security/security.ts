@@ -72,6 +72,8 @@ const PREAUTHORIZED: ExternalAccount = Object.freeze({
 export class Security {
   readonly metrics: SecurityMetrics
   readonly claims: TenantClaims
+  /** Applies a change of the user that another process has just made. The broker sets it. */
+  catchUpUser: ((userName: string) => Promise<void>) | undefined
   readonly #ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'authorizer'>
   readonly #logger: Logger
   readonly #secret: Buffer
@@ -238,7 +240,14 @@ export class Security {
       // A hung source must not delay the built-in users.
       const isBuiltIn = this.#sources.size > 0 && this.#users.find(userName) !== undefined
       const check = (): Promise<ChainVerdict> => this.#chainOf(order).check(credentials)
-      const checked = await this.#queued(`${lane} ${isBuiltIn}`, client, check, waitingMax)
+      const queuedCheck = (): Promise<ChainVerdict | Dropped> => this.#queued(`${lane} ${isBuiltIn}`, client, check, waitingMax)
+      const users = this.#users
+      let checked = await queuedCheck()
+      // The user or its password may be newer than this process knows. Every refusal waits, so timing does not reveal which users exist.
+      if (typeof checked !== 'string' && checked.kind === 'refused' && order.includes(BUILT_IN_USERS)) {
+        await this.catchUpUser?.(userName)
+        if (this.#users !== users) checked = await queuedCheck()
+      }
       if (typeof checked === 'string') return this.#dropped(checked)
       const verdict = this.#revalidate(checked, admission)
       outcome = outcomeOf(verdict)
