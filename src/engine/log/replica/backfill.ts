@@ -6,8 +6,10 @@ import type { KvOperation } from '#base/port/kv'
 import type { LogId, Position, ReadResult } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { isSharedBatch } from '#contract/record/shared-record'
 import { FilterSet } from '../read/filter-set.ts'
 import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
+import { withoutDeleted } from '../shared/without-deleted.ts'
 import type { PartialReplica } from '../state/replica-mode-table.ts'
 import { ChunkBuilder } from '../store/chunk-builder.ts'
 import { InlineChunkBuilder } from '../store/inline-chunk-builder.ts'
@@ -78,6 +80,8 @@ export class Backfill {
       this.#store.writer.add([this.#machine.archive.markEvicted(own.from)], 0)
       // Replaying the Raft log would not recover these records.
       await this.#store.writer.persist()
+      // Nothing was removed from the tail while the replica was partial, so it can have records that the source has deleted.
+      this.#machine.tail.evictStored(own.from)
       return 'full'
     }
     const page = await source.readAll(log, this.#at, PAGE_BYTES)
@@ -128,12 +132,16 @@ export class Backfill {
   async #storePage(own: PartialReplica, { batches, next }: ReadResult): Promise<number> {
     // The backfill was cancelled or restarted while the page was being fetched.
     if (this.#assignment !== own || this.#machine.replacement.count !== this.#replacements) return 0
+    // The index of shared partitions came from the leader, which may have cleaned more than the source. The cleaner would never find a
+    // deleted record that has no row.
+    const { sharedPartitions } = this.#machine.tables
+    const kept = batches.flatMap((batch) => (isSharedBatch(batch) ? (withoutDeleted(batch, sharedPartitions) ?? []) : batch))
     let bytes = 0
     const apply = (operations: KvOperation[]): number => {
-      bytes = this.#encode(own, batches, operations)
+      bytes = this.#encode(own, kept, operations)
       return bytes
     }
-    await this.#store.writer.updateTopics({ names: batches.flatMap(({ topics }) => topics), apply })
+    await this.#store.writer.updateTopics({ names: kept.flatMap(({ topics }) => topics), apply })
     this.#at = Math.min(Math.max(this.#at, next), own.from)
     return bytes
   }

@@ -9,15 +9,14 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { encodeSharedFields, sharedFieldsOf } from '#contract/record/shared-record'
+import type { RecordBatch } from '#contract/record/record-batch'
 import { decodeProducer, PRODUCER_AGE_MS_MAX } from '../state/producer-table.ts'
 import { type Chunk, encodeChunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import type { SharedPartitionTable, SharedTopic } from './shared-partition-table.ts'
 import { decodeBatchRow, lastPositionOf, numberOfKey, ROW } from './shared-rows.ts'
+import { withoutDeleted } from './without-deleted.ts'
 
 /** The rows that one step reads. */
 const STEP_ROWS = 2048
@@ -172,7 +171,7 @@ export class SharedCleaner {
 
   #rewriteRun(chunk: Chunk, topicId: number, run: RecordBatch): number {
     const { log, writer, removed } = this.#store
-    const rest = this.#survivorsOf(run)
+    const rest = withoutDeleted(run, this.#table)
     const records = run.recordCount - (rest?.recordCount ?? 0)
     if (records === 0) return 0
     const freed = Math.min(chunk.bytes, run.bytes.length - (rest?.bytes.length ?? 0))
@@ -188,28 +187,6 @@ export class SharedCleaner {
     this.#metrics.retentionRecords.add(records)
     this.#metrics.retentionBytes.add(freed)
     return freed
-  }
-
-  /** A record that holds its partition's first offset keeps its payload, and gives up the positions of the deleted messages. */
-  #survivorsOf(run: RecordBatch): RecordBatch | undefined {
-    const builder = new RecordBatchBuilder()
-    const topic = builder.topic(must(run.topics[0], 'a run has one topic'))
-    const cursor = new RecordCursor()
-    for (cursor.reset(run); cursor.next(); ) {
-      const fields = sharedFieldsOf(run, cursor)
-      const deleted = (this.#table.get(fields)?.first ?? Number.POSITIVE_INFINITY) - fields.offset - fields.trimmed
-      if (deleted <= 0) builder.copy(run, cursor, topic, run.basePosition)
-      else if (deleted < cursor.count) {
-        const packed = { ...must(cursor.packed, 'a shared record is packed'), count: cursor.count - deleted }
-        const headers = encodeSharedFields({ ...fields, trimmed: fields.trimmed + deleted })
-        const payload = run.bytes.subarray(cursor.payloadStart, cursor.end)
-        builder.appendShared(topic, packed, headers, payload, cursor.position + deleted - run.basePosition)
-      }
-    }
-    if (builder.recordCount === 0) return undefined
-    const rest = builder.build()
-    rest.stamp(run.basePosition, run.appendTimeMs, run.term)
-    return rest
   }
 
   async #raiseStart(): Promise<void> {

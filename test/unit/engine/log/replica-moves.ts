@@ -14,13 +14,14 @@ export async function order(cluster: StripeCluster, mode: 'partial' | 'backfilli
   await cluster.until(() => isDone, 'the order is committed')
 }
 
-export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500): Promise<void> {
+/** The source is the current leader, unless one is given. */
+export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500, source?: Replica): Promise<void> {
   const { machine } = replica.stripe
   if (machine.entries !== undefined) await runUntilDone(cluster, replica.host.locations.move(GROUP, 'retained'))
+  const sourceMachine = async () => (source ?? (await cluster.led())).stripe.machine
   const others: FullReplica = {
-    readAll: async (_log, from, bytesMax) =>
-      readForCopy((await cluster.led()).stripe.machine, from, Math.min(bytesMax, pageBytes), async () => {}),
-    positionAt: async (_log, timeMs) => positionAt((await cluster.led()).stripe.machine, timeMs),
+    readAll: async (_log, from, bytesMax) => readForCopy(await sourceMachine(), from, Math.min(bytesMax, pageBytes), async () => {}),
+    positionAt: async (_log, timeMs) => positionAt(await sourceMachine(), timeMs),
   }
   const filling = new Backfill(machine)
   for (let steps = 0; ; steps++) {
