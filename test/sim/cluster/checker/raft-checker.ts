@@ -54,7 +54,7 @@ const INDEX_SPAN = 2 ** 32
 export class RaftChecker {
   readonly #group: number
   readonly #logs = new Map<NodeId, ReplicaLog>()
-  /** The logs of nodes that lost their disks. Their earlier acknowledgements may still count towards a quorum. */
+  /** The logs of nodes that lost their disks. Their earlier acknowledgements may still arrive, also after they have restarted. */
   readonly #lostLogs = new Map<NodeId, ReplicaLog>()
   readonly #seen = new Map<NodeId, Seen>()
   readonly #leaders = new Map<Term, NodeId>()
@@ -269,7 +269,7 @@ export class RaftChecker {
   #checkCommit(node: NodeId, { commit, conf, term, role }: GroupStatus): void {
     const entryTerm = role === 'leader' ? term : this.#termOnQuorum(commit)
     for (const half of [conf.voters, conf.outgoing]) {
-      const holders = half.filter((voter) => (this.#logs.get(voter) ?? this.#lostLogs.get(voter))?.holds(commit, entryTerm))
+      const holders = half.filter((voter) => [this.#logs, this.#lostLogs].some((logs) => logs.get(voter)?.holds(commit, entryTerm)))
       if (half.length > 0 && holders.length * 2 <= half.length) {
         const text = `node ${node}, ${role} of term ${term}, has committed entry ${commit}, which is durable only on ${holders.join(', ') || 'none'} of ${half.join(', ')}`
         this.#broken('commit', text)
