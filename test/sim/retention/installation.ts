@@ -8,6 +8,8 @@ import type { Archive } from '#contract/client/pack-store'
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import type { NodeArchives } from '../../../roles/compose/archives.ts'
 import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
+import { parsePackName } from '../../../src/engine/archive/pack-name.ts'
+import { machinesOf } from '../archive/archive-cluster.ts'
 import { SimBackend } from '../archive/backend.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { withSettings } from '../cluster/broker/broker-configuration.ts'
@@ -130,10 +132,19 @@ export class Installation {
     }
   }
 
-  archivesWith(payload: string): readonly string[] {
+  /** The archives that have the payload in an object that `counts`. */
+  archivesWith(payload: string, counts = (_object: string): boolean => true): readonly string[] {
     return [...this.#backends].flatMap(([name, { objects }]) =>
-      [...objects.values()].some((bytes) => bytes.includes(payload)) ? name : [],
+      [...objects].some(([object, bytes]) => bytes.includes(payload) && counts(object)) ? name : [],
     )
+  }
+
+  /** A pack that was uploaded while its series closed is an orphan. Its messages stay in the log, under the log's limits. */
+  readonly isCommitted = (object: string): boolean => {
+    const pack = parsePackName(object)
+    if (pack === undefined) return true
+    const machines = this.cluster.nodes.nodes().flatMap(({ program }) => (program === undefined ? [] : machinesOf(program)))
+    return machines.some(({ log, archive }) => log === pack.log && (archive.get(pack.series)?.progress.end ?? 0) >= pack.to)
   }
 
   warnings(): readonly string[] {

@@ -93,7 +93,8 @@ export class RetentionSimulation {
       const explanation = await this.#explain(topic)
       explanations.set(topic, explanation)
       for (const message of this.#messages.filter((one) => one.topic === topic)) {
-        for (const archive of this.#installation.archivesWith(message.payload)) message.archives.add(archive)
+        for (const archive of this.#installation.archivesWith(message.payload, this.#installation.isCommitted))
+          message.archives.add(archive)
         message.observe(explanation, step, this.world.nowMs)
       }
     }
