@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi } from '../connector-api.ts'
-import { eventually } from '../eventually.ts'
+import { eventually, until } from '../eventually.ts'
 import type { ServerProcess, TestScope } from '../server-process.ts'
 import type { StoredState } from './stored-states.ts'
 
@@ -59,7 +59,12 @@ function publisherIdentity(scope: TestScope): StoredState<ServerProcess> {
 
 function chartHistory(): StoredState<ServerProcess> {
   let first: Record<string, unknown> = {}
-  const stepsOf = async (api: ConnectorApi) => ((await api.ask('GET', '/history?range=5m')) as { data: Record<string, unknown>[] }).data
+  // The sums omit a node that has not answered within a second.
+  const stepsOf = (api: ConnectorApi) =>
+    until(async () => {
+      const { data, meta } = (await api.ask('GET', '/history?range=5m')) as { data: Record<string, unknown>[]; meta: object }
+      return !('missingNodes' in meta) && data
+    })
   return {
     what: 'the chart history',
     async write({ httpPort }) {
