@@ -156,7 +156,7 @@ test('the plain manifests are applied over those of 0.2.0, and do not undo a sca
 
   release.kubelet.faultOf = (_, image) => (image === 'bad' ? 'crashed' : undefined)
   await release.api.shell('kubectl set image statefulset/robustmq-engine robustmq=bad')
-  await release.api.shell('kubectl wait statefulset/robustmq-engine --for=jsonpath={.status.readyReplicas}=4')
+  await until(() => release.kubelet.latest('robustmq-engine-5')?.pod.status?.containerStatuses?.[0]?.image === 'bad')
   await release.change('kubectl rollout undo statefulset/robustmq-engine')
   release.assertStoppedSingly(['robustmq-engine-5', 'robustmq-engine-5'])
 })
