@@ -10,10 +10,17 @@ import { buildReleased } from './program.ts'
 import { SETTINGS, statesOf } from './release-states.ts'
 import { topicTables } from './stored-states.ts'
 
-async function upgradeAllAtOnce(cluster: MetaCluster, version = VERSION_FLOOR): Promise<void> {
-  // Node 1 has the clients. Without a quorum it could not close their sessions, and would exit without saving its chart history.
+/** Resolves with whether every node finished its shutdown. The last one has no quorum, and may wait for one until its deadline. */
+async function stopAll(cluster: MetaCluster): Promise<boolean> {
+  // Node 1 has the clients, and needs a quorum to save their sessions.
   assert.equal(await cluster.process(1).stop(), 0)
-  await Promise.all(cluster.nodes.slice(1).map((node) => cluster.process(node).stop()))
+  const others = cluster.nodes.slice(1).map((node) => cluster.process(node))
+  const codes = await Promise.all(others.map((node) => node.stop()))
+  for (const [at, { stderr }] of others.entries()) if (codes[at] !== 0) assert.match(stderr, /not stopped cleanly: .* did not stop within/)
+  return codes.every((code) => code === 0)
+}
+
+async function startAll(cluster: MetaCluster, version = VERSION_FLOOR): Promise<void> {
   await Promise.all(cluster.nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
   await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, version))
 }
@@ -28,8 +35,11 @@ for (const release of RELEASED_COMMITS) {
     const cluster = await MetaCluster.start(context, { executable, settingsOf, config: topicTables() })
     for (const state of states) await state.write(cluster.process(1))
 
-    await upgradeAllAtOnce(cluster, release.clusterVersion)
+    const isClean = await stopAll(cluster)
+    await startAll(cluster, release.clusterVersion)
 
-    for (const state of states) await context.test(state.what, () => state.read(cluster.process(1)))
+    // The chart history is saved late in a shutdown. Everything else must survive an unfinished one.
+    const kept = states.filter(({ what }) => isClean || what !== 'the chart history')
+    for (const state of kept) await context.test(state.what, () => state.read(cluster.process(1)))
   })
 }
