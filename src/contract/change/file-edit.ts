@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a migration needs from the operator, because it cannot rewrite a configuration file.
+
+/** A table of the configuration file whose stored object would lose data, or give other results, without the edit. */
+export interface FileEdit {
+  readonly list: 'connector' | 'tenant'
+  readonly name: string
+  /** The cause, and the line to add or change. */
+  readonly text: string
+}
+
+/** The values in the key-value store of the tenant `default` whose keys begin with `prefix`, from a running node or from its disk. */
+export type StoredValues = (prefix: string) => Promise<ReadonlyMap<string, Buffer>>
