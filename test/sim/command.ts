@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the seeds that a command line asks for. A failing seed is run again with its trace.
-import { type Arguments, SIMULATIONS } from './simulations.ts'
+import { UnknownScenario } from './scenario.ts'
+import { type Arguments, type Runner, SIMULATIONS } from './simulations.ts'
 
 const TAIL_LINES_DEFAULT = 60
-/** `--brief` prints only a failure's seed and checker, for the mutation runner. */
+/** `--brief` prints only a failure's seed and checker, and goes on with the next seed, for the mutation runner. */
 const SWITCHES = ['--hash', '--minimize', '--reference', '--fixed-roles', '--new-installation', '--brief']
 const NUMBERS = ['--seed', '--seeds', '--from', '--tail']
 const SIMULATION_FLAGS = Object.keys(SIMULATIONS).map((name) => `--${name}`)
-const USAGE = `usage: main.js (--seeds COUNT [--from SEED] | --seed SEED) [SIMULATION ... | [--topologies] --story PART-OF-A-NAME] [OPTION ...]
+const USAGE = `usage: main.js (--seeds COUNT [--from SEED] | --seed SEED) [SIMULATION ...] [--story PART-OF-A-NAME] [OPTION ...]
        main.js --inject MUTANT (the arguments above)
-       main.js --mutants [--update | --baselines | --no-baselines] [PART-OF-A-NAME ...]
+       main.js --mutants [--check | [--from SEED] [--sample COUNT]] [PART-OF-A-NAME ...]
 simulations: ${SIMULATION_FLAGS.join(' ')}
 options: ${SWITCHES.join(' ')} --tail LINES
 `
@@ -33,11 +34,29 @@ export async function runCommand(words: readonly string[]): Promise<number> {
     const share = given.chosen.length > 0 ? 1 : simulation.share
     if (share === undefined) continue
     const run = await simulation.load()
-    const exitCode = await run({ ...given, count: Math.ceil(given.count / share) }, name)
+    const seeds = { ...given, count: Math.ceil(given.count / share) }
+    const exitCode = await (given.brief ? runEach(run, seeds, name) : run(seeds, name)).catch(reportUnknownScenario)
     if (exitCode !== 0) return exitCode
   }
   if (!given.hash) process.stdout.write(`passed: ${words.join(' ')}\n`)
   return 0
+}
+
+/** Announces each seed, so that the mutation runner knows which one hung or killed the process. */
+async function runEach(run: Runner, given: Arguments, name: string): Promise<number> {
+  let exitCode = 0
+  for (let seed = given.from; seed < given.from + given.count; seed++) {
+    process.stdout.write(`begin ${seed}\n`)
+    exitCode = Math.max(exitCode, await run({ ...given, from: seed, count: 1 }, name))
+    process.stdout.write(`end ${seed}\n`)
+  }
+  return exitCode
+}
+
+function reportUnknownScenario(error: unknown): number {
+  if (!(error instanceof UnknownScenario)) throw error
+  process.stderr.write(`${error.message}\n`)
+  return 2
 }
 
 function readCommand(words: readonly string[]): Command | undefined {
@@ -55,7 +74,7 @@ function readCommand(words: readonly string[]): Command | undefined {
   const count = seed === undefined ? numbers.get('--seeds') : 1
   if (count === undefined || ![...numbers.values()].every(Number.isSafeInteger)) return undefined
   const reference = words.includes('--reference')
-  if (scenario !== undefined && !chosen.includes('--topologies')) chosen.push('--brokers')
+  if (scenario !== undefined && chosen.length === 0) chosen.push('--brokers')
   if (chosen.length === 0 && (reference || seed !== undefined)) chosen.push('--single')
   return {
     chosen,

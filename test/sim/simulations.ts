@@ -7,7 +7,7 @@ import type { SingleArguments } from './single-main.ts'
 export type Arguments = SingleArguments & BrokerArguments
 
 /** Resolves with the exit code. */
-type Runner = (given: Arguments, name: string) => Promise<number>
+export type Runner = (given: Arguments, name: string) => Promise<number>
 
 interface Entry {
   /** Without a flag, the simulation gets one in this many seeds, and at least one. Undefined if it runs only when named. */

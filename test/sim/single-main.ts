@@ -6,6 +6,7 @@ import { composeProduction } from './composition.ts'
 import { explain, installationFlag, kindOf, messageOf } from './failure.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
+import { type Run, runFlags, runsOf } from './scenario.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
 
 const PROGRESS_MS = 5_000
@@ -28,8 +29,9 @@ export async function runSingle(given: SingleArguments): Promise<number> {
   const totals: Totals = { events: 0, virtualMs: 0, deliveries: 0, probes: new Map() }
   const startedMs = Date.now()
   let reportedMs = startedMs
-  for (let seed = given.from; seed < given.from + given.count; seed++) {
-    const result = await runSeed(seed, compose, given)
+  for (const run of runsOf(given)) {
+    const { seed } = run
+    const result = await runSeed(run, compose, given)
     if (result === undefined) return 1
     add(totals, result)
     if (given.hash) process.stdout.write(`seed ${seed} hash ${result.hash}\n`)
@@ -42,8 +44,9 @@ export async function runSingle(given: SingleArguments): Promise<number> {
 }
 
 /** Reports a failure and then returns undefined. */
-async function runSeed(seed: number, compose: ComposeConfigured, given: SingleArguments): Promise<SimulationResult | undefined> {
-  const options = { seed, compose, shares: !given.reference, drawsInstallation: given.drawsInstallation && !given.reference }
+async function runSeed(run: Run, compose: ComposeConfigured, given: SingleArguments): Promise<SimulationResult | undefined> {
+  const { seed } = run
+  const options = { ...run, compose, shares: !given.reference, drawsInstallation: given.drawsInstallation && !given.reference }
   const simulation = new Simulation(options)
   try {
     return await simulation.run()
@@ -54,7 +57,7 @@ async function runSeed(seed: number, compose: ComposeConfigured, given: SingleAr
       await explain(error, {
         again: new Simulation({ ...options, recording: true }),
         name: `seed ${seed}`,
-        repeat: `--seed ${seed}${given.reference ? ' --reference' : installationFlag(given)}`,
+        repeat: `--single ${runFlags(run)}${given.reference ? ' --reference' : installationFlag(given)}`,
         tailLines: given.tailLines,
         sameBy: messageOf,
       })

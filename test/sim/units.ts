@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The simulator's share of the full tier, as units for the test runner's queue. Loads no product code.
-import { baselinesOf, MUTANTS } from './mutants/catalog.ts'
+import { MUTANTS } from './mutants/catalog.ts'
 import { SIMULATIONS, type SimulationName } from './simulations.ts'
 
 const MAIN = 'dist/test/sim/main.js'
@@ -26,8 +26,6 @@ export interface Unit {
   readonly name: string
   /** Arguments for node, in the repository's root. Exit code 0 is a pass, and the last line of output a summary. */
   readonly argv: readonly string[]
-  /** All that the unit reads from the mutant tables, as JSON data. */
-  readonly definition?: unknown
 }
 
 export function seedUnits(firstSeed: number): readonly Unit[] {
@@ -42,20 +40,10 @@ export function seedUnits(firstSeed: number): readonly Unit[] {
   })
 }
 
-/** One unit per mutant, and one per simulation that runs the pinned seeds unmutated. A detection needs both. */
-export function mutantUnits(): readonly Unit[] {
-  const detections = MUTANTS.map((mutant) => ({
-    name: `mutant/${mutant.name}`,
-    argv: [MAIN, '--mutants', '--no-baselines', mutant.name],
-    definition: mutant,
-  }))
-  const baselines = [...new Set(MUTANTS.map(({ hunt }) => hunt))].map((simulation) => {
-    const mutants = MUTANTS.filter(({ hunt }) => hunt === simulation)
-    return {
-      name: `baselines/${simulation}`,
-      argv: [MAIN, '--mutants', '--baselines', ...mutants.map(({ name }) => name)],
-      definition: baselinesOf(mutants),
-    }
-  })
-  return [...detections, ...baselines]
+/** The check that the mutants apply to the program, then one unit per mutant. */
+export function mutantUnits(firstSeed: number): readonly Unit[] {
+  return [
+    { name: 'mutants/source-check', argv: [MAIN, '--mutants', '--check'] },
+    ...MUTANTS.map(({ name }) => ({ name: `mutant/${name}`, argv: [MAIN, '--mutants', '--from', String(firstSeed), name] })),
+  ]
 }

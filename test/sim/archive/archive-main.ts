@@ -3,25 +3,29 @@
 import type { ClusterArguments } from '../cluster/cluster-main.ts'
 import { explain, kindOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
+import { runFlags, runsOf } from '../scenario.ts'
 import { ArchiveSimulation } from './archive-simulation.ts'
 import { type HistoryResult, LongHistory } from './long-history.ts'
 
 /** Resolves with the exit code. */
-export async function runArchives({ from, count, hash, brief, tailLines }: ClusterArguments): Promise<number> {
+export async function runArchives(given: ClusterArguments): Promise<number> {
+  const { count, hash, brief, tailLines } = given
   const totals = { events: 0, records: 0, reads: 0 }
   const reached: Reached = new Map()
-  for (let seed = from; seed < from + count; seed++) {
+  for (const run of runsOf(given)) {
+    const { seed } = run
     try {
-      const result = await new ArchiveSimulation({ seed }).run()
+      const result = await new ArchiveSimulation(run).run()
       if (hash) process.stdout.write(`archive ${seed} hash ${result.hash}\n`)
       totals.events += result.events
       totals.records += result.records
       totals.reads += result.reads
       addReached(reached, result.reached)
     } catch (error) {
-      const again = new ArchiveSimulation({ seed, recording: true })
+      const again = new ArchiveSimulation({ ...run, recording: true })
       if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
-      else await explain(error, { again, name: `run with archives ${seed}`, repeat: `--archive --seed ${seed}`, tailLines, sameBy: kindOf })
+      else
+        await explain(error, { again, name: `run with archives ${seed}`, repeat: `--archive ${runFlags(run)}`, tailLines, sameBy: kindOf })
       return 1
     }
   }
@@ -34,14 +38,16 @@ export async function runArchives({ from, count, hash, brief, tailLines }: Clust
 }
 
 /** Resolves with the exit code. */
-export async function runLongHistory({ from, count, brief, tailLines }: ClusterArguments): Promise<number> {
-  for (let seed = from; seed < from + count; seed++) {
+export async function runLongHistory(given: ClusterArguments): Promise<number> {
+  const { brief, tailLines } = given
+  for (const run of runsOf(given)) {
+    const { seed } = run
     try {
-      process.stdout.write(`history ${seed} passed: ${summaryOf(await new LongHistory({ seed }).run())}\n`)
+      process.stdout.write(`history ${seed} passed: ${summaryOf(await new LongHistory(run).run())}\n`)
     } catch (error) {
-      const again = new LongHistory({ seed, recording: true })
+      const again = new LongHistory({ ...run, recording: true })
       if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
-      else await explain(error, { again, name: `history ${seed}`, repeat: `--history --seed ${seed}`, tailLines, sameBy: kindOf })
+      else await explain(error, { again, name: `history ${seed}`, repeat: `--history ${runFlags(run)}`, tailLines, sameBy: kindOf })
       return 1
     }
   }

@@ -3,25 +3,19 @@
 import { inspect } from 'node:util'
 import { explain, failureOf, kindOf, messageOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
+import { runFlags, runsOf, type SeedRange, selectScenarios } from '../scenario.ts'
 import { type ClusterOptions, type ClusterResult, ClusterSimulation } from './cluster-simulation.ts'
 import { kindsOf, minimized, type Reduction } from './minimize.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { TOPOLOGIES } from './topologies.ts'
 
-export interface ClusterArguments {
+export interface ClusterArguments extends SeedRange {
   /** Only some simulations of whole nodes have a choice. */
   readonly drawsInstallation: boolean
-  readonly from: number
-  readonly count: number
   readonly hash: boolean
   readonly minimize: boolean
   readonly brief: boolean
   readonly tailLines: number
-}
-
-export interface ScenarioArguments extends ClusterArguments {
-  /** Runs only the scenarios whose names contain this string, each with every seed. */
-  readonly scenario: string | undefined
 }
 
 const PROGRESS_MS = 5_000
@@ -54,7 +48,7 @@ export async function runClusters(given: ClusterArguments): Promise<number> {
   }
   const startedMs = Date.now()
   let reportedMs = startedMs
-  for (let seed = given.from; seed < given.from + given.count; seed++) {
+  for (const { seed } of runsOf(given)) {
     const cpu = process.cpuUsage()
     const result = await runSeed(seed, given)
     if (result === undefined) return 1
@@ -74,21 +68,26 @@ export async function runClusters(given: ClusterArguments): Promise<number> {
 }
 
 /** Runs each permanent partial failure (T11) and each scenario. The seed varies everything else. */
-export async function runTopologies({ from, count, brief, scenario: named = '' }: ScenarioArguments): Promise<number> {
-  const topologies = TOPOLOGIES.filter(({ name }) => name.includes(named))
-  const scenarios = SCENARIOS.filter(({ name }) => name.includes(named))
+export async function runTopologies({ from, count, brief, scenario: named = '' }: ClusterArguments): Promise<number> {
+  const selected = selectScenarios(
+    [...TOPOLOGIES, ...SCENARIOS].map(({ name }) => name),
+    named,
+  )
+  const topologies = TOPOLOGIES.filter(({ name }) => selected.includes(name))
+  const scenarios = SCENARIOS.filter(({ name }) => selected.includes(name))
   for (let seed = from; seed < from + count; seed++) {
     for (const part of [...topologies.map((topology) => ({ topology })), ...scenarios.map((scenario) => ({ scenario }))]) {
       const failure = await failureOf(new ClusterSimulation({ seed, ...part }))
       if (failure === undefined) continue
       const { name } = 'scenario' in part ? part.scenario : part.topology
       if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}\n`)
-      else process.stderr.write(`${inspect(failure)}\n--- with seed ${seed}: ${name}\n`)
+      else
+        process.stderr.write(`${inspect(failure)}\nrepeat: node dist/test/sim/main.js --topologies ${runFlags({ seed, scenario: name })}\n`)
       return 1
     }
   }
   process.stdout.write(`all ${topologies.length} topologies and ${scenarios.length} scenarios passed with ${count} seeds\n`)
-  return topologies.length + scenarios.length === 0 ? 2 : 0
+  return 0
 }
 
 /** Reports a failure and then returns undefined. */

@@ -3,15 +3,18 @@
 import type { ClusterArguments } from '../cluster/cluster-main.ts'
 import { explain, kindOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
+import { runFlags, runsOf } from '../scenario.ts'
 import { type EngineResult, EngineSimulation } from './engine-simulation.ts'
 
 /** Resolves with the exit code. */
-export async function runEngines({ from, count, hash, brief, tailLines }: Omit<ClusterArguments, 'minimize'>): Promise<number> {
+export async function runEngines(given: Omit<ClusterArguments, 'minimize'>): Promise<number> {
+  const { count, hash, brief, tailLines } = given
   const totals = { events: 0, records: 0, reads: 0, tailBatches: 0, faults: 0, deaths: 0, virtualMs: 0 }
   const reached: Reached = new Map()
   const startedMs = Date.now()
-  for (let seed = from; seed < from + count; seed++) {
-    const simulation = new EngineSimulation({ seed })
+  for (const run of runsOf(given)) {
+    const { seed } = run
+    const simulation = new EngineSimulation(run)
     let result: EngineResult
     try {
       result = await simulation.run()
@@ -20,9 +23,9 @@ export async function runEngines({ from, count, hash, brief, tailLines }: Omit<C
       else if (hash) process.stdout.write(`engine ${seed} hash ${simulation.hash()} failed: ${kindOf(error)}\n`)
       else
         await explain(error, {
-          again: new EngineSimulation({ seed, recording: true }),
+          again: new EngineSimulation({ ...run, recording: true }),
           name: `engine ${seed}`,
-          repeat: `--engine --seed ${seed}`,
+          repeat: `--engine ${runFlags(run)}`,
           tailLines,
           sameBy: kindOf,
         })

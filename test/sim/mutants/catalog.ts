@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Every mutant, with the seed that `seeds.json` pins for it.
+// Every mutant, and the simulation that hunts it.
 
-import { readFileSync, writeFileSync } from 'node:fs'
 import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
 import { BROKER_MUTANTS } from './broker-mutants.ts'
 import { ENGINE_MUTANTS } from './engine-mutants.ts'
@@ -15,7 +14,7 @@ import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
 import { META_SPLIT_MUTANTS } from './meta-split-mutants.ts'
 import { MQTT_MUTANTS } from './mqtt-mutants.ts'
-import type { Mutant, PinnedMutant } from './mutant.ts'
+import type { Mutant } from './mutant.ts'
 import { OPERATION_MUTANTS } from './operation-mutants.ts'
 import { PARTITION_MUTANTS } from './partition-mutants.ts'
 import { POINT_MUTANTS } from './point-mutants.ts'
@@ -29,11 +28,7 @@ import { SHORTCUT_MUTANTS } from './shortcut-mutants.ts'
 import { STRIPE_SPLIT_MUTANTS } from './stripe-split-mutants.ts'
 import { UPGRADE_MUTANTS } from './upgrade-mutants.ts'
 
-const SEEDS_FILE = new URL('../../../../test/sim/mutants/seeds.json', import.meta.url)
-const readSeeds = (): Record<string, number> => JSON.parse(readFileSync(SEEDS_FILE, 'utf8'))
-const SEEDS = readSeeds()
-
-export const MUTANTS: readonly PinnedMutant[] = [
+export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
   ...MQTT_MUTANTS,
   ...META_MUTANTS,
@@ -59,14 +54,7 @@ export const MUTANTS: readonly PinnedMutant[] = [
   ...HANDOVER_MUTANTS,
   ...UPGRADE_MUTANTS,
   ...SHORTCUT_MUTANTS,
-].map((mutant) => ({ ...mutant, seedFirst: SEEDS[mutant.name] ?? 1 }))
-
-/** Also drops the seeds of removed mutants. */
-export function pinSeed(mutant: Mutant, seed: number): void {
-  const seeds = { ...readSeeds(), [mutant.name]: seed }
-  const names = MUTANTS.map(({ name }) => name).sort()
-  writeFileSync(SEEDS_FILE, `${JSON.stringify(seeds, names, 2)}\n`)
-}
+]
 
 export function flagsOf({ hunt, scenario, drawsInstallation }: Mutant): readonly string[] {
   if (scenario !== undefined) return [`--${hunt}`, '--story', scenario]
@@ -74,13 +62,7 @@ export function flagsOf({ hunt, scenario, drawsInstallation }: Mutant): readonly
 }
 
 /** Each part selects the mutant of that name, or else all whose names contain it. No parts select every mutant. */
-export function selectMutants(parts: readonly string[]): readonly PinnedMutant[] {
+export function selectMutants(parts: readonly string[]): readonly Mutant[] {
   if (parts.length === 0) return MUTANTS
   return parts.flatMap((part) => MUTANTS.find(({ name }) => name === part) ?? MUTANTS.filter(({ name }) => name.includes(part)))
-}
-
-/** The distinct command lines that run the mutants' pinned seeds. */
-export function baselinesOf(mutants: readonly PinnedMutant[]): readonly (readonly string[])[] {
-  const commands = mutants.map((mutant) => [...flagsOf(mutant), '--seed', String(mutant.seedFirst)])
-  return [...new Map(commands.map((words) => [words.join(' '), words])).values()]
 }

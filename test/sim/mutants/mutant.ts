@@ -17,17 +17,12 @@ export interface Mutant extends Replacement {
   /** Further replacements that remove redundant guards, which would mask the bug. */
   readonly also?: Replacement | readonly Replacement[]
   readonly hunt: SimulationName
-  /** Runs only the scenarios whose names contain this string. */
+  /** Runs only the scenario of this name, or else those whose names contain it. */
   readonly scenario?: string
   /** The seeds draw their installations. Otherwise all are new. */
   readonly drawsInstallation?: true
   /** The failures that count as a detection: parts of what `kindOf` returns, or all of it for an assertion. */
   readonly expected: readonly string[]
-  /** The number of runs within which the mutant must be detected. */
+  /** The number of seeds within which the mutant must be detected: at least ten times the mean, so that a miss is rarer than 1 in 10,000. */
   readonly seedsMax: number
-}
-
-export interface PinnedMutant extends Mutant {
-  /** A seed known to detect the mutant. The search starts there, and continues if the simulation has changed. */
-  readonly seedFirst: number
 }

@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies mutants to the text of the compiled program, and runs the simulator in a child process, since a mutant may hang or kill it.
-import { execFile } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { text } from 'node:stream/consumers'
+import { CRASH } from '../failure.ts'
 import { DIST, type Files } from '../linker.ts'
-import type { RunResult, Seeds } from './detector.ts'
+import type { Failure, Seeds } from './detector.ts'
 import type { Mutant, Replacement } from './mutant.ts'
 
-/** A process that runs longer has hung, or the machine is overloaded. */
-const RUN_MS_MAX = 300_000
+/** A seed that runs longer has hung, or the machine is overloaded. */
+const SEED_MS_MAX = 180_000
+const USAGE_ERROR = 2
 
 export const replacementsOf = (mutant: Mutant): readonly Replacement[] => [mutant, mutant.also ?? []].flat()
 
@@ -23,19 +28,42 @@ export function mutate(mutant: Mutant): Files {
   return files
 }
 
-export function simulate({ flags, from, count }: Seeds, mutant?: Mutant): Promise<RunResult> {
+/** One process runs all seeds, so that the JIT warms up once. Another takes over after a seed that kills it or hangs. */
+export async function* simulate({ flags, from, count }: Seeds, mutant?: Mutant): AsyncGenerator<Failure> {
   const injection = mutant === undefined ? [] : ['--inject', mutant.name]
-  const argv = [join(DIST, 'test/sim/main.js'), ...injection, ...flags, '--from', String(from), '--seeds', String(count), '--brief']
-  return new Promise((resolve) => {
-    const stop = () => child.kill()
-    process.on('exit', stop)
-    const child = execFile(process.execPath, argv, { timeout: RUN_MS_MAX }, (error, output, errors) => {
-      process.off('exit', stop)
-      const [, seed, reason] = /^found (\d+) (.*)$/m.exec(output) ?? []
-      if (reason !== undefined) resolve({ kind: 'failed', seed: Number(seed), reason })
-      else if (error === null) resolve({ kind: 'passed' })
-      else if (error.killed) resolve({ kind: 'aborted', reason: `no end within ${RUN_MS_MAX / 1000} s` })
-      else resolve({ kind: 'aborted', reason: `the process died: ${/^\w*Error\b.*/m.exec(errors)?.[0] ?? error.signal ?? error.code}` })
-    })
-  })
+  for (let next = from; next < from + count; ) {
+    const range = ['--from', String(next), '--seeds', String(from + count - next)]
+    const last = yield* runProcess([...injection, ...flags, ...range, '--brief'])
+    next = last + 1
+  }
+}
+
+/** Returns the last seed that began. Throws if the command itself is at fault. */
+async function* runProcess(words: readonly string[]): AsyncGenerator<Failure, number> {
+  const child = spawn(process.execPath, [join(DIST, 'test/sim/main.js'), ...words], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const ended = Promise.all([text(child.stderr), once(child, 'close')])
+  const stop = () => child.kill('SIGKILL')
+  const watchdog = setTimeout(stop, SEED_MS_MAX)
+  process.on('exit', stop)
+  try {
+    let seed: number | undefined
+    let isComplete = false
+    for await (const line of createInterface({ input: child.stdout })) {
+      watchdog.refresh()
+      const [, event, number, reason = ''] = /^(begin|found|end) (\d+) ?(.*)$/.exec(line) ?? []
+      if (event === undefined) continue
+      seed = Number(number)
+      isComplete = event !== 'begin'
+      if (event === 'found') yield { seed, reason }
+    }
+    const [errors] = await ended
+    const cause = /^\w*Error\b.*/m.exec(errors)?.[0] ?? child.signalCode ?? errors.trim()
+    if (seed === undefined || child.exitCode === USAGE_ERROR) throw new Error(`the simulation did not start: ${cause}`)
+    if (!isComplete) yield { seed, reason: CRASH + (child.killed ? `no end within ${SEED_MS_MAX / 1000} s` : `the process died: ${cause}`) }
+    return seed
+  } finally {
+    clearTimeout(watchdog)
+    process.off('exit', stop)
+    stop()
+  }
 }

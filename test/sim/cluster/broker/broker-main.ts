@@ -2,28 +2,34 @@
 // Runs seeds of the MQTT cluster simulation, and reports how to reproduce a failure.
 import { explain, failureOf, installationFlag, kindOf } from '../../failure.ts'
 import { addReached, type Reached, reachedLine } from '../../reached.ts'
-import type { ClusterArguments, ScenarioArguments } from '../cluster-main.ts'
+import { runFlags, runsOf } from '../../scenario.ts'
+import type { ClusterArguments } from '../cluster-main.ts'
 import { kindsOf, minimized, type Reduction } from '../minimize.ts'
 import { type BrokerOptions, type BrokerResult, BrokerSimulation } from './broker-simulation.ts'
 import type { BrokerScenario } from './scenario/scenario.ts'
 import { ScenarioSimulation } from './scenario/scenario-simulation.ts'
 import { BROKER_SCENARIOS } from './scenario/scenarios.ts'
 
-/** One in this many seeds also runs a scenario. */
-const SCENARIO_SHARE = 3
-
-export interface BrokerArguments extends ScenarioArguments {
+export interface BrokerArguments extends ClusterArguments {
   readonly drawsRoles: boolean
 }
 
 /** Resolves with the exit code. Runs that scale or split have no scenarios. */
 export async function runBrokerClusters(given: BrokerArguments, { scales = false, splits = false } = {}): Promise<number> {
-  const { from, count, hash, minimize, brief, tailLines, scenario: named, drawsRoles } = given
-  if (named !== undefined) return runScenarios(named, given)
+  const { count, hash, minimize, brief, tailLines, drawsRoles } = given
+  const scripts = scales || splits ? [] : BROKER_SCENARIOS
   const totals = { events: 0, published: 0, deliveries: 0, stored: 0, virtualMs: 0 }
   const reached: Reached = new Map()
   const startedMs = Date.now()
-  for (let seed = from; seed < from + count; seed++) {
+  for (const { seed, scenario } of runsOf(
+    given,
+    scripts.map(({ name }) => name),
+  )) {
+    const script = scripts.find(({ name }) => name === scenario)
+    if (script !== undefined) {
+      if (await play(seed, script, brief, tailLines)) continue
+      return 1
+    }
     const options = { seed, scales, splits, drawsRoles, drawsInstallation: given.drawsInstallation }
     let result: BrokerResult
     try {
@@ -33,8 +39,6 @@ export async function runBrokerClusters(given: BrokerArguments, { scales = false
       else await reportFailure(minimize ? await smallest(options, error) : options, tailLines, error)
       return 1
     }
-    const scenario = scales || splits ? undefined : scenarioOf(seed)
-    if (scenario !== undefined && !(await play(seed, scenario, brief, tailLines))) return 1
     if (hash) process.stdout.write(`brokers ${seed} hash ${result.hash}\n`)
     totals.events += result.events
     totals.published += result.published
@@ -43,7 +47,7 @@ export async function runBrokerClusters(given: BrokerArguments, { scales = false
     totals.virtualMs += result.virtualMs
     addReached(reached, [...result.faults, ...result.probes])
   }
-  if (hash) return 0
+  if (hash || totals.events === 0) return 0
   const seconds = (Date.now() - startedMs) / 1000
   const { user, system } = process.cpuUsage()
   const { events, published, deliveries, stored } = totals
@@ -52,18 +56,6 @@ export async function runBrokerClusters(given: BrokerArguments, { scales = false
   process.stdout.write(`all ${count} clusters of brokers passed: ${done} (${cost})\n`)
   process.stdout.write(reachedLine(reached))
   return 0
-}
-
-function scenarioOf(seed: number): BrokerScenario | undefined {
-  return seed % SCENARIO_SHARE === 0 ? BROKER_SCENARIOS[(seed / SCENARIO_SHARE) % BROKER_SCENARIOS.length] : undefined
-}
-
-async function runScenarios(named: string, { from, count, brief, tailLines }: ClusterArguments): Promise<number> {
-  const scenarios = BROKER_SCENARIOS.filter(({ name }) => name.includes(named))
-  for (let seed = from; seed < from + count; seed++)
-    for (const scenario of scenarios) if (!(await play(seed, scenario, brief, tailLines))) return 1
-  process.stdout.write(`${scenarios.length} scenarios passed with ${count} seeds\n`)
-  return scenarios.length === 0 ? 2 : 0
 }
 
 /** Reports any failure, and returns whether the scenario passed. */
@@ -76,7 +68,7 @@ async function play(seed: number, scenario: BrokerScenario, brief: boolean, tail
     await explain(failure, {
       again,
       name: `scenario ${seed}, ${scenario.name},`,
-      repeat: `--story '${scenario.name}' --seed ${seed}`,
+      repeat: runFlags({ seed, scenario: scenario.name }),
       tailLines,
       sameBy: kindOf,
     })

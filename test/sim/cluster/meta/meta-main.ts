@@ -2,16 +2,18 @@
 // Runs seeds of the metadata simulation, and reports how to reproduce a failure.
 import { explain, failureOf, kindOf } from '../../failure.ts'
 import { addReached, type Reached, reachedLine } from '../../reached.ts'
+import { runsOf } from '../../scenario.ts'
 import type { ClusterArguments } from '../cluster-main.ts'
 import { kindsOf, minimized, type Reduction } from '../minimize.ts'
 import { type MetaOptions, type MetaResult, MetaSimulation } from './meta-simulation.ts'
 
 /** Resolves with the exit code. */
-export async function runMetaClusters({ from, count, hash, minimize, brief, tailLines }: ClusterArguments): Promise<number> {
+export async function runMetaClusters(given: ClusterArguments): Promise<number> {
+  const { count, hash, minimize, brief, tailLines } = given
   const totals = { events: 0, calls: 0, revisions: 0, takeovers: 0, replaced: 0, virtualMs: 0 }
   const reached: Reached = new Map()
   const startedMs = Date.now()
-  for (let seed = from; seed < from + count; seed++) {
+  for (const { seed } of runsOf(given)) {
     let result: MetaResult
     try {
       result = await new MetaSimulation({ seed }).run()

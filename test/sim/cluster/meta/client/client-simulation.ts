@@ -13,6 +13,7 @@ import { explain, failureOf, kindOf } from '../../../failure.ts'
 import { LogCollector } from '../../../port/logger.ts'
 import { SimNetwork } from '../../../port/network.ts'
 import { SimProbe } from '../../../port/probe.ts'
+import { runsOf } from '../../../scenario.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import { World } from '../../../world/world.ts'
 import type { ClusterArguments } from '../../cluster-main.ts'
@@ -213,8 +214,9 @@ export class MetaClientSimulation {
 }
 
 /** Resolves with the exit code of the command. */
-export async function runMetaClients({ from, count, brief, tailLines }: ClusterArguments): Promise<number> {
-  for (let seed = from; seed < from + count; seed++) {
+export async function runMetaClients(given: ClusterArguments): Promise<number> {
+  const { count, brief, tailLines } = given
+  for (const { seed } of runsOf(given)) {
     const failure = await failureOf(new MetaClientSimulation(seed))
     if (failure === undefined) continue
     const scenario = { name: `meta clients ${seed}`, repeat: `--meta-clients --seed ${seed}`, tailLines, sameBy: kindOf }
