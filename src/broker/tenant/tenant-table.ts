@@ -6,8 +6,9 @@ import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { isJsonObject } from '#base/text/json'
+import { isJsonObject, parseJsonObject } from '#base/text/json'
 import { isBoolean, isCount, isString, objectOf } from '#base/text/json-shape'
+import type { StoredValues } from '#contract/change/file-edit'
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import { DEFAULT_TENANT, DEFAULT_TENANT_NAME, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
@@ -28,7 +29,7 @@ const LAST_ID = '#last'
 const deletedKey = (id: TenantId): string => `#${id}`
 const READ_MS_MAX = 5_000
 
-/** Release 0.2.0 cannot change settings that have a key unknown to it, so later keys are stored beside them. */
+/** These three settings are stored beside the others. */
 type StoredTenant = Tenant & Pick<TenantSettings, 'keepUnread' | 'countAllBytes' | 'exactMaxBytes'>
 type Entry = StoredTenant | TenantId
 
@@ -55,6 +56,13 @@ export const TENANTS_TABLE = 'tenants'
 export function storedTenantNames(entries: readonly unknown[]): ReadonlyMap<TenantId, string> {
   const tenants = entries.filter(isTenant) as readonly StoredTenant[]
   return new Map(tenants.filter(({ state }) => state !== 'deleting').map(({ id, name }) => [id, name]))
+}
+
+/** The tenants by name, without those that are being deleted, for code that has no running table. */
+export async function readStoredTenants(stored: StoredValues): Promise<ReadonlyMap<string, Tenant>> {
+  const entries = Array.from((await stored(`table/${TENANTS_TABLE}/`)).values(), (value) => parseJsonObject(value)?.['entry'])
+  const tenants = (entries.filter(isTenant) as readonly StoredTenant[]).filter(({ state }) => state !== 'deleting')
+  return new Map(tenants.map((tenant) => [tenant.name, fromStored(tenant)]))
 }
 
 export const noSuchTenant = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)
@@ -126,6 +134,11 @@ export class TenantTable implements TenantDirectory, Component {
       if (current === undefined) changes.set(LAST_ID, tenant.id)
       if (await this.#commit(changes)) return tenant
     }
+  }
+
+  /** Replaces the tenant that `named` returns now. False if another node has changed it, which `named` then shows. */
+  replace(tenant: Tenant): Promise<boolean> {
+    return this.#commit(new Map([[tenant.name, tenant]]))
   }
 
   setSuspended(name: string, isSuspended: boolean): Promise<Tenant> {
