@@ -166,6 +166,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
   connector: [
     { part: 'index.ts', mayImport: ['*'] },
     { part: 'admin/', mayImport: ['*'] },
+    { part: 'migration/', mayImport: ['run/', 'definition/', 'sink/'] },
     { part: 'hub/', mayImport: ['run/', 'link/', 'sink/'] },
     { part: 'run/', mayImport: ['definition/', 'link/', 'bridge/', 'source/', 'sink/'] },
     { part: 'definition/', mayImport: ['link/', 'bridge/', 'source/', 'sink/'] },

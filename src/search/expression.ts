@@ -61,6 +61,8 @@ export interface Expression {
   readonly readsMembers: boolean
   /** It uses the payload as a whole, so the result can depend on the payload's type. */
   readonly readsWholePayload: boolean
+  /** It may pass a text without a UTC offset to `timestamp(text)`, so the result can depend on the option `timeZone`. */
+  readonly mayReadLocalTime: boolean
   /** Release 0.2.0 refuses `filter(…).map(…)`. */
   readonly chainsMacros: boolean
   /** The functions that it calls and release 0.2.0 lacks. */
@@ -160,6 +162,7 @@ export async function compileExpression(text: string, options: ExpressionOptions
     defects,
     readsMembers: uses.some(({ name, isContainer }) => name === 'payload' && isContainer),
     readsWholePayload: uses.some(({ name, isContainer }) => name === 'payload' && !isContainer),
+    mayReadLocalTime: mayReadLocalTime(compiled.ast),
     chainsMacros: hasChainedMacros(compiled.ast),
     addedFunctions: addedFunctionsIn(compiled.ast),
     laterCalls: laterCallsIn(compiled.ast),
@@ -238,6 +241,17 @@ function literalDefects(node: ASTNode, environment: Environment, patterns: Map<s
     defects.push(call === undefined ? summaryOf(error) : `${call.name}(): ${summaryOf(error)}`)
   }
   return defects
+}
+
+function mayReadLocalTime(node: ASTNode): boolean {
+  const call = functionCallOf(node)
+  const [operand, format] = call?.name === 'timestamp' ? call.operands : []
+  return (operand !== undefined && format === undefined && mayBeLocalTime(operand)) || nodesIn(node.args).some(mayReadLocalTime)
+}
+
+function mayBeLocalTime({ op, args, checkedType }: ASTNode): boolean {
+  if (op === 'value') return typeof args === 'string' && !/:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/.test(args)
+  return !['*', '/', '%', '-'].includes(op) && ['dyn', 'string'].includes(checkedType?.name ?? 'dyn')
 }
 
 const literalOf = ({ op, args }: ASTNode): unknown => (op === 'value' ? args : op === '-_' ? negativeLiteralOf(args as ASTNode) : undefined)

@@ -166,7 +166,7 @@ export const lacksTimeZone = (table: ConnectorTable): boolean =>
 export const insertsPayloadForEach = (table: ConnectorTable): boolean =>
   table['each'] !== undefined && stringsIn(table).some(hasPayloadPlaceholder)
 
-const expressionsIn = ({ each, where, set }: ConnectorTable): readonly string[] => stringsIn({ each, where, set })
+export const expressionsIn = ({ each, where, set }: ConnectorTable): readonly string[] => stringsIn({ each, where, set })
 
 /** All keys that a connector of the type has; undefined when there is no such type. */
 export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {

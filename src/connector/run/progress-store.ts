@@ -76,7 +76,7 @@ export interface Presence extends Pick<Progress, 'owner'> {
 }
 
 const VERSION = 1
-const PREFIX = 'connector/'
+export const PROGRESS_PREFIX = 'connector/'
 
 export const NO_TOTALS: Totals = Object.freeze({ written: 0, deadLetters: 0, lost: 0 })
 
@@ -115,7 +115,7 @@ export class ProgressStore {
 
   constructor(kv: KvClient) {
     this.#kv = kv
-    this.#presences = new SpanCache(kv, PREFIX, presenceIn)
+    this.#presences = new SpanCache(kv, PROGRESS_PREFIX, presenceIn)
   }
 
   /** From memory, and may lag behind `readStale`. */
@@ -189,7 +189,7 @@ export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, posit
   })
 }
 
-const keyOf = (name: string): Buffer => Buffer.from(PREFIX + name)
+const keyOf = (name: string): Buffer => Buffer.from(PROGRESS_PREFIX + name)
 
 /** The key range of a connector's per-node progress. */
 const spanOf = (name: string): KvSpan => ({ gte: keyOf(`${name}/`), lt: keyOf(`${name}0`) })

@@ -40,7 +40,7 @@ export type ColumnEncoder = (value: unknown) => string | Buffer | null
 /** The encoder returns null for a missing value, and throws RecordError for one that would not be stored exactly. */
 export function columnEncoder(placeholder: Placeholder, { name, rule }: ColumnType): ColumnEncoder {
   const isPayload = placeholder[0] === 'payload' && placeholder.length === 1
-  const isMember = placeholder[0] === 'payload' && placeholder.length > 1
+  const isMember = placeholder[0] === 'item' || (placeholder[0] === 'payload' && placeholder.length > 1)
   // The broker's own id and arrival time take the width and precision of their column.
   const isChecked = placeholder[0] !== 'time' && placeholder[0] !== 'id'
   const refuse = (problem: string): never => {

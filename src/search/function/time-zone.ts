@@ -70,3 +70,9 @@ export function isTimeZone(name: string): boolean {
     return false
   }
 }
+
+/** Only for advice to operators: no result may depend on it. A machine whose zone is unknown runs in UTC. */
+export function machineTimeZone(): string {
+  const { timeZone = 'UTC' } = new Intl.DateTimeFormat().resolvedOptions()
+  return isTimeZone(timeZone) ? timeZone : 'UTC'
+}

@@ -51,7 +51,9 @@ export interface KeyedChange {
   readonly change: FilterChange
 }
 
-const openTable = (tables: ClusterTables): VersionedTable<HoldEntry> => tables.versionedTable('connector-holds', readHoldEntry)
+export const HOLDS_TABLE = 'connector-holds'
+
+const openTable = (tables: ClusterTables): VersionedTable<HoldEntry> => tables.versionedTable(HOLDS_TABLE, readHoldEntry)
 
 /** For a tenant that is not running. */
 export async function storedConnectorHolds(tables: ClusterTables): Promise<readonly Pick<HeldChange, 'id' | 'effects'>[]> {

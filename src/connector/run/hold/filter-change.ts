@@ -72,7 +72,8 @@ export function linesToRestore(key: string, { origin, before: { filters, setting
   return [note, isLink ? '[[link]]' : '[[connector]]', ...pairsOf({ name: key, ...(!isLink && { type }), ...keys }), ''].join('\n')
 }
 
-const pairsOf = (table: object): readonly string[] =>
+/** The members of a table as lines of TOML. */
+export const pairsOf = (table: object): readonly string[] =>
   Object.entries(table).map(([key, value]) => `${/^[\w-]+$/.test(key) ? key : JSON.stringify(key)} = ${inline(value)}`)
 
 function inline(value: unknown): string {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { columnEncoder } from '../../../../src/connector/sink/column-value.ts'
 import { previewValue, rowInsert, STATEMENT, statementText } from '../../../../src/connector/sink/statement.ts'
 import { type Template, valueAt } from '../../../../src/connector/sink/template.ts'
 import { recordOf } from '../sink-record.ts'
@@ -37,4 +38,11 @@ it('the VALUES row of an insert is detected where it can be repeated for batchin
     "insert into t values (${id}, ')')",
   ]
   for (const sql of others) assert.equal(rowInsert(parse(sql)), undefined, sql)
+})
+
+it('a string of `each` stays a string in a JSON column, like a member of the payload', () => {
+  for (const placeholder of [['payload', 'name'], ['item'], ['item', 'name']]) {
+    const encode = columnEncoder(placeholder, { name: 'jsonb', rule: { kind: 'json' } })
+    assert.deepEqual(['abc', '12', 12].map(encode), ['"abc"', '"12"', '12'], placeholder.join('.'))
+  }
 })
