@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Serves the host's callbacks to the processes of its node, on loopback and behind a random token. Responses have the format of
-// [[authentication.http]], so `authenticate` is an ordinary authentication source (D-1316).
+// [[authentication.http]], so `authenticate` is an ordinary authentication source.
 import { randomUUID, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Builds a tenant's admin routes when they are requested, and drops them when idle, because their schemas take much heap (D-2895).
+// Builds a tenant's admin routes when they are requested, and drops them when idle, because their schemas take much heap.
 import { idleCache } from '#base/async/idle-cache'
 import type { Clock } from '#base/port/clock'
 import { type ApiRoute, buildRoutes, type RouteSource, routeName } from '#contract/http/route'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns a chunk into a script that evaluates to one function, for src/runtime/program/chunk-loader.ts. esbuild splits only ES modules,
 // and its own conversion to CommonJS would read every import through a getter. In a function, V8 sees that imports and top-level
-// variables never change, and folds them into optimized code (D-1406).
+// variables never change, and folds them into optimized code.
 import { transform } from 'esbuild'
 
 /** The identifier that replaces `import.meta`. */

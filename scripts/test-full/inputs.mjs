@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The files that a unit's result depends on: the program, and whatever the unit's code names, directly or through other code (D-2761).
+// The files that a unit's result depends on: the program, and whatever the unit's code names, directly or through other code.
 // Any word that resolves to a file or directory counts, which covers imports, pages, fixtures and scripts, and errs towards too many.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'

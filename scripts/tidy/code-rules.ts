@@ -125,7 +125,7 @@ function isMutableCollection(declaration: ts.VariableDeclaration): boolean {
   return /^(Weak)?(Map|Set)$/.test(value.expression.getText()) && !/^Readonly(Map|Set)\b/.test(declaration.type?.getText() ?? '')
 }
 
-/** The compiler reports a required dependency that a composition forgets, but not an optional one (D-3320). */
+/** The compiler reports a required dependency that a composition forgets, but not an optional one. */
 export function checkDependencies(tree: SourceTree): readonly Problem[] {
   return tree.modules
     .filter((module) => isProduct(module.path))

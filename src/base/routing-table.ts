@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps hashes to groups. Each route owns the hashes with one remainder, and splitting (n, r) into (2n, r) and (2n, r + n) leaves all
-// other hashes where they are (D-1004).
+// other hashes where they are.
 import { assert } from './assert.ts'
 
 export interface Route<Target> {

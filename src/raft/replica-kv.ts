@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One replica's access to the node's key-value store. Background work may outlive a dropped replica, and its keys may by then belong to a
-// successor. Revoking the access closes all such writers at once (D-1682).
+// successor. Revoking the access closes all such writers at once.
 import { ForwardingKv } from '#base/port/forwarding-kv'
 import type { KvIterator, KvOperation, KvPair, KvRange, KvWriteOptions } from '#base/port/kv'
 

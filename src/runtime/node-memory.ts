@@ -127,7 +127,7 @@ export class NodeMemory implements Memory {
   }
 }
 
-/** V8 doubles the young generation when many objects survive. That only wastes memory on connections, which are long-lived (D-155). */
+/** V8 doubles the young generation when many objects survive. That only wastes memory on connections, which are long-lived. */
 export class YoungGeneration {
   #holdEnd: NodeJS.Timeout | undefined
 

@@ -36,7 +36,7 @@ export interface Candidates<Schema> {
 
 /** The stored schemas. A `choice` is the value of a `decode` setting: a format, or else 'auto', 'SUBJECT' or 'SUBJECT:VERSION', each with an optional '#MESSAGE'. */
 export interface SchemaCatalog {
-  /** The built-in format that the choice names. A subject of the same name takes precedence (D-2972). */
+  /** The built-in format that the choice names. A subject of the same name takes precedence. */
   formatOf(choice: string): PayloadFormat | undefined
   /** Why nothing can be decoded with the choice. */
   problemWith(choice: string): Promise<string | undefined>

@@ -4,7 +4,7 @@
 //
 //   leaders := nothing -> JSON of LedGroups          open  := tables only u8 | count u16 | group u32 * -> id
 //   read    := id -> page, empty at the end          close := id -> nothing
-//   readAt  := offset u64 | bytes at most u32 | id -> bytes, empty at the end. Can be repeated (D-2884)
+//   readAt  := offset u64 | bytes at most u32 | id -> bytes, empty at the end. Can be repeated
 //   hold    := held -> group u32 *                   openHeld := held -> id          release := cut -> nothing
 //   held    := length u8 | cut | group u32 *
 //   openEntries := (group u32 | previous index u64 | its term u64 | last index u64 | its term u64)* -> id

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fast copies of small ranges, such as topics and payloads, that recur between the same two buffers. `Buffer.copy` allocates a typed
-// array per call, and a DataView moves eight bytes for the cost of one Buffer access (D-158).
+// array per call, and a DataView moves eight bytes for the cost of one Buffer access.
 
 /** Up to this size, copying byte by byte beats `Buffer.copy`, whose code is rarely in the CPU cache. */
 const BY_BYTE_MAX = 96

@@ -261,7 +261,7 @@ const READ_QUERY = z.object({
 })
 type ReadQuery = z.output<typeof READ_QUERY>
 
-/** With `to`, `where`, `decode` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page (D-940). */
+/** With `to`, `where`, `decode` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page. */
 function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock, withRecords: WithRecords): ApiRoute {
   const share = new LoopShare(clock)
   return tenantRoute(

@@ -18,7 +18,7 @@ const CHECK_MS = 1_000
 const RAISED_CHECK_MS = 100
 /**
  * While RocksDB has tables, the next check comes before publishers can have used up the margin at this rate. Once they have overrun
- * the compaction headroom, deleting messages frees nothing (D-2812). A stored byte counts twice, since it also raises the minimum.
+ * the compaction headroom, deleting messages frees nothing. A stored byte counts twice, since it also raises the minimum.
  */
 const MARGIN_BYTES_PER_MS = MIB
 const CHECK_MS_MIN = 20

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Takes a paused client's backlog out of its socket, and replays it as fast as the connection accepts it (D-2900). A write to a client
+// Takes a paused client's backlog out of its socket, and replays it as fast as the connection accepts it (D-2862). A write to a client
 // that has closed resets the connection, and its kernel then drops what it has not sent yet. Spooled input is safe from that.
 import { Ring } from '#base/collection/ring'
 import type { Clock } from '#base/port/clock'

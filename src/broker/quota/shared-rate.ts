@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One process's part of a cluster-wide rate: a token bucket that allows debt, and whose refill rate is a lease (D-2431).
 //
-// Both sides are running totals, and their difference is the sum of the clients' debts. A client waits only for its own debt (D-2890).
+// Both sides are running totals, and their difference is the sum of the clients' debts. A client waits only for its own debt (D-2431).
 
 import type { Clock } from '#base/port/clock'
 import { Debt, DebtLedger } from './debt-ledger.ts'

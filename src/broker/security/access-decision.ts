@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds what decides a request. It repeats the real check with parts of the settings alone, against the opposite default, so it needs no
-// knowledge of how a protocol combines rules, Kafka ACLs and RabbitMQ permissions (D-3502).
+// knowledge of how a protocol combines rules, Kafka ACLs and RabbitMQ permissions.
 import type { Access } from './access.ts'
 import type { AccessPolicy } from './access-policy.ts'
 import type { Principal } from './access-rule.ts'

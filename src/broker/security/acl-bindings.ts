@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka's ACL bindings, which are unordered and in which a denial always wins. They live here rather than in the Kafka protocol because
-// those on topics restrict every protocol (D-1230, D-2632).
+// those on topics restrict every protocol (D-1230).
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { filterLevels } from '#base/filter-relation'
 import { isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'

@@ -151,7 +151,7 @@ function commandOf(noun: string, verb: string | undefined, commands: readonly Co
 
 function parseCommand(command: Command, words: readonly string[]): CommandLine {
   const options = optionsOf(command)
-  // Scripts pass --yes to commands that only warn, and whose help does not suggest a question (D-2622).
+  // Scripts pass --yes to commands that only warn, and whose help does not suggest a question.
   const unlisted = [JSON_OPTION, ...(command.preview === 'warns' ? [YES_OPTION] : [])]
   const args = new ParsedArgs(tokenize(words, [...options, ...unlisted]), (name) => suggestOption(name, options))
   const error = args.error ?? addOperands(command, args)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Earlier names of commands. Each keeps its arguments and output, and prints no notice, because scripts use it (D-3041).
+// Earlier names of commands. Each keeps its arguments and output, and prints no notice, because scripts use it.
 
 /** Maps a former name to the current one. */
 export const FORMER_NAMES: ReadonlyMap<string, string> = new Map([

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sends a change and reports its effects. Only a command that is declared to ask does so, because scripts rely on the others (D-2622).
+// Sends a change and reports its effects. Only a command that is declared to ask does so, because scripts rely on the others.
 import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
 import { effectsIn, effectsText } from '../text/effect-text.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The verbs that several nouns share. A test holds every command to the meaning of its verb (D-3040).
+// The verbs that several nouns share. A test holds every command to the meaning of its verb.
 
 interface Verb {
   readonly meaning: string

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which sites are connected, as state topics, metrics and an alarm. A site's node announces each connection and its end. A killed
-// node announces nothing, so every broker also compares the topics with the sites' saved owners (D-2992).
+// node announces nothing, so every broker also compares the topics with the sites' saved owners.
 
 import { poll } from '#base/async/poller'
 import { ignoreFailure } from '#base/error'

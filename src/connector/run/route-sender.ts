@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends a link's routes of one priority. They share a `SinkRun`, so they keep the order of the logs, and no backlog of another priority
-// delays them. Each route keeps its own offsets and origins, because an edit can regroup the routes (D-2835).
+// delays them. Each route keeps its own offsets and origins, because an edit can regroup the routes (D-2210).
 
 import { must } from '#base/assert'
 import { Sleeper } from '#base/async/sleep'

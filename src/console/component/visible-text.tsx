@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows control, direction and other invisible characters as escapes, in the notation of `robustmq ctl`. Otherwise a client could choose
 // a name that looks like another, or that reverses the text around it. The renderer applies this to every element, so no page can forget
-// it (D-1341). Links, form values and requests keep the original text.
+// it. Links, form values and requests keep the original text.
 import { type ComponentChildren, Fragment, options } from 'preact'
 
 /** Variation selectors are exempt, because ordinary emoji contain them. */

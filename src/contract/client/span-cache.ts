@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A copy in memory of the root store's items under one prefix, for jobs that poll them. It is read on first use and then follows a
-// watch, so polling costs no I/O (D-3411). It may lag, like any stale read.
+// watch, so polling costs no I/O (D-3410). It may lag, like any stale read.
 import { must } from '#base/assert'
 import { keyAfter, prefixEnd } from '#base/binary/bytes'
 import { ignoreFailure } from '#base/error'

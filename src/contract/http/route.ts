@@ -131,7 +131,7 @@ export interface ApiRoute extends Description {
   handle(request: RawRequest): Promise<unknown>
 }
 
-/** A function is called again whenever an idle tenant needs its routes, so it must register nothing and keep no state (D-2895). */
+/** A function is called again whenever an idle tenant needs its routes, so it must register nothing and keep no state. */
 export type RouteSource = ApiRoute | (() => ApiRoute | readonly ApiRoute[])
 
 export const buildRoutes = (sources: readonly RouteSource[]): readonly ApiRoute[] =>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Catalogue names of partitions, and of the logs that partitions share. They start with a wildcard, so no MQTT topic can be routed to a partition (D-810).
+// Catalogue names of partitions, and of the logs that partitions share. They start with a wildcard, so no MQTT topic can be routed to a partition.
 //
 //   name := '#' topic id '/' index '/' topic | '#partitions/' set key '/' index
 

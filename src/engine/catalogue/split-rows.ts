@@ -45,7 +45,7 @@ export class SplitRows {
     await this.#table.add(`${parent}/${index}`, handover)
   }
 
-  /** For a parent that has lost records in a recovery (D-2129). */
+  /** For a parent that has lost records in a recovery. */
   replaceHandover(parent: LogId, index: number, handover: Handover): Promise<void> {
     return this.#table.put(`${parent}/${index}`, handover)
   }

@@ -21,7 +21,7 @@ const CALM_POLL_MS = 100
 const FIRST_RETRY_MS = 1
 /** Pending batches fail after this long without a leader that accepts them, so that publishers never wait forever. */
 const NO_LEADER_TIMEOUT_MS = 10_000
-/** A leader that has accepted a batch gets longer: its disk may be slow, and a publisher's retry would be a duplicate (D-1662). */
+/** A leader that has accepted a batch gets longer: its disk may be slow, and a publisher's retry would be a duplicate. */
 const COMMIT_TIMEOUT_MS = 60_000
 /** How long a log remembers a will message's sequence, by which it rejects late messages. */
 const WILL_SEQUENCE_TTL_MS = 60_000

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides whose disks block the publishers of a queue log. A full follower is left behind, like one that is down, while the others form
-// a quorum (D-1801). The budget of any other voter applies, so that queues do not fill its disk in the first place (D-1620).
+// a quorum (D-1122). The budget of any other voter applies, so that queues do not fill its disk in the first place (D-1620).
 import type { NodeId } from '#base/port/peer-transport'
 
 export interface VoterDisk {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Carries reads of records over one long-lived stream per host and kind of read (D-2503). A gRPC call would copy a page three times on
-// the host, which serves every broker and worker, and would time out while its reply is arriving (D-2884).
+// Carries reads of records over one long-lived stream per host and kind of read. A gRPC call would copy a page three times on
+// the host, which serves every broker and worker, and would time out while its reply is arriving.
 //
 //   request := id u32 | request (read-wire)
 //   reply   := id u32 | last u8 | bytes          the answer (read-wire) is the bytes of all replies with the id

@@ -84,7 +84,7 @@ export class PublisherSequences {
     return address ? await this.#releaseInFamily(address, release) : outcome === true
   }
 
-  /** Descendants come first, and a log refuses while it has a child that this node does not route to yet (D-2124). */
+  /** Descendants come first, and a log refuses while it has a child that this node does not route to yet. */
   async #releaseInFamily(member: StripeAddress, release: Release): Promise<boolean> {
     const deadlineMs = this.#clock.monotonic() + SPLIT_WAIT_MS
     let isKnown = false

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Proves that an [[archive]] table leads every node to the same store. The first node to use it writes a marker with a random name, and
 // records the name in the metadata; the others must find the marker. A node with another bucket would otherwise acknowledge messages
-// that nobody else can read (D-2003).
+// that nobody else can read.
 //
 //   'external-store/' owner '/' archive   -> the marker's name
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the records of a batch that their topic's former logs have stored already. A target cannot inherit their sequences and origin
-// marks, as a split's child does, because it may be created long after the handover. The writer asks the former logs instead (D-2853).
+// marks, as a split's child does, because it may be created long after the handover. The writer asks the former logs instead.
 import { BoundedMap } from '#base/collection/bounded-map'
 import { groupBy } from '#base/collection/group-by'
 import { PlatformError } from '#base/error'

@@ -2,7 +2,7 @@
 // Makes this node a host or a client of each stored log, as the routes say, and switches between the two at run time.
 //
 // Subscribers are served by the local replica or by the feed, never by both. The feed continues where a dropped replica ended. A new
-// replica takes over once it is full and has passed the feed's position (D-1031).
+// replica takes over once it is full and has passed the feed's position.
 import { PeriodicTask } from '#base/async/periodic-task'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'

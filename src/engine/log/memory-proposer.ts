@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commits the entries of a log that is only in memory. Such a log has one replica and nothing to recover, so it needs no Raft group: an entry is applied
-// as soon as its proposer has returned, and is kept nowhere (D-407).
+// as soon as its proposer has returned, and is kept nowhere.
 import { assert } from '#base/assert'
 import type { IdleFastPath } from '#base/async/idle-fast-path'
 import { soon } from '#base/async/soon'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A new subscription must know that all earlier retained messages have reached the metadata, which only the log's leader can confirm.
 // A replica sees which batches contain retained messages, so it queries the leader once for all subscriptions, and again only after
-// another such batch (D-468). A subscription to one topic needs no query unless such a batch names that topic.
+// another such batch. A subscription to one topic needs no query unless such a batch names that topic.
 import type { Position } from '#contract/client/engine-client'
 import { topicHash } from './topic/topic-hash.ts'
 

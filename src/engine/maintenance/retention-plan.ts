@@ -30,7 +30,7 @@ interface DedicatedLimits extends Mutable<RetentionLimits> {
 }
 
 export class RetentionPlan implements RetentionRound {
-  /** Size limits then act on records instead of whole files, because a full tenant never finishes its current file (D-2894). */
+  /** Size limits then act on records instead of whole files, because a full tenant never finishes its current file. */
   hasExactSizes = false
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   readonly #clock: TrimmingDeps['clock']

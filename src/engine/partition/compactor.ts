@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compacts partitions one at a time, so that only one key map is in memory. It works in steps, so a long pass blocks neither retention
-// nor purging (D-807).
+// nor purging.
 
 import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the end of a log's records that match one filter. The result is cached, so later calls scan only new batches (D-815).
+// Finds the end of a log's records that match one filter. The result is cached, so later calls scan only new batches.
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import { Mutex } from '../log/maintenance/mutex.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides when a partition replica leaves the write-ahead log for files of its own (D-1061). In the write-ahead log it shares every
+// Decides when a partition replica leaves the write-ahead log for files of its own (D-1060). In the write-ahead log it shares every
 // fsync, but its records are written again to the key-value store, and a follower that falls far behind is sent all of them.
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { WalResidence } from '../log/maintenance/segment-retention.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Selects the logs that a query must read. The hash of a topic names a stripe in every set, including sets that the topic was never
-// routed to, so an unavailable log is left out unless the topic's settings allow for it (D-2752).
+// routed to, so an unavailable log is left out unless the topic's settings allow for it.
 import type { LogDescription } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
 import type { LogTable } from '../catalogue/log-table.ts'

@@ -95,7 +95,7 @@ export class StripeSplits {
     }
   }
 
-  /** A recovery can leave a parent shorter than it was at its split, and the child's readers would wait for the rest (D-2129). */
+  /** A recovery can leave a parent shorter than it was at its split, and the child's readers would wait for the rest. */
   async #lowerIfLost(child: LogId, { parent, position, offsetBase }: StripeOrigin): Promise<void> {
     const stripe = this.#table.get(parent)
     const index = this.#table.describe(child)?.index

@@ -2,8 +2,7 @@
 // One tenant's client of the node's logs, the default tenant's included. The view owns whatever the tenant's stack registers, and passes
 // a log id on only if the tenant owns the log, because clients supply ids in cursors, receipts and message ids.
 //
-// Another tenant's in-memory log is shown under the id of the first in-memory stripe, since readers take a higher id for a newer log
-// (D-2361).
+// Another tenant's in-memory log is shown under the id of the first in-memory stripe, since readers take a higher id for a newer log.
 
 import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'

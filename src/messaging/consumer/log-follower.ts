@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The read loop of consumers that never switch to live delivery: pages, credit, retries, and losses to retention (D-1821).
+// The read loop of consumers that never switch to live delivery: pages, credit, retries, and losses to retention.
 import { Backoff } from '#base/async/backoff'
 import { CoalescedCall } from '#base/async/coalesced-call'
 import type { Semaphore } from '#base/async/semaphore'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Read-ahead for one consumer. The cost of a read grows with its filter count, especially on a remote node. A consumer with thousands
-// of filters therefore reads larger pages and caches what its client cannot accept yet (D-518).
+// of filters therefore reads larger pages and caches what its client cannot accept yet.
 import type { LogId, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { ShardStore } from '../directory/shard-store.ts'
 

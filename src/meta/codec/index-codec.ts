@@ -211,7 +211,7 @@ export interface IndexSummary {
   /** Zero for `default`, whose totals are part of the replicated state. */
   retainedCount: number
   retainedBytes: number
-  /** The size of delayed messages, will messages and subscriptions. Zero for `default`; stored in place of `lastDisconnectMs` (D-2892). */
+  /** The size of delayed messages, will messages and subscriptions. Zero for `default`; stored in place of `lastDisconnectMs`. */
   rowBytes: number
   readonly timers: TableSummary
   readonly delayed: TableSummary

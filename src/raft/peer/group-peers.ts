@@ -103,7 +103,7 @@ export class GroupPeers {
     return this.#forwarder.now
   }
 
-  /** Sends a core message. Responses on which no commit or read depends are delayed, so that they share a frame (D-3601). */
+  /** Sends a core message. Responses on which no commit or read depends are delayed, so that they share a frame. */
   send(message: Message, conf: ConfState): void {
     const wrapped: PeerMessage = { kind: 'consensus', group: this.#options.group, message }
     const isAcknowledgement = message.kind === 'appendResponse' && !message.rejected

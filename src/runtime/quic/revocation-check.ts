@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Enforces `tls.crl` after the handshake, because the QUIC library takes no revocation lists. The rule is that of the TLS listeners:
-// every CA in a client's chain must have signed a current list, and no certificate of the chain may be revoked (D-1563).
+// every CA in a client's chain must have signed a current list, and no certificate of the chain may be revoked.
 import { constants, type KeyObject, verify, X509Certificate } from 'node:crypto'
 import type { PemFile } from '#base/port/network'
 import {

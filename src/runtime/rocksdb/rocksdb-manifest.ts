@@ -6,7 +6,7 @@
 //
 // Truncating such a tail loses nothing. The write was reported as failed, so RocksDB neither applied the edit nor deleted the files that
 // it replaces, and it appends to that MANIFEST no more. No other fault repeats a record's header, with its checksum, inside the record: a
-// corrupt record that did take effect never looks like this, and is left alone (D-3402).
+// corrupt record that did take effect never looks like this, and is left alone.
 //
 //   file   := block*                                                        32 KiB each; zeros fill a rest too short for a header
 //   record := masked CRC-32C of type and data u32 LE | length u16 LE | type u8 | data

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Limits the share of the event loop that one listener's TLS handshakes take, and refuses the excess before any cryptography (D-2903).
+// Limits the share of the event loop that one listener's TLS handshakes take, and refuses the excess before any cryptography.
 // The limit is on time and not on concurrency, so a slow client holds nothing.
 import { Ring } from '#base/collection/ring'
 import type { Clock } from '#base/port/clock'

@@ -73,7 +73,7 @@ export class TlsAcceptor {
 
   /**
    * Queues the handshake once the first bytes have arrived. Node keeps a TLS connection's first read buffer for its lifetime: 64 KiB
-   * if it reads the socket itself, but 1 KiB if given bytes already read (D-154).
+   * if it reads the socket itself, but 1 KiB if given bytes already read.
    */
   take(socket: Socket): void {
     const failed = (error: Error): void => this.#fail(socket, error.message)

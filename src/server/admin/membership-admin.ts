@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes that show the members, and drain and remove nodes. They run the procedures of `robustmq ctl cluster`, which hold all safety checks (D-2166).
+// Admin routes that show the members, and drain and remove nodes. They run the procedures of `robustmq ctl cluster`, which hold all safety checks.
 
 import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Previews runtime overrides. Files may differ by role, so each effect is described by the nodes that act on its key (D-2711).
+// Previews runtime overrides. Files may differ by role, so each effect is described by the nodes that act on its key.
 import { isListenerKey, type RuntimeValues } from '#base/config/runtime-keys'
 import type { ConfigChange, ConfigPreviews, ResolveConfig } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // paho-mqtt 1.6.1 for Python forgets that it has sent PUBREL if its first attempt to reconnect fails, and publishes the message again. The
-// packet id is free by then, so a broker must deliver a second message [MQTT-4.3.3-12]. A proxy records this against Mosquitto too (D-2836).
+// packet id is free by then, so a broker must deliver a second message [MQTT-4.3.3-12]. A proxy records this against Mosquitto too.
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

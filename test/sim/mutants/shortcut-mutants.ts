@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Injected bugs in the shortcuts by which a cluster saves commits, frames and writes (docs/decisions/cluster-cost.md).
+// Injected bugs in the shortcuts by which a cluster saves commits, frames and writes (docs/decisions/performance.md).
 import type { Mutant } from './mutant.ts'
 
 const WRITE_BEHIND = 'src/raft/write-behind-kv.js'

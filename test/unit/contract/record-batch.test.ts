@@ -158,7 +158,7 @@ test('a builder accepts topics up to the limit of its topic index, and then repo
   assert.equal(builder.topic('t3'), 3)
 })
 
-test('D-407: a batch for a log in memory equals any other once it is sealed, also after it was marked as forwarded', () => {
+test('a batch for a log in memory equals any other once it is sealed, also after it was marked as forwarded', () => {
   const filled = (qos: number): RecordBatchBuilder => {
     const builder = new RecordBatchBuilder()
     for (const topic of ['a', 'größe', 'a', '温度', 'b', 'größe'])

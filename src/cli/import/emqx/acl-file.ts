@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Translates EMQX's acl.conf into ACL rules. Both take the first rule that matches, so the order is kept (D-1972).
+// Translates EMQX's acl.conf into ACL rules. Both take the first rule that matches, so the order is kept.
 import { filterLevels, overlaps } from '#base/filter-relation'
 import { hasWildcard } from '#base/topic-filter'
 import type { Report } from '../report.ts'

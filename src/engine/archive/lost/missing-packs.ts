@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Unlists packs whose objects are gone. A restored cluster reads the packs of the original, which goes on deleting them (D-2734).
+// Unlists packs whose objects are gone. A restored cluster reads the packs of the original, which goes on deleting them.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads packs for all logs of a node through one cache. All of its work shares a budget of a few milliseconds per event loop turn
-// (D-933).
+// Reads packs for all logs of a node through one cache. All of its work shares a budget of a few milliseconds per event loop turn.
 
 import { LoopShare } from '#base/async/loop-share'
 import { ignoreFailure, PlatformError } from '#base/error'

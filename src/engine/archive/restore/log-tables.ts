@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The per-log state in an archive snapshot: series, packs, trim position, topics and log state. Records are excluded. So are sequences
-// and producers, whose stale state would make the restored cluster reject new messages (D-952).
+// and producers, whose stale state would make the restored cluster reject new messages.
 
 import { readUint64 } from '#base/binary/bytes'
 import { pagesIn } from '#base/collection/kv-pages'

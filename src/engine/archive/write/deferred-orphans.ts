@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The orphans that a recovery point may still list. They wait in this node's store, under keys that no backup carries, because a week of
-// them fits in no memory and must outlast restarts (D-3703).
+// them fits in no memory and must outlast restarts.
 //
 //   'sweep-deferred/' archive 0 number-u64 name -> empty          `number` is the last point that can list the object
 import { keyAfter, uint64Bytes } from '#base/binary/bytes'

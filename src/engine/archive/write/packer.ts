@@ -176,7 +176,7 @@ export class Packer {
       const request = { from: to, filters: [], bytesMax: Math.min(pageBytes, bytesMax - bytes), asStored: 'stable' } as const
       const page = await machine.catchUp.read(request, filters)
       const next = Math.min(page.next, end)
-      // A pack has no aborted messages, so it can be read and restored without the log's index (D-1204).
+      // A pack has no aborted messages, so it can be read and restored without the log's index.
       const committed = page.aborted === undefined ? page.batches : withoutAborted(page.batches, page.aborted, next)
       const needsFiltering = page.next > end || committed.some((batch) => leftOut(batch))
       const taken = await resolve(needsFiltering ? mergeRecords([committed], next, leftOut).batches : committed)

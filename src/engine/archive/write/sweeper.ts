@@ -5,7 +5,7 @@
 //
 // With continuous backup, an orphan also waits until the recovery points that may list it are deleted.
 //
-// Most orphans are known when they arise. A daily listing of all packs verifies that none was missed, as after a crash (D-3420).
+// Most orphans are known when they arise. A daily listing of all packs verifies that none was missed, as after a crash.
 import { must } from '#base/assert'
 import type { Compatibility } from '#base/compatibility/compatibility'
 import { ignoreFailure } from '#base/error'

@@ -232,7 +232,7 @@ export class Scrubber {
       TABLES,
       flaws.map((flaw) => this.#withAdvice(flaw)),
     )
-    // Later records wait for the next round, or a log that grows faster than the rate limit would never let this one end (D-423).
+    // Later records wait for the next round, or a log that grows faster than the rate limit would never let this one end.
     const ends = new Map(this.#machines.map(({ log, tail }) => [log, tail.storedEnd]))
     const { damaged: corrupt, verified } = await this.#targets.files((directory) => cursorOf(`files of ${directory}`))
     await this.#report(

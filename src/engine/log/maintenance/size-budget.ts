@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // How long a size limit lets records live. At the limit, that is the age of the oldest record under it. Before, it is estimated from the
-// time in which the newest eighth was written: a window that grows with the data, and costs one lookup (D-3440).
+// time in which the newest eighth was written: a window that grows with the data, and costs one lookup.
 import { must } from '#base/assert'
 import { ageOf } from '#base/clock-correction'
 import { expiryTime } from '#base/port/clock'

@@ -3,7 +3,7 @@
 // log's committed end belongs to a proposal in flight: only the leader has it, and withdraws it if the proposal fails.
 //
 // A split's child inherits its parent's sequences. A sequence that several logs hold is released only by a release that covers them all,
-// the oldest log last, so that a crash in between leaves it where every node finds it (D-2124).
+// the oldest log last, so that a crash in between leaves it where every node finds it.
 //
 // Entries that are replayed after a snapshot change nothing. Applying them again would not be idempotent: a batch would add its
 // sequence, and the release would be ignored because the table already has the publisher's later epoch.

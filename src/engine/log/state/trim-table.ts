@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The trim position, before which the log's records are deleted on all replicas. It can be anywhere, even inside a packed record, whereas
-// a replica's start is a chunk boundary. Readers are cut off immediately; retention later removes the chunks that end before it (D-813).
+// a replica's start is a chunk boundary. Readers are cut off immediately; retention later removes the chunks that end before it.
 //
 //   row     := 'b' -> position u64
 //   command := position u64

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The offsets of shared partitions on a node that does not host their log. The feed reports only that the log has grown, so the cache asks
-// a host for the partitions that changed since a position, and only for the topics that this node's clients use (D-2143).
+// a host for the partitions that changed since a position, and only for the topics that this node's clients use.
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { sleep } from '#base/async/sleep'
 import { slicesOf } from '#base/collection/slices'

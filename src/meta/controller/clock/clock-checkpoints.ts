@@ -21,7 +21,7 @@ const LAST = 'last'
 const ROUND_MS = 1_000
 /** A checkpoint that is this far from the trusted time is replaced. */
 const AGE_MS_MAX = 60_000
-/** A checkpoint's maximum age on flash storage, outside a hold. Resuming from it steps back by less than STEP_MS_MAX (D-3121). */
+/** A checkpoint's maximum age on flash storage, outside a hold. Resuming from it steps back by less than STEP_MS_MAX. */
 const FLASH_AGE_MS_MAX = STEP_MS_MAX - AGE_MS_MAX
 
 export class ClockCheckpoints implements Component {

@@ -154,7 +154,7 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
     return replicas !== assignment.replicas || copies !== assignment.copies
   }
 
-  /** Replicas and copies are added at once, and removed only by the cluster's decision (D-2040). */
+  /** Replicas and copies are added at once, and removed only by the cluster's decision. */
   #countsDue(assignment: Assignment): Pick<Assignment, 'replicas' | 'copies' | 'factorRevision'> {
     const { id, replicas } = assignment
     const settings = this.#settings

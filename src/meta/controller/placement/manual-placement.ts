@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies an operator's choice of replicas and leaders. A reassignment only rewrites the log's row in the placement table; the log's
-// leader then moves the replicas as it does for the balancer (D-1246).
+// leader then moves the replicas as it does for the balancer.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The operator's split request in the root group. It is `pending` until running backups have ended, and then `started`. That row stays
-// after the split, until the next one replaces it. A restore drops only the pending row (D-2180).
+// after the split, until the next one replaces it. A restore drops only the pending row.
 import { isBoolean, isCount, objectOf, optional, type Shape } from '#base/text/json-shape'
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import { SPLIT_KINDS, type SplitKind, type SplitRequest } from '#contract/client/cluster/group-split'

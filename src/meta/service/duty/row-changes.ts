@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts the writes of a data group's local replica by kind of row and tenant, so that a periodic job can tell whether its input has
-// changed (D-3411).
+// changed (D-3410).
 import type { KvOperation } from '#base/port/kv'
 import type { TenantRows } from '#contract/client/duty-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'

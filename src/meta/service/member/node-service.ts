@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registers this node and maintains the cluster version. That version is at least this program's floor, and rises further only when
-// all members support it: at once in a new installation, and otherwise when the upgrade is finalized (D-330, D-1720, D-1721, D-2601).
+// all members support it: at once in a new installation, and otherwise when the upgrade is finalized (D-1720, D-1721, D-2601).
 
 import { Compatibility, type InstallationVersions } from '#base/compatibility/compatibility'
 import { releaseOf } from '#base/compatibility/releases'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pages through unordered collections. Each page scans the collection in slices, so declarations maintain no sorted index (D-1175).
+// Pages through unordered collections. Each page scans the collection in slices, so declarations maintain no sorted index.
 import type { LoopShare } from '#base/async/loop-share'
 import { lowest } from '#base/collection/lowest'
 import { slicesOf } from '#base/collection/slices'

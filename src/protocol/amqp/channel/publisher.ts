@@ -137,7 +137,7 @@ export class Publisher implements EnqueueListener {
     this.wake()
   }
 
-  /** With confirms, the destination's answer becomes a nack. Otherwise only closing the channel can tell the publisher (D-1623). */
+  /** With confirms, the destination's answer becomes a nack. Otherwise only closing the channel can tell the publisher. */
   #refuse(reason: string): void {
     const error = new AmqpError('PRECONDITION_FAILED', reason)
     if (this.#mode !== 'confirm') {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RabbitMQ's health checks, each answered from the condition that means the same here (D-3020).
+// RabbitMQ's health checks, each answered from the condition that means the same here.
 import { portOf } from '#base/address'
 import { isPlatformError } from '#base/error'
 import { NamePattern, PATTERN_RULE } from '#base/text/name-pattern'

@@ -23,7 +23,7 @@ export class Refusal extends Error {
   /** The `error` of the body. The message is its `reason`. */
   readonly error: string
   readonly headers: HeaderValues
-  /** The cause, where `reason` is one of RabbitMQ's fixed texts, which clients compare (D-3021). */
+  /** The cause, where `reason` is one of RabbitMQ's fixed texts, which clients compare. */
   readonly detail: string | undefined
 
   constructor(status: number, error: string, reason: string, { headers = {}, detail }: { headers?: HeaderValues; detail?: string } = {}) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Appends this node's messages to a stream, one batch at a time. A failed batch fails those behind it, so none overtakes another.
 //
-// Forwarded messages are deduplicated by the log's sequence table (D-1163). The origin is the record's publisher, and its sequence is
+// Forwarded messages are deduplicated by the log's sequence table. The origin is the record's publisher, and its sequence is
 // both the record's sequence and its epoch. The log drops a record whose sequence it knows, or whose epoch is stale. After the commit,
 // the sequences are released under the next epoch, which leaves one high-water mark per origin.
 import { Ring } from '#base/collection/ring'

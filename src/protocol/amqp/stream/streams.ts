@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queues of the type 'stream'. Each is a partition log under an internal topic, so its positions are dense offsets and it has its own
-// retention (D-1163). The log is created before the stream's row and removed after it; a sweep removes what a crash leaves between.
+// retention. The log is created before the stream's row and removed after it; a sweep removes what a crash leaves between.
 
 import { LoopShare } from '#base/async/loop-share'
 import { PeriodicTask } from '#base/async/periodic-task'

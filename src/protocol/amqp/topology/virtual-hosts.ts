@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, creates and deletes virtual hosts. One exists if it is '/', if this node's configuration lists it, or if it has a row. Deletion
-// first marks the row, which shuts out clients and declarations, and removes it last, so the sweeper can finish after a crash (D-1902).
+// first marks the row, which shuts out clients and declarations, and removes it last, so the sweeper can finish after a crash.
 import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure } from '#base/error'
 import { AmqpError } from '../codec/amqp-error.ts'

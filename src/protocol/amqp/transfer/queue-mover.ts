@@ -66,7 +66,7 @@ export class QueueMover {
     }
   }
 
-  /** A silent target stores what it was sent once it returns, so those leases outlast the move until it answers (D-2781). */
+  /** A silent target stores what it was sent once it returns, so those leases outlast the move until it answers. */
   async #close(): Promise<void> {
     const sent = this.#writer.unconfirmedKeys()
     if (this.#writer.isInDoubt)

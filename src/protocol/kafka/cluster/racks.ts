@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps Kafka clients in their zone, which Kafka calls a rack. A consumer with `client.rack` is redirected to a replica there (KIP-392).
 // Clients accept only a replica as the target, so that cannot serve brokers without the engine role, nor producers. A client whose id
-// contains `zone=NAME` is told instead that the zone's brokers lead all partitions (D-2033).
+// contains `zone=NAME` is told instead that the zone's brokers lead all partitions.
 import type { LogReplicaSet } from '#contract/client/partition-client'
 import type { Brokers } from './brokers.ts'
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Holds back an acks=0 producer while its user's closed connections are in debt (D-2901). Such a producer would not learn of a refusal.
+// Holds back an acks=0 producer while its user's closed connections are in debt. Such a producer would not learn of a refusal.
 // Its requests wait in the socket, where they take none of the request memory that tenants share.
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'

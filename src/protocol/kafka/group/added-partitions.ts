@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A consumer learns of a view's new partition with its next metadata refresh, and `auto.offset.reset=latest` would skip what arrived
-// before. A group that was reading the view therefore starts such a partition at offset 0 (D-2127, D-2821).
+// before. A group that was reading the view therefore starts such a partition at offset 0.
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { ViewGrowthNotifier } from '../topic/view/view-growth-notifier.ts'
 import type { LoadedGroup } from './loaded-group.ts'

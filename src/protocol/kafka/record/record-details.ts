@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the Kafka records behind a page of messages. Unpacking keeps only what MQTT can represent, which excludes timestamps and binary
-// headers, so the stored batches are read again (D-3061).
+// headers, so the stored batches are read again.
 import { type Sliced, Slicer } from '#base/async/slicer'
 import { ignoreFailure } from '#base/error'
 import type { Ports } from '#base/port/ports'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The fetching half of ShareFetch. It waits until partitions report records, and only then acquires from them, so that one request
-// can wait on many partitions without locking more than it asked for (D-1261).
+// can wait on many partitions without locking more than it asked for.
 //
 // A pull from a slow partition may outlive its request, and the member's next fetch then delivers the records (D-1263).
 

@@ -37,7 +37,7 @@ export interface NewTopic {
 export interface ChangeOptions {
   /** Everything is checked, and nothing is changed. */
   readonly validateOnly?: boolean
-  /** The client may not use up the partitions of the cluster (D-996). */
+  /** The client may not use up the partitions of the cluster. */
   readonly hasQuota?: boolean
   /** Is charged for the partitions that the change adds. */
   readonly rate?: RequestQuota | undefined

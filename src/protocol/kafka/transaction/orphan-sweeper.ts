@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Aborts what a partition or a group holds for a transaction that no coordinator will end. A restore leaves such orphans, and so does a
-// TxnOffsetCommit that its transaction's end overtakes (D-1219).
+// TxnOffsetCommit that its transaction's end overtakes.
 import { PeriodicTask } from '#base/async/periodic-task'
 import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'

@@ -36,7 +36,7 @@ export class Slot {
   #isSaveQueued = false
   #updatedAtMs = 0
 
-  /** Producer ids below `firstProducer` were issued before a restore. Their logs may be ahead of their states, which are dropped (D-1219). */
+  /** Producer ids below `firstProducer` were issued before a restore. Their logs may be ahead of their states, which are dropped. */
   constructor(claim: Claim, gate: WriteGate, firstProducer: number, failed: (error: PlatformError) => void) {
     this.#claim = claim
     this.#keys = claim.inShard

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The will messages of earlier connections that were not stored when their client reconnected (D-2863). Until they are, the new
+// The will messages of earlier connections that were not stored when their client reconnected. Until they are, the new
 // connection must not publish on their topics, or a late "offline" would overwrite the device's "online".
 import type { Clock, Timer } from '#base/port/clock'
 

@@ -112,7 +112,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.memory = record.holder === undefined ? undefined : new SessionMemory(this)
   }
 
-  /** A save that waits for the metadata ends no connection: the controller decides when clients must leave (D-514). */
+  /** A save that waits for the metadata ends no connection: the controller decides when clients must leave. */
   commit(): Promise<void> {
     return this.context.saver.saveThroughOutage(this, () => !this.#isClosed && this.context.membership?.canOpenSessions === false)
   }

@@ -23,7 +23,7 @@ export class OutboundWindow {
   readonly #packetIdMax: number
   // Nothing is allocated for a client that gets nothing above QoS 0.
   #mask = -1
-  /** One array for all fields, so that a message touches one cache line (D-1401). */
+  /** One array for all fields, so that a message touches one cache line. */
   #slots = NO_SLOTS
   #head = 0
   #tail = 0

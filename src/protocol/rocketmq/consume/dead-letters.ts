@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Moves messages to their group's dead-letter topic. A message is settled only after its dead letter is stored, so a crash in between
-// duplicates the dead letter (D-1523).
+// duplicates the dead letter.
 import { Semaphore } from '#base/async/semaphore'
 import type { Counter } from '#base/port/metrics'
 import { RateLimitedLog } from '#base/rate-limited-log'

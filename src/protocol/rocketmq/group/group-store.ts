@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The life cycle of consumer groups. Settings and topics are a row in the metadata. Delivery state is a range queue in each log of each
-// topic, created on first use; a missing queue stands for one at the start of its log (D-1520).
+// topic, created on first use; a missing queue stands for one at the start of its log.
 
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { Semaphore } from '#base/async/semaphore'

@@ -50,7 +50,7 @@ export class AccessTokens {
 
   /**
    * The claims of the access token that came with a login, if the issuer has signed it for that client and subject. Its audience does
-   * not matter, because the node has it from the token endpoint and not from a caller (D-2961).
+   * not matter, because the node has it from the token endpoint and not from a caller.
    */
   async ofLogin(text: string, clientId: string, subject: string): Promise<Claims | undefined> {
     const token = await this.#reader.read(Buffer.from(text))

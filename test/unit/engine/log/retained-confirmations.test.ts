@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// When a replica that does not lead asks the leader whether retained values are in the metadata (D-468).
+// When a replica that does not lead asks the leader whether retained values are in the metadata.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'

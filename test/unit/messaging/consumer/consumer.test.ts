@@ -181,7 +181,7 @@ test('a consumer that was offline resumes at its cursor, and skips records older
   assert.deepEqual(receiver.received, ['c', 'd'])
 })
 
-test('D-505 QoS 0 messages are delivered from the backlog only if stored, once and in order', async () => {
+test('QoS 0 messages are delivered from the backlog only if stored, once and in order', async () => {
   for (const stored of [false, true]) {
     const store = new FakeShardStore()
     store.store(DURABLE, batchOf('t', ['seen'], 0))
@@ -318,7 +318,7 @@ function behindWithManyFilters() {
   return { store, receiver, payloads, take }
 }
 
-test('D-518 a consumer with many filters does not re-read whenever it gains a little capacity', async () => {
+test('a consumer with many filters does not re-read whenever it gains a little capacity', async () => {
   const { store, receiver, payloads, take } = behindWithManyFilters()
   const read = store.read.bind(store)
   // One page holds the whole backlog.
@@ -338,7 +338,7 @@ test('D-518 a consumer with many filters does not re-read whenever it gains a li
   assert.deepEqual(receiver.received, [...payloads, 'later'])
 })
 
-test('D-518 a cached page is discarded when the filters change', async () => {
+test('a cached page is discarded when the filters change', async () => {
   const { store, receiver, take } = behindWithManyFilters()
   await take(3)
   receiver.manyFilters = [...(receiver.manyFilters ?? []), 'one/more']

@@ -6,7 +6,7 @@ import { getHeapSpaceStatistics } from 'node:v8'
 import { IS_TESTED_VERSION, YoungGeneration } from '../../../../src/runtime/node-memory.ts'
 import { SocketCount } from '../../../../src/runtime/socket/socket-count.ts'
 
-test('D-155 a pinned young generation does not grow for surviving objects until it is released', {
+test('a pinned young generation does not grow for surviving objects until it is released', {
   skip: !IS_TESTED_VERSION && 'the heap is not tuned on this Node.js version',
 }, (context) => {
   const youngBytes = (): number => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')?.space_size ?? 0
@@ -23,7 +23,7 @@ test('D-155 a pinned young generation does not grow for surviving objects until 
   assert.ok(youngBytes() > heldBytes)
 })
 
-test('D-155 the young generation is pinned while the connection count grows, but not during churn', () => {
+test('the young generation is pinned while the connection count grows, but not during churn', () => {
   let holds = 0
   const count = new SocketCount(1000, { hold: () => void holds++ })
   for (let round = 0; round < 3; round++) {

@@ -226,7 +226,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     assert.deepEqual([handshakes, errors], [0, ['socket hang up']])
   })
 
-  it('D-154 the handshake begins with bytes that were read before', async (context) => {
+  it('the handshake begins with bytes that were read before', async (context) => {
     const { front, accepted, secure } = await meet(context)
     const readBefore: number[] = []
     front.server.prependListener('connection', (socket: Socket) => readBefore.push(socket.readableLength))

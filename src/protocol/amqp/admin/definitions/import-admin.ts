@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that imports a RabbitMQ definitions file. The whole file is validated before the first change, and every change is
-// idempotent, so an interrupted import can be repeated (D-1177).
+// idempotent, so an interrupted import can be repeated.
 
 import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'

@@ -37,7 +37,7 @@ export interface TrackedTopic {
   readonly initial?: InitialPartitions
 }
 
-/** Such a partition is read from its beginning, because all its records are newer than the group's subscription (D-1642). */
+/** Such a partition is read from its beginning, because all its records are newer than the group's subscription. */
 export const isAdded = ({ initial }: TrackedTopic, index: number): boolean =>
   initial !== undefined && (index >= initial.count || initial.absent.includes(index))
 

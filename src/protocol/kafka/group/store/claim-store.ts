@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Elects coordinators. A node claims a resource, such as a group, in the root store, where every node can look it up (D-840). The
-// resource's state changes often, so it lives in a shard, fenced by a second claim there (D-1041).
+// resource's state changes often, so it lives in a shard, fenced by a second claim there (D-840).
 import type { Clock } from '#base/port/clock'
 import type { KvClient, KvItem, KvRevision, KvShard, KvShards } from '#contract/client/kv-client'
 import { SpanCache } from '#contract/client/span-cache'

@@ -3,7 +3,7 @@
 //
 // Any broker appends what a layout lacks: the stripe sets in which the settings place matching topics, the independent logs of such topics,
 // and the sets in which a search finds matching messages. Being late loses nothing, because groups read an added partition from its start.
-// Until an upgrade is finalized, nothing is stored, and a view has the one set that release 0.2.0 derives from the settings (D-2822).
+// Until an upgrade is finalized, nothing is stored, and a view has the one set that release 0.2.0 derives from the settings.
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { needsFinalizing } from '#base/compatibility/compatibility'
 import { ignoreFailure } from '#base/error'

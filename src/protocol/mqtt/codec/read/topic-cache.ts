@@ -8,7 +8,7 @@ const CACHED_SIZE_MAX = 256
 
 export class TopicCache {
   readonly #limits: TopicLimits
-  /** The topic's bytes, four per element. A Buffer would be three more objects to fetch for each message (D-1401). */
+  /** The topic's bytes, four per element. A Buffer would be three more objects to fetch for each message. */
   #words: number[] = []
   /** Bytes of the cached topic; 0 for none. */
   #size = 0
