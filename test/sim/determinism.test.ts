@@ -4,6 +4,9 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { FreshSeeds } from './fresh-seeds.ts'
+
+const seeds = new FreshSeeds(import.meta.url)
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
 
@@ -24,18 +27,11 @@ async function assertSame(seed: number, target: readonly string[], what = 'seed'
   assert.equal(second, first)
 }
 
-for (const seed of [3, 16]) {
-  it(`T5: seed ${seed} gives the same hash in two processes, with the reference broker`, () => assertSame(seed, ['--reference']))
-}
+it('T5: a seed gives the same hash in two processes, with the reference broker', () =>
+  seeds.each((seed) => assertSame(seed, ['--reference']), 2))
 
-for (const seed of [2, 5]) {
-  it(`T5: seed ${seed} gives the same hash in two processes`, () => assertSame(seed, []))
-}
+it('T5: a seed gives the same hash in two processes', () => seeds.each((seed) => assertSame(seed, []), 2))
 
-for (const seed of [2]) {
-  it(`T5: engine ${seed} gives the same hash in two processes`, () => assertSame(seed, ['--engine'], 'engine'))
-}
+it('T5: an engine gives the same hash in two processes', () => seeds.each((seed) => assertSame(seed, ['--engine'], 'engine')))
 
-for (const seed of [3, 16]) {
-  it(`T5: cluster ${seed} gives the same hash in two processes`, () => assertSame(seed, ['--cluster'], 'cluster'))
-}
+it('T5: a cluster gives the same hash in two processes', () => seeds.each((seed) => assertSame(seed, ['--cluster'], 'cluster'), 2))

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fixed seeds of a single node under faults. FOUND lists regression seeds with their bugs.
+// Fresh seeds of a single node under faults. FOUND lists regression seeds with their bugs.
 import { it } from 'node:test'
 import { composeProduction } from './composition.ts'
+import { FreshSeeds } from './fresh-seeds.ts'
 import { Simulation } from './simulation.ts'
 
-const FIRST_SEED = 6
-const SEEDS = 5
+const seeds = new FreshSeeds(import.meta.url)
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [1, 'a retained message in flight keeps RETAIN when it is sent again to the watcher'],
@@ -38,6 +38,7 @@ const run = async (seed: number, shares = false): Promise<void> => {
   await new Simulation({ seed, compose: composeProduction, shares }).run()
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) it(`seed ${seed}: every guarantee holds`, () => run(seed))
+it('every guarantee holds', () => seeds.each(run, 3))
+it('every guarantee holds with a shared subscription', () => seeds.each((seed) => run(seed, true), 3))
 for (const [seed, what] of FOUND) it(`seed ${seed}: ${what}`, () => run(seed))
 for (const [seed, what] of SHARED) it(`seed ${seed} with a shared subscription: ${what}`, () => run(seed, true))

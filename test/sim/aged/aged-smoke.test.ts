@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fixed seeds of aged installations. The probes prove that the counters have crossed their limit.
-import assert from 'node:assert/strict'
+// Fresh seeds of aged installations. The probes prove that the counters have crossed their limit.
 import { it } from 'node:test'
 import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { BrokerSimulation } from '../cluster/broker/broker-simulation.ts'
+import { FreshSeeds } from '../fresh-seeds.ts'
 import { KafkaSimulation } from '../kafka/kafka-simulation.ts'
+
+const seeds = new FreshSeeds(import.meta.url)
 
 const STORED = ['log-index', 'meta-index', 'position']
 const OF_MQTT = [...STORED, 'topic-id', 'session-epoch', 'filter-change', 'member-number']
 
-function assertCrossed(reached: ReadonlyMap<string, number>, bits: number, counters: readonly string[]): void {
-  assert.deepEqual(
-    counters.filter((counter) => !reached.has(`aged.${counter}-crossed-2^${bits}`)),
-    [],
-  )
-}
+const crossed = (bits: number, counters: readonly string[]) => counters.map((counter) => `aged.${counter}-crossed-2^${bits}`)
 
 /** Three nodes whose stripes take all topics, and members of a shared subscription that keep reconnecting. */
 const withMovingWorkers = (drawn: BrokerConfiguration): BrokerConfiguration => ({
@@ -24,15 +21,13 @@ const withMovingWorkers = (drawn: BrokerConfiguration): BrokerConfiguration => (
   workload: { ...drawn.workload, workers: 3, workerLeavesMs: 500, durationMs: 6_000 },
 })
 
-for (const [seed, bits] of [
-  [22, 31],
-  [10, 32],
-] as const)
-  it(`seed ${seed}: an MQTT cluster meets every guarantee while its counters cross 2^${bits}`, async () => {
-    const { probes } = await new BrokerSimulation({ seed, drawsInstallation: true, adapt: withMovingWorkers }).run()
-    assertCrossed(probes, bits, OF_MQTT)
-  })
+for (const bits of [31, 32])
+  it(`an MQTT cluster meets every guarantee while its counters cross 2^${bits}`, () =>
+    seeds.reach((seed) => new BrokerSimulation({ seed, drawsInstallation: true, adapt: withMovingWorkers }), crossed(bits, OF_MQTT), {
+      where: ({ configuration }) => configuration.age?.bits === bits,
+    }))
 
-it('Kafka transactions process every input exactly once while offsets cross 2^32', async () => {
-  assertCrossed(await new KafkaSimulation({ seed: 10, drawsInstallation: true }).run(), 32, [...STORED, 'revision'])
-})
+it('Kafka transactions process every input exactly once while offsets cross 2^32', () =>
+  seeds.reach((seed) => new KafkaSimulation({ seed, drawsInstallation: true }), crossed(32, [...STORED, 'revision']), {
+    where: ({ configuration }) => configuration.cluster.age?.bits === 32,
+  }))

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fixed seeds of a cluster under random faults, permanent partial failures and disk scenarios. FOUND lists regression seeds with their
+// Fresh seeds of a cluster under random faults, permanent partial failures and disk scenarios. FOUND lists regression seeds with their
 // bugs.
-import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { FreshSeeds } from '../fresh-seeds.ts'
 import { ClusterSimulation } from './cluster-simulation.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { TOPOLOGIES } from './topologies.ts'
 
-const FIRST_SEED = 100
-const SEEDS = 8
+const seeds = new FreshSeeds(import.meta.url)
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [1, 'a snapshot is not offered while another one is being installed (R41)'],
@@ -23,26 +22,12 @@ const run = async (seed: number): Promise<void> => {
   await new ClusterSimulation({ seed }).run()
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)
-  it(`cluster ${seed}: every invariant holds, and a quorum serves`, () => run(seed))
+it('every invariant holds, and a quorum serves', () => seeds.each(run, 8))
 for (const [seed, what] of FOUND) it(`cluster ${seed}: ${what}`, () => run(seed))
 
-for (const topology of TOPOLOGIES) {
-  it(`T11: ${topology.name}`, async () => {
-    for (const seed of [2]) await new ClusterSimulation({ seed, topology }).run()
-  })
-}
+for (const topology of TOPOLOGIES) it(`T11: ${topology.name}`, () => seeds.pass((seed) => new ClusterSimulation({ seed, topology })))
 
-for (const scenario of SCENARIOS) {
-  it(`R46: ${scenario.name}: nothing that was acknowledged is lost`, async () => {
-    await new ClusterSimulation({ seed: 1, scenario }).run()
-  })
-}
+for (const scenario of SCENARIOS)
+  it(`R46: ${scenario.name}: nothing that was acknowledged is lost`, () => seeds.pass((seed) => new ClusterSimulation({ seed, scenario })))
 
-it('T5: a cluster gives the same hash when it is run again', async () => {
-  for (const seed of [3, 11]) {
-    const hashes = []
-    for (let time = 0; time < 2; time++) hashes.push((await new ClusterSimulation({ seed }).run()).hash)
-    assert.equal(hashes[0], hashes[1])
-  }
-})
+it('T5: a cluster gives the same hash when it is run again', () => seeds.repeat((seed) => new ClusterSimulation({ seed }), { count: 2 }))

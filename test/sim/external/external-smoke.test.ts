@@ -1,39 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of nodes with external topics.
+// Fresh seeds of nodes with external topics.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { addReached, type Reached } from '../reached.ts'
+import { FreshSeeds, isSmallCluster } from '../fresh-seeds.ts'
 import { ExternalSimulation } from './external-simulation.ts'
 
-const SEEDS = [
-  // One node, whose uploads return after their epoch is closed.
-  22,
-  // One node with Kafka transactions.
-  26,
-  // Three nodes, and live delivery that waits for the store.
-  25,
-  // The stores are down for a minute.
-  27,
-  // A subscriber of '#' resumes during the outage with external messages in flight, which must not hold back local ones.
-  12326391,
-  // A new subscription's retained message must not overtake a postponed one of its topic.
-  607974042,
-]
-const PATHS = ['pinned', 'late-pointer', 'released', 'closed', 'unpinned', 'swept'].map((path) => `engine.intake.${path}`)
+const seeds = new FreshSeeds(import.meta.url)
 
-it('external topics lose nothing under faults, delete only what is packed, and leave no object behind', async () => {
-  const reached: Reached = new Map()
-  for (const seed of SEEDS) addReached(reached, await new ExternalSimulation({ seed }).run())
-  const missed = [...PATHS, 'engine.external.live-held', 'local.delivered-in-outage'].filter((path) => !reached.has(path))
-  assert.deepEqual(missed, [])
-})
+const create = (seed: number) => new ExternalSimulation({ seed })
+const steps = (...names: readonly string[]) => names.map((name) => `engine.intake.${name}`)
+const isSingleNode = ({ configuration }: ExternalSimulation): boolean => configuration.cluster.voters === 1
+const hasMqttClients = ({ configuration }: ExternalSimulation): boolean => configuration.kafka === undefined
 
-it('a run with external topics has the same trace when it is run again', async () => {
-  const hashes = []
-  for (let time = 0; time < 2; time++) {
-    const simulation = new ExternalSimulation({ seed: 1 })
-    await simulation.run()
-    hashes.push(simulation.world.trace.hash())
-  }
-  assert.equal(hashes[0], hashes[1])
-})
+it('external topics lose nothing when uploads return after their epoch is closed, and leave no object behind', () =>
+  seeds.reach(create, steps('pinned', 'late-pointer', 'released', 'closed', 'unpinned', 'swept'), {
+    where: (run) => isSingleNode(run) && hasMqttClients(run) && run.configuration.externalFaults.zombieRatio > 0.05,
+  }))
+
+it('Kafka transactions on external topics process every input exactly once', () =>
+  seeds.pass(create, { where: (run) => isSingleNode(run) && !hasMqttClients(run) }))
+
+it('live delivery in a cluster waits for the store, and loses nothing', () =>
+  seeds.reach(create, ['engine.external.live-held'], { where: (run) => isSmallCluster(run.configuration.cluster) && hasMqttClients(run) }))
+
+it('a local topic goes on while the stores are down for a minute', () =>
+  seeds.reach(create, ['local.delivered-in-outage'], {
+    where: (run) => isSingleNode(run) && hasMqttClients(run) && run.configuration.externalFaults.longOutage !== undefined,
+  }))
+
+it('a run with external topics has the same trace when it is run again', () => seeds.repeat(create, { where: isSingleNode }))
+
+it("a subscriber of '#' resumes during the outage with external messages in flight, which do not hold back local ones", () =>
+  assert.doesNotReject(create(12326391).run()))
+
+it("a new subscription's retained message does not overtake a postponed one of its topic", () =>
+  assert.doesNotReject(create(607974042).run()))

@@ -1,26 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { addReached, type Reached } from '../reached.ts'
+import { FreshSeeds, isSmallCluster } from '../fresh-seeds.ts'
 import { GroupSimulation } from './group-simulation.ts'
 
-/** A single node and a cluster. */
-const SEEDS = [3, 2]
-/** Run only while a probe is missing: any change of timing in the product changes what a seed reaches. */
-const SPARE_SEEDS = [4, 5, 6, 7, 8, 9]
-const PROBES = ['good-last-attempt', 'dead-letter', 'parked']
+const seeds = new FreshSeeds(import.meta.url)
 
-it('share groups and RocketMQ groups lose only poison jobs', async () => {
-  const reached: Reached = new Map()
-  for (const seed of SEEDS) addReached(reached, await new GroupSimulation({ seed }).run())
-  const missing = () => PROBES.filter((probe) => !reached.has(`group.${probe}`))
-  for (const seed of SPARE_SEEDS) if (missing().length > 0) addReached(reached, await new GroupSimulation({ seed }).run())
-  assert.deepEqual(missing(), [])
-})
+const create = (seed: number) => new GroupSimulation({ seed })
+const isSingleNode = ({ configuration }: GroupSimulation): boolean => configuration.cluster.voters === 1
 
-it('a seed with groups gives the same run twice', async () => {
-  const [first, second] = [new GroupSimulation({ seed: 3 }), new GroupSimulation({ seed: 3 })]
-  await first.run()
-  await second.run()
-  assert.equal(first.world.trace.hash(), second.world.trace.hash())
-})
+it('share groups and RocketMQ groups lose only poison jobs, also at the last attempt and in a parked message group', () =>
+  seeds.reach(create, ['group.good-last-attempt', 'group.dead-letter', 'group.parked'], {
+    where: (run) => isSingleNode(run) && run.configuration.burst > 0 && run.configuration.attemptsMax === 2,
+  }))
+
+it('the groups of a cluster lose only poison jobs', () =>
+  seeds.pass(create, { where: ({ configuration: { cluster, burst } }) => isSmallCluster(cluster) && burst === 0 }))
+
+it('a seed with groups gives the same run twice', () => seeds.repeat(create, { where: isSingleNode }))

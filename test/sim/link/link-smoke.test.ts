@@ -1,11 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// A few fixed seeds of runs with a rule and a link.
-import assert from 'node:assert/strict'
+// Fresh seeds of runs with a rule and a link.
 import { it } from 'node:test'
+import { FreshSeeds } from '../fresh-seeds.ts'
 import { LinkSimulation } from './link-simulation.ts'
 
-for (const seed of [1, 2])
-  it(`a rule and a link copy each message once, seed ${seed}`, async () => {
-    const probes = await new LinkSimulation({ seed }).run()
-    assert.ok((probes.get('link.inputs') ?? 0) > 0 && (probes.get('link.connections') ?? 0) > 1)
-  })
+const seeds = new FreshSeeds(import.meta.url)
+
+it('a rule and a link copy each message once, also when the link reconnects', () =>
+  seeds.reach(
+    (seed) => ({
+      async run() {
+        const probes = await new LinkSimulation({ seed }).run()
+        return new Map(probes).set('link.reconnections', Math.max(0, (probes.get('link.connections') ?? 0) - 1))
+      },
+    }),
+    ['link.inputs', 'link.reconnections'],
+    { count: 2 },
+  ))

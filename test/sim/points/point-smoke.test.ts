@@ -1,19 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some quick seeds of runs with continuous backup.
+// Fresh seeds of runs with continuous backup.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { FreshSeeds } from '../fresh-seeds.ts'
 import { PointSimulation } from './point-simulation.ts'
 
-async function assertReaches(seed: number, names: readonly string[]): Promise<void> {
-  const probes = await new PointSimulation({ seed, drawsInstallation: true }).run()
-  assert.deepEqual(
-    names.filter((name) => !probes.has(name)),
-    [],
-  )
-}
+const seeds = new FreshSeeds(import.meta.url)
 
-it('points of queues stay whole under faults and pruning, although a manifest was never accepted, and one replaces the cluster', () =>
-  assertReaches(49, ['points.same-number', 'backup.progress', 'backup.bases.renewal', 'backup.pruned', 'operation.restore.collected']))
+const create = (seed: number) => new PointSimulation({ seed, drawsInstallation: true })
+
+it('points of queues stay whole under faults and pruning, and one replaces the cluster', () =>
+  seeds.reach(create, ['backup.progress', 'backup.bases.renewal', 'backup.pruned', 'operation.restore.collected'], {
+    where: ({ configuration }) => configuration.workload === 'queues' && configuration.backup === undefined,
+  }))
+
+it('a point stays whole although an earlier manifest with its number was never accepted', () => assert.doesNotReject(create(49).run()))
 
 it('the packs and intake objects of external topics outlive the points that need them', () =>
-  assertReaches(5, ['points.with-archived-objects', 'backup.pruned', 'operation.restore.collected']))
+  seeds.reach(create, ['points.with-archived-objects', 'backup.pruned', 'operation.restore.collected'], {
+    where: ({ configuration }) => configuration.workload === 'external' && configuration.backup === 'image',
+  }))

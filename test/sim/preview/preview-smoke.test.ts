@@ -1,13 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { FreshSeeds } from '../fresh-seeds.ts'
 import { uncovered } from './preview-run.ts'
 import { PreviewSimulation } from './preview-simulation.ts'
 
-it('no change loses messages or widens access unless its preview says so, and every route and key is drawn or has a reason', async () => {
-  const simulation = new PreviewSimulation({ seed: 10 })
-  const reached = [...(await simulation.run()).keys()]
-  assert.deepEqual(uncovered(simulation.routes), [])
-  const count = (prefix: string): number => reached.filter((name) => name.startsWith(prefix)).length
-  assert.deepEqual({ backlogs: count('backlog.'), actions: count('access.') }, { backlogs: 14, actions: 7 }, reached.join())
+const seeds = new FreshSeeds(import.meta.url)
+
+/** The kinds of backlog and of access that a run can observe. */
+const KINDS = { 'backlog.': 14, 'access.': 7 }
+
+it('no change loses messages or widens access unless its preview says so, and every route and key is drawn or has a reason', () => {
+  const reached = new Set<string>()
+  const run = async (seed: number) => {
+    const simulation = new PreviewSimulation({ seed })
+    for (const name of (await simulation.run()).keys()) reached.add(name)
+    assert.deepEqual(uncovered(simulation.routes), [])
+    const count = (prefix: string): number => [...reached].filter((name) => name.startsWith(prefix)).length
+    return new Map(Object.entries(KINDS).map(([prefix, kinds]) => [prefix, Number(count(prefix) === kinds)]))
+  }
+  return seeds.reach((seed) => ({ run: () => run(seed) }), Object.keys(KINDS))
 })

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { FreshSeeds } from '../fresh-seeds.ts'
 import { QueueSimulation } from './queue-simulation.ts'
 
-/** One node, and three. */
-const SEEDS = [4, 21]
+const seeds = new FreshSeeds(import.meta.url)
 
-it('queues keep their messages under faults, also when those are relocated', async () => {
-  for (const seed of SEEDS) assert.ok((await new QueueSimulation({ seed }).run()).has('engine.queue.relocated'), `seed ${seed}`)
-})
+for (const voters of [1, 3])
+  it(`queues keep their messages under faults, also when those are relocated (${voters} voters)`, () =>
+    seeds.reach((seed) => new QueueSimulation({ seed }), ['engine.queue.relocated'], {
+      where: ({ configuration }) => configuration.cluster.voters === voters && configuration.bodyBytesMax > 100,
+    }))
 
 const REGRESSIONS = [
   [5, 'a read whose entries are released meanwhile is repeated'],

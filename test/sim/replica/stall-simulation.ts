@@ -38,6 +38,9 @@ export class StallSimulation {
   readonly world: World
   readonly log: LogCollector
   readonly configuration: BrokerConfiguration
+  /** Names the kind of stall that one node of a cluster gets. */
+  readonly stallProbe: string
+  readonly #singleStall: { readonly durationMs: number; readonly stall: DiskStall; readonly isIdle: boolean }
   readonly #cluster: ReplicaCluster
   readonly #random: SimRandom
 
@@ -50,6 +53,12 @@ export class StallSimulation {
     this.configuration = { ...drawn, host, machine: MACHINE, faults: {} }
     this.#cluster = new ReplicaCluster(this.world, this.configuration)
     this.log = this.#cluster.log
+    const durationMs = this.#random.pick([SHORT_STALL_MS, LONG_STALL_MS])
+    const stall = drawStall(this.#random)
+    // Only the probe touches an idle disk, and it is a file. A meta-only node is always idle here.
+    const isIdle = stall.scope !== 'store' && this.#random.chance(0.5)
+    this.#singleStall = { durationMs, stall, isIdle }
+    this.stallProbe = `stall.${stall.syncMs === undefined ? 'hang' : 'crawl'}.${stall.scope}${isIdle ? '.idle' : ''}`
   }
 
   /** Resolves with the probes reached, and throws on a violation. */
@@ -76,10 +85,7 @@ export class StallSimulation {
 
   async #stallOne(): Promise<void> {
     const cluster = this.#cluster
-    const durationMs = this.#random.pick([SHORT_STALL_MS, LONG_STALL_MS])
-    const stall = drawStall(this.#random)
-    // Only the probe touches an idle disk, and it is a file. A meta-only node is always idle here.
-    const isIdle = stall.scope !== 'store' && this.#random.chance(0.5)
+    const { durationMs, stall, isIdle } = this.#singleStall
     const node = this.#random.pick((isIdle ? this.#nodes : cluster.nodes.withRole('engine')).filter((one) => ledBy(one).length > 0))
     const others = this.#nodes.filter((one) => one !== node)
     if (!isIdle) cluster.startTraffic(this.#random, TRAFFIC_MS)
@@ -93,7 +99,7 @@ export class StallSimulation {
       ...(hasAlarm(node) ? [] : ['it has no alarm']),
     ])
     cluster.stopTraffic()
-    cluster.probe.reached(`stall.${stall.syncMs === undefined ? 'hang' : 'crawl'}.${stall.scope}${isIdle ? '.idle' : ''}`)
+    cluster.probe.reached(this.stallProbe)
     await cluster.produceToAll(cluster.serving().filter((one) => one !== node))
     if (this.world.nowMs > endMs) throw new HandoverViolation(`the other nodes stored nothing until node ${node.id} had recovered`)
     // Without traffic, slow syncs of the store have no effect.

@@ -54,12 +54,12 @@ const RUNS: readonly (readonly [name: string, create: (options: SeedOptions) => 
 ]
 
 export class StripeSplitSimulation implements InspectableRun {
-  readonly #name: string
+  readonly kind: string
   readonly #run: HostRun
 
   constructor(options: SeedOptions) {
     const [name, create] = RUNS[options.seed % RUNS.length] as (typeof RUNS)[number]
-    this.#name = name
+    this.kind = name
     this.#run = create(options)
   }
 
@@ -80,8 +80,8 @@ export class StripeSplitSimulation implements InspectableRun {
     const { cluster } = this.#run
     const { world, probe, configuration } = cluster
     const operator = new SplitOperator(cluster, world.random.stream('stripe splits'), configuration.workload.durationMs)
-    if (this.#name === 'scenario') operator.stop()
-    probe.reached(`run.${this.#name}`)
+    if (this.kind === 'scenario') operator.stop()
+    probe.reached(`run.${this.kind}`)
     await this.#run.run()
     operator.stop()
     if (!(await world.reaches(FINISH_MS_MAX, POLL_MS, () => operator.isDone)))

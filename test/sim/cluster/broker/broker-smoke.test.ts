@@ -1,24 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of a cluster that serves MQTT clients.
-import assert from 'node:assert/strict'
+// Fresh seeds of a cluster that serves MQTT clients.
 import { it } from 'node:test'
+import { FreshSeeds } from '../../fresh-seeds.ts'
 import { BrokerSimulation } from './broker-simulation.ts'
 
-for (const seed of [3, 10])
-  it(`T13: cluster of brokers ${seed}: every guarantee holds, and replicas are equal`, async () => {
-    await new BrokerSimulation({ seed }).run()
-  })
+const seeds = new FreshSeeds(import.meta.url)
 
-it('an engine joins, a node is replaced and a disk reaches its limit under faults: every guarantee holds', async () => {
-  const { probes } = await new BrokerSimulation({ seed: 4, scales: true }).run()
-  for (const step of ['add', 'promote', 'votes', 'drain', 'remove', 'disk']) assert.equal(probes.get(`operator.${step}`), 1, step)
-})
+const create = (seed: number) => new BrokerSimulation({ seed })
 
-it('T5, T13: a cluster of brokers meets every guarantee, and gives the same hash when it is run again', async () => {
-  const hashes = []
-  for (let time = 0; time < 2; time++) hashes.push((await new BrokerSimulation({ seed: 8 }).run()).hash)
-  assert.equal(hashes[0], hashes[1])
-})
+it('T13: a cluster of brokers meets every guarantee, and replicas are equal', () => seeds.pass(create, { count: 2 }))
+
+it('an engine joins, a node is replaced and a disk reaches its limit under faults: every guarantee holds', () =>
+  seeds.reach(
+    (seed) => new BrokerSimulation({ seed, scales: true }),
+    ['add', 'promote', 'votes', 'drain', 'remove', 'disk'].map((step) => `operator.${step}`),
+  ))
+
+it('T5: a cluster of brokers gives the same hash when it is run again', () => seeds.repeat(create))
 
 it("scaling 401021: a broker's failure to end a shared subscription's record does not block subscribers on other nodes", async () => {
   await new BrokerSimulation({ seed: 401_021, scales: true }).run()

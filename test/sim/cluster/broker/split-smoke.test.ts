@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of a cluster whose groups split under faults.
-import assert from 'node:assert/strict'
+// Fresh seeds of a cluster whose groups split under faults.
 import { it } from 'node:test'
+import { FreshSeeds } from '../../fresh-seeds.ts'
 import { BrokerSimulation } from './broker-simulation.ts'
 
-for (const seed of [3, 4, 32])
-  it(`splits ${seed}: every request is met, and every guarantee holds`, async () => {
-    const { probes } = await new BrokerSimulation({ seed, splits: true, drawsRoles: true }).run()
-    for (const kind of ['data', 'offset']) assert.equal(probes.get(`operator.split-${kind}`), 1, kind)
-  })
+const seeds = new FreshSeeds(import.meta.url)
+
+it('every request for a split is met, and every guarantee holds', () =>
+  seeds.reach((seed) => new BrokerSimulation({ seed, splits: true, drawsRoles: true }), ['operator.split-data', 'operator.split-offset'], {
+    count: 2,
+  }))

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fixed seeds of the metadata simulation. FOUND lists regression seeds with their bugs.
-import assert from 'node:assert/strict'
+// Fresh seeds of the metadata simulation. FOUND lists regression seeds with their bugs.
 import { it } from 'node:test'
+import { FreshSeeds } from '../../fresh-seeds.ts'
 import { MetaSimulation } from './meta-simulation.ts'
 
-const SEEDS = [1, 2, 3] as const
+const seeds = new FreshSeeds(import.meta.url)
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [63, 'a node that loses a leadership during startup still finishes starting'],
@@ -18,13 +18,8 @@ const run = async (seed: number): Promise<void> => {
   await new MetaSimulation({ seed }).run()
 }
 
-for (const seed of SEEDS)
-  it(`T13: metadata cluster ${seed}: watches agree on one history, each write is in it once, sessions have one owner, and replicas are equal`, () =>
-    run(seed))
+it('T13: watches of the metadata agree on one history, each write is in it once, sessions have one owner, and replicas are equal', () =>
+  seeds.each(run, 3))
 for (const [seed, what] of FOUND) it(`metadata cluster ${seed}: ${what}`, () => run(seed))
 
-it('T5: a metadata cluster gives the same hash when it is run again', async () => {
-  const hashes = []
-  for (let time = 0; time < 2; time++) hashes.push((await new MetaSimulation({ seed: 2 }).run()).hash)
-  assert.equal(hashes[0], hashes[1])
-})
+it('T5: a metadata cluster gives the same hash when it is run again', () => seeds.repeat((seed) => new MetaSimulation({ seed })))

@@ -12,6 +12,7 @@ import type { GroupRoutes } from '#contract/client/cluster/group-routes'
 import { AppliedSignal, ClusterGroups, createMetaMachine, LocalGroup, MetaService, type TenantMeta } from '#meta'
 import { FileLogStore, RaftHost } from '#raft'
 import { contentsOf, expectedContents, MARKS, populate } from '../../../unit/meta/service/tenant/marked-rows.ts'
+import { FreshSeeds } from '../../fresh-seeds.ts'
 import { LogCollector } from '../../port/logger.ts'
 import { SimNetwork } from '../../port/network.ts'
 import { SimProbe } from '../../port/probe.ts'
@@ -23,6 +24,8 @@ import { NodeTime } from '../node-time.ts'
 import { Supervisor } from '../supervisor.ts'
 import { calmRpc, drawMetaConfiguration } from './meta-configuration.ts'
 import { RpcNetwork } from './rpc/rpc-network.ts'
+
+const seeds = new FreshSeeds(import.meta.url)
 
 const HOSTS = [1, 2, 3]
 const CLIENT = 4
@@ -129,31 +132,32 @@ class TenantCluster {
 
 const viewOf = (meta: MetaService, tenant: number): TenantMeta => (tenant === 0 ? meta.defaultTenant : meta.openTenant(tenant))
 
-for (const seed of [1, 2])
-  it(`tenants ${seed}: hosts and remote clients see only their tenant through a split, crashes and an interrupted erasure`, async () => {
-    const expected = await Promise.all([0, 1, 2, 3].map(expectedContents))
-    const cluster = new TenantCluster(seed)
-    const check = async (erased?: number): Promise<void> => {
+for (const erasingMs of [10, 20])
+  it(`hosts and remote clients see only their tenant through a split, crashes and an erasure that is interrupted after ${erasingMs} ms`, () =>
+    seeds.each(async (seed) => {
+      const expected = await Promise.all([0, 1, 2, 3].map(expectedContents))
+      const cluster = new TenantCluster(seed)
+      const check = async (erased?: number): Promise<void> => {
+        await cluster.settle()
+        for (const id of [1, CLIENT])
+          for (const [tenant, mark] of MARKS) {
+            const contents = await cluster.on(id, (meta) => contentsOf(viewOf(meta, tenant)))
+            assert.deepEqual(contents, expected[tenant === erased ? 0 : mark], `tenant ${tenant} on node ${id}`)
+          }
+      }
       await cluster.settle()
-      for (const id of [1, CLIENT])
-        for (const [tenant, mark] of MARKS) {
-          const contents = await cluster.on(id, (meta) => contentsOf(viewOf(meta, tenant)))
-          assert.deepEqual(contents, expected[tenant === erased ? 0 : mark], `tenant ${tenant} on node ${id}`)
-        }
-    }
-    await cluster.settle()
-    await cluster.on(CLIENT, (meta) => Promise.all([...MARKS].map(([tenant, mark]) => populate(viewOf(meta, tenant), mark))))
-    await check()
+      await cluster.on(CLIENT, (meta) => Promise.all([...MARKS].map(([tenant, mark]) => populate(viewOf(meta, tenant), mark))))
+      await check()
 
-    for (const kind of ['data', 'offset'] as const)
-      await cluster.repeat(HOSTS, (meta) => meta.shards.splitters[kind].advance({ kind, to: 2, force: false }))
-    cluster.node(1).crash()
-    await check()
+      for (const kind of ['data', 'offset'] as const)
+        await cluster.repeat(HOSTS, (meta) => meta.shards.splitters[kind].advance({ kind, to: 2, force: false }))
+      cluster.node(1).crash()
+      await check()
 
-    assert.equal(await cluster.on(2, (meta) => meta.eraseTenant(1)), false)
-    void must(cluster.node(2).program, 'the node runs').meta.eraseTenant(1).catch(ignoreFailure)
-    await cluster.world.runFor(10 * seed)
-    cluster.node(2).crash()
-    await cluster.repeat([CLIENT], (meta) => meta.eraseTenant(1))
-    await check(1)
-  })
+      assert.equal(await cluster.on(2, (meta) => meta.eraseTenant(1)), false)
+      void must(cluster.node(2).program, 'the node runs').meta.eraseTenant(1).catch(ignoreFailure)
+      await cluster.world.runFor(erasingMs)
+      cluster.node(2).crash()
+      await cluster.repeat([CLIENT], (meta) => meta.eraseTenant(1))
+      await check(1)
+    }))

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs each scenario once, on a fixed seed.
+// Runs each scenario once, on a fresh seed.
 import { it } from 'node:test'
 import { must } from '#base/assert'
+import { FreshSeeds } from '../../../fresh-seeds.ts'
 import { ScenarioSimulation } from './scenario-simulation.ts'
 import { BROKER_SCENARIOS } from './scenarios.ts'
 
+const seeds = new FreshSeeds(import.meta.url)
+
 for (const scenario of BROKER_SCENARIOS)
-  it(`scenario: ${scenario.name}`, async () => {
-    await new ScenarioSimulation({ seed: 2, scenario }).run()
-  })
+  it(`scenario: ${scenario.name}`, () => seeds.pass((seed) => new ScenarioSimulation({ seed, scenario })))
 
 const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = [
   [60_002, 'members of a shared group and its nodes die', 'the end of a stream is noticed after the node has rejoined'],

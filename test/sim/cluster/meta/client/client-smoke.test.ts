@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fixed seeds of the simulation of meta group clients.
+// Fresh seeds of the simulation of meta group clients.
 import { it } from 'node:test'
+import { FreshSeeds } from '../../../fresh-seeds.ts'
 import { MetaClientSimulation } from './client-simulation.ts'
 
-for (const seed of [1, 2, 3])
-  it(`T21, T22: meta clients ${seed}: proposals keep their order and reads are monotonic through failovers and moves`, () =>
-    new MetaClientSimulation(seed).run())
+const seeds = new FreshSeeds(import.meta.url)
+
+it('T21, T22: proposals of meta clients keep their order and reads are monotonic through failovers and moves', () =>
+  seeds.pass((seed) => new MetaClientSimulation(seed), { count: 3 }))
