@@ -9,7 +9,6 @@ import {
   type ConnectorHost,
   ConnectorService,
   Connectors,
-  connectorBehaviours,
   connectorChanges,
   connectorReaders,
   connectorRoutes,
@@ -54,7 +53,6 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     watchConnections: (listener) => {
       broker.shared.observers.events.onConnection = listener
     },
-    compatibility: meta.compatibility,
     restoration: meta.restoration,
     connectionsOf: (protocol, clientId) => broker.directory.idsOf(protocol, clientId),
     scopes: broker.shared.scopes,
@@ -72,19 +70,16 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   broker.otherReaders.push(...connectorReaders(connectors, sites, nodes))
   const service = new ConnectorService(connectors, ports.clock, nodes, {
     schemas: host.schemas,
-    compatibility: meta.compatibility,
     searches,
     quota: broker.shared.quota,
     publishAdviceOf: (topic) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
   const changes = connectorChanges(connectors, (name, table) => service.set(name, table))
-  const keptBehaviours = () => connectorBehaviours({ connectors, service, compatibility: meta.compatibility })
   return {
     connectors,
     sites,
     changes,
-    keptBehaviours,
     routes: [() => connectorRoutes(service), connectorTypeRoutes, () => linkRoutes(links)],
   }
 }

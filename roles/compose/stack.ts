@@ -72,7 +72,7 @@ export function composeStack(
   })
   const broker = new Broker({ ...deps, topics: stored, searches, isSet: facts.isSet }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
-  const { connectors, sites, changes, routes, keptBehaviours } = composeConnectors(ports, config, services, cluster)
+  const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
   const topics = composeTopics(config, { ...deps, broker, archives, facts, tenantChanges }, [changes, ...changeHolders])
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
@@ -84,7 +84,7 @@ export function composeStack(
     routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,
-    keptBehaviours: async () => [...broker.keptBehaviours(), ...topics.keptBehaviours(), ...(await keptBehaviours())],
+    keptBehaviours: async () => [...broker.keptBehaviours(), ...topics.keptBehaviours()],
     ingest: connectors.ingest,
     registry: registryRoutes(broker.schemas, broker.guards, broker.protections),
   }

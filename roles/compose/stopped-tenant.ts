@@ -5,7 +5,7 @@ import { collectRisks, type RollbackRisk } from '#base/compatibility/rollback-ri
 import type { Config } from '#base/config/schema'
 import { tenantConfig } from '#base/config/tenant-config'
 import { SchemaRegistry } from '#broker'
-import { storedConnectorHolds, storedConnectorRisks } from '#connector'
+import { storedConnectorHolds } from '#connector'
 import type { Tenant } from '#contract/client/tenant-directory'
 import { storageQuotaOf } from '#contract/topic/storage-quota'
 import { heldChangeRisks, storedHandoverRisks, TopicEditor, TopicHolds, TopicSettings } from '#messaging'
@@ -43,7 +43,6 @@ export async function stoppedTenantRisks(
       { name: 'topic settings', rollbackRisks: ofTopics },
       { name: 'handovers', rollbackRisks: () => storedHandoverRisks(meta.tables, hashing) },
       { name: 'schemas', rollbackRisks: () => new SchemaRegistry(meta, clock, logger, undefined).storedRollbackRisks() },
-      { name: 'connectors', rollbackRisks: () => storedConnectorRisks(meta.tables) },
       { name: 'held changes', rollbackRisks: async () => heldChangeRisks(await storedConnectorHolds(meta.tables)) },
     ])
   } finally {

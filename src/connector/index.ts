@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-export { connectorBehaviours } from './admin/connector-behaviours.ts'
 export { connectorChanges } from './admin/connector-changes.ts'
 export { connectorReaders } from './admin/connector-readers.ts'
 export { ConnectorService } from './admin/connector-service.ts'
@@ -15,7 +14,6 @@ export { Sites } from './hub/sites.ts'
 export { connectorFileEdits } from './migration/file-edits.ts'
 export { migrateConnectors } from './migration/migrate-connectors.ts'
 export { CONNECTORS_TABLE, readConnectorEntry } from './run/connector-entries.ts'
-export { storedConnectorRisks } from './run/connector-risks.ts'
 export { type ConnectorHost, Connectors } from './run/connectors.ts'
 export { storedConnectorHolds } from './run/hold/connector-holds.ts'
 export { rewindProgress } from './run/progress-store.ts'

@@ -40,8 +40,6 @@ export interface SchemaCatalog {
   formatOf(choice: string): PayloadFormat | undefined
   /** Why nothing can be decoded with the choice. */
   problemWith(choice: string): Promise<string | undefined>
-  /** The Protobuf message that the choice names. */
-  messageOf(choice: string): string | undefined
   /** A string says which schema is missing. */
   select(choice: string, topic: string, frameId: number | undefined): Candidates<SchemaRef> | string
   /** Undefined until `compile` has resolved, and after the cache has evicted the version. */

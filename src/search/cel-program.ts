@@ -15,7 +15,6 @@ import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, to
 import { callOnString, compareStrings } from './cel-strings.ts'
 import { calledBy, nodesIn, typeNameOf } from './cel-syntax.ts'
 import { type FunctionCall, functionCallOf } from './function/functions.ts'
-import type { DefaultZone } from './function/time-zone.ts'
 import { entriesOf } from './property-map.ts'
 import { lengthOf, WorkBudget } from './work-budget.ts'
 
@@ -39,11 +38,11 @@ export class CelProgram {
   budget = new WorkBudget()
   /** When the message in progress was stored. */
   storedMs: number | undefined
-  readonly timeZone: DefaultZone
+  readonly timeZone: string | undefined
   readonly #compiled: Compiled
   readonly #substitutes: ReadonlyMap<ASTNode, false | null>
 
-  constructor(compiled: Compiled, timeZone: DefaultZone) {
+  constructor(compiled: Compiled, timeZone: string | undefined) {
     this.timeZone = timeZone
     this.#compiled = compiled
     const { ast } = compiled

@@ -36,9 +36,5 @@ export function variableUsesIn(node: ASTNode, isContainer = false): readonly Var
   })
 }
 
-/** Whether a list macro takes the result of another, as in `filter(…).map(…)`. */
-export const hasChainedMacros = (node: ASTNode, isInMacro = false): boolean =>
-  (isInMacro && isListMacro(node)) || nodesIn(node.args).some((inner) => hasChainedMacros(inner, isInMacro || isListMacro(node)))
-
 /** The name of a value of the type `type`. cel-js shortens that of null. */
 export const typeNameOf = ({ name }: { readonly name: unknown }): string => (name === 'null' ? 'null_type' : String(name))

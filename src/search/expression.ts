@@ -13,10 +13,10 @@ import type { RecordAuthor } from '#contract/record/record-author'
 import { ARITHMETIC, areEqual, truncated } from './cel-numbers.ts'
 import { CelProgram } from './cel-program.ts'
 import { correctBytesLiterals } from './cel-strings.ts'
-import { calledBy, hasChainedMacros, isListMacro, nodesIn, variableUsesIn } from './cel-syntax.ts'
+import { calledBy, isListMacro, nodesIn, variableUsesIn } from './cel-syntax.ts'
 import type { CallContext } from './function/cel-function.ts'
-import { addedFunctionsIn, DURATION, declareFunctions, functionCallOf, laterCallsIn, qualifiedNamesOf } from './function/functions.ts'
-import type { DefaultZone, Timestamp } from './function/time-zone.ts'
+import { DURATION, declareFunctions, functionCallOf, qualifiedNamesOf } from './function/functions.ts'
+import type { Timestamp } from './function/time-zone.ts'
 import { propertyMapOf } from './property-map.ts'
 import { WorkBudget } from './work-budget.ts'
 
@@ -63,12 +63,6 @@ export interface Expression {
   readonly readsWholePayload: boolean
   /** It may pass a text without a UTC offset to `timestamp(text)`, so the result can depend on the option `timeZone`. */
   readonly mayReadLocalTime: boolean
-  /** Release 0.2.0 refuses `filter(…).map(…)`. */
-  readonly chainsMacros: boolean
-  /** The functions that it calls and release 0.2.0 lacks. */
-  readonly addedFunctions: readonly string[]
-  /** Its calls that release 0.3.0 cannot run. */
-  readonly laterCalls: readonly string[]
 }
 
 export interface ExpressionOptions {
@@ -81,7 +75,7 @@ export interface ExpressionOptions {
   /** Reading a payload of another type is an error. By default, `payload` is the first of JSON, text and bytes that fits. */
   readonly payloadType?: PayloadType | undefined
   /** The zone of times without an offset. By default, `timestamp()` refuses those. */
-  readonly timeZone?: DefaultZone
+  readonly timeZone?: string | undefined
 }
 
 const LIMITS = { maxAstNodes: 500, maxDepth: 32 }
@@ -163,9 +157,6 @@ export async function compileExpression(text: string, options: ExpressionOptions
     readsMembers: uses.some(({ name, isContainer }) => name === 'payload' && isContainer),
     readsWholePayload: uses.some(({ name, isContainer }) => name === 'payload' && !isContainer),
     mayReadLocalTime: mayReadLocalTime(compiled.ast),
-    chainsMacros: hasChainedMacros(compiled.ast),
-    addedFunctions: addedFunctionsIn(compiled.ast),
-    laterCalls: laterCallsIn(compiled.ast),
     type: compiled.check().type ?? 'dyn',
   })
 }

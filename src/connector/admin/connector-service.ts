@@ -2,7 +2,6 @@
 // Admin operations on connectors, routed to the node that runs each one.
 
 import { LoopShare } from '#base/async/loop-share'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -12,15 +11,9 @@ import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluste
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
 import type { RecordAuthor } from '#contract/record/record-author'
-import { type ConnectorTable, type Definition, filtersOf, lacksTimeZone, readDefinition, secretsOf } from '../definition/definition.ts'
-import {
-  finalizingProblem,
-  MACHINE_ZONE_WARNING,
-  readEarlierDefinition,
-  requireKnownSettings,
-  withPortableValues,
-} from '../definition/previous-release.ts'
+import { type ConnectorTable, type Definition, filtersOf, readDefinition, secretsOf } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
+import { isCovered } from '../link/cursor.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
@@ -47,7 +40,6 @@ export interface ConnectorState extends Totals {
 }
 
 export interface ConnectorServiceDeps extends Pick<PreviewDeps, 'schemas' | 'searches'> {
-  readonly compatibility: Compatibility
   readonly quota: QuotaGuard | undefined
   /** Names the consumers that one would expect to get a local topic, and that do not. */
   readonly publishAdviceOf: (topic: string) => readonly string[]
@@ -165,25 +157,14 @@ export class ConnectorService {
     rejectIfFileDefined(name, before)
     if (before === undefined && known.size >= CONNECTORS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
-    const nested = withPortableValues(nest(given))
+    const nested = nest(given)
     const type = String(nested['type'])
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
-    const { definition } = await this.#read(name, table, new LoopShare(this.#clock))
-    const unfinalized = this.#finalizingProblem(table, definition)
-    if (unfinalized !== undefined) throw new PlatformError(ERROR_CODES.conflict, unfinalized)
-    requireKnownSettings(this.#cluster.compatibility, before?.table, table)
+    const definition = await readDefinition(name, table, this.#connectors.secrets, new LoopShare(this.#clock))
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) await this.#refuseDefects(definition)
     await this.#connectors.checkHosts(table)
     return { before, table, definition }
-  }
-
-  /** Reads the table as the named connector would, or else as a new one. */
-  async #read(name: string | undefined, table: ConnectorTable, share: LoopShare) {
-    const { progress, secrets } = this.#connectors
-    const isEarlier = name !== undefined && (await progress.hasEarlierDefaults(name))
-    const definition = await (isEarlier ? readEarlierDefinition : readDefinition)(name ?? 'preview', table, secrets, share)
-    return { definition, warnings: isEarlier && lacksTimeZone(table) ? [MACHINE_ZONE_WARNING] : [] }
   }
 
   /** Creates or updates a connector. Rejects with configInvalid, conflict or quotaExceeded. */
@@ -264,20 +245,26 @@ export class ConnectorService {
     const table = nest(given)
     const { secrets } = this.#connectors
     const share = new LoopShare(this.#clock)
-    const { definition, warnings } = await this.#read(name, table, share)
+    const definition = await readDefinition(name ?? 'preview', table, secrets, share)
     await this.#refuseDefects(definition)
-    const hints = new Set([this.#finalizingProblem(table, definition) ?? [], warnings, definitionHints(definition, author)].flat())
+    const hints = new Set(definitionHints(definition, author))
     const warn = (hint: string): void => void (hints.size < HINTS_MAX && hints.add(definition.redact(hint)))
     const results = (await withReferences(
       await run(definition, { ...this.#cluster, share, author, warn }),
       table,
       secrets,
     )) as readonly Result[]
-    return { results, hints: [...this.#hintsOf(definition, table, results.flatMap(outputsOf)), ...hints] }
+    const editHints = name === undefined ? [] : this.#editHints(name, table)
+    return { results, hints: [...this.#hintsOf(definition, table, results.flatMap(outputsOf)), ...hints, ...editHints] }
   }
 
-  #finalizingProblem(table: ConnectorTable, definition: Definition): string | undefined {
-    return finalizingProblem(this.#cluster.compatibility, table, definition, this.#cluster.schemas)
+  /** What saving `table` as the named connector would do, other than changing its outputs. */
+  #editHints(name: string, table: ConnectorTable): readonly string[] {
+    const { known, holds } = this.#connectors
+    const before = known.get(name)?.table
+    if (before === undefined) return [`there is no connector '${name}', so this previews a new one`]
+    const removed = filtersOf(before).filter((filter) => !isCovered(filter, filtersOf(table)))
+    return [...holds.effectsOfRemoving(name, removed), ...settingEffects(name, before, table)].map(({ message }) => `if saved, ${message}`)
   }
 
   /** Advice on the local topics of the outputs. A transform's constant topic counts even if there is no output. */

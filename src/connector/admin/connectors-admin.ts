@@ -56,7 +56,12 @@ const CONNECTOR = z
 
 const PREVIEW = z.strictObject({
   settings: SETTINGS,
-  name: z.string().min(1).max(64).optional().describe('Preview as this connector, which has earlier defaults if 0.2.0 created it.'),
+  name: z
+    .string()
+    .min(1)
+    .max(64)
+    .optional()
+    .describe('Preview as an edit of this connector. `hints` then name what the edit would change besides the outputs.'),
   topic: z.string().min(1).default('test').describe('Topic of the message.'),
   payload: z.string().max(65_536).default('').describe('Payload of the message.'),
   clientId: z.string().max(1024).default('sample-client').describe('Client id of the publisher.'),

@@ -8,12 +8,10 @@ export const guessHint = (subject: string): string =>
   `${subject} depends on a guessed type, by which the text 4412E3 is the number 4412000: set payload_type to json, text or bytes`
 
 export function definitionHints(definition: Definition, { clientId, userName }: RecordAuthor): readonly string[] {
-  const { compiled = [], payloadType, decode, repeatsMessage } = definition
+  const { compiled = [], payloadType, decode } = definition
   const hints: string[] = []
   const key = [...compiled].find(([, { readsWholePayload }]) => readsWholePayload)?.[0]
   if (key !== undefined && payloadType === undefined && decode === undefined) hints.push(guessHint(`${key}: the result`))
-  if (repeatsMessage === true && payloadType === undefined)
-    hints.push('${payload} is the whole message, but the element in a connector that 0.2.0 created: use ${item}, or set payload_type')
   if (readsAuthor(definition)) hints.push(`this preview assumes the client id '${clientId}' and the user '${userName}'`)
   return hints
 }

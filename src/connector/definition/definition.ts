@@ -11,7 +11,7 @@ import { isValidFilter } from '#base/topic-filter'
 import { AUDIT_FILTER } from '#contract/client/audit'
 import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { isUnparsed, PAYLOAD_TYPES } from '#contract/record/payload'
-import { type DefaultZone, isTimeZone } from '#search'
+import { isTimeZone } from '#search'
 import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { TopicRoutes } from '../bridge/topic-routes.ts'
 import { LINK } from '../link/link-type.ts'
@@ -158,14 +158,6 @@ export const fileConnectors = ({ connector, link }: Pick<Config, 'connector' | '
   ...link.map(({ name, settings }, index) => ({ list: 'link' as const, index, name, table: { ...settings, type: LINK.type } })),
 ]
 
-/** Whether a connector calls `timestamp()` and leaves the zone of times without an offset open. */
-export const lacksTimeZone = (table: ConnectorTable): boolean =>
-  table['time_zone'] === undefined && expressionsIn(table).some((text) => /\btimestamp\s*\(/.test(text))
-
-/** Whether a connector has `each`, and a template with `${payload}`, which release 0.2.0 read as the element. */
-export const insertsPayloadForEach = (table: ConnectorTable): boolean =>
-  table['each'] !== undefined && stringsIn(table).some(hasPayloadPlaceholder)
-
 export const expressionsIn = ({ each, where, set }: ConnectorTable): readonly string[] => stringsIn({ each, where, set })
 
 /** All keys that a connector of the type has; undefined when there is no such type. */
@@ -181,13 +173,7 @@ export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
 }
 
 /** Rejects with configInvalid, listing every error. With `share`, compilation yields to the event loop between expressions. */
-export async function readDefinition(
-  name: string,
-  table: ConnectorTable,
-  places: SecretStores,
-  share?: LoopShare,
-  defaultZone?: DefaultZone,
-): Promise<Definition> {
+export async function readDefinition(name: string, table: ConnectorTable, places: SecretStores, share?: LoopShare): Promise<Definition> {
   const type = String(table['type'])
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
   const kind = source ?? sink ?? twoWayTypeOf(type)
@@ -207,7 +193,7 @@ export async function readDefinition(
     each,
     where,
     set = {},
-    time_zone: timeZone = defaultZone,
+    time_zone: timeZone,
     payload_type: payloadType,
   } = data as Partial<z.output<typeof SINK_SCHEMA>>
   if (decode !== undefined && isUnparsed(payloadType))
@@ -222,7 +208,7 @@ export async function readDefinition(
   ]
   if (source !== undefined && (stringsIn(table).some(hasAuthorPlaceholder) || readsAuthor(compiled)))
     defects.push('${clientid} and ${username} are only available in sinks')
-  const repeatsMessage = insertsPayloadForEach(table)
+  const repeatsMessage = each !== undefined && stringsIn(table).some(hasPayloadPlaceholder)
   const common = { ...compiled, name, filters: [filter].flat(), decode, repeatsMessage, settings, redact, defects }
   const definition =
     sink !== undefined

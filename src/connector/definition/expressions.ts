@@ -6,7 +6,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Value } from '#base/value/value'
 import { isUnparsed, type PayloadType, payloadOf } from '#contract/record/payload'
-import { compileExpression, type DefaultZone, type Expression, ExpressionFailure, WorkBudget } from '#search'
+import { compileExpression, type Expression, ExpressionFailure, WorkBudget } from '#search'
 import { RecordError, requireJson, requireWithinLimits } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
@@ -31,7 +31,7 @@ interface ExpressionTexts {
   readonly each?: string | undefined
   readonly where?: string | undefined
   readonly set?: Readonly<Record<string, string>> | undefined
-  readonly timeZone?: DefaultZone
+  readonly timeZone?: string | undefined
   readonly payloadType?: PayloadType | undefined
 }
 

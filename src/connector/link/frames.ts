@@ -57,11 +57,11 @@ const CONTROL_FRAME = z.discriminatedUnion('type', [
     ...IDENTITY,
     /** The generation in which this side began without any state, unless it was restored since. */
     firstGeneration: COUNT.optional(),
-    /** This side's clock, which tells its backlog from later messages. Absent in 0.2.0. */
+    /** This side's clock, which tells its backlog from later messages. A peer may leave it out. */
     timeMs: z.number().optional(),
     /** What this side has saved about the other. */
     peer: z.object({ ...IDENTITY, checkpoint: CHECKPOINT }).optional(),
-    /** How many bytes this side has of the payloads of unacknowledged batches. Absent in 0.2.0, which must not be sent `resume`. */
+    /** How many bytes this side has of the payloads of unacknowledged batches. A peer that leaves it out must not be sent `resume`. */
     partial: z
       .array(z.tuple([DIGEST, COUNT]))
       .max(ROUTES_MAX)

@@ -59,7 +59,6 @@ export const LINK: Omit<SinkType, 'open'> = {
   summary: 'Exchanges messages with another RobustMQ cluster over one WebSocket, each exactly once.',
   schema: SETTINGS,
   secrets: ['password', 'client_key', 'proxy'],
-  addedSettings: ['proxy'],
   defects: defectsOf,
   batch: () => ({ records: 5000, waitMs: 0 }),
   preview: ({ up }: LinkSettings, { topic, payload, qos, retain }) => ({

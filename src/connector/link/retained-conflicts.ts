@@ -20,7 +20,7 @@ type LocalValue = TimedMessage & Pick<RetainedValue, 'log' | 'position' | 'publi
 export interface ConflictDeps {
   /** The routes that this side sends, as they were when the connection began. */
   readonly routes: readonly Cursor[]
-  /** When the connection began, on each side's clock. A side that runs 0.2.0 does not say. */
+  /** When the connection began, on each side's clock. The peer's greeting may lack its clock. */
   readonly connectedMs: { readonly local: number; readonly remote: number | undefined }
   /** The publisher of the messages that the link stores. */
   readonly publisher: number

@@ -4,34 +4,22 @@
 
 import type { AllowedHosts } from '#base/allowed-hosts'
 import { LoopShare } from '#base/async/loop-share'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
-import { type ConnectorTable, type Definition, isAuditFilter, lacksTimeZone, readDefinition } from '../definition/definition.ts'
-import { finalizingProblem, MACHINE_ZONE_WARNING, readEarlierDefinition } from '../definition/previous-release.ts'
+import { type ConnectorTable, type Definition, isAuditFilter, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
-import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { AuditStore } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
 import { type EditDeps, hasEndedHold, reportGivenUp, withFilters, withLinkRoutes } from './hold/edited-progress.ts'
 import { LinkRun } from './link-run.ts'
-import {
-  addTotals,
-  hasCurrentDefaults,
-  isSameIncarnation,
-  isUnchanged,
-  type Progress,
-  type ProgressStore,
-  publisherOf,
-  type Totals,
-} from './progress-store.ts'
+import { addTotals, isSameIncarnation, isUnchanged, type Progress, type ProgressStore, publisherOf, type Totals } from './progress-store.ts'
 import type { LinkProgress, Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
@@ -55,7 +43,6 @@ export interface SupervisorDeps extends EditDeps {
   readonly acquireDelay: () => number
   /** Grows with each restore, whose logs may know a source by a later revision than its metadata has reached. */
   readonly epochBase: () => number
-  readonly compatibility: Compatibility
   readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
 }
 
@@ -191,21 +178,10 @@ export class ConnectorSupervisor {
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
     const glance = await progress.readStale(key)
     if (glance !== undefined && !this.#isFree(glance.progress)) return
-    const isEarlier = key === this.#name ? !hasCurrentDefaults(glance?.progress) : await progress.hasEarlierDefaults(this.#name)
-    const read = isEarlier ? readEarlierDefinition : readDefinition
-    const definition = await read(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
-    const unfinalized = finalizingProblem(this.#deps.compatibility, table, definition, this.#deps.services.schemas)
-    // A waiting connector saves where it begins, so that it misses nothing that is published meanwhile.
-    if (unfinalized !== undefined && glance === undefined)
-      await progress.save(key, 0, await initialProgress(this.#deps, definition), this.#deps.incarnation())
-    this.#problem = unfinalized
-    if (unfinalized !== undefined) return
+    const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
+    this.#problem = undefined
     const found = await progress.read(key)
-    if (
-      hasCurrentDefaults(found?.progress) !== hasCurrentDefaults(glance?.progress) ||
-      (found !== undefined && !this.#isFree(found.progress))
-    )
-      return
+    if (found !== undefined && !this.#isFree(found.progress)) return
     const incarnation = this.#deps.incarnation()
     const { remoteFilters } = definition
     const before = found?.progress ?? (await initialProgress(this.#deps, definition))
@@ -219,9 +195,6 @@ export class ConnectorSupervisor {
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
     reportGivenUp(this.#deps, this.#name, before, next)
-    if (isEarlier && lacksTimeZone(table)) this.#log('warn', MACHINE_ZONE_WARNING)
-    const risk = isEarlier ? sinkTypeOf(String(table['type']))?.formerDefaultsRisk?.(table) : undefined
-    if (risk !== undefined) this.#log('warn', risk)
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
@@ -320,7 +293,7 @@ export class ConnectorSupervisor {
     return this.#deps.services.ports.clock.monotonic()
   }
 
-  #log(level: 'warn' | 'debug' | 'info', message: string, error?: Error): void {
+  #log(level: 'debug' | 'info', message: string, error?: Error): void {
     this.#deps.services.logger.log(level, message, { connector: this.#name, ...(error && { reason: error.message }) })
   }
 }

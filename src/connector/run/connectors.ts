@@ -2,10 +2,7 @@
 // This node's view of the cluster's connectors. Each runs on one node and fails over when that node dies.
 
 import { type Alarms, summarize } from '#base/alarms'
-import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
-import type { Compatibility } from '#base/compatibility/compatibility'
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
@@ -44,7 +41,6 @@ import { sourceTypeOf } from '../source/source-types.ts'
 import { type ConnectionEvent, ConnectionEvents } from './connection-events.ts'
 import { type ConnectorEntry, openConnectorEntries } from './connector-entries.ts'
 import { configurationProblems, deliveryProblems, lagProblems, linkProblems } from './connector-health.ts'
-import { entryRisks, fileConnectorRisks } from './connector-risks.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { ConnectorHolds } from './hold/connector-holds.ts'
@@ -83,7 +79,6 @@ export interface ConnectorHost {
   storeAuthors(filters: readonly string[]): void
   /** Replaces the listener for connects and disconnects. */
   watchConnections(listener: ((event: ConnectionEvent) => void) | undefined): void
-  readonly compatibility: Compatibility
   readonly restoration: Restoration
   readonly scopes: RunServices['scopes']
   readonly quota: RunServices['quota']
@@ -104,7 +99,7 @@ const BUFFER_BYTES_MAX = 8 * 1024 * 1024
 const INFLATED_BYTES_MAX = 64 * 1024 * 1024
 /** A busy node waits up to this many reconciliations before acquiring an unowned connector, so that idle nodes go first. */
 const ACQUIRE_DELAY_MAX = 3
-/** Standalone nodes of earlier releases saved their start time as the boot epoch, which no fence reaches. */
+/** A saved boot epoch above this is the start time of a standalone node, which no fence reaches. */
 const BOOT_EPOCH_MAX = 2 ** 32
 const EPOCHS_PER_RESTORE = 2 ** 32
 
@@ -248,13 +243,6 @@ export class Connectors implements Component {
   /** Shown at once, whereas alarms wait. */
   warnings(): readonly string[] {
     return [...this.#problems(configurationProblems), ...this.#problems(lagProblems)]
-  }
-
-  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
-    const file = this.#host.compatibility.allows('addedTransformSyntax') ? [] : this.#file
-    const deps = { progress: this.progress, secrets: this.secrets, schemas: this.#host.schemas, share: new LoopShare(this.#ports.clock) }
-    const ofFile = await Promise.all(file.map(({ name, table }) => fileConnectorRisks(name, table, deps)))
-    return [...entryRisks(this.entries.entries), ...ofFile.flat()]
   }
 
   reportAlarms(alarms: Alarms): void {
@@ -406,9 +394,9 @@ export class Connectors implements Component {
     this.#timer = this.#ports.clock.after(waitMs, () => void this.#reconcileAll())
   }
 
-  /** Nodes of 0.2.0 store no births. The next reconciliation repeats a failed attempt. */
+  /** The next reconciliation repeats a failed attempt. */
   async coverBirths(): Promise<void> {
-    if (this.#host.compatibility.allows('storedBirths')) await this.births.reconcile().catch(ignoreFailure)
+    await this.births.reconcile().catch(ignoreFailure)
   }
 
   async #reconcileAll(): Promise<void> {
@@ -461,7 +449,6 @@ export class Connectors implements Component {
       audit: this.#host.audit,
       holds: this.holds,
       ...this.#ownership(),
-      compatibility: this.#host.compatibility,
       epochBase: () => this.#idHistory.length * EPOCHS_PER_RESTORE,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {

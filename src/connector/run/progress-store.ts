@@ -5,6 +5,9 @@
 //                                                  "link"?, "held"?, "catchUp"?, "isSource"?, "hasCurrentDefaults"?}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
 //   'connector/site:' USER          the same of a site that links to this hub
+//
+// Every save sets `hasCurrentDefaults`. Without it, the connector's table has yet to be migrated (`migration/`), and a node of 0.4.0
+// runs the connector with other defaults.
 
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -22,7 +25,7 @@ export interface Totals {
   readonly deadLetters: number
   /** Removed by retention before they were read, or given up with their filter. */
   readonly lost: number
-  /** Absent for bridges and links. Release 0.2.0 drops both members. */
+  /** Absent for bridges and links, and until inputs have been counted. */
   readonly inputs?: InputCounts
   /** Evaluations of `where` that failed. */
   readonly whereErrors?: number
@@ -56,10 +59,8 @@ export interface Progress {
   readonly link?: LinkState | undefined
   readonly held?: readonly HeldCursor[] | undefined
   readonly catchUp?: CatchUp | undefined
-  /** `filters` are remote. Release 0.2.0 does not set this. */
+  /** `filters` are remote. A source's record may lack this until the source is next acquired. */
   readonly isSource?: boolean | undefined
-  /** Absent for a connector that release 0.2.0 or an earlier one has saved, which keeps its type's `formerDefaults`. */
-  readonly hasCurrentDefaults?: boolean | undefined
 }
 
 export interface SavedProgress {
@@ -95,8 +96,6 @@ export const isUnchanged = (a: Progress, b: Progress): boolean =>
   (a.isSource !== true || a.totals.inputs?.filtered === b.totals.inputs?.filtered) &&
   a.link?.sequence === b.link?.sequence &&
   a.link?.peer?.sequence === b.link?.peer?.sequence
-
-export const hasCurrentDefaults = (saved: Progress | undefined): boolean => saved === undefined || saved.hasCurrentDefaults === true
 
 /** Where each filter resumes. */
 export const cursorsOf = ({ filters, places, link, catchUp, isSource }: Progress): readonly Cursor[] =>
@@ -136,13 +135,6 @@ export class ProgressStore {
     return items.map((item) => decode(item)?.progress.totals ?? NO_TOTALS).reduce(addTotals, NO_TOTALS)
   }
 
-  /** Whether release 0.2.0 has saved the connector, on any node if it runs on all of them. */
-  async hasEarlierDefaults(name: string): Promise<boolean> {
-    const one = await this.read(name)
-    const saved = one === undefined ? (await this.#kv.range(spanOf(name))).items.map(decode) : [one]
-    return saved.some((each) => !hasCurrentDefaults(each?.progress))
-  }
-
   async read(name: string): Promise<SavedProgress | undefined> {
     return decode((await this.#kv.get(keyOf(name))).item)
   }
@@ -152,7 +144,7 @@ export class ProgressStore {
    * whose response was lost.
    */
   async save(name: string, revision: KvRevision, progress: Progress, incarnation: BrokerIdentity): Promise<KvRevision | undefined> {
-    const reply = await this.#kv.compareAndSet(keyOf(name), revision, encode(progress))
+    const reply = await this.#kv.compareAndSet(keyOf(name), revision, encode({ ...progress, hasCurrentDefaults: true }))
     if (reply.kind === 'done') return reply.revision
     const found = decode(reply.item)
     if (found === undefined || found.revision === revision || !isSameIncarnation(found.progress.owner, incarnation)) return undefined
@@ -194,7 +186,8 @@ const keyOf = (name: string): Buffer => Buffer.from(PROGRESS_PREFIX + name)
 /** The key range of a connector's per-node progress. */
 const spanOf = (name: string): KvSpan => ({ gte: keyOf(`${name}/`), lt: keyOf(`${name}0`) })
 
-const encode = (progress: Progress): Buffer => Buffer.from(JSON.stringify({ version: VERSION, ...progress }))
+const encode = (progress: Progress & { readonly hasCurrentDefaults?: true }): Buffer =>
+  Buffer.from(JSON.stringify({ version: VERSION, ...progress }))
 
 function presenceIn({ value }: KvItem): Presence {
   const { owner, link } = JSON.parse(value.toString()) as Progress
@@ -204,9 +197,7 @@ function presenceIn({ value }: KvItem): Presence {
 /** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {
   if (item === undefined) return undefined
-  const { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource, hasCurrentDefaults } = JSON.parse(
-    item.value.toString(),
-  ) as Progress
-  const progress = { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource, hasCurrentDefaults }
+  const { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource } = JSON.parse(item.value.toString()) as Progress
+  const progress = { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource }
   return { progress, revision: item.modRevision, created: item.createRevision }
 }

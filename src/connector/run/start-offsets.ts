@@ -23,7 +23,7 @@ interface StartDeps {
 export async function initialProgress(deps: StartDeps, definition: Definition): Promise<Progress> {
   const { filters, source } = definition
   const places = await startOffsets(deps, definition)
-  return { owner: undefined, filters, places, totals: NO_TOTALS, isSource: source !== undefined, hasCurrentDefaults: true }
+  return { owner: undefined, filters, places, totals: NO_TOTALS, isSource: source !== undefined }
 }
 
 /** With 'latest', every message published after this resolves is at or beyond the returned offsets. */

@@ -205,12 +205,6 @@ export interface SinkType<Settings = unknown> {
   readonly keepsLogOrder?: boolean
   /** The destination recognises a repeat only of the same batch, so a batch that has timed out is not divided. */
   readonly deduplicatesBatches?: boolean
-  /** The defaults of release 0.2.0 that have changed since. Its connectors keep them. */
-  readonly formerDefaults?: Readonly<Record<string, unknown>>
-  /** Says what a connector risks by keeping the `formerDefaults`, if anything. */
-  formerDefaultsRisk?(table: Readonly<Record<string, unknown>>): string | undefined
-  /** The settings that release 0.2.0 rejects. */
-  readonly addedSettings?: readonly string[]
   batch(settings: Settings): BatchSize
   /** Connects to nothing: `reach` and the first write do. */
   open(settings: Settings, services: SinkServices): Sink

@@ -10,7 +10,7 @@ const CACHED_CHARACTERS = { max: 32 * 1024 * 1024, perEntry: 200 } as const
 
 /**
  * Connectors store lists of these as JSON. `members` and `parameters` are those of a template. Null stands for what is absent or invalid.
- * Release 0.3.0 writes and reads only the first four elements.
+ * A stored definition may have only the first four elements, and then gives no types for properties and parameters.
  */
 export type Definition = readonly [
   name: string | null,

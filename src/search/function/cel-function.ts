@@ -4,11 +4,10 @@ import type { Numeric } from '#base/value/number'
 import { isWhole, operandOf } from '#base/value/operand'
 import { isNumeric, unboxed } from '../cel-numbers.ts'
 import type { WorkBudget } from '../work-budget.ts'
-import type { DefaultZone } from './time-zone.ts'
 
 export interface CallContext {
   readonly budget: WorkBudget
-  readonly timeZone: DefaultZone
+  readonly timeZone: string | undefined
   /** When the message was stored. Undefined while literals are checked. */
   readonly storedMs: number | undefined
 }

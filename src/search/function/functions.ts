@@ -7,7 +7,7 @@ import type { CelFunction } from './cel-function.ts'
 import { COLLECTION_FUNCTIONS } from './collections.ts'
 import { MATH_FUNCTIONS } from './math.ts'
 import { STRING_FUNCTIONS } from './strings.ts'
-import { TIME_FUNCTIONS, TIMESTAMP } from './time.ts'
+import { TIME_FUNCTIONS } from './time.ts'
 
 const FUNCTIONS: ReadonlyMap<string, CelFunction> = new Map(
   Object.entries({ ...BYTES_FUNCTIONS, ...COLLECTION_FUNCTIONS, ...MATH_FUNCTIONS, ...STRING_FUNCTIONS, ...TIME_FUNCTIONS }),
@@ -52,29 +52,4 @@ export function functionCallOf(node: ASTNode): FunctionCall | undefined {
 export const qualifiedNamesOf = (method: string): readonly string[] =>
   NAMESPACES.map((namespace) => `${namespace}.${method}`).filter((name) => FUNCTIONS.has(name))
 
-/** The functions in an expression that release 0.2.0 lacks. */
-export function addedFunctionsIn(node: ASTNode): readonly string[] {
-  const call = functionCallOf(node)
-  const isAdded = call !== undefined && (call.name === 'timestamp' ? call.operands.length > 1 : call.target.overloads.length > 0)
-  return [...new Set([...(isAdded ? [call.name] : []), ...nodesIn(node.args).flatMap(addedFunctionsIn)])]
-}
-
 export const DURATION = 'google.protobuf.Duration'
-
-/** Whether release 0.3.0 lacks the overload for the checked types of a call's operands. */
-type IsLater = (types: readonly (string | undefined)[]) => boolean
-
-const LATER_OVERLOADS: ReadonlyMap<unknown, IsLater> = new Map<unknown, IsLater>([
-  ...Object.keys(STRING_FUNCTIONS).map((name) => [name, () => true] as const),
-  ['format', ([receiver, pattern]) => receiver !== TIMESTAMP && pattern !== 'string'],
-  ['timestamp', ([first, second]) => first === TIMESTAMP || second === 'double' || second === 'int'],
-  ['duration', ([first]) => first === DURATION],
-])
-
-/** The calls in an expression that release 0.3.0 cannot run, with the types of their operands. */
-export function laterCallsIn(node: ASTNode): readonly string[] {
-  const { name = calledBy(node), operands = nodesIn(node.args) } = functionCallOf(node) ?? {}
-  const types = operands.map(({ checkedType }) => checkedType?.name)
-  const own = LATER_OVERLOADS.get(name)?.(types) === true ? [`${name}(${types.join(', ')})`] : []
-  return [...own, ...nodesIn(node.args).flatMap(laterCallsIn)]
-}

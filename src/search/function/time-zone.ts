@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Time zones, from the IANA database of Node.js. Nothing here reads the clock, and only `parseInMachineZone` the machine's zone.
+// Time zones, from the IANA database of Node.js. Nothing here reads the clock, and only `machineTimeZone` the machine's zone.
 import { BoundedMap } from '#base/collection/bounded-map'
 
 export type Timestamp = Date
@@ -7,20 +7,12 @@ export type Timestamp = Date
 /** The offset from UTC at an instant. Both are in milliseconds. */
 export type TimeZone = (epochMs: number) => number
 
-export const MACHINE_ZONE: unique symbol = Symbol("the machine's zone")
-
-/** How `timestamp()` reads a time without an offset: in the named zone, as release 0.2.0 did, or not at all. */
-export type DefaultZone = string | typeof MACHINE_ZONE | undefined
-
 export const DAY_MS = 86_400_000
 
 /** Holds every IANA name, so that payloads cannot make the node build a formatter per call. */
 const NAMED_ZONES = new BoundedMap<string, TimeZone>(1000)
 
 export const timestampAt = (epochMs: number): Timestamp => new Date(epochMs)
-
-/** The result of release 0.2.0 in ms since 1970, or NaN for a text that it refused (D-2971). */
-export const parseInMachineZone = (text: string): number => (text.length < 20 || text.length > 30 ? Number.NaN : Date.parse(text))
 
 /** Reads '+01:00', '-0330' or '+01', and the seconds of historical offsets. */
 export function parseOffset(text: string): number | undefined {

@@ -5,9 +5,9 @@ import type { WorkBudget } from '../work-budget.ts'
 import { type CallContext, type CelFunction, type CelFunctions, numberArg, stringArg } from './cel-function.ts'
 import { formatString } from './string-format.ts'
 import { type LocalTime, TimeFormat } from './time-format.ts'
-import { DAY_MS, instantOf, MACHINE_ZONE, parseInMachineZone, type Timestamp, type TimeZone, timestampAt, timeZoneOf } from './time-zone.ts'
+import { DAY_MS, instantOf, type Timestamp, type TimeZone, timestampAt, timeZoneOf } from './time-zone.ts'
 
-export const TIMESTAMP = 'google.protobuf.Timestamp'
+const TIMESTAMP = 'google.protobuf.Timestamp'
 const ZONE_STEPS = 60
 const ATTEMPT_STEPS = 8
 const FORMAT_STEPS_PER_CHARACTER = 12
@@ -49,15 +49,11 @@ function readKnown(text: string, budget: WorkBudget): LocalTime {
 }
 
 function parse(args: readonly unknown[], { budget, timeZone, storedMs }: CallContext): Timestamp {
-  const [arg, second, zone = timeZone === MACHINE_ZONE ? undefined : timeZone] = args
+  const [arg, second, zone = timeZone] = args
   const isDecisive = args.length === 2 && isNumeric(unboxed(second))
   const [pattern, nearMs] = isDecisive ? [undefined, Number(unboxed(second))] : [second, storedMs]
   const reference = nearMs === undefined ? undefined : { epochMs: nearMs, isDecisive }
   const text = stringArg(arg)
-  if (timeZone === MACHINE_ZONE && second === undefined) {
-    const earlierMs = parseInMachineZone(text)
-    if (isInTimestampRange(earlierMs / 1000)) return timestampAt(earlierMs)
-  }
   const format = pattern === undefined ? undefined : formatArg(pattern, budget)
   format?.requireComplete(zone !== undefined)
   const time = format === undefined ? readKnown(text.trim(), budget) : format.read(text)
@@ -81,7 +77,7 @@ const timestamp: CelFunction = {
   checkLiterals(args, context) {
     const [text, pattern, zone = 'UTC'] = args
     timeZoneOf(stringArg(zone))
-    if (typeof pattern === 'string') new TimeFormat(pattern).requireComplete(args.length === 3 || typeof context.timeZone === 'string')
+    if (typeof pattern === 'string') new TimeFormat(pattern).requireComplete(args.length === 3 || context.timeZone !== undefined)
     if (typeof text === 'string' && !args.includes(undefined)) parse(args, context)
   },
 }

@@ -13,7 +13,6 @@ import { isTooLong } from '../../../src/broker/schema/previous-release.ts'
 import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
 import * as schemaSetting from '../../../src/broker/schema/schema-setting.ts'
 import * as connectors from '../../../src/connector/definition/definition.ts'
-import { ADDED_KEYS, addedSettingsOf } from '../../../src/connector/definition/previous-release.ts'
 import * as kafka from '../../../src/protocol/kafka/topic/setting/topic-settings.ts'
 import { ROLLING_UPGRADE_FROM, releaseAt } from './commits.ts'
 import { buildReleased } from './program.ts'
@@ -69,14 +68,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
     it('every type and setting of connectors', async () => {
       const known = await released<typeof connectors>('connector/definition/definition')
       for (const type of connectors.TYPES.split(', ')) {
-        const today = constraintsOf(connectors, type)
-        const withheld = [
-          ...(lacks('addedConnectorSettings') ? ADDED_KEYS : []),
-          ...(lacks('addedSinkSettings') ? addedSettingsOf({ ...today, type }) : []),
-          ...(lacks('connectorServerName') ? ['server_name'] : []),
-        ]
-        const accepted = Object.fromEntries(Object.entries(today).filter(([key]) => !withheld.includes(key)))
-        assert.deepEqual({ [type]: accepted }, { [type]: constraintsOf(known, type) })
+        assert.deepEqual({ [type]: constraintsOf(connectors, type) }, { [type]: constraintsOf(known, type) })
       }
     })
 

@@ -159,4 +159,18 @@ test('rules', async (context) => {
     )
     assert.deepEqual(await stored('previewed/#'), {})
   })
+
+  await context.test('a preview with a name says what saving the edit would do', async () => {
+    const settings = { type: 'republish', filter: 'edited/a', topic: 'edited-out' }
+    const hintsOf = async (changes: object): Promise<unknown> =>
+      ((await api.ask('POST', '/connector-preview', { name: 'edited', settings: { ...settings, ...changes } })) as { hints?: unknown })
+        .hints
+    assert.deepEqual(await hintsOf({}), ["there is no connector 'edited', so this previews a new one"])
+    await api.set('edited', settings)
+    assert.equal(await hintsOf({}), undefined)
+    assert.deepEqual(await hintsOf({ filter: 'edited/b', store_qos0: false }), [
+      "if saved, the backlog of edited/a is no longer kept for the connector 'edited'",
+      "if saved, new QoS 0 messages are no longer stored for the connector 'edited'",
+    ])
+  })
 })

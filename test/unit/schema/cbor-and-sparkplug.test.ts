@@ -175,7 +175,7 @@ it('a bad metric in a birth leaves the others defined', () => {
   assert.match(read(sparkplugPayload([{ alias: 1, int: 1 }]), mistakes[0]), /data type of 'bad' is unknown/)
 })
 
-it('definitions that release 0.3.0 stored still apply', () => assert.deepEqual(read(DATA, undefined, '[["temp","0","Int16",[]]]'), READING))
+it('stored definitions of four elements apply', () => assert.deepEqual(read(DATA, undefined, '[["temp","0","Int16",[]]]'), READING))
 
 it('a large birth is decoded and remembered, in slices', () => {
   const count = 40_000

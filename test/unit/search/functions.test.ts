@@ -168,12 +168,6 @@ it('a call that can never work is reported when it is compiled', async () => {
   await assert.rejects(compileExpression('payload.t.round(1)'), /use math.round/)
 })
 
-it('an expression lists the functions that release 0.2.0 lacks', async () => {
-  const added = async (text: string) => (await compileExpression(text)).addedFunctions
-  assert.deepEqual(await added('[timestamp(payload.t).getHours("UTC"), bytes(topic).hex()]'), [])
-  assert.deepEqual(await added('[payload.map(x, math.abs(x)).sum(), timestamp(topic, "%F%z")]'), ['sum', 'math.abs', 'timestamp'])
-})
-
 it('every function is charged for the size of its input and output', async () => {
   const list = Array.from({ length: 5000 }, (_, at) => at)
   const json = JSON.stringify({ list, map: { ...list }, text: 'ab'.repeat(20_000), format: '%F'.repeat(500) })

@@ -68,7 +68,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     item: ITEM,
     options: [
       FILE,
-      option('name NAME', 'body.name', 'Preview as this existing connector'),
+      option('name NAME', 'body.name', 'Preview as an edit of this connector, with hints on its other effects'),
       option('topic TOPIC', 'body.topic', 'Topic of the message (default test)'),
       option('payload TEXT', 'body.payload', 'Payload of the message'),
       option('client-id ID', 'body.clientId', 'Client id of the publisher (default sample-client)'),

@@ -13,7 +13,7 @@ const FILTERS = z.array(z.string()).readonly()
 
 const SELECTION = z.object({
   filters: FILTERS,
-  /** The keys that define `filters`, or a file's whole table without secrets. Absent if only an earlier release has seen them. */
+  /** The keys that define `filters`, or a file's whole table without secrets. Absent if only the progress names the filters. */
   settings: z.record(z.string(), z.unknown()).optional(),
 })
 

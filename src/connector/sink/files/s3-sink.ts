@@ -126,7 +126,6 @@ export const S3_SINK = sinkType({
   }),
   // An operator may paste the token itself in place of its file's name.
   secrets: ['secret_key', 'session_token', 'web_identity_token_file'],
-  addedSettings: ['node_role', 'encryption', 'kms_key_id', 'bucket_key'],
   deduplicatesBatches: true,
   batch: () => FILE_BATCH,
   open: (settings, services) => new S3Sink(settings, services),

@@ -28,9 +28,7 @@ const SCHEMA = z.strictObject({
   escape_formulas: z
     .boolean()
     .optional()
-    .describe(
-      'In a text/csv body, put an apostrophe before each cell that a spreadsheet would run as a formula. On by default, except for connectors from release 0.2.0 or earlier.',
-    ),
+    .describe('In a text/csv body, put an apostrophe before each cell that a spreadsheet would run as a formula. On by default.'),
   array: z.boolean().default(false).describe('Many messages in one request, as a JSON array of whole messages.'),
   ca: CA_CERTIFICATE,
   server_name: SERVER_NAME,
@@ -127,13 +125,6 @@ export const HTTP_SINK = sinkType({
   summary: 'Sends messages to a web service (webhook).',
   schema: SCHEMA,
   secrets: ['headers'],
-  formerDefaults: { escape_formulas: false },
-  formerDefaultsRisk: ({ escape_formulas: isEscaped, headers, body }) =>
-    isEscaped === undefined &&
-    body !== undefined &&
-    Object.entries(headers ?? {}).some(([name, value]) => name.toLowerCase() === 'content-type' && CSV_TYPE.test(String(value)))
-      ? 'a spreadsheet would run formulas that publishers put into these CSV bodies: set escape_formulas to true, or false'
-      : undefined,
   batch: (settings) => (settings.array && !variesPerMessage(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),
   open: (settings, services) =>
     webSink(

@@ -8,8 +8,6 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { StoredSchemaCatalog } from '../../../../src/broker/schema/schema-catalog.ts'
 import { SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts'
-import { readDefinition } from '../../../../src/connector/definition/definition.ts'
-import { finalizingProblem } from '../../../../src/connector/definition/previous-release.ts'
 import { decodeRecord } from '../../../../src/connector/definition/transform.ts'
 import { TestInstallation } from '../../../installation.ts'
 import { recordOf } from '../../connector/sink-record.ts'
@@ -44,22 +42,6 @@ test('decode reads the message that it names', async () => {
   await assert.rejects(decode('plant#Alarm', Buffer.of(0, 0, 0, 0, id, 0, ...payload)), /names the message Reading, not Alarm/)
   for (const problem of [await catalog.problemWith('plant#Alram'), await decode('plant#Alram', payload)])
     assert.equal(problem, "the schema has no message 'Alram'; it declares Reading, Alarm")
-})
-
-test('a connector that release 0.3.0 cannot run waits for finalizing', async () => {
-  const { catalog } = await open()
-  const secrets = { disk: { open: () => Promise.reject(new Error('no rule has a file')) }, environment: {}, allowedHosts: undefined }
-  const waits = async (
-    settings: object,
-    { compatibility } = Object.assign(new TestInstallation(11), { clusterVersion: 11 }),
-  ): Promise<boolean> => {
-    const table = { type: 'republish', filter: 'in', topic: 'out', ...settings }
-    return finalizingProblem(compatibility, table, await readDefinition('rule', table, secrets), catalog) !== undefined
-  }
-  const later = ['topic.charAt(0)', 'payload.map(x, "%s".format([x]))', 'timestamp(payload.t, timestamp)', 'duration(duration("1s"))']
-  for (const settings of [{ decode: 'plant#Alarm' }, ...later.map((v) => ({ set: { v } }))])
-    assert.deepEqual([await waits(settings), await waits(settings, new TestInstallation())], [true, false], JSON.stringify(settings))
-  assert.equal(await waits({ decode: 'plant:1', set: { v: 'timestamp(payload.t, payload.f).format(payload.f).substring(1)' } }), false)
 })
 
 const FILES = {

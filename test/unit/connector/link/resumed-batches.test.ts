@@ -14,7 +14,7 @@ const HASHING = { hash: (digest: string, bytes: Buffer) => createHash(digest).up
 const [IMAGE, OTHER_IMAGE] = [1, 2].map((seed) => new SimRandom(seed).bytes(250_000)) as [Buffer, Buffer]
 const clock = new HandClock()
 
-/** Sends a batch over a connection that breaks after `budget` bytes, or before the ack. Without `kept`, the receiver greets like 0.2.0. */
+/** Sends a batch over a connection that breaks after `budget` bytes, or before the ack. Without `kept`, the receiver's greeting offers no resuming. */
 async function attempt(kept: KeptPayloads | undefined, head: string, payloads: Buffer, budget: number) {
   const sent: Buffer[] = []
   const sender = new LinkConnection(clock, { write: (bytes) => sent.push(bytes) > 0, close: () => {} })

@@ -2,14 +2,17 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ConnectorSupervisor, type SupervisorDeps } from '../../../../src/connector/run/connector-supervisor.ts'
-import { NO_TOTALS, type Progress, ProgressStore, type SavedProgress } from '../../../../src/connector/run/progress-store.ts'
-import { HTTP_SINK } from '../../../../src/connector/sink/http/http-sink.ts'
+import {
+  NO_TOTALS,
+  type Progress,
+  ProgressStore,
+  rewindProgress,
+  type SavedProgress,
+} from '../../../../src/connector/run/progress-store.ts'
 import { RemoteConnection } from '../../../../src/connector/source/mqtt/remote-connection.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
-import { recordOf } from '../sink-record.ts'
 
 const HOLDS = { sync: async () => {}, keeps: () => true }
 const TABLE = { type: 'republish', filter: 'in', topic: 'out', start: 'earliest' }
@@ -93,7 +96,6 @@ async function takeOver(table: Record<string, unknown>, progress: object | undef
     incarnation: () => ({ node: 1, bootEpoch: 1 }),
     acquireDelay: () => 0,
     epochBase: () => 0,
-    compatibility: NEW_INSTALLATION,
   }
   const deps = { ...cluster, holds: HOLDS, progress: storeOf(read, save), secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
@@ -131,38 +133,14 @@ test('a restored source has a higher epoch than a newer copy of a log can know',
   assert.equal(epoch, 1005)
 })
 
-test('only a connector that an earlier release has saved keeps its CSV unescaped, with a warning', async (context) => {
-  const open = context.mock.method(HTTP_SINK, 'open', () => ({}))
-  const table = {
-    type: 'http',
-    filter: 'in',
-    url: 'http://sink.invalid',
-    start: 'earliest',
-    body: '${payload}',
-    headers: { 'Content-Type': 'text/csv' },
-  }
-  const lines: string[] = []
-  const logger = { log: (_level: string, message: string) => void lines.push(message) }
-  const saved = { filters: ['in'], places: [] }
-  for (const progress of [undefined, { ...saved, hasCurrentDefaults: true }, saved])
-    await acquire(table, progress, { logger, store: { logs: () => [], confirm: async () => new Map() } }, 2)
-  const escapes = open.mock.calls.map(({ arguments: [settings] }) => (settings as Record<string, unknown>)['escape_formulas'])
-  assert.deepEqual(escapes, [undefined, undefined, false])
-  assert.equal(lines.filter((line) => line.includes('set escape_formulas')).length, 1)
-})
-
-test('only a connector that an earlier release has saved reads a time without an offset in the zone of the machine', async (context) => {
-  const { TZ = 'UTC' } = process.env
-  context.after(() => Object.assign(process.env, { TZ }))
-  process.env['TZ'] = 'America/New_York'
-  const secondsIn = async (hasCurrentDefaults: boolean, settings = {}, at = '1970-01-01T02:00:00.000') => {
-    const table = { ...TABLE, set: { at: 'int(timestamp(payload.at))' }, ...settings }
-    const { supervisor } = await takeOver(table, { filters: ['in'], places: [], hasCurrentDefaults }, { store: { logs: () => [] } }, 2)
-    return supervisor.definition?.compute?.(recordOf('in', { at }))['at']
-  }
-  assert.equal(await secondsIn(false), 7 * 3600)
-  assert.equal(await secondsIn(false, {}, '2025-11-02T01:30:00.000'), Date.parse('2025-11-02T05:30:00Z') / 1000)
-  assert.equal(await secondsIn(false, {}, '1970-01-01T02:00:00.000000000+01:00'), 3600)
-  assert.equal(await secondsIn(false, { time_zone: 'Europe/Berlin' }), 3600)
-  await assert.rejects(secondsIn(true), /no UTC offset/)
+test('every save sets hasCurrentDefaults, but rewinding for a restore leaves a record to the migration', async () => {
+  const { service } = await createMetaNode()
+  const key = Buffer.from('connector/c')
+  const value = Buffer.from(JSON.stringify({ version: 1, filters: ['in'], places: [[1, 5]], totals: NO_TOTALS }))
+  const flagIn = (stored: Buffer | undefined): unknown => JSON.parse(String(stored)).hasCurrentDefaults
+  await service.kv.put(key, value)
+  await takeOver(TABLE, undefined, { progress: new ProgressStore(service.kv), store: { logs: () => [] } })
+  const saved = (await service.kv.get(key)).item?.value as Buffer
+  const rewound = [value, saved].map((stored) => rewindProgress({ key, value: stored }, () => 0))
+  assert.deepEqual([saved, ...rewound].map(flagIn), [true, undefined, true])
 })
