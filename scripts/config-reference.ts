@@ -10,7 +10,7 @@ const INTRODUCTION = `# Configuration keys
 
 <!-- Generated from src/base/config and src/connector by "npm run config". Do not edit. -->
 
-Every key has a default, so an empty file is valid. [\`config.toml\`](../../config.toml) is a starting point.
+The file is TOML in UTF-8, with or without a byte order mark. Every key has a default, so an empty file is valid. [\`config.toml\`](../../config.toml) is a starting point.
 
 - \`ROBUSTMQ_<SECTION>__<KEY>\` variables override the file, and \`--set section.key=value\` overrides both. Both take a list of tables as JSON: \`ROBUSTMQ_TOPIC='[{"filter": "a/#", "storage": "memory"}]'\`.
 - The *change* column says when a new value takes effect: \`reload\` on SIGHUP, \`restart\` at the next start. A \`fixed\` key cannot change once the node holds data.

@@ -6,6 +6,7 @@ import { CLUSTER_SECRET, isClusterSecret } from '#base/config/section/cluster-sc
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
+import { secretOfFile } from '#base/secret/reference'
 
 /** Returns '' if no secret is configured. Rejects with configInvalid if the file is missing or invalid. */
 export async function readClusterSecret(files: FileReader, { secret, secretFile }: Config['cluster']): Promise<string> {
@@ -18,7 +19,7 @@ export async function readClusterSecret(files: FileReader, { secret, secretFile 
 
 async function readFile(files: FileReader, path: string): Promise<string> {
   try {
-    return (await files.read(path)).toString().trim()
+    return secretOfFile(`cluster.secret_file: ${path}`, await files.read(path)).trim()
   } catch (cause) {
     if (!isPlatformError(cause, ERROR_CODES.notFound)) throw cause
     const advice = 'copy it from another node, or start this one with --create-secret if the cluster is new'

@@ -2,11 +2,11 @@
 // Implements the `Shell` of `robustmq ctl`: terminal, HTTP, saved logins and the local node's credentials.
 
 import type { Config } from '#base/config/schema'
-import { decodeText } from '#base/config/text/encoding'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
 import { hasReference } from '#base/secret/reference'
+import { decodeText } from '#base/text/text-file'
 import type { ConfiguredNode, Shell } from '#cli'
 import { ADMIN_PASSWORD_FILE, ADMIN_TOKEN_FILE } from '#contract/http/admin-files'
 import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, requireNewFile, sendHttp, writeNewFile } from '#runtime'
@@ -42,7 +42,7 @@ export function openShell({ environment, input, output, errors }: Terminal, load
     readText: async (file, bytesMax) => {
       const decoded = decodeText(file === '-' ? Buffer.concat(await input.toArray()) : await new NodeFileReader(bytesMax).read(file))
       if (decoded.kind === 'text') return decoded.text
-      throw new PlatformError(ERROR_CODES.invalid, `${file}${decoded.line === undefined ? '' : `:${decoded.line}`}: ${decoded.problem}`)
+      throw new PlatformError(ERROR_CODES.invalid, `${file}:${decoded.line}: ${decoded.problem}`)
     },
     readStream: (file) => (file === '-' ? input : readChunks(file)),
     writeStream: async (file, chunks) => {

@@ -6,10 +6,10 @@ import { formatConfigError } from '#base/config/config-error'
 import { defaultConfigFile } from '#base/config/environment'
 import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
 import type { SecretSources } from '#base/config/resolve-secrets'
-import { decodeText } from '#base/config/text/encoding'
 import { findInvisible } from '#base/config/text/stray-character'
 import { explainSyntaxError } from '#base/config/text/toml-error'
 import { messageOf } from '#base/error'
+import { decodeText } from '#base/text/text-file'
 import type { ConfigOptions } from '../arguments.ts'
 
 export type ConfigResult =
@@ -32,7 +32,6 @@ export function readConfig(options: ConfigOptions, sources: ConfigSources): Conf
 
 /** Returns the parsed file, or an error message. */
 function openFile(name: string, readFile: ConfigSources['readFile']): ConfigFile | string {
-  const at = (line: number | undefined): string => (line === undefined ? name : `${name}:${line}`)
   let bytes: Uint8Array
   try {
     bytes = readFile(name)
@@ -40,7 +39,7 @@ function openFile(name: string, readFile: ConfigSources['readFile']): ConfigFile
     return `cannot read ${name}: ${unreadable(error)}`
   }
   const reading = decodeText(bytes)
-  if (reading.kind === 'refused') return `${at(reading.line)}: ${reading.problem}`
+  if (reading.kind === 'refused') return `${name}:${reading.line}: ${reading.problem}`
   return parseConfigText(name, reading.text)
 }
 

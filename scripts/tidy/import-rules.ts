@@ -81,7 +81,10 @@ function childFolder(folder: string, file: string): string | undefined {
 }
 
 /** Built-in modules that the listed files use for pure functions only, and therefore without a port. */
-const PURE_BUILTINS: Readonly<Record<string, readonly string[]>> = { 'node:util': ['src/cli/options.ts'] }
+const PURE_BUILTINS: Readonly<Record<string, readonly string[]>> = {
+  'node:buffer': ['src/base/text/utf8.ts'],
+  'node:util': ['src/cli/options.ts'],
+}
 
 function packageObjection(from: string, specifier: string): string | undefined {
   if (specifier.startsWith('#')) return `${specifier} names no layer`

@@ -3,9 +3,11 @@
 //
 //   scrypt := 'scrypt$' N '$' r '$' p '$' salt '$' key                                       salt, key, stored key, server key: base64
 //   scram  := 'SCRAM-SHA-' ('256' | '512') '$' iterations ':' salt '$' stored key ':' server key           (RFC 5803, as PostgreSQL writes it)
+
 import { type ForeignPassword, parseForeignPassword, verifyForeignPassword } from './foreign-password.ts'
 import type { HashDigest, Hashing, ScryptCost } from './port/hashing.ts'
 import { saslprep } from './text/saslprep.ts'
+import { isUtf8 } from './text/utf8.ts'
 
 export interface ScryptPassword {
   readonly kind: 'scrypt'
@@ -155,9 +157,8 @@ export async function verifyPassword(hashing: Hashing, password: Buffer, stored:
 
 /** Applies SASLprep. A password that is not valid UTF-8 or has prohibited characters is returned unchanged. */
 export function preparedPassword(password: Buffer): Buffer {
-  const text = password.toString('utf8')
-  const form = saslprep(text)
-  return form === undefined || !Buffer.from(text, 'utf8').equals(password) ? password : Buffer.from(form, 'utf8')
+  const form = isUtf8(password) ? saslprep(password.toString()) : undefined
+  return form === undefined ? password : Buffer.from(form, 'utf8')
 }
 
 const toBase64 = (bytes: Buffer): string => bytes.toString('base64')

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The base of the binary validators and decoders: the read position, varints, and the first error.
+import { isUtf8 } from '#base/text/utf8'
 import { type Payload, type PayloadError, payloadError } from './payload.ts'
 import { DEPTH_MAX } from './schema-language.ts'
 import type { WorkBudget } from './work-budget.ts'
@@ -45,11 +46,7 @@ export class PayloadReader {
     this.budget.spend(1 + ((ascii - start) >> 3))
     if (ascii === end) return true
     this.budget.spend(8 + ((end - ascii) >> 1))
-    const text = bytes.toString('utf8', ascii, end)
-    // Invalid bytes decode to U+FFFD, but so does that character itself.
-    if (!text.includes('\ufffd')) return true
-    this.budget.spend(25)
-    return Buffer.from(text).equals(bytes.subarray(ascii, end)) || this.fail('a string is not in UTF-8')
+    return isUtf8(bytes.subarray(ascii, end)) || this.fail('a string is not in UTF-8')
   }
 
   forward(count: number, end: number): boolean {

@@ -2,7 +2,7 @@
 // The string functions of cel-js that differ from CEL. They count UTF-16 units, map case and trim by JavaScript's rules, and replace
 // invalid UTF-8, whereas a CEL string is a sequence of code points.
 import type { ASTNode, Environment } from '@marcbachmann/cel-js'
-import { utf8Text } from '#contract/record/property-headers'
+import { decodeUtf8 } from '#base/text/utf8'
 import { isNumeric } from './cel-numbers.ts'
 import { nodesIn } from './cel-syntax.ts'
 import { bytesArg, integerArg, rangeArg, stringArg } from './function/cel-function.ts'
@@ -74,7 +74,7 @@ const METHODS: ReadonlyMap<string, Method> = new Map(
 export function callOnString(name: string, [first, ...rest]: readonly unknown[], budget: WorkBudget): unknown {
   if (typeof first === 'string') return METHODS.get(name)?.(first, rest, budget)
   if (name !== 'string' || !(first instanceof Uint8Array)) return undefined
-  const text = utf8Text(bytesArg(first))
+  const text = decodeUtf8(bytesArg(first))
   if (text === undefined) throw new TypeError('string(): the bytes are not UTF-8')
   return text
 }

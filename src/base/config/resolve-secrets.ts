@@ -89,7 +89,7 @@ function read({ kind, name }: SecretReference, { environment = {}, readFile }: S
   const path = secretPath(dataPath, String(withHome(name, environment['HOME'])))
   const expected = `a readable file ${path}`
   try {
-    return readFile === undefined ? { expected } : secretOfFile(readFile(path))
+    return readFile === undefined ? { expected } : secretOfFile(name, readFile(path))
   } catch (error) {
     return { expected: `${expected} (${messageOf(error)})` }
   }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // References to secrets, '${env:NAME}' and '${file:PATH}': the one syntax of the configuration, archives and connectors.
 // Callers decide when references are resolved and which names are allowed.
+
 import { must } from '../assert.ts'
 import { PlatformError } from '../error.ts'
 import { ERROR_CODES } from '../error-code.ts'
+import { decodeText } from '../text/text-file.ts'
 
 export interface SecretReference {
   readonly kind: 'env' | 'file'
@@ -64,8 +66,12 @@ export const secretPath = (dataPath: string, name: string): string =>
 export const secretOfVariable = (environment: Environment, name: string): string | undefined =>
   Object.hasOwn(environment, name) ? environment[name] : undefined
 
-/** The content without a byte order mark and trailing whitespace, which editors add. */
-export const secretOfFile = (content: Uint8Array): string => new TextDecoder().decode(content).trimEnd()
+/** The content without a byte order mark and trailing whitespace, which editors add. Throws configInvalid unless it is UTF-8. */
+export function secretOfFile(name: string, content: Uint8Array): string {
+  const decoded = decodeText(content)
+  if (decoded.kind === 'refused') throw new PlatformError(ERROR_CODES.configInvalid, `${name}: ${decoded.problem}`)
+  return decoded.text.trimEnd()
+}
 
 /** Reads every secret that the texts refer to. Rejects with configInvalid when a variable is not set, and like `readFile`. */
 export async function readSecrets(
@@ -75,7 +81,7 @@ export async function readSecrets(
 ): Promise<SecretValues> {
   const values = new Map<string, string>()
   for (const { kind, name, text } of texts.flatMap(referencesIn)) {
-    const value = values.get(text) ?? (kind === 'env' ? secretOfVariable(environment, name) : secretOfFile(await readFile(name)))
+    const value = values.get(text) ?? (kind === 'env' ? secretOfVariable(environment, name) : secretOfFile(name, await readFile(name)))
     if (value === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `this node was started without the variable ${name}`)
     values.set(text, value)
   }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and writes users' JSON without changing a number.
+
 import { isNumber, parse } from 'lossless-json'
 import { messageOf } from '../error.ts'
+import { decodeUtf8 } from '../text/utf8.ts'
 import { JsonScan, parseNumber } from './json-scan.ts'
 import { type ExactNumber, isExactNumber, isValueObject, type Value } from './value.ts'
 
@@ -24,8 +26,8 @@ export function parseValue(
   input: Buffer | string,
   stepsMax?: number,
 ): { readonly value: Value } | { readonly error: string; readonly isLimit?: true } {
-  const decoded = input.toString()
-  if (typeof input !== 'string' && decoded.includes('\ufffd') && !input.equals(Buffer.from(decoded))) return { error: 'not valid UTF-8' }
+  const decoded = typeof input === 'string' ? input : decodeUtf8(input)
+  if (decoded === undefined) return { error: 'not valid UTF-8' }
   const text = trimJson(decoded)
   const scan = new JsonScan(text, stepsMax)
   if (scan.exceeded !== undefined) return { error: scan.exceeded, isLimit: true }

@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { outlineJson } from '#base/text/json-outline'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { decodeUtf8 } from '#base/text/utf8'
+import { isUtf8 } from '#base/text/utf8'
 import { hasWildcard } from '#base/topic-filter'
 import type { MessageClient, MessageExcerpt, MessageProperties, NewMessage, ReadStart, WithRecords } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
@@ -226,7 +226,7 @@ export async function decodeMessage(body: z.output<typeof NEW_MESSAGE>, clock: C
     throw new RequestProblem([
       { field: 'body.payloadBytes', message: `the payload has ${payload.length} bytes: it was truncated or changed` },
     ])
-  if (properties.payloadFormatIndicator === true && decodeUtf8(payload) === undefined)
+  if (properties.payloadFormatIndicator === true && !isUtf8(payload))
     throw new RequestProblem([{ field: 'body.properties.payloadFormatIndicator', message: 'the payload is not UTF-8' }])
   return {
     topic,

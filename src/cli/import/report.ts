@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Diagnostics and progress of an import. A warning names something that was left out or narrowed; an error cancels the import.
-import { decodeText } from '#base/config/text/encoding'
+
 import { messageOf } from '#base/error'
+import { decodeText } from '#base/text/text-file'
 import { printable } from '../text/terminal-text.ts'
 import type { ImportFiles } from './import-shell.ts'
 
@@ -49,7 +50,7 @@ export class Report {
 
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
 
-/** Reports an error and returns undefined if the file cannot be read or decoded. Without `encoding`, it must be UTF-8 or UTF-16. */
+/** Reports an error and returns undefined if the file cannot be read or decoded. Without `encoding`, it must be UTF-8. */
 export function readText(files: ImportFiles, path: string, report: Report, encoding?: string): string | undefined {
   let bytes: Uint8Array
   try {
@@ -62,7 +63,7 @@ export function readText(files: ImportFiles, path: string, report: Report, encod
     return report.error(path, 'this is an archive or a workbook, not text: unpack it, or save the sheet as CSV')
   const decoded = decodeText(bytes)
   if (decoded.kind === 'text') return decoded.text
-  return report.error(decoded.line === undefined ? path : `${path}:${decoded.line}`, decoded.problem)
+  return report.error(`${path}:${decoded.line}`, decoded.problem)
 }
 
 /** gzip, ZIP (also xlsx and ods) and xls. */

@@ -2,6 +2,7 @@
 // Formats messages for `robustmq sub`. Topics and payloads are untrusted, so terminal control characters are escaped.
 
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { decodeUtf8, isUtf8 } from '#base/text/utf8'
 import type { ParsedArgs } from '../options.ts'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import type { Message, MessageShell, MqttEvents } from './mqtt-client.ts'
@@ -11,8 +12,8 @@ const CONTROL_CHARACTERS = /(?![\t\n])\p{Cc}|[\u061c\u200e\u200f\u2028-\u202e\u2
 
 /** Preserves line breaks. If the payload is not valid UTF-8, everything but printable ASCII is escaped. */
 export function payloadText(payload: Buffer): string {
-  const text = payload.toString()
-  if (!Buffer.from(text).equals(payload)) return payload.toString('latin1').replace(/[^\t\n -~]/g, byteEscape)
+  const text = decodeUtf8(payload)
+  if (text === undefined) return payload.toString('latin1').replace(/[^\t\n -~]/g, byteEscape)
   return text.replaceAll('\r\n', '\n').replace(CONTROL_CHARACTERS, printable)
 }
 
@@ -21,7 +22,7 @@ const byteEscape = (character: string): string => `\\x${character.charCodeAt(0).
 /** One line of JSON, with the admin API's field names. */
 export function messageJson({ topic, payload, qos, retain, properties }: Message, nowMs: number): string {
   const text = payload.toString()
-  const isText = Buffer.from(text).equals(payload)
+  const isText = isUtf8(payload)
   const { expirySeconds, contentType, responseTopic, correlationData, userProperties, subscriptionIds } = properties
   const shown = {
     ...(contentType !== undefined && { contentType }),

@@ -5,6 +5,7 @@ import { waitAtMost } from '#base/async/deadline'
 import { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import { Slicer } from '#base/async/slicer'
+import { fnv1a } from '#base/binary/fnv'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
@@ -421,7 +422,6 @@ export class SinkRun implements Run, ReaderOwner {
 
 /** FNV-1a, cut to a small integer. */
 function hashOf(key: string): number {
-  let hash = 0x811c9dc5
-  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
+  const hash = fnv1a(key)
   return (hash ^ (hash >>> 15)) & 0x3fffffff
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads as values, for templates and expressions.
+import { decodeUtf8 } from '#base/text/utf8'
 import { valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
 
@@ -17,9 +18,7 @@ export const isUnparsed = (type: PayloadType | undefined): boolean => type === '
 
 /** A string if the payload is valid UTF-8 and not declared as bytes, otherwise the bytes. */
 export function payloadOf({ payload, payloadType }: TypedPayload): string | Buffer {
-  if (payloadType === 'bytes') return payload
-  const text = payload.toString()
-  return text.includes('\ufffd') && !payload.equals(Buffer.from(text)) ? payload : text
+  return payloadType === 'bytes' ? payload : (decodeUtf8(payload) ?? payload)
 }
 
 /** Undefined if the payload is not JSON, or is declared as something else. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps MQTT properties to Kafka-style record headers, for the Kafka listener and connectors alike.
+import { decodeUtf8 } from '#base/text/utf8'
 
 export const PROPERTY_HEADER = Object.freeze({
   qos: 'mqtt.qos',
@@ -17,12 +18,6 @@ export const UNFIT_CHARACTER = /[\p{Control}\p{Noncharacter_Code_Point}]/u
 
 /** Decodes a property string; undefined if some MQTT clients would reject it. */
 export function propertyText(bytes: Buffer, start = 0, end = bytes.length): string | undefined {
-  const text = end - start > PROPERTY_BYTES_MAX ? undefined : utf8Text(bytes, start, end)
+  const text = end - start > PROPERTY_BYTES_MAX ? undefined : decodeUtf8(bytes, start, end)
   return text === undefined || UNFIT_CHARACTER.test(text) ? undefined : text
-}
-
-/** Undefined unless the range is valid UTF-8. U+FFFD may be genuine, so it triggers a round-trip check. */
-export function utf8Text(bytes: Buffer, start = 0, end = bytes.length): string | undefined {
-  const text = bytes.toString('utf8', start, end)
-  return !text.includes('\ufffd') || Buffer.from(text).compare(bytes, start, end) === 0 ? text : undefined
 }

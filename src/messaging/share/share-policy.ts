@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Load-balancing policies for shared subscriptions. A policy picks the first member to try; if that one is congested, the rest are
 // tried in order.
+import { FNV_OFFSET, fnv1a, fnvStep } from '#base/binary/fnv'
 import type { Config } from '#base/config/schema'
 import type { Random } from '#base/port/random'
 
@@ -31,7 +32,7 @@ export function createSharePolicy(name: SharePolicyName, random: Random): ShareP
     case 'hash_client_id':
       return { first: (count, _topic, publisher) => hashNumber(publisher) % count, taken: ignore, left: ignore }
     case 'hash_topic':
-      return { first: (count, topic) => hashText(topic) % count, taken: ignore, left: ignore }
+      return { first: (count, topic) => (fnv1a(topic) >>> 0) % count, taken: ignore, left: ignore }
   }
 }
 
@@ -76,19 +77,9 @@ class Sticky implements SharePolicy {
   }
 }
 
-const FNV_OFFSET = 0x811c9dc5
-const FNV_PRIME = 0x01000193
-
-/** FNV-1a over UTF-16 units: cheap, and the same on every node. */
-function hashText(text: string): number {
-  let hash = FNV_OFFSET
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), FNV_PRIME)
-  return hash >>> 0
-}
-
 /** FNV-1a over the two halves of an integer. The multiplication spreads consecutive uids. */
 function hashNumber(value: number): number {
   const high = Math.floor(value / 0x1_0000_0000)
-  const mixed = Math.imul(Math.imul(FNV_OFFSET ^ (value >>> 0), FNV_PRIME) ^ high, FNV_PRIME)
+  const mixed = fnvStep(fnvStep(FNV_OFFSET, value >>> 0), high)
   return (mixed ^ (mixed >>> 15)) >>> 0
 }

@@ -6,6 +6,7 @@ import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
 import type { LdapClient, LdapResult, LdapSettings, SourceLimits } from '#base/port/source-client'
+import { decodeUtf8 } from '#base/text/utf8'
 import { serverNameOf } from './server-name.ts'
 
 type Package = typeof import('ldapts')
@@ -20,9 +21,9 @@ export class LdapSource implements LdapClient {
   }
 
   async check(userName: string, password: Buffer): Promise<LdapResult> {
-    const text = password.toString('utf8')
+    const text = decodeUtf8(password)
     // A bind without a password is anonymous, and succeeds (RFC 4513 section 5.1.2).
-    if (text === '' || !Buffer.from(text, 'utf8').equals(password)) return 'wrong'
+    if (text === '' || text === undefined) return 'wrong'
     const ldap = await loadOptional('ldapts', () => import('ldapts'))
     const { url, base, bindDn, bindPassword = '' } = this.#settings
     const tls = url.startsWith('ldaps:') ? { tlsOptions: serverNameOf(url) } : {}

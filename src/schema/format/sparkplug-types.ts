@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sparkplug's data types. Protobuf carries all integers as unsigned and all arrays as bytes, so only the type tells their values.
+import { decodeUtf8 } from '#base/text/utf8'
 import type { Value } from '#base/value/value'
 import { doubleValue, floatValue, integerValue, VALUE_STEPS } from '../scalars.ts'
 import type { WorkBudget } from '../work-budget.ts'
@@ -66,7 +67,7 @@ function booleansOf(bytes: Buffer, budget: WorkBudget): Value {
 }
 
 function stringsOf(bytes: Buffer): Value {
-  const text = bytes.toString()
-  if (!text.endsWith('\0') || !Buffer.from(text).equals(bytes)) throw new MalformedPayload('a StringArray is not NUL-terminated UTF-8')
+  const text = decodeUtf8(bytes)
+  if (!text?.endsWith('\0')) throw new MalformedPayload('a StringArray is not NUL-terminated UTF-8')
   return text.slice(0, -1).split('\0')
 }

@@ -26,9 +26,10 @@ const RESPONSE_BYTES_MAX = 256 * 1024
 const TRANSIENT_CODES = /^(IDPCommunicationError|Throttling|RequestLimitExceeded|ExpiredToken)/
 
 export async function assumeRole(clock: Clock, client: WebClient, identity: WebIdentity): Promise<TemporaryKey> {
-  const token = await identity
-    .readToken()
-    .then(secretOfFile, (error) => Promise.reject(misconfigured(`web_identity_token_file: ${messageOf(error)}`)))
+  const token = await identity.readToken().then(
+    (content) => secretOfFile('web_identity_token_file', content),
+    (error) => Promise.reject(misconfigured(`web_identity_token_file: ${messageOf(error)}`)),
+  )
   if (token === '') throw misconfigured('web_identity_token_file is empty')
   const response = await post(clock, client, identity, token)
   const xml = response.body.toString()

@@ -42,7 +42,7 @@ test('a refused import and a dry run change nothing', async () => {
   await assert.rejects(ctl(api.port, 'definitions', 'import', `${file}.latin1`), /is not UTF-8/)
   // What `rabbitmqctl export_definitions - > FILE` leaves in Windows PowerShell.
   writeFileSync(`${file}.utf16`, `\ufeff${EXPORT}`, 'utf16le')
-  await assert.rejects(ctl(api.port, 'definitions', 'import', `${file}.utf16`), /first users/)
+  await assert.rejects(ctl(api.port, 'definitions', 'import', `${file}.utf16`), /is not UTF-8.*UTF-16/)
   await assert.rejects(importFile(), /first users.*--refuse-anonymous/)
   const queues = [{ name: 'good' }, { name: 'bad', arguments: { 'x-max-length': -1 } }, { name: 'good', durable: false }]
   await assert.rejects(api.ask('POST', '/amqp/definitions', { queues }), /400.*queues\.1.*x-max-length.*queues\.2.*durable/)

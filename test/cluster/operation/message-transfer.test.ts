@@ -137,7 +137,7 @@ test('a bad line is named, and the import continues from there', async () => {
     second.stderr,
     /line 1205: expected a whole message .*\n.*1 message imported before that line; continue with --from-line 1205\n$/,
   )
-  writeFileSync(join(directory, 'windows.ndjson'), `\ufeff${JSON.stringify(good(1201))}\r\n`, 'utf16le')
+  writeFileSync(join(directory, 'windows.ndjson'), `\ufeff${JSON.stringify(good(1201))}\r\n`)
   await succeeds('messages import windows.ndjson')
   write('many.ndjson', [good(1202), '', good(1203)])
   await succeeds('publish-many many.ndjson')

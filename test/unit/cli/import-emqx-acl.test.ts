@@ -48,7 +48,6 @@ it('reads the same rules however the file was written or saved', async () => {
   for (const content of [
     `\ufeff${FILE.replaceAll('\n', '\r\n')}`,
     FILE.replaceAll('\n', '\r').trim(),
-    Buffer.from(`\ufeff${FILE}`, 'utf16le'),
     FILE.replaceAll(', ', ' , % "why" {\n\t'),
     FILE.replace('"zoë/#"', '<<"zo\\x{eb}" "/\\#"/utf8>>').replace('{deny, all}', "{'deny', 'all'}"),
   ])

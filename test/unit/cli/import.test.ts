@@ -192,12 +192,15 @@ describe('import emqx', () => {
     assert.deepEqual([config.security.users[0]?.userName, config.security.users[0]?.superuser], ['zoë', true])
     for (const content of [
       `\ufeffsep=;\r\nUsers;;\r\n\r\nSalt;User ID;Note;Password Hash;Superuser;\r\n="salt"; zoë ;"a;""b""\nc";"${HASH}";WAHR;\r\n;;;;;\r\n`,
-      Buffer.from(`\ufeff${csv(HASH).replaceAll(',', '\t')}`, 'utf16le'),
+      csv(HASH).replaceAll(',', '\t'),
       csv(HASH).normalize('NFD'),
       JSON.stringify([{ user_id: 'zoë', password_hash: HASH, salt: 'salt', is_superuser: true }]),
     ])
       assert.equal((await emqx(content)).out, out)
     assert.equal((await emqx(Buffer.from(csv(HASH), 'latin1'), '--salt-position prefix --encoding windows-1252')).out, out)
+    const utf16 = Buffer.from(`\ufeff${csv(HASH)}`, 'utf16le')
+    assert.equal((await emqx(utf16, '--salt-position prefix --encoding utf-16le')).out, out)
+    assert.match((await emqx(utf16)).err, /:1: error: this is not UTF-8 text/)
   })
 
   it('names every bad row and imports nothing', async () => {

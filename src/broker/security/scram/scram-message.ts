@@ -6,6 +6,7 @@
 //   server-first := 'r=' nonce ',s=' salt ',i=' iterations
 //   client-final := 'c=' channel-binding ',r=' nonce *(',' extension) ',p=' proof
 //   server-final := 'v=' signature
+import { decodeUtf8 } from '#base/text/utf8'
 
 export interface ClientFirst {
   /** Echoed in the client's final message, which detects tampering. */
@@ -69,8 +70,4 @@ export const serverFinal = (signature: Buffer): string => `v=${signature.toStrin
 
 const nameOf = (written: string): string => written.replaceAll('=2C', ',').replaceAll('=3D', '=')
 
-function textOf(data: Buffer): string | undefined {
-  if (data.length > MESSAGE_BYTES_MAX) return undefined
-  const text = data.toString('utf8')
-  return Buffer.from(text, 'utf8').equals(data) ? text : undefined
-}
+const textOf = (data: Buffer): string | undefined => (data.length > MESSAGE_BYTES_MAX ? undefined : decodeUtf8(data))

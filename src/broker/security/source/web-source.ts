@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Authenticates users through an HTTP service.
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ServiceClient } from '#base/port/source-client'
+import { decodeUtf8 } from '#base/text/utf8'
 import { requestJson } from '#base/token/request-json'
 import type { Credentials, Verdict } from '../authenticator.ts'
 import type { AccountFactory } from './token-source.ts'
@@ -36,9 +38,9 @@ export class WebSource implements UserSource {
 
   async check({ userName, password, clientId, address }: Credentials): Promise<Verdict> {
     if (userName === '') return { kind: 'unknown' }
-    const text = password.toString('utf8')
+    const text = decodeUtf8(password)
     // JSON cannot carry invalid UTF-8, and the service must not verify an altered password.
-    if (!Buffer.from(text, 'utf8').equals(password)) return { kind: 'refused' }
+    if (text === undefined) return { kind: 'refused' }
     const body = JSON.stringify({ user_name: userName, password: text, client_id: clientId, address })
     const request = { method: 'POST', url: this.#url, headers: this.#headers, body, timeoutMs: this.#timeoutMs }
     const answer = await requestJson(this.#http, request)

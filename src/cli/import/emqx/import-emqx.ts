@@ -28,7 +28,7 @@ export const EMQX_OPTIONS: readonly Option[] = [
     'pbkdf2-sha512',
   ]),
   option('iterations', '--iterations COUNT', 'Required for PBKDF2', { from: 1, to: 10_000_000 }),
-  option('encoding', '--encoding NAME', 'For a file that is not UTF-8 or UTF-16, such as windows-1252 or gbk'),
+  option('encoding', '--encoding NAME', 'For a file that is not UTF-8, such as utf-16le, windows-1252 or gbk'),
   option('noMatch', '--no-match RESULT', 'For acl.conf: what EMQX does when no rule matches, allow or deny (default deny)', [
     'allow',
     'deny',

@@ -3,8 +3,9 @@
 
 import type { IHeaders } from 'kafkajs'
 import type { Mutable } from '#base/mutable'
+import { isUtf8 } from '#base/text/utf8'
 import type { MessageProperties } from '#contract/client/message-client'
-import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
+import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText } from '#contract/record/property-headers'
 import type { SinkRecord } from '../sink.ts'
 
 export const HEADER = Object.freeze({ id: 'robustmq-id', topic: 'mqtt.topic', ...PROPERTY_HEADER })
@@ -42,7 +43,7 @@ export function propertiesOf(headers: IHeaders, payload: Buffer, metadata: reado
       else if (text === undefined) userProperties.push(...base64Property(name, value))
       else if (name === HEADER.contentType) found.contentType = text
       else if (name === HEADER.responseTopic && /^[^+#]+$/.test(text)) found.responseTopic = text
-      else if (name === HEADER.payloadFormat) found.isText = text === '1' && utf8Text(payload) !== undefined
+      else if (name === HEADER.payloadFormat) found.isText = text === '1' && isUtf8(payload)
       else userProperties.push([name, text])
     }
   }

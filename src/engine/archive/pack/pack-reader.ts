@@ -2,6 +2,7 @@
 // Reads packs for all logs of a node through one cache. All of its work shares a budget of a few milliseconds per event loop turn.
 
 import { LoopShare } from '#base/async/loop-share'
+import { fnv1a } from '#base/binary/fnv'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -21,7 +22,6 @@ import { StoreLane } from './cache/store-lane.ts'
 import { chooseColumns } from './column-choice.ts'
 import { CRC_BYTES, corruptPack, PackDirectory, type Piece, readTrailer } from './format/pack-directory.ts'
 import { lastUpTo } from './format/piece-codec.ts'
-import { hashOf } from './format/topic-bloom.ts'
 import { OpenPack } from './open-pack.ts'
 import { type PackMetrics, packMetrics } from './pack-metrics.ts'
 import type { LocatedPack, PackReads, Page, PageRequest } from './pack-reads.ts'
@@ -250,6 +250,6 @@ function* pageOf(directory: PackDirectory, bands: readonly LoadedBand[], request
 /** Hashes a filter set. A collision only skips a prefetch. */
 function fingerprintOf({ all, exact, wildcards }: FilterSet): number {
   let sum = all ? 1 : 0
-  for (const filters of [exact, wildcards]) for (const filter of filters) sum = (sum + hashOf(filter)) | 0
+  for (const filters of [exact, wildcards]) for (const filter of filters) sum = (sum + fnv1a(filter)) | 0
   return sum
 }

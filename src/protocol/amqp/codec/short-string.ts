@@ -17,8 +17,6 @@ export const isUtf8 = (text: string): boolean => !ESCAPED_BYTE.test(text)
 export const shortStringBytes = (text: string): Buffer => Buffer.from(text, isUtf8(text) ? 'utf8' : 'latin1')
 
 export function shortStringOf(bytes: Buffer): string {
-  const text = bytes.toString()
-  if (!text.includes('\ufffd')) return text
   return decodeUtf8(bytes) ?? String.fromCharCode(...Array.from(bytes, (byte) => (byte < 0x80 ? byte : ESCAPE_BASE + byte)))
 }
 

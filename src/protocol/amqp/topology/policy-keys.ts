@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of policy definitions, by the rules of RabbitMQ 4.2: their values, the objects that support them, and which value holds when a
 // policy, an operator policy and an argument disagree.
-import { decodeUtf8 } from '#base/text/utf8'
+import { isUtf8 } from '#base/text/utf8'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { fieldToJson, tableToJson } from '../codec/field-json.ts'
 import { EMPTY_TABLE, type FieldTable, type FieldValue, integerOf, stringOf } from '../codec/field-table.ts'
@@ -66,7 +66,7 @@ const oneOf = (...values: readonly (string | number)[]): ValueRule => ({
 
 const NAME: ValueRule = {
   expected: `a string of at most ${SHORT_STRING_BYTES_MAX} bytes`,
-  accepts: (field) => field.type === 'string' && field.value.length <= SHORT_STRING_BYTES_MAX && decodeUtf8(field.value) !== undefined,
+  accepts: (field) => field.type === 'string' && field.value.length <= SHORT_STRING_BYTES_MAX && isUtf8(field.value),
 }
 
 const OPERATOR_VALUES = {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks declarations, and compares them with what exists. The rules, their order and the reply texts are those of RabbitMQ 4.2, because
 // clients match on the texts. Arguments that RabbitMQ does not know are stored, but neither checked nor compared.
-import { decodeUtf8 } from '#base/text/utf8'
+import { isUtf8 } from '#base/text/utf8'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import { areEquivalent, encodeTable, type FieldTable, type FieldValue, integerOf, stringOf } from '../codec/field-table.ts'
 import { TTL_MS_MAX } from '../codec/properties.ts'
@@ -67,7 +67,7 @@ function matching(pattern: RegExp, reason: string): Check {
 
 const shortString: Check = (field) => {
   if (field.type !== 'string') return wrongType(field)
-  const isValid = field.value.length <= SHORT_STRING_BYTES_MAX && decodeUtf8(field.value) !== undefined
+  const isValid = field.value.length <= SHORT_STRING_BYTES_MAX && isUtf8(field.value)
   return isValid ? undefined : `"expected at most ${SHORT_STRING_BYTES_MAX} bytes of UTF-8"`
 }
 

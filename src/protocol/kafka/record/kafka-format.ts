@@ -6,6 +6,7 @@ import type { Sliced } from '#base/async/slicer'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import { isUtf8 } from '#base/text/utf8'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { KeepsMessage, PackedFormat, Remainder, TransactionMarker, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
@@ -15,7 +16,7 @@ import { isSharedRecord, sharedFieldsOf } from '#contract/record/shared-record'
 import { compactBatch } from './compact-batch.ts'
 import { encodeControlBatch } from './control-batch.ts'
 import { openRecords } from './kafka-record-cursor.ts'
-import { isUtf8, propertiesOf } from './property-mapping.ts'
+import { propertiesOf } from './property-mapping.ts'
 
 export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metrics'>
 
@@ -73,7 +74,9 @@ export class KafkaFormat implements PackedFormat {
           break
         }
         const properties = propertiesOf(records, { partition, offset: baseOffset + records.offsetDelta })
-        const headers = encodeMessageProperties(properties.isText ? { ...properties, isText: yield* isUtf8(bytes, value) } : properties)
+        const headers = encodeMessageProperties(
+          properties.isText ? { ...properties, isText: isUtf8(bytes.subarray(value.start, value.end)) } : properties,
+        )
         const delta = at - batch.basePosition
         builder.append(builder.topic(topic), QOS_1_WITH_HEADERS, PUBLISHER_NONE, 0, -1, headers, bytes, value.start, value.end, delta)
         if (builder.size < PART_BYTES) continue

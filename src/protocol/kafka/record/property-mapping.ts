@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps MQTT message properties to Kafka record headers and back (D-834).
 
-import type { Sliced } from '#base/async/slicer'
-import { SLICE_BYTES } from '#base/compression/output'
 import type { Mutable } from '#base/mutable'
 import type { MessageProperties } from '#contract/client/message-client'
-import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
+import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText } from '#contract/record/property-headers'
 import type { Header } from './kafka-batch-writer.ts'
 import type { KafkaRecordCursor, Span } from './kafka-record-cursor.ts'
 
@@ -60,18 +58,6 @@ export function propertiesOf(
   userProperties.push(['kafka.partition', place.partition])
   if (place.offset !== undefined) userProperties.push(['kafka.offset', String(place.offset)])
   return found
-}
-
-export function* isUtf8(bytes: Buffer, { start, end }: Span): Sliced<boolean> {
-  for (let at = start; at < end; ) {
-    let to = Math.min(at + SLICE_BYTES, end)
-    // A character has up to three continuation bytes.
-    for (let left = 3; left > 0 && to < end && (bytes.readUInt8(to) & 0xc0) === 0x80; left--) to++
-    if (utf8Text(bytes, at, to) === undefined) return false
-    if (to < end) yield
-    at = to
-  }
-  return true
 }
 
 const sizeOf = ({ start, end }: Span): number => end - start

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates MQTT strings and topic names on their bytes, before decoding.
+import { isUtf8 } from '#base/text/utf8'
 import { type ProtocolViolation, VIOLATION } from './violation.ts'
 
 const SLASH = 0x2f
@@ -13,31 +14,14 @@ export interface TopicLimits {
 
 /** Whether bytes are well-formed UTF-8 (RFC 3629) without U+0000 [MQTT-1.5.4-1] [MQTT-1.5.4-2]. */
 export function isText(bytes: Buffer, start: number, end: number): boolean {
-  let at = start
-  while (at < end) {
-    const lead = bytes[at] as number
-    if (lead < 0x80) {
-      if (lead === 0) return false
-      at++
-      continue
-    }
-    const size = sequenceSize(bytes, at, end, lead)
-    if (size === 0) return false
-    at += size
+  let bits = 0
+  for (let at = start; at < end; at++) {
+    const byte = bytes[at] as number
+    if (byte === 0) return false
+    bits |= byte
   }
-  return true
-}
-
-/** The length of the multi-byte sequence starting with `lead`; 0 for an invalid or overlong one, a surrogate, or a value past U+10FFFF. */
-function sequenceSize(bytes: Buffer, at: number, end: number, lead: number): number {
-  const size = lead < 0xc2 ? 0 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : lead < 0xf5 ? 4 : 0
-  if (size === 0 || at + size > end) return 0
-  const second = bytes[at + 1] as number
-  const low = lead === 0xe0 ? 0xa0 : lead === 0xf0 ? 0x90 : 0x80
-  const high = lead === 0xed ? 0x9f : lead === 0xf4 ? 0x8f : 0xbf
-  if (second < low || second > high) return 0
-  for (let next = at + 2; next < at + size; next++) if (((bytes[next] as number) & 0xc0) !== 0x80) return 0
-  return size
+  // Most strings are short and ASCII, and a native call would cost more than their scan.
+  return bits < 0x80 || isUtf8(bytes.subarray(start, end))
 }
 
 /** Safe on UTF-8, because ASCII bytes never occur inside a multi-byte sequence. */

@@ -56,6 +56,13 @@ for (const kind of ['env', 'file']) {
   })
 }
 
+test('a secret file that is not UTF-8 is refused instead of misread', () => {
+  for (const content of [Buffer.from('\ufeffa-long-password\r\n', 'utf16le'), Buffer.from('a-schön-password', 'latin1')]) {
+    const reported = problems({ admin: { password: '${file:/password}' } }, { readFile: () => content })
+    assert.match(reported, /admin\.password.*\/password: this is not UTF-8 text: save the file as UTF-8/)
+  }
+})
+
 test('a missing, empty or mistyped reference is refused in every secret setting', () => {
   const causes = {
     '${env:UNSET}': 'UNSET, which is not set',

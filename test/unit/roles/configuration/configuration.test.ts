@@ -31,8 +31,6 @@ describe('encodings', () => {
 
   for (const [name, content] of [
     ['UTF-8 with a byte-order mark', Buffer.from(`\ufeff${TEXT}`)],
-    ['UTF-16, as PowerShell writes it', utf16],
-    ['UTF-16 with the other order of bytes', Buffer.from(utf16).swap16()],
     ['lines that end in CRLF', Buffer.from(TEXT.replaceAll('\n', '\r\n'))],
     ['lines that end in CR', Buffer.from(TEXT.replaceAll('\n', '\r'))],
     ['no end of the last line', Buffer.from(TEXT.trimEnd())],
@@ -42,19 +40,21 @@ describe('encodings', () => {
       assert.deepEqual([mqtt.maxQos, security.acl[0]?.topics], [1, ['Gerät/#']])
     })
 
-  it('invalid UTF-8 is rejected with its line and likely encoding', () => {
-    assert.match(
-      refused(Buffer.from(TEXT.replace('Süd', 'S'), 'latin1')),
-      /^my\.toml:8: this is not UTF-8, but most likely Windows-1252 .*save it as UTF-8/,
-    )
-    assert.match(refused(Buffer.from('# \xd6\xd0\xce\xc4\n# \xc9\xe8\xb1\xb8', 'latin1')), /^my\.toml:1: .*most likely GBK/)
-    assert.match(refused(Buffer.from('# \xcf\xf0\xe8\xe2\xe5\xf2', 'latin1')), /^my\.toml:1: this is not UTF-8, but most likely /)
-    assert.match(refused(utf16.subarray(2)), /^my\.toml: this is UTF-16 without a byte-order mark/)
-    assert.match(refused(utf16.subarray(0, -1)), /^my\.toml: this is corrupt UTF-16LE/)
-  })
-
-  it('trailing NUL characters are reported as a broken copy', () =>
-    assert.match(refused(`${TEXT}\0\0\0\0`), /^my\.toml:9: NUL characters.*restore the file$/))
+  for (const [name, content, line] of [
+    ['UTF-16, as PowerShell writes it', utf16, 1],
+    ['UTF-16 with the other order of bytes', Buffer.from(utf16).swap16(), 1],
+    ['UTF-16 without a byte order mark', Buffer.from('[mqtt]\r\n', 'utf16le'), 1],
+    ['UTF-16 that PowerShell has appended', Buffer.concat([Buffer.from(TEXT), Buffer.from('[log]\r\n', 'utf16le')]), 9],
+    ['Windows-1252', Buffer.from(TEXT.replace('Süd', 'S'), 'latin1'), 8],
+    ['Windows-1252 with two adjacent umlauts', Buffer.from('\r\n# Größe\r\n', 'latin1'), 2],
+    ['GBK', Buffer.from('# \xd6\xd0\xce\xc4', 'latin1'), 1],
+    ['the NUL characters of an interrupted copy', Buffer.from(`${TEXT}\0\0\0\0`), 9],
+  ] as const)
+    it(`${name}: refused with the line, the cause and the remedy`, () =>
+      assert.match(
+        refused(content),
+        new RegExp(`^my\\.toml:${line}: this is not UTF-8 text: save the file as UTF-8 .*UTF-16.*Windows-1252.*restore it`),
+      ))
 })
 
 describe('characters from web pages and documents', () => {

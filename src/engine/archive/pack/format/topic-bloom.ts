@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A Bloom filter of a pack's topics, which rules out most absent topics without reading a column.
+import { fnv1a } from '#base/binary/fnv'
 
 const BITS_PER_TOPIC = 16
 const BYTES_MIN = 32
@@ -26,7 +27,7 @@ export class TopicBloom {
   }
 
   add(topic: string): void {
-    const hash = hashOf(topic)
+    const hash = fnv1a(topic)
     for (let probe = 0; probe < this.probes; probe++) {
       const bit = this.#bit(hash, probe)
       this.bits[bit >>> 3] = (this.bits[bit >>> 3] as number) | (1 << (bit & 7))
@@ -34,7 +35,7 @@ export class TopicBloom {
   }
 
   mayHave(topic: string): boolean {
-    const hash = hashOf(topic)
+    const hash = fnv1a(topic)
     for (let probe = 0; probe < this.probes; probe++) {
       const bit = this.#bit(hash, probe)
       if (((this.bits[bit >>> 3] as number) & (1 << (bit & 7))) === 0) return false
@@ -42,18 +43,11 @@ export class TopicBloom {
     return true
   }
 
-  /** Part of the format, as `hashOf` is. Mixes as the last step of MurmurHash3 does. */
+  /** Part of the format, as `fnv1a` is. Mixes as the last step of MurmurHash3 does. */
   #bit(hash: number, probe: number): number {
     let mixed = (hash + Math.imul(probe, 0x9e3779b9)) | 0
     mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b)
     mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35)
     return ((mixed ^ (mixed >>> 16)) >>> 1) % (8 * this.bits.length)
   }
-}
-
-/** FNV-1a over the UTF-16 code units. */
-export function hashOf(topic: string): number {
-  let hash = 0x811c9dc5 | 0
-  for (let at = 0; at < topic.length; at++) hash = Math.imul(hash ^ topic.charCodeAt(at), 0x01000193)
-  return hash
 }

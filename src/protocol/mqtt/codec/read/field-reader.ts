@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the fields of packets off the hot path. The first violation is sticky and later reads return empty values, so a decoder checks
 // for errors only once, at the end.
+import { decodeUtf8 } from '#base/text/utf8'
 import { countLevels } from '#base/topic-filter'
 import type { UserProperty } from '../packet.ts'
 import { isForwardedProperty, isNumberProperty, PROPERTY, type PropertyCursor } from '../property.ts'
@@ -109,10 +110,12 @@ export class FieldReader {
   /** Reads a topic filter and checks its encoding and depth, but not its wildcards. */
   filter(): string {
     const start = this.#content()
-    const end = this.#at
-    const filter = this.#decode(start, end, undefined)
-    // A packet may hold 16 MiB of filters, so UTF-8 is validated only when a cheap test leaves doubt.
-    if ((filter.includes('\0') || filter.includes('\ufffd')) && !isText(this.bytes, start, end)) this.fail(VIOLATION.text)
+    // A packet may hold 16 MiB of filters, which is too much for the scan of `isText`.
+    const filter = decodeUtf8(this.bytes, start, this.#at)
+    if (filter === undefined || filter.includes('\0')) {
+      this.fail(VIOLATION.text)
+      return ''
+    }
     const levels = countLevels(filter)
     if (levels > this.#limits.topicLevelsMax) this.fail(VIOLATION.filterShape)
     this.#filterLevels += levels

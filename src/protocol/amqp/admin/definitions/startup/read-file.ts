@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads amqp.definitions_file, and words its problems as configuration errors.
 import type { LoopShare } from '#base/async/loop-share'
-import { decodeText } from '#base/config/text/encoding'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
 import { JsonFile } from '#base/text/json-file'
+import { decodeText } from '#base/text/text-file'
 import { RequestProblem } from '#contract/http/route'
 import { DEFAULT_VHOST } from '../../../topology/model.ts'
 import { type Definitions, parseDefinitions } from '../file-admin.ts'
