@@ -3,7 +3,6 @@
 import type { Command } from '../src/cli/admin/command.ts'
 import { COMMON_OPTIONS, isClusterOperation, optionsOf, parseCommandLine } from '../src/cli/admin/command-line.ts'
 import { COMMANDS, commandsOf, findCommand } from '../src/cli/admin/commands.ts'
-import { FORMER_NAMES } from '../src/cli/admin/former-names.ts'
 import { describeCommand, usageOf } from '../src/cli/admin/help.ts'
 import { NOUNS, NOUNS_BY_TASK } from '../src/cli/admin/nouns.ts'
 import { VERBS } from '../src/cli/admin/verbs.ts'
@@ -77,10 +76,4 @@ export const renderCtlReference = (): string =>
     'These apply to the commands that name them:',
     table(['Option', 'Description'], optionRows([...new Set(COMMANDS.flatMap(sharedOptions))])),
     ...[...NOUNS_BY_TASK].flatMap(([task, nouns]) => [`## ${task}`, ...nouns.flatMap(nounSection)]),
-    '## Former names',
-    'These keep working, with the same arguments and output.',
-    table(
-      ['Former', 'Current'],
-      Array.from(FORMER_NAMES, ([former, current]) => [former, code(current)]),
-    ),
   ].join('\n\n')}\n`

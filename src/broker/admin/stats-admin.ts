@@ -48,7 +48,6 @@ const STATS = z
       })
       .describe('MQTT only, of the last minute.'),
     ...TRAFFIC_FIELDS,
-    mqttOnlyNodes: z.array(COUNT).optional().describe('Always absent. It named the nodes that ran 0.1.0.'),
     meta: z.object(MISSING_NODES).optional(),
   })
   .meta({ id: 'Stats' })

@@ -5,7 +5,7 @@ import { CLUSTER_OPTIONS } from '../cluster/arguments.ts'
 import { type Option, ParsedArgs, suggestOption, tokenize, withoutUnit } from '../options.ts'
 import { unescaped } from '../text/terminal-text.ts'
 import { CONNECTOR_FILE, type Command, ITEM_FILE, option } from './command.ts'
-import { commandsOf, findCommand, spellingsOf } from './commands.ts'
+import { commandsOf, findCommand } from './commands.ts'
 import { ARCHIVE_RESTORE } from './noun/archive-commands.ts'
 import { CONTEXT_COMMANDS } from './noun/context-commands.ts'
 import { NOUNS } from './nouns.ts'
@@ -114,7 +114,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   const isHelp = words.some((word, at) => (word === '--help' || word === '-h') && !words.slice(0, at).includes('--'))
   if (noun === undefined) return isHelp ? { kind: 'help', about: '' } : invalidUsage('ctl needs a command', '')
   if (noun === 'help') return rest[0] === 'verbs' ? { kind: 'help', about: 'verbs' } : parseCommandLine(['--help', ...rest])
-  const commands = spellingsOf(noun)
+  const commands = commandsOf(noun)
   if (commands.length === 0) return invalidUsage(`ctl ${noun} is not a command${nounHint(noun)}`, '')
   const [word, afterVerb] = takeVerb(noun, rest, commands)
   // The verb may be omitted if it is the noun's only one or is implied, as in `ctl messages plant/line1`.
@@ -226,13 +226,16 @@ const RELATED_VERBS: ReadonlyMap<string, readonly string[]> = new Map([
 
 const suggestion = (words: string | undefined): string => (words === undefined ? '' : `: did you mean ctl ${words}?`)
 
-const nounHint = (word: string): string => suggestion(FOREIGN_WORDS.get(word) ?? nearest(word, NOUNS))
+function nounHint(word: string): string {
+  const longer = NOUNS.filter((noun) => noun.endsWith(`-${word}`)).join(' or ')
+  return suggestion(FOREIGN_WORDS.get(word) ?? (longer || nearest(word, NOUNS)))
+}
 
 function verbHint(noun: string, word: string): string {
   const meant = [...VERBS].find(([, { synonyms }]) => synonyms?.includes(word))?.[0] ?? word
-  const verbs = spellingsOf(noun).map(({ words }) => words.slice(noun.length + 1))
-  const verb = [meant, ...(RELATED_VERBS.get(meant) ?? [])].find((one) => verbs.includes(one)) ?? nearest(word, verbs)
-  return suggestion(FOREIGN_WORDS.get(`${noun} ${word}`) ?? (verb && findCommand(`${noun} ${verb}`)?.words))
+  const verbs = commandsOf(noun).map(({ words }) => words.slice(noun.length + 1))
+  const verb = [meant, `set-${meant}`, ...(RELATED_VERBS.get(meant) ?? [])].find((one) => verbs.includes(one)) ?? nearest(word, verbs)
+  return suggestion(FOREIGN_WORDS.get(`${noun} ${word}`) ?? (verb && `${noun} ${verb}`))
 }
 
 const invalidUsage = (problem: string, about: string): CommandLine => ({ kind: 'misused', problem, about })

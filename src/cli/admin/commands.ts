@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The table of all `robustmq ctl` commands that use the admin API.
 
-import { must } from '#base/assert'
 import { type Command, command, operand, option } from './command.ts'
-import { FORMER_NAMES } from './former-names.ts'
 import { ACCESS_COMMANDS } from './noun/access-commands.ts'
 import { AMQP_COMMANDS } from './noun/amqp-commands.ts'
 import { ARCHIVE_COMMANDS } from './noun/archive-commands.ts'
@@ -71,21 +69,6 @@ export const COMMANDS: readonly Command[] = [
   ...CONTEXT_COMMANDS,
 ]
 
-/** Accepts a former name too. */
-export function findCommand(words: string): Command | undefined {
-  const current = FORMER_NAMES.get(words) ?? words
-  return COMMANDS.find((command) => command.words === current)
-}
+export const findCommand = (words: string): Command | undefined => COMMANDS.find((command) => command.words === words)
 
-/** Every command under its current name, and then under its former one. */
-export const SPELLINGS: readonly Command[] = [
-  ...COMMANDS,
-  ...Array.from(FORMER_NAMES.keys(), (words) => ({ ...must(findCommand(words), 'a former name has a command'), words })),
-]
-
-export const spellingsOf = (noun: string): readonly Command[] => SPELLINGS.filter(({ words }) => words.split(' ')[0] === noun)
-
-/** The commands that a current or former noun leads to, under their current names. */
-export const commandsOf = (noun: string): readonly Command[] => [
-  ...new Set(spellingsOf(noun).flatMap(({ words }) => findCommand(words) ?? [])),
-]
+export const commandsOf = (noun: string): readonly Command[] => COMMANDS.filter(({ words }) => words.split(' ')[0] === noun)

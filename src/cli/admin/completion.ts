@@ -8,9 +8,8 @@ import { CLUSTER_OPTIONS, CLUSTER_VERB_NAMES } from '../cluster/arguments.ts'
 import { IMPORTERS } from '../import/import-command.ts'
 import { optionsOf as messageOptions } from '../message/message-options.ts'
 import { longNames, type Option } from '../options.ts'
-import type { Command } from './command.ts'
 import { COMMON_OPTIONS, optionsOf } from './command-line.ts'
-import { COMMANDS, SPELLINGS } from './commands.ts'
+import { COMMANDS } from './commands.ts'
 import { NOUNS } from './nouns.ts'
 
 /** A prefix such as 'ctl clients', and the words that may follow it. */
@@ -30,12 +29,11 @@ const entriesOf = (prefix: string, words: readonly string[], options: readonly O
 ]
 
 /** The words that continue `prefix` in the names of the commands. */
-const wordsAfter = (prefix: string, commands: readonly Command[]): readonly string[] =>
-  commands.flatMap(({ words }) => (words.startsWith(`${prefix} `) ? words.slice(prefix.length + 1).split(' ', 1) : []))
+const wordsAfter = (prefix: string): readonly string[] =>
+  COMMANDS.flatMap(({ words }) => (words.startsWith(`${prefix} `) ? words.slice(prefix.length + 1).split(' ', 1) : []))
 
-/** A former verb is offered only after a former noun. */
 function nounEntries(noun: string): readonly Entry[] {
-  const verbs = wordsAfter(noun, NOUNS.includes(noun) ? COMMANDS : SPELLINGS)
+  const verbs = wordsAfter(noun)
   if (noun === 'cluster')
     return [
       ...entriesOf('ctl cluster', [...CLUSTER_VERB_NAMES, ...verbs], CLUSTER_OPTIONS),
@@ -56,13 +54,9 @@ const allEntries = (): readonly Entry[] => [
   ...IMPORTERS.flatMap(({ name, options }) => entriesOf(`import ${name}`, [], options)),
   ...entriesOf('ctl', [...NOUNS, 'help'], COMMON_OPTIONS),
   ...entriesOf('ctl help', [...NOUNS, 'verbs'], []),
-  ...[...new Set(SPELLINGS.map(({ words }) => words.replace(/ .*/, '')))].flatMap(nounEntries),
-  ...SPELLINGS.flatMap((command) =>
-    entriesOf(
-      `ctl ${command.words}`,
-      [...wordsAfter(command.words, COMMANDS), ...choicesOf(command.operands[0]?.type)],
-      optionsOf(command),
-    ),
+  ...NOUNS.flatMap(nounEntries),
+  ...COMMANDS.flatMap((command) =>
+    entriesOf(`ctl ${command.words}`, [...wordsAfter(command.words), ...choicesOf(command.operands[0]?.type)], optionsOf(command)),
   ),
 ]
 

@@ -28,7 +28,6 @@ Scripts can set ROBUSTMQ_URL, and ROBUSTMQ_TOKEN to an API key (name:secret).
 More: robustmq ctl NOUN [VERB] --help, and robustmq ctl help verbs.
 `
 
-/** The commands of a former noun appear under their full current names. */
 const verbTable = (noun: string): string =>
   helpTable(commandsOf(noun).map((command) => [command.words.replace(new RegExp(`^${noun} `), ''), describeCommand(command).summary]))
 

@@ -28,10 +28,13 @@ const KINDS = {
   resources: { help: 'Resources that keep the process running', typeOf: (resource: string) => resource },
 } as const
 
+/** Replaces the library's metrics of the same names. */
 export function exposeActiveResources(registry: Registry): void {
   let counts: Counts = new Map()
   const registers = [registry]
   for (const [kind, { help, typeOf }] of Object.entries(KINDS)) {
+    registry.removeSingleMetric(`nodejs_active_${kind}`)
+    registry.removeSingleMetric(`nodejs_active_${kind}_total`)
     new Gauge({
       name: `nodejs_active_${kind}`,
       help: `${help}, by type.`,

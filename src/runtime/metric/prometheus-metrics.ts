@@ -8,7 +8,6 @@ import { openDescriptors } from '../descriptors.ts'
 import { exposeActiveResources } from './active-resources.ts'
 import { HistogramFamily } from './bucket-histogram.ts'
 import { exposeLoopLag, LIBRARY_PERIOD_MS } from './loop-lag.ts'
-import { COSTLY_NAMES, FORMER_NAMES } from './metric-names.ts'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -34,7 +33,6 @@ export class PrometheusMetrics implements Metrics {
   /** Includes the metrics of the process itself: memory, CPU, loop lag, garbage collection. */
   constructor() {
     prometheus.collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: LIBRARY_PERIOD_MS })
-    for (const name of COSTLY_NAMES) this.#registry.removeSingleMetric(name)
     exposeActiveResources(this.#registry)
     exposeLoopLag(this.#registry)
     if (openDescriptors() === 0) return
@@ -78,16 +76,8 @@ export class PrometheusMetrics implements Metrics {
     return [await this.#registry.metrics(), ...[...this.#histograms.values()].map((family) => family.exposition())].join('\n')
   }
 
-  /** Also registers the metric's deprecated alias, if any. */
   #declare(kind: 'counter' | 'gauge', name: string, help: string, source: Source): void {
-    this.#family(kind, name, help, source.labels).push(source)
-    const former = FORMER_NAMES.get(name)
-    if (former === undefined) return
-    const formerKind = former.endsWith('_total') ? 'counter' : 'gauge'
-    this.#family(formerKind, former, `Deprecated: the same as ${name}.`, source.labels).push(source)
-  }
-
-  #family(kind: 'counter' | 'gauge', name: string, help: string, labels: Labels): Source[] {
+    const { labels } = source
     const labelNames = Object.keys(labels)
     let family = this.#families.get(name)
     if (family === undefined) {
@@ -99,8 +89,8 @@ export class PrometheusMetrics implements Metrics {
       this.#families.set(name, family)
     }
     assert(family.labelNames === labelNames.join(), `all instruments of ${name} have the same label names`)
-    assert(!family.sources.some((source) => sameLabels(source.labels, labels)), `${name} with these labels is declared once`)
-    return family.sources
+    assert(!family.sources.some((other) => sameLabels(other.labels, labels)), `${name} with these labels is declared once`)
+    family.sources.push(source)
   }
 }
 

@@ -56,7 +56,7 @@ const diagnose = async (query: string): Promise<string> => JSON.stringify(await 
 test('patterns are stored as given, and a change reaches connected clients', async () => {
   const read = String.raw`^celery-\d+$|^(?!amq\.|celery)`
   await api.ask('POST', '/users', { username: 'ann', password: 'secret', allowAnonymous: true })
-  await ctl(api.port, 'permissions', 'set', 'ann', '.*', '', read)
+  await ctl(api.port, 'permissions', 'put', 'ann', '.*', '', read)
   assert.deepEqual(await permissionsOf('ann'), [{ username: 'ann', vhost: '/', configure: '.*', write: '', read, loopbackOnly: false }])
   const connection = await connectAs('ann')
   await until(async () => !(await isAllowed(connection, (channel) => channel.assertQueue('celery-x').then(() => channel.get('celery-x')))))
@@ -123,7 +123,7 @@ test('topic permissions hold over MQTT and on indirect routes, and a deny rule w
   const deadLetters = { deadLetterExchange: 'amq.topic', deadLetterRoutingKey: 'dev.other.a' }
   assert.equal(await isAllowed(connection, (channel) => channel.assertQueue('side-door', deadLetters)), false)
 
-  await ctl(api.port, 'rules', 'set', 'closed', 'deny', 'all', 'dev/meter/a', '--order', '-1')
+  await ctl(api.port, 'acl-rules', 'put', 'closed', 'deny', 'all', 'dev/meter/a', '--order', '-1')
   await until(async () => !client.connected && !(await relay('dev.meter.a')))
   await api.ask('DELETE', '/rules/closed')
 })

@@ -68,7 +68,7 @@ test('a backup under load has every acknowledged message, and an incomplete back
   const old = await ServerProcess.start({ ...options, directory: temporaryDirectory(context) })
   const states = storedStates('restored')
   for (const state of states) await state.write(old.port)
-  await done(ctl(old, 'rules', 'set', 'first', 'allow', 'all', 'a/#'))
+  await done(ctl(old, 'acl-rules', 'put', 'first', 'allow', 'all', 'a/#'))
   await subscribeAndLeave(old.port, 'reader of load', 1)
   const publisher = new Publisher('p1', { qos: 1, window: WINDOW, payloadBytes: 2000 })
   await publisher.connect(old.port)
@@ -111,7 +111,7 @@ test('a backup under load has every acknowledged message, and an incomplete back
   const restored = await ServerProcess.start({ ...options, directory })
   await assertHeld(restored.port, publisher, acknowledged)
   for (const state of states) await context.test(state.what, () => state.read(restored.port))
-  assert.match(await done(ctl(restored, 'rules')), /a\/#/)
+  assert.match(await done(ctl(restored, 'acl-rules')), /a\/#/)
   assert.equal(await restored.stop(), 0)
 })
 

@@ -81,7 +81,7 @@ test('after remove-damaged --relocate, a backup and a drain keep every other mes
   const logs = ((await api.ask('GET', '/logs')) as { data: LogRow[] }).data.filter(({ endOffset }) => endOffset === COUNT)
   assert.equal(logs.length, 2)
   for (const { log, node } of logs)
-    await ctl('logs', 'remove-damaged', `${log}`, `${CORRUPT}`, `${CORRUPT + 1}`, '--node', `${node}`, '--relocate')
+    await ctl('message-logs', 'remove-damaged', `${log}`, `${CORRUPT}`, `${CORRUPT + 1}`, '--node', `${node}`, '--relocate')
   const hosts = new Set(logs.map(({ node }) => node))
   for (const host of hosts) {
     await cluster.process(host).kill()

@@ -133,7 +133,7 @@ test('the admin API of each member reports its status in every group', async (co
     const settings = [`http_port=${cluster.process(node).httpPort}`, `admin.password=${password}`].flatMap((setting) => ['--set', setting])
     // On a busy machine a group may just be electing its leader.
     await eventually(async () => {
-      const command = await ServerProcess.run(['ctl', 'node', '--output', 'json', ...settings])
+      const command = await ServerProcess.run(['ctl', 'nodes', 'show', '--output', 'json', ...settings])
       assert.equal(await command.exited, 0, command.stderr)
       const { nodeId, raftGroups } = JSON.parse(command.stdout) as { readonly nodeId: number; readonly raftGroups: readonly MemberOf[] }
       assert.equal(nodeId, node)

@@ -71,7 +71,7 @@ test('an operator finds topics, watches and limits moves, and drains and removes
       ['rocketmq/a%20b', 400],
     ] as const)
       assert.equal((await adminCall(api, 'GET', `/locations/${path}`)).status, status, path)
-    const listed = JSON.parse(await ctlAt(api, 'groups list --all --output json')) as readonly GroupReplicas[]
+    const listed = JSON.parse(await ctlAt(api, 'raft-groups list --all --output json')) as readonly GroupReplicas[]
     const ids = (await picture(cluster)).groups.map(({ group }) => group)
     assert.deepEqual(
       listed.map(({ group }) => group),
@@ -146,7 +146,7 @@ test('an operator finds topics, watches and limits moves, and drains and removes
     assert.ok(rate <= 2.5 * MIB, `${rate} bytes per second`)
     assert.ok(first.every(({ source }) => source === 3))
     await adminCall(api, 'PATCH', '/config', { values: { 'engine.move_rate': '1MiB' } })
-    const [status, listed] = await Promise.all([cluster.mustCtl('status'), ctlAt(api, 'groups moves')])
+    const [status, listed] = await Promise.all([cluster.mustCtl('status'), ctlAt(api, 'replica-moves list')])
     assert.match(status, /^3 +\S+ +up .* meta,broker,engine +[\d.]+ +\S+ +[0-9a-f]{10} +by operator$/m)
     assert.match(status, /^\d+ +3 +4 +copying +[\d.]+ \w+ +[\d.]+ MiB +[\d.]+ \w+\/s +\d/m)
     assert.match(listed, /^ *\d+ +3 +4 +copying /m)

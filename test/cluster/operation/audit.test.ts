@@ -143,7 +143,7 @@ test('the audit log of a node', async (context) => {
     await once(refusing, 'listening')
     const url = `http://127.0.0.1:${(refusing.address() as { port: number }).port}/`
     await change('PUT', '/connectors/refused', { settings: { type: 'http', filter: '$audit', url } })
-    await ctl('connectors', 'set', 'siem', 'type=file', 'filter=$audit', 'file=audit.jsonl', 'start=earliest')
+    await ctl('connectors', 'put', 'siem', 'type=file', 'filter=$audit', 'file=audit.jsonl', 'start=earliest')
     await client.publishAsync('$audit', 'forged', { qos: 1 })
     await change('POST', '/connectors/siem/pause')
     await change('PUT', '/log-level', { level: 'info' })

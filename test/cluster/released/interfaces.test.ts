@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists the public names of the latest release and of today's program in the same way, and requires that none is gone.
+// Lists the public names of the latest release and of today's program in the same way, and requires that only the intended ones are gone.
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
@@ -19,6 +19,18 @@ type Names = readonly string[]
 const RELEASED = buildReleased(ROLLING_UPGRADE_FROM[0] ?? '', { withModules: true }).executable
 const HELP_PAGES = ['', 'pub', 'sub', 'bench', 'ctl cluster', 'import mosquitto', 'import emqx', 'import retained']
 
+/** The intended removals, each with all names that continue it, such as options and labels. CHANGELOG.md gives the replacements. */
+const REMOVED: Names = [
+  ...['groups', 'logs', 'moves', 'node', 'rules', 'shared-groups'],
+  ...['connectors', 'permissions', 'policies', 'topic-permissions', 'topic-settings'].map((noun) => `${noun} set`),
+  ...['kafka-topics', 'rocketmq-groups', 'tenants', 'vhosts'].map((noun) => `${noun} set`),
+  ...['config get', 'connections kick', 'kafka-connections kick', 'connectors replay', 'links replay', 'kafka-topics produce'],
+  ...['me password', 'schemas add', 'schemas compatibility', 'sessions end', 'tenants replace'],
+  ...['meta_commands_total', 'meta_entries_total', 'meta_retained_messages'],
+  ...['hits', 'misses'].flatMap((kind) => [`robustmq_engine_entry_${kind}`, `robustmq_raft_log_index_page_${kind}`]),
+]
+const IS_REMOVED = new RegExp(`^(ctl |# TYPE )?(${REMOVED.join('|')})($|[ :{])|^get \\S+/stats .*\\.mqttOnlyNodes`)
+
 /** `name` is relative to the root of the executable's package. */
 const fileOf = (executable: string, name: string): URL => new URL(`../../${name}`, pathToFileURL(executable))
 const read = (executable: string, name: string): string => readFileSync(fileOf(executable, name), 'utf8')
@@ -28,9 +40,15 @@ const load = <Module>(executable: string, name: string): Promise<Module> => impo
 function assertKept(context: TestContext, released: Names, today: Names): void {
   assert.ok(released.length > 0, 'the release has such names')
   const kept = new Set(today)
-  const gone = [...new Set(released)].filter((name) => !kept.has(name) && !kept.has(name.replace(/ = .*/, ' = *')))
+  assert.deepEqual(
+    today.filter((name) => IS_REMOVED.test(name)),
+    [],
+    'these are listed as removed',
+  )
+  const wanted = [...new Set(released)].filter((name) => !IS_REMOVED.test(name))
+  const gone = wanted.filter((name) => !kept.has(name) && !kept.has(name.replace(/ = .*/, ' = *')))
   assert.ok(gone.length === 0, `gone since the release:\n${gone.join('\n')}`)
-  context.diagnostic(`${new Set(released).size} names are kept`)
+  context.diagnostic(`${wanted.length} names are kept`)
 }
 
 /** Also tries the release's choices, because a value such as a former maximum can stay valid without being listed. */
@@ -54,23 +72,17 @@ async function configurationKeys(executable: string, released: Names = []): Prom
 
 /** The commands that accept --yes. Help and completion offer it only for those that ask a question. */
 async function commandsWithYes(executable: string): Promise<Names> {
-  const { COMMANDS, SPELLINGS = COMMANDS } = await load<typeof import('../../../src/cli/admin/commands.ts')>(
-    executable,
-    'src/cli/admin/commands',
-  )
+  const { COMMANDS } = await load<typeof import('../../../src/cli/admin/commands.ts')>(executable, 'src/cli/admin/commands')
   const { parseCommandLine } = await load<typeof import('../../../src/cli/admin/command-line.ts')>(executable, 'src/cli/admin/command-line')
   const problemOf = (line: string): string | undefined => (parseCommandLine(line.split(' ')) as { problem?: string }).problem
-  return SPELLINGS.map(({ words }) => words).filter((words) => problemOf(`${words} --yes`) === problemOf(words))
+  return COMMANDS.map(({ words }) => words).filter((words) => problemOf(`${words} --yes`) === problemOf(words))
 }
 
 async function ctlCommands(executable: string): Promise<Names> {
-  const { COMMANDS, SPELLINGS = COMMANDS } = await load<typeof import('../../../src/cli/admin/commands.ts')>(
-    executable,
-    'src/cli/admin/commands',
-  )
+  const { COMMANDS } = await load<typeof import('../../../src/cli/admin/commands.ts')>(executable, 'src/cli/admin/commands')
   const { optionsOf } = await load<typeof import('../../../src/cli/admin/command-line.ts')>(executable, 'src/cli/admin/command-line')
   const withYes = await commandsWithYes(executable)
-  return SPELLINGS.flatMap((command) =>
+  return COMMANDS.flatMap((command) =>
     [
       ...(withYes.includes(command.words) ? ['--yes', '--yes = *'] : []),
       ...command.operands.map((_, at) => `operand ${at + 1}`),
@@ -92,7 +104,7 @@ async function outputOf(executable: string, line: string): Promise<string> {
 async function commandLineWords(executable: string): Promise<Names> {
   const completions = [...(await outputOf(executable, 'ctl completion bash')).matchAll(/'(.*)'\) words='(.*)'/g)]
   const names = completions.flatMap(([, command, words = '']) => words.split(' ').map((word) => `${command} ${word}`))
-  // Former names are accepted, but not offered.
+  // A command may be accepted without being offered.
   for (const [, prefix = ''] of completions) names.push(prefix)
   for (const words of await commandsWithYes(executable)) names.push(`ctl ${words} --yes`)
   for (const page of HELP_PAGES)

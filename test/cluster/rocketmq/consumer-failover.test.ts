@@ -54,7 +54,7 @@ test('acknowledgements, leases, attempts, order and settings are durable', { ski
 
   await context.test('across a kill', async (scope) => {
     const { endpoints } = node
-    await ctl(node.process.httpPort, 'rocketmq-groups', 'set', topic, '--attempts-max', '7')
+    await ctl(node.process.httpPort, 'rocketmq-groups', 'update', topic, '--attempts-max', '7')
     const mqtt = await connectMqtt(scope, node.process)
     for (const body of ['a1', 'b1', 'c1', 'b2', 'c2'])
       await mqtt.publishAsync(topic, body, { qos: 1, properties: { userProperties: { 'rocketmq.group': body.charAt(0) } } })

@@ -44,8 +44,8 @@ it('ctl creates, suspends and deletes a tenant, whose operators and keys follow 
     assert.equal(code, 0, output)
     return output
   }
-  await done('tenants', 'set', 'acme', 'connections=5000', 'byte_rate=10MiB', 'connector_hosts=db.acme.example,10.1.0.0/16')
-  const changed = JSON.parse(await done('tenants', 'set', 'acme', 'connections=unlimited', '-o', 'json'))
+  await done('tenants', 'update', 'acme', 'connections=5000', 'byte_rate=10MiB', 'connector_hosts=db.acme.example,10.1.0.0/16')
+  const changed = JSON.parse(await done('tenants', 'update', 'acme', 'connections=unlimited', '-o', 'json'))
   assert.deepEqual(changed.settings, { byte_rate: 10 * 2 ** 20, connector_hosts: ['db.acme.example', '10.1.0.0/16'] })
   await done('operators', 'create', 'bo', 'admin', '--tenant', 'acme')
   await done('--tenant', 'acme', 'users', 'create', 'ann')

@@ -17,9 +17,9 @@ describe('requests of ctl', () => {
       ['x', '2=3'],
     ]
     assert.deepEqual(bodyOf(sent[1]), { topic: 'a', payload: 'm', qos: 1, retain: true, properties: { userProperties } })
-    await run('topic-settings', 'set', 's', 'filter=a/#', 'max_age=1h', 'partitions=2')
+    await run('topic-settings', 'put', 's', 'filter=a/#', 'max_age=1h', 'partitions=2')
     assert.deepEqual(bodyOf(sent[2]), { settings: { filter: 'a/#', max_age: '1h', partitions: 2 } })
-    await run('rules', 'set', 'r', 'deny', 'publish', 'a', 'b/#', '--user', 'ann', '--qos', '1', '--no-retain')
+    await run('acl-rules', 'put', 'r', 'deny', 'publish', 'a', 'b/#', '--user', 'ann', '--qos', '1', '--no-retain')
     assert.deepEqual(bodyOf(sent[3]), {
       permission: 'deny',
       action: 'publish',
@@ -188,11 +188,11 @@ describe('failures of ctl', () => {
       ['HPE_INVALID_CONSTANT', /may be the port of MQTT/],
     ] as const) {
       const { run, output } = shellOf([], { send: async () => ({ kind: 'failed', reason }) })
-      assert.equal(await run('node'), 1)
+      assert.equal(await run('nodes', 'show'), 1)
       assert.match(output.err, words)
     }
     const other = shellOf([200])
-    assert.equal(await other.run('node'), 1)
+    assert.equal(await other.run('nodes', 'show'), 1)
     assert.match(other.output.err, /is not the admin API of RobustMQ/)
   })
 })
@@ -204,19 +204,19 @@ describe('logins of ctl', () => {
     const { run, sent, output } = shellOf([accepted, {}, { status: 401, code: 'not-authenticated' }], { environment: {} })
     assert.equal(await run('login', 'ann', '--url', 'node:1/'), 0)
     assert.deepEqual(bodyOf(sent[0]), { username: 'ann', password: 'secret-1' })
-    await run('node')
+    await run('nodes', 'show')
     assert.deepEqual([sent[1]?.url, sent[1]?.headers['authorization']], ['http://node:1/api/v1/node', 'Bearer kept'])
-    assert.equal(await run('node', '--url', 'http://other:1'), 1)
+    assert.equal(await run('nodes', 'show', '--url', 'http://other:1'), 1)
     assert.equal(sent[2]?.headers['authorization'], undefined)
     assert.match(output.err, /you are not logged in: log in with: robustmq ctl login --url http:\/\/other:1/)
   })
 
   it("given only the node's configuration, ctl logs in with the generated password", async () => {
     const { run, sent } = shellOf([accepted, {}], { environment: {} })
-    assert.equal(await run('node', '--config', 'c.toml'), 0)
+    assert.equal(await run('nodes', 'show', '--config', 'c.toml'), 0)
     assert.deepEqual(bodyOf(sent[0]), { username: 'admin', password: 'drawn' })
     assert.deepEqual([sent[1]?.url, sent[1]?.headers['authorization']], ['http://configured:1/api/v1/node', 'Bearer kept'])
-    await run('node', '--config', 'c.toml', '--url', 'http://other:1')
+    await run('nodes', 'show', '--config', 'c.toml', '--url', 'http://other:1')
     assert.equal(sent.length, 3)
     assert.equal(sent[2]?.headers['authorization'], undefined, 'a password of this machine is not sent to another address')
   })

@@ -7,7 +7,7 @@ import { it } from 'node:test'
 import { HELP } from '../../../roles/arguments.ts'
 import { CTL_PAGE, renderCtlReference } from '../../../scripts/ctl-reference.ts'
 import { parseCommandLine } from '../../../src/cli/admin/command-line.ts'
-import { COMMANDS, SPELLINGS } from '../../../src/cli/admin/commands.ts'
+import { COMMANDS } from '../../../src/cli/admin/commands.ts'
 import { completionOf } from '../../../src/cli/admin/completion.ts'
 import { helpText } from '../../../src/cli/admin/help.ts'
 import { NOUNS } from '../../../src/cli/admin/nouns.ts'
@@ -29,8 +29,16 @@ it('every command of 0.2.0 keeps its route and its output', () => {
 })
 
 it('no name is used twice, and every noun belongs to one task', () => {
-  assert.equal(new Set(SPELLINGS.map(({ words }) => words)).size, SPELLINGS.length)
+  assert.equal(new Set(COMMANDS.map(({ words }) => words)).size, COMMANDS.length)
   assert.deepEqual(NOUNS.toSorted(), [...new Set(COMMANDS.map(({ words }) => words.split(' ')[0]))].sort())
+})
+
+it('the last part of a name gets a suggestion', () => {
+  const problems = ['rules list', 'moves list', 'me password'].map((words) => {
+    const line = parseCommandLine(words.split(' '))
+    return line.kind === 'misused' && line.problem.replace(/.*: did you mean /, '')
+  })
+  assert.deepEqual(problems, ['ctl acl-rules?', 'ctl message-moves or replica-moves?', 'ctl me set-password?'])
 })
 
 it('a verb means one thing, and one thing has one verb', () => {
@@ -97,7 +105,7 @@ it('bash completes every subcommand, also after options and operands', { skip: p
     'ctl --context p queues purge q --vhost',
     'ctl queues list --sort depth',
     'ctl nodes -o json',
-    'ctl rules set r --user',
+    'ctl acl-rules put r --user',
   ]
   const calls = lines.map(
     (line) => `COMP_WORDS=(robustmq ${line.slice(0, -1)}); COMP_CWORD=${line.split(' ').length}; _robustmq; echo "$COMPREPLY"`,

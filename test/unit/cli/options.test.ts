@@ -57,7 +57,7 @@ it('--escaped reads a name as ctl prints it, and names are literal without it', 
 })
 
 it("a policy's first setting is not taken for its omitted pattern", () => {
-  const parse = (pattern: string) => parseCommandLine(['policies', 'set', 'cap', pattern, 'max-length=10'])
+  const parse = (pattern: string) => parseCommandLine(['policies', 'put', 'cap', pattern, 'max-length=10'])
   assert.match(JSON.stringify(parse('overflow=reject-publish')), /PATTERN: expected a regular expression/)
   for (const pattern of ['^site=7', 'site[=]7', '']) assert.equal(parse(pattern).kind, 'command')
 })

@@ -109,7 +109,7 @@ it('a user is created, restricted, refused, found, disconnected and waited for; 
   assert.equal(refused.code, 1)
   assert.match(refused.stderr, /first user.*--allow-anonymous/)
   await done('users', 'create', 'ann', '--refuse-anonymous')
-  await done('rules', 'set', 'no-plant', 'deny', 'publish', 'plant/#', '--user', 'ann')
+  await done('acl-rules', 'put', 'no-plant', 'deny', 'publish', 'plant/#', '--user', 'ann')
   const client: MqttClient = await connectAsync(mqtt, {
     protocolVersion: 5,
     clientId: 'press 1',
@@ -132,7 +132,7 @@ it('a user is created, restricted, refused, found, disconnected and waited for; 
   assert.match(await done('nodes', 'resources'), /^ +1 +[\d.]+ +\d+ +[\d.]+ MiB/m)
   assert.match(await done('nodes', 'history', '--range', '24h'), /^TIME .*\n.* MiB/)
   assert.match(await done('messages', 'list', 'orders/1'), /two boxes/)
-  assert.match(await done('topic-settings', 'set', 'orders', 'filter=orders/#', 'max_age=1h'), /max_age 1h/)
+  assert.match(await done('topic-settings', 'put', 'orders', 'filter=orders/#', 'max_age=1h'), /max_age 1h/)
   assert.match(await done('topic-settings'), /orders +0 +filter=orders\/# max_age=1h/)
   const unknown = await finished(['ctl', 'clients', 'show', 'nobody', '--config', config], { XDG_CONFIG_HOME: directory })
   assert.deepEqual([unknown.code, unknown.stdout], [1, ''])
@@ -140,7 +140,7 @@ it('a user is created, restricted, refused, found, disconnected and waited for; 
 })
 
 it("the CLI shows the node's groups, client and topic rates, and a topic's stored size", async () => {
-  assert.match(await done('node'), /^raftGroups\n +id +kind.*\n +1 +metadata +leader /m)
+  assert.match(await done('nodes', 'show'), /^raftGroups\n +id +kind.*\n +1 +metadata +leader /m)
   const client = await connectAsync(mqtt, { clientId: 'noisy', username: 'ann', password: 'password-of-ann' })
   let isMeasured = false
   const measured = done('topic-metrics', 'noise/#', '--seconds', '1').finally(() => {

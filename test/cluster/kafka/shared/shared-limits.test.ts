@@ -62,7 +62,7 @@ topic = [{ filter = "archived", archive = "cold" }, { filter = "external", stora
   assertRefused(await orders.alter({ 'cleanup.policy': 'compact,delete' }), invalidConfig, /compaction/)
   assertRefused(await orders.alter({ 'robustmq.model': 'independent' }), invalidConfig, /fixed at creation/)
   assertRefused(await topic('compacted').alter(SHARED), invalidConfig, /fixed at creation/)
-  await assert.rejects(ctl(node, 'topic-settings', 'set', 'orders', 'filter=orders', 'archive=cold'), /does not support archives/)
+  await assert.rejects(ctl(node, 'topic-settings', 'put', 'orders', 'filter=orders', 'archive=cold'), /does not support archives/)
 
   const producer = new WireProducer(wire, 'orders', 'classic')
   await producer.init()

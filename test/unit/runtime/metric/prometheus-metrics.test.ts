@@ -96,16 +96,10 @@ describe('PrometheusMetrics', () => {
     assert.equal(linesOf(exposition, 'process_open_fds ').length, 1)
   })
 
-  it('renamed metrics are exposed under both names', async () => {
+  it('a value that is read on demand is a counter if its name ends in _total', async () => {
     const metrics = new PrometheusMetrics()
-    metrics.counter('robustmq_meta_commands_total', 'Commands.', { kind: 'data' }).add(3)
     metrics.gauge('robustmq_engine_entry_hits_total', 'Hits.', () => 5)
-    const exposition = await metrics.exposition()
-    assert.match(exposition, /^meta_commands_total\{kind="data"\} 3$/m)
-    assert.match(exposition, /^robustmq_meta_commands_total\{kind="data"\} 3$/m)
-    assert.match(exposition, /^# HELP meta_commands_total Deprecated: the same as robustmq_meta_commands_total\.$/m)
-    assert.match(exposition, /^# TYPE robustmq_engine_entry_hits_total counter\nrobustmq_engine_entry_hits_total 5$/m)
-    assert.match(exposition, /^# TYPE robustmq_engine_entry_hits gauge\nrobustmq_engine_entry_hits 5$/m)
+    assert.match(await metrics.exposition(), /^# TYPE robustmq_engine_entry_hits_total counter\nrobustmq_engine_entry_hits_total 5$/m)
   })
 
   it('declaring the same instrument twice, or a name with other labels, is a bug', () => {
