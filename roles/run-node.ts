@@ -41,7 +41,6 @@ import { redeemJoinToken } from './cluster/join-token.ts'
 import { offerRestoredLogs } from './cluster/restored-logs.ts'
 import { yieldToRecovery } from './command/recover/recovery-watch.ts'
 import { composeNode } from './compose/node.ts'
-import { configRollbackRisks } from './configuration/added-settings.ts'
 import type { ConfigResult } from './configuration/configuration.ts'
 import { exposureCheck } from './configuration/exposure-check.ts'
 import { LoginMarker } from './configuration/login-marker.ts'
@@ -150,7 +149,7 @@ export async function runNode(
     declareInfo(ports, config)
     const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
     const formatMarker = new FormatMarker(disk, ports.identity)
-    const target = new RuntimeTarget(disk, reloader, read, formatMarker)
+    const target = new RuntimeTarget(disk, reloader, read)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
     // Not `ports.disk`: a broker-only node or worker empties that subdirectory at every start.
     const historyDisk = await NodeDisk.open(dataPath)
@@ -232,7 +231,7 @@ function viewOf(
   return {
     unready: () => node.unready(),
     warnings: () => node.warnings(),
-    rollbackRisks: async () => [...configRollbackRisks(reloader.running), ...(await node.rollbackRisks())],
+    rollbackRisks: () => node.rollbackRisks(),
     metrics,
     descriptors: () => ({ used: openDescriptors(), max: filesMax }),
     process: {

@@ -24,7 +24,7 @@ export function composeFormerBehaviours(config: Config, { clock, meta, engine, t
   const { compatibility } = meta
   const survey = async (): Promise<BehaviourSurvey> => {
     await tenants.upToDate()
-    const kept: KeptBehaviour[] = [...(await stack.keptBehaviours()), ...others.keptBehaviours()]
+    const kept: KeptBehaviour[] = [...(await stack.keptBehaviours())]
     if (config.metaAddrs.length > 0 && compatibility.topicHashing === 'name' && engine.lineage.initialCount > 1)
       kept.push({ behaviour: 'unstoredTopicsSpread', objects: ['all topics without order_by'] })
     // A tenant that was never used has no objects, and is not started for this.

@@ -12,12 +12,11 @@ interface QuotasDeps {
   readonly ports: Ports
   readonly engine: EngineService
   readonly tenants: TenantDirectory
-  readonly defaultBytes: () => number
   readonly nodes: ClusterQueries
   readonly cluster: ClusterDeps | undefined
 }
 
-export function composeQuotas(config: Config, { ports, engine, tenants, nodes, cluster, defaultBytes }: QuotasDeps) {
+export function composeQuotas(config: Config, { ports, engine, tenants, nodes, cluster }: QuotasDeps) {
   const logSizes = (): ReadonlyMap<TenantId, readonly LogSize[]> =>
     new Map(
       Array.from(engine.tenantBytes(), ([tenant, logs]) => [
@@ -39,5 +38,5 @@ export function composeQuotas(config: Config, { ports, engine, tenants, nodes, c
       : sizes.reduce((sum, bytes) => sum + bytes, 0) / Math.min(config.engine.defaultReplicas, sizes.length)
   }
   const needsExactSizes = (tenant: TenantId): boolean => engine.needsExactSizes(tenant)
-  return { exchange, logSizes, monitor: new QuotaMonitor(ports, { tenants, exchange, capacityBytes, defaultBytes, needsExactSizes }) }
+  return { exchange, logSizes, monitor: new QuotaMonitor(ports, { tenants, exchange, capacityBytes, needsExactSizes }) }
 }

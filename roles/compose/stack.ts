@@ -84,9 +84,9 @@ export function composeStack(
     routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,
-    keptBehaviours: async () => [...broker.keptBehaviours(), ...topics.keptBehaviours()],
+    keptBehaviours: async () => topics.keptBehaviours(),
     ingest: connectors.ingest,
-    registry: registryRoutes(broker.schemas, broker.guards, broker.protections),
+    registry: registryRoutes(broker.schemas, broker.guards),
   }
 }
 

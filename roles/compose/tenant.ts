@@ -3,7 +3,6 @@
 // released when the instance stops.
 
 import { Alarms } from '#base/alarms'
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Config } from '#base/config/schema'
 import { tenantConfig } from '#base/config/tenant-config'
 import { PlatformError } from '#base/error'
@@ -51,7 +50,6 @@ export interface RunningTenant extends TenantInstance, TenantRoutes {
   readonly quota: TenantQuota
   /** The alarms of the tenant's own quotas, connectors and links. */
   readonly alarms: Alarms
-  rollbackRisks(): Promise<readonly RollbackRisk[]>
 }
 
 export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Config): RunningTenant {
@@ -101,7 +99,6 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     start: async () => void (await lifecycle.start(components)),
     stop: () => (stopping ??= stop()),
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),
-    rollbackRisks: () => lifecycle.rollbackRisks(),
     checkAlarms: () => {
       for (const component of reporters) component.reportAlarms?.(alarms)
       alarms.report('tenant_quota', quotaProblem(quota))

@@ -13,16 +13,13 @@ import {
   TenantEraser,
   TenantInstances,
   TenantNotices,
-  TenantRisks,
   type TenantTable,
   tableEffects,
-  tenantBehaviours,
   tenantRoutes,
   tenantUsage,
 } from '#broker'
 import type { ConfigChange, ConfigPreview } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
-import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
@@ -31,7 +28,6 @@ import { quotaEffects, type TopicSettings } from '#messaging'
 import { TenantRpc } from '#server'
 import { tenantTimers } from '../wiring/tenant-ports.ts'
 import { composeQuotas } from './quotas.ts'
-import { stoppedTenantRisks } from './stopped-tenant.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
 
 const TENANT_EFFECTS_MAX = 20
@@ -53,17 +49,14 @@ export interface ComposedTenants {
   readonly eraser: TenantEraser
   readonly previewConfig: ConfigPreview
   readonly previewAccess: ConfigPreview
-  /** The former behaviours that the tenants' own settings keep. */
-  readonly keptBehaviours: () => readonly KeptBehaviour[]
 }
 
 export function composeTenants(config: Config, { nodes, cluster, broker, topics, ...deps }: TenantsDeps): ComposedTenants {
   const { ports, meta, engine, tenants } = deps
-  const defaultBytes = (): number => topics.resolver.defaults.maxBytes
   const previewQuota = quotaEffects.bind(undefined, topics)
   const watchers: TenantHost['watchers'] = new Map()
   tenants.watch((id) => watchers.get(id)?.())
-  const { exchange, monitor, logSizes } = composeQuotas(config, { ...deps, nodes, cluster, defaultBytes })
+  const { exchange, monitor, logSizes } = composeQuotas(config, { ...deps, nodes, cluster })
   const host = {
     ...deps,
     node: broker.node,
@@ -74,12 +67,6 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     cluster: cluster && sharedCluster(cluster),
   }
   const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
-  const risks = new TenantRisks(
-    ports.clock,
-    config,
-    tenants,
-    (tenant, current) => instances.ifRunning(tenant.id)?.rollbackRisks() ?? stoppedTenantRisks(host, tenant, current),
-  )
   const eraser = new TenantEraser(ports, {
     table: tenants,
     nodes,
@@ -98,14 +85,13 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
   const notices = new TenantNotices(ports.logger.scope('tenants'), config, tenants)
   const routes = tenantRoutes({
     table: tenants,
-    compatibility: meta.compatibility,
     conflictOf,
     isInFile: (name) => file.has(name),
     storedBytes: usage.storedBytes,
     previewQuota,
     creationNotices: notices.effects,
   })
-  const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances, risks]
+  const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances]
   return {
     instances,
     eraser,
@@ -113,7 +99,6 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     components,
     previewConfig: (change) => tableEffects(tenants, change, previewQuota),
     previewAccess: (change) => accessEffectsIn(instances, change),
-    keptBehaviours: () => tenantBehaviours({ table: tenants, isInFile: (name) => file.has(name), previewQuota }),
   }
 }
 

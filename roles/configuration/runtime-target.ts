@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies cluster-wide runtime settings to this process. Each change is a full reload, so the file is reread as well.
 
-import { needsFinalizing } from '#base/compatibility/compatibility'
 import { formatConfigError } from '#base/config/config-error'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'
 import type { ConfigTarget } from '#server'
-import type { FormatMarker } from '../cluster/identity.ts'
-import { prematureOverrides } from './added-settings.ts'
 import type { ConfigResult } from './configuration.ts'
 import type { Reloader } from './reloader.ts'
 import { writeRuntimeValues } from './runtime-values.ts'
@@ -18,28 +15,18 @@ export class RuntimeTarget implements ConfigTarget {
   readonly #disk: Disk
   readonly #reloader: Reloader
   readonly #read: (values: RuntimeValues) => Promise<ConfigResult>
-  readonly #marker: Pick<FormatMarker, 'clusterVersion'>
 
   /** `read` reloads the file, environment and arguments with the given runtime settings. */
-  constructor(
-    disk: Disk,
-    reloader: Reloader,
-    read: (values: RuntimeValues) => Promise<ConfigResult>,
-    marker: Pick<FormatMarker, 'clusterVersion'>,
-  ) {
+  constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigResult>) {
     this.startedWith = reloader.runtime
     this.#disk = disk
     this.#reloader = reloader
     this.#read = read
-    this.#marker = marker
   }
 
   async check(values: RuntimeValues): Promise<readonly string[]> {
     const next = await this.#read(values)
     if (next.kind === 'refused') return next.problems
-    const current = await this.#read(this.#reloader.runtime)
-    const early = prematureOverrides(current.kind === 'loaded' ? current : undefined, next, this.#marker.clusterVersion)
-    if (early.length > 0) return early.map(needsFinalizing)
     const { outcome } = planReload(this.#reloader.running, next)
     return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
   }

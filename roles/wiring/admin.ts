@@ -2,7 +2,6 @@
 // Composes the admin HTTP server: routes, authentication and forwarding.
 
 import type { HttpBindings } from '@hono/node-server'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { listenersOf } from '#base/config/listener'
@@ -142,7 +141,7 @@ export function composeAdmin(
   config: Config,
   view: ServedView,
   nodes: ClusterQueries,
-  meta: { readonly tables: ClusterTables; readonly compatibility: Compatibility },
+  meta: { readonly tables: ClusterTables },
   routes: readonly ApiRoute[],
   apis: OtherApis,
   peers: ForwardingPeers | undefined,
@@ -184,7 +183,7 @@ export function composeAdmin(
     commandLineOf,
     hasIngest: ingest !== undefined,
   }
-  const served = [...operatorRoutes(access, meta.compatibility), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
+  const served = [...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
   const app = adminAppOf(config, view, [...served, auditRoute(audit, clock, tenants, served)], { ...apis, openTenant }, logins, apiOptions)
   const forwarding = {
     destinationOf: destinationOf.bind(undefined, roles),

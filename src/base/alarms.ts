@@ -32,7 +32,6 @@ export const ALARM_KINDS = Object.freeze({
   clock_jump: { severity: 'warning', raiseMs: 0, clearMs: 0 },
   settings: { severity: 'warning', raiseMs: 5_000, clearMs: 0 },
   held_change: { severity: 'warning', raiseMs: 0, clearMs: 0 },
-  ignored_setting: { severity: 'warning', raiseMs: 0, clearMs: 0 },
   connector: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   connector_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   site_link: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },

@@ -39,13 +39,10 @@ export function endpointOf(server: string, scheme = ''): Endpoint {
 
 export const urlEndpoint = ({ host, protocol }: URL): Endpoint => endpointOf(host, protocol.slice(0, -1))
 
-/** An entry without a port or brackets. */
-export const isPlainHost = (text: string): boolean => HOST_NAME.test(text) || parseIpNetwork(text) !== undefined
-
 export function isHostEntry(text: string): boolean {
   const { host, port } = endpointOf(text)
   if (WITH_PORT.test(text) && (port === 0 || port > PORT_MAX)) return false
-  return isPlainHost(host)
+  return HOST_NAME.test(host) || parseIpNetwork(host) !== undefined
 }
 
 const canonical = (name: string): string => name.toLowerCase().replace(/\.$/, '')

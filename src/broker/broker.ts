@@ -3,16 +3,13 @@
 // and shutdown. The broker of `default` also owns the listeners and the node's resources. It never reads a packet: protocols plug in
 // through `ProtocolFactory`.
 
-import { type Alarms, summarize } from '#base/alarms'
 import { inTurns } from '#base/async/turns'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { defaultTenantConfig } from '#base/config/tenant-config'
 import type { TopicRow } from '#base/config/topic-table'
 import { ignoreFailure } from '#base/error'
-import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { RouteSource } from '#contract/http/route'
@@ -28,15 +25,12 @@ import { NodeResources } from './node-resources.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolConnections } from './protocol-connections.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
-import { schemaBehaviours } from './schema/schema-behaviours.ts'
 import { StoredSchemaCatalog } from './schema/schema-catalog.ts'
 import { AccessPreviews, type AccessState } from './security/access-previews.ts'
-import { AccessWarnings, REFUSAL_IGNORED } from './security/access-warnings.ts'
+import { AccessWarnings } from './security/access-warnings.ts'
 import { BanList } from './security/ban-list.ts'
-import { IgnoredProtections } from './security/ignored-protections.ts'
 import { ManagedSecurity, mergeSecurity } from './security/managed-security.ts'
 import { PermissionService } from './security/permission-service.ts'
-import { securityBehaviours } from './security/security-behaviours.ts'
 import { type SecuritySettings, securitySettings } from './security/security-settings.ts'
 import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
@@ -52,7 +46,6 @@ export class Broker implements Component {
   readonly guards: SchemaServices['guards']
   readonly catalog: SchemaCatalog
   readonly accessPreviews: AccessPreviews
-  readonly protections: IgnoredProtections
   readonly protocols: readonly Protocol[]
   readonly directory: ConnectionDirectory
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
@@ -77,7 +70,6 @@ export class Broker implements Component {
   #config: Config
   /** The access settings at the last start or reload. */
   #reloadedAccess: AccessState | undefined
-  #stopWatchingAdoptions: (() => void) | undefined
 
   constructor(deps: BrokerDeps, config: Config, factories: readonly ProtocolFactory[]) {
     const { ports, meta, engine, cluster, tenancy } = deps
@@ -98,7 +90,7 @@ export class Broker implements Component {
         : tenancy.node
     this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
     this.#accessWarnings = new AccessWarnings(ports.logger.scope('security'), tenancy.kind === 'default')
-    this.#managedSecurity = new ManagedSecurity(meta.tables, meta.compatibility, ports.clock, () => this.#applySecurity())
+    this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())
     if (this.#ownNode !== undefined) this.node.security.hasSignatureLogins = () => this.#managedSecurity.hasSignatureLogins
     const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
       logger,
@@ -118,7 +110,6 @@ export class Broker implements Component {
     const handOvers = tenancy.kind === 'default' ? new HandOvers(tenancy.destinations, shared.network.connections) : undefined
     const access = this.#securityServices()
     this.accessPreviews = access.accessPreviews
-    this.protections = access.protections
     const services = {
       ...deps,
       ...access,
@@ -156,7 +147,6 @@ export class Broker implements Component {
     // Delayed messages that are already due are authorized against these users and rules.
     await this.#managedSecurity.start()
     if (this.#ownNode === undefined) this.node.security.watchers.add(this.#managedSecurity.scheduleApply)
-    this.#stopWatchingAdoptions = meta.compatibility.watchAdoptions(this.#managedSecurity.scheduleApply)
     await this.#managedSecurity.applyNow()
     this.#reloadedAccess = this.accessPreviews.state
     this.shared.scopes.deferredPermissions.start()
@@ -191,7 +181,6 @@ export class Broker implements Component {
     this.shared.observers.sharedBacklogs.stop()
     this.shared.observers.backlogs.stop()
     this.node.security.watchers.delete(this.#managedSecurity.scheduleApply)
-    this.#stopWatchingAdoptions?.()
     this.#managedSecurity.stop()
     deadlines.stop()
     await publisher.stopLingering()
@@ -220,32 +209,6 @@ export class Broker implements Component {
     const shadowed = users.find(({ userName }) => claims.shadowingTenant(userName) !== undefined)
     const ofUsers = shadowed && `the user '${shadowed.userName}' of [[security.users]] cannot log in: the name begins with that of a tenant`
     return ofUsers === undefined ? this.guards.warnings() : [...this.guards.warnings(), ofUsers]
-  }
-
-  reportAlarms(alarms: Alarms): void {
-    const { allowAnonymous, isAnonymousRefused } = this.shared.scopes.security.policy.settings
-    alarms.report(
-      'ignored_setting',
-      summarize([...(allowAnonymous && isAnonymousRefused ? [REFUSAL_IGNORED] : []), ...this.protections.problems()]),
-    )
-  }
-
-  rollbackRisks(): readonly RollbackRisk[] {
-    const { users, refusesAnonymousPermanently } = this.#managedSecurity
-    const opens = refusesAnonymousPermanently && users.entries.size === 0 && this.#config.security.allowAnonymous
-    const text = 'anonymous clients would be admitted, because no user is stored; set security.allow_anonymous = false'
-    return [...(opens ? [riskWithout('anonymousRefusal', text)] : []), ...this.schemas.rollbackRisks()]
-  }
-
-  keptBehaviours(): readonly KeptBehaviour[] {
-    const { security } = this.shared.scopes
-    const state = { clock: this.#deps.ports.clock, config: this.#config, effective: this.#securitySettings(), security }
-    const apply = (): Promise<void> => this.#managedSecurity.applyNow()
-    return [
-      ...securityBehaviours({ ...state, tenant: security.claims.own, apply }),
-      ...schemaBehaviours(this.schemas),
-      this.protections.keptBehaviour(),
-    ]
   }
 
   /** Applies topic settings to everything that is published from now on. */
@@ -289,16 +252,15 @@ export class Broker implements Component {
     return new ExpiringBacklogs({ ...ports, logger: ports.logger.scope('broker'), meta, backlogs, isResponsible })
   }
 
-  #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions' | 'accessPreviews' | 'protections'> {
+  #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions' | 'accessPreviews'> {
     const { ports, meta } = this.#deps
     const managed = this.#managedSecurity
     const permissions = new PermissionService(managed)
     const settings = () => this.#fileSecurity()
-    const { compatibility } = meta
     const hasOtherLogins = () => this.shared.scopes.security.hasOtherLogins
     const { claims } = this.shared.scopes.security
     const { hasSignatureLogins } = this.node.security
-    const users = new UserService({ ports, managed, permissions, settings, compatibility, hasOtherLogins, hasSignatureLogins, claims })
+    const users = new UserService({ ports, managed, permissions, settings, hasOtherLogins, hasSignatureLogins, claims })
     const accessPreviews = new AccessPreviews({
       clock: ports.clock,
       meta,
@@ -309,7 +271,7 @@ export class Broker implements Component {
       settingsOf: (config, isSet) => this.#fileSecurity(config, isSet),
       checkers: () => this.protocols.flatMap(({ accessChecker }) => accessChecker ?? []),
     })
-    return { managedSecurity: managed, permissions, users, accessPreviews, protections: new IgnoredProtections(ports.clock, compatibility) }
+    return { managedSecurity: managed, permissions, users, accessPreviews }
   }
 
   /** A component of its own, so that a cluster's settings are in place when the broker starts and recovers shared subscriptions. */
@@ -324,13 +286,8 @@ export class Broker implements Component {
 
   /** The settings of the configuration alone. A tenant does not inherit security.allow_anonymous. */
   #fileSecurity(config = this.#config, isSet = this.#deps.isSet): SecuritySettings {
-    const { meta, tenancy } = this.#deps
-    const isAnonymousSet = tenancy.kind === 'default' && isSet('security.allow_anonymous')
-    return securitySettings(config, this.shared.scopes.security.claims.own, meta.compatibility, isAnonymousSet)
-  }
-
-  #securitySettings(): SecuritySettings {
-    return mergeSecurity(this.#fileSecurity(), this.#managedSecurity.stored)
+    const isAnonymousSet = this.#deps.tenancy.kind === 'default' && isSet('security.allow_anonymous')
+    return securitySettings(config, this.shared.scopes.security.claims.own, isAnonymousSet)
   }
 
   /** A reload has nobody to answer to. */
@@ -349,11 +306,8 @@ export class Broker implements Component {
     this.#ownNode?.security.setBans(own)
     const bans = this.#ownNode === undefined ? [...own, ...this.node.security.addressBans] : own
     security.setBans(new BanList(bans))
-    const { roles } = this.#config
-    // A broker-only node may start without the runtime overrides, and an engine's file need not have the key.
-    const isWitness = roles.includes('broker') && roles.includes('engine')
-    this.#managedSecurity.reconcileAnonymous(this.#fileSecurity(), isWitness).catch(ignoreFailure)
-    const settings = this.#securitySettings()
+    this.#managedSecurity.reconcileAnonymous(this.#fileSecurity()).catch(ignoreFailure)
+    const settings = mergeSecurity(this.#fileSecurity(), this.#managedSecurity.stored)
     this.#accessWarnings.update(this.#config, settings, this.#managedSecurity.users.entries)
     const hasChanged = await security.reload(settings)
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()

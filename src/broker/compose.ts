@@ -3,7 +3,7 @@
 
 import type { Alarms } from '#base/alarms'
 import { LoopShare } from '#base/async/loop-share'
-import { type Compatibility, NEW_INSTALLATION } from '#base/compatibility/compatibility'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
@@ -163,7 +163,7 @@ export function composeShared(
   const refusals = new RefusalLog(clock, logger)
   const claims = claimsOf(deps.tenancy, currentConfig)
   // The strictest settings apply until the broker starts.
-  const settings = securitySettings(config, claims.own, NEW_INSTALLATION)
+  const settings = securitySettings(config, claims.own)
   const security = new Security(ports, createSecurityMetrics(ports.metrics), settings, claims, node.logins)
   const deferredPermissions = new DeferredPermissions(security, refusals, nodes, config.roles.includes('broker'))
   const gauges = gaugesOf(
@@ -174,7 +174,7 @@ export function composeShared(
   )
   const metrics = createBrokerMetrics(clock, ports.metrics, gauges)
   const quota = deps.tenancy.kind === 'tenant' ? deps.tenancy.quota : undefined
-  const schemas = new SchemaRegistry(meta, clock, logger, quota)
+  const schemas = new SchemaRegistry(meta.tables, clock, logger, quota)
   const shard = (topic: string): Shard => messaging.router.shard(topic)
   const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard })
   const messaging: Messaging = composeMessaging(ports, config, meta, store, {

@@ -31,7 +31,6 @@ import type { Limit } from './metric/operation-metrics.ts'
 import type { NodeResources } from './node-resources.ts'
 import type { AccessChecker } from './security/access-checker.ts'
 import type { AccessPreviews } from './security/access-previews.ts'
-import type { IgnoredProtections } from './security/ignored-protections.ts'
 import type { ManagedSecurity } from './security/managed-security.ts'
 import type { PermissionService } from './security/permission-service.ts'
 import type { UserService } from './security/user-service.ts'
@@ -51,7 +50,6 @@ export interface BrokerServices extends BrokerDeps {
   /** RabbitMQ's permissions, by virtual host and user. */
   readonly permissions: PermissionService
   readonly accessPreviews: AccessPreviews
-  readonly protections: IgnoredProtections
   /** Serves the edges that connect to a WebSocket listener. Undefined on a node that is no hub. */
   readonly linkServer: () => LinkServer | undefined
   /** Passes on the connections of other tenants. Only the broker of `default` has it. */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a rollback would delete or break. Components report risks without regard to the versions, which then select the relevant ones.
 import { withTimeout } from '../async/deadline.ts'
-import type { Respelling } from '../config/key.ts'
 import { messageOf } from '../error.ts'
 import type { Clock } from '../port/clock.ts'
 import { THIS_RELEASE } from './releases.ts'
@@ -27,15 +26,6 @@ export interface RiskSource {
 
 /** A feature is a risk where it is in use before finalizing: in a file, or because an earlier release accepted it too soon. */
 export const riskWithout = (change: Correction | Feature, text: string): RollbackRisk => ({ since: CHANGES[change].since, text })
-
-/** The version of the release that learned to read '10Gi', '1y' and 'unlimited'. */
-const ADDED_SPELLINGS_SINCE = 12
-
-/** A size or duration in a file. Stored ones are rewritten instead. */
-export const spellingRisk = (subject: string, { written, portable }: Respelling): RollbackRisk => ({
-  since: ADDED_SPELLINGS_SINCE,
-  text: `${subject} = ${JSON.stringify(written)} is refused until it is written as ${JSON.stringify(portable)}`,
-})
 
 /** Stands in for unknown risks, and therefore exists with every earlier release. */
 export const notExamined = (subject: string, reason: string): RollbackRisk => ({

@@ -3,12 +3,11 @@
 
 import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
-import type { Feature } from '../compatibility/table.ts'
 import { MASK } from '../secret/mask.ts'
 import type { KeyRisk } from './key-risk.ts'
-import { formatDuration, parseDuration, portableDuration } from './text/duration.ts'
+import { formatDuration, parseDuration } from './text/duration.ts'
 import { canonicalName, normalizeInput, splitList } from './text/normalize.ts'
-import { formatSize, parseSize, portableSize } from './text/size.ts'
+import { formatSize, parseSize } from './text/size.ts'
 
 /** Parses and formats one type of value. */
 export interface Kind<T> {
@@ -26,22 +25,6 @@ export interface Kind<T> {
   parseText(text: string): T | undefined
   /** Writes a value as TOML. */
   format(value: T): string
-  /** Rewrites text that only this release parses, so that it can be stored. Absent if every release accepts the same. */
-  portable?(text: string): string
-}
-
-/** A size or duration that 0.2.0 and 0.3.0 read only in its portable form. */
-export interface Respelling {
-  readonly written: string
-  readonly portable: string
-  /** Its place, if it is in a list's tables. */
-  readonly cell?: { readonly table: number; readonly key: string }
-}
-
-export function respellingOf(kind: Kind<unknown>, written: unknown): Respelling | undefined {
-  if (typeof written !== 'string') return undefined
-  const portable = kind.portable?.(written) ?? written
-  return portable === written ? undefined : { written, portable }
 }
 
 export interface Key<T> extends Kind<T> {
@@ -68,14 +51,6 @@ export interface Column<T, P extends Presence = 'required'> extends Kind<T> {
   readonly presence: P
   /** Collects all keys that match no other column. The consumer validates them. */
   readonly takesOthers?: boolean
-  readonly added?: AddedForm
-}
-
-/** A way to write a value that the releases before a feature reject, although they know its key. */
-export interface AddedForm {
-  readonly feature: Feature
-  /** The parts of a valid written value that have this form. */
-  partsOf(written: unknown): readonly string[]
 }
 
 export interface Section<E extends Entries = Entries> {
@@ -132,8 +107,6 @@ export const tables = <const C extends Columns>(
 })
 
 export const optional = <T>(column: Column<T>): Column<T, 'optional'> => ({ ...column, presence: 'optional' })
-
-export const withAddedForm = <T>(added: AddedForm, column: Column<T>): Column<T> => ({ ...column, added })
 
 /** A catch-all column. Strings are masked when formatted, since they may hold passwords. */
 export const otherKeys = (options: ColumnOptions<OtherKeys>): Column<OtherKeys> => ({
@@ -347,13 +320,6 @@ export function duration(options: (KeyOptions<string> | ColumnOptions<string>) &
   const minMs = parseDuration(min) ?? 0
   const maxMs = parseDuration(max) ?? Number.MAX_SAFE_INTEGER
   const noLimit = never ? 'never' : max === CENTURY ? max : undefined
-  const portable = (value: string): string => {
-    const written = normalizeInput(value)
-    if (noLimit !== undefined && NO_LIMIT_WORDS.includes(written)) return written === noLimit ? value : noLimit
-    // Not in lower case, which would turn the refused 'M' into minutes.
-    const plain = value.normalize('NFKC')
-    return portableDuration(plain) === plain ? value : portableDuration(plain)
-  }
   const parseText = (value: string): number | undefined => {
     const written = normalizeInput(value)
     if (noLimit !== undefined && NO_LIMIT_WORDS.includes(written)) return never ? Number.POSITIVE_INFINITY : maxMs
@@ -363,7 +329,6 @@ export function duration(options: (KeyOptions<string> | ColumnOptions<string>) &
   }
   return entry(options, {
     expected: `a duration from "${min}" to "${max}" (units ms, s, m, h, d)${seconds ? ', or a number of seconds' : ''}${noLimit === undefined ? '' : ', or "never"'}`,
-    portable,
     explain: (value) =>
       /^\d+$/.test(String(value)) && !seconds ? `a unit after the number, as in "${value}s": ms, s, m, h or d` : undefined,
     parse: (value) => (typeof value === 'string' || typeof value === 'number' ? parseText(String(value)) : undefined),
@@ -388,19 +353,14 @@ export function size(options: (KeyOptions<string> | ColumnOptions<string>) & Siz
   const { min, max, auto = false, unlimited = false } = options
   const minBytes = parseSize(min) ?? 0
   const maxBytes = parseSize(max) ?? Number.MAX_SAFE_INTEGER
-  const portable = (value: string): string => {
-    const written = normalizeInput(value)
-    if (unlimited && NO_LIMIT_WORDS.includes(written)) return max
-    return portableSize(written) === written ? value : portableSize(written)
-  }
   const parseText = (value: string): number | undefined => {
-    if (auto && normalizeInput(value) === 'auto') return Number.POSITIVE_INFINITY
-    const bytes = parseSize(normalizeInput(portable(value)))
+    const written = normalizeInput(value)
+    if (auto && written === 'auto') return Number.POSITIVE_INFINITY
+    const bytes = unlimited && NO_LIMIT_WORDS.includes(written) ? maxBytes : parseSize(written)
     return bytes !== undefined && bytes >= minBytes && bytes <= maxBytes ? bytes : undefined
   }
   return entry(options, {
     expected: `a size from "${min}" to "${max}" (units KiB, MiB, GiB, TiB), or a count of bytes${auto ? ', or "auto"' : ''}${unlimited ? ', or "unlimited"' : ''}`,
-    portable,
     parse: (value) => (typeof value === 'string' || typeof value === 'number' ? parseText(String(value)) : undefined),
     parseText,
     format: (value) => (value === Number.POSITIVE_INFINITY ? '"auto"' : `"${formatSize(value)}"`),

@@ -10,7 +10,7 @@ import { exposingKeys } from './check/listener-check.ts'
 import { type ConfigError, type Conflict, formatSource, type Source, showShape, showValue } from './config-error.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
 import { readJoinToken } from './join-token.ts'
-import { HIDDEN, type Key, respellingOf, type Section, type Tables } from './key.ts'
+import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
 import { LISTENER_SECTIONS } from './listener.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
 import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
@@ -246,10 +246,9 @@ class Loader {
   }
 
   #setTables(path: string, tables: Tables, value: unknown, sourceOf: SourceOf, lines?: TableLines): void {
-    const { rows, problems, addedValues, respellings } = readTables(path, tables, value, sourceOf, this.#home)
+    const { rows, problems } = readTables(path, tables, value, sourceOf, this.#home)
     for (const problem of problems) this.problems.push(problem)
-    const added = { ...(addedValues.length > 0 && { addedValues }), ...(respellings.length > 0 && { respellings }) }
-    this.#put(path, { value: rows, source: sourceOf(), lines, ...added })
+    this.#put(path, { value: rows, source: sourceOf(), lines })
   }
 
   /** Sets a key from its string form. */
@@ -257,7 +256,7 @@ class Loader {
     const path = PATHS_BY_SPELLING.get(canonicalName(written))
     const key = KEYS_BY_PATH.get(path ?? '')?.key
     const list = LISTS.get(path ?? '')
-    // Quotes around a secret are part of it. Stripping them would break authentication with older nodes.
+    // Quotes around a secret are part of it.
     const value = key?.secret?.isPublicUrl === false && !hasReference(text) ? text.trim() : unquoted(text)
     if (path !== undefined && list !== undefined) this.#setJson(path, list, text, source)
     else if (path === undefined || key === undefined) this.#refuseUnknown(written, source)
@@ -281,8 +280,7 @@ class Loader {
 
   #set(path: string, value: unknown, written: unknown, source: Source): void {
     const key = KEYS_BY_PATH.get(path)?.key
-    const respelling = key && respellingOf(key, written)
-    if (value !== undefined) this.#put(path, { value, source, ...(respelling && { respellings: [respelling] }) })
+    if (value !== undefined) this.#put(path, { value, source })
     else this.#refuse(path, key?.secret !== undefined ? HIDDEN : showValue(written), key?.explain?.(written) ?? key?.expected, source)
   }
 

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates a parsed TOML array of tables against its schema, collecting its errors.
 
-import type { Feature } from '../compatibility/table.ts'
 import { type ConfigError, type Source, showShape, showValue } from './config-error.ts'
-import { HIDDEN, type Respelling, respellingOf, type Tables } from './key.ts'
+import { HIDDEN, type Tables } from './key.ts'
 import { rowPath, snakeCase } from './schema.ts'
 import { nearest, SUGGESTIONS_MAX } from './text/nearest.ts'
 import { canonicalName } from './text/normalize.ts'
@@ -16,17 +15,6 @@ export interface TablesResult {
   /** Keyed by camelCase name. Omitted optional keys are absent. */
   readonly rows: readonly Row[]
   readonly problems: readonly ConfigError[]
-  readonly addedValues: readonly AddedValue[]
-  readonly respellings: readonly Respelling[]
-}
-
-/** A value that has its column's `AddedForm`. */
-export interface AddedValue {
-  readonly feature: Feature
-  /** `"db:5432" in tenant[0].connector_hosts` has the table 0, the key connector_hosts and the text "db:5432". */
-  readonly table: number
-  readonly key: string
-  readonly text: string
 }
 
 export type Row = Readonly<Record<string, unknown>>
@@ -43,11 +31,9 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
     const holdsSecrets = Object.values(columns).some(({ secret, takesOthers }) => secret !== undefined || takesOthers === true)
     const shown = holdsSecrets ? showShape(value) : showValue(value)
     const problem = { path, value: shown, expected: `a list of tables, each under [[${path}]]`, nearest: undefined }
-    return { rows: [], problems: [{ ...problem, source: sourceOf() }], addedValues: [], respellings: [] }
+    return { rows: [], problems: [{ ...problem, source: sourceOf() }] }
   }
   const problems: ConfigError[] = []
-  const addedValues: AddedValue[] = []
-  const respellings: Respelling[] = []
   const places = Object.entries(columns).flatMap(([name, column]) =>
     column.takesOthers === true ? [] : [{ name, key: snakeCase(name), column }],
   )
@@ -65,11 +51,6 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
       const given = at === undefined ? undefined : table[at]
       if (given === undefined && column.presence === 'optional') continue
       const accepted = given === undefined ? undefined : column.parse(column.path === true ? withHome(given, home) : given)
-      if (accepted !== undefined && column.added !== undefined)
-        for (const part of column.added.partsOf(given))
-          addedValues.push({ feature: column.added.feature, table: index, key, text: JSON.stringify(part) })
-      const respelling = respellingOf(column, given)
-      if (respelling !== undefined) respellings.push({ ...respelling, cell: { table: index, key } })
       if (accepted !== undefined) row[name] = accepted
       else
         problems.push({
@@ -82,7 +63,7 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
     }
     return Object.freeze(row)
   })
-  return { rows: Object.freeze(rows), problems, addedValues, respellings }
+  return { rows: Object.freeze(rows), problems }
 }
 
 /** Resolves alternative spellings of the keys in one list's tables. */

@@ -21,7 +21,7 @@ const NODE_SPECIFIC =
 
 export const isNodeSpecific = (path: string): boolean => NODE_SPECIFIC.test(path.replace(/\[.*$/, ''))
 
-/** Listener keys that may differ between nodes too, but that releases up to 0.2.0 accepted as overrides. */
+/** Listener keys that may differ between nodes too, but that can be overridden. */
 export const isListenerKey = (path: string): boolean => /^(kafka|amqp|rocketmq)\.(bind|(\w+_)?port|advertised_\w+)$/.test(path)
 
 interface RuntimeKey {

@@ -2,8 +2,6 @@
 // The value of a key or list, together with where and how it was written.
 
 import type { Source } from './config-error.ts'
-import type { Respelling } from './key.ts'
-import type { AddedValue } from './read-tables.ts'
 import { lineInTable, type TableLines } from './text/toml-lines.ts'
 
 export interface Setting {
@@ -17,9 +15,6 @@ export interface Setting {
   readonly written?: string
   /** Like `written`, for the cells of a list, by `cellKey`. */
   readonly writtenCells?: Readonly<Record<string, string>>
-  /** The values in a list's tables that an earlier release rejects. */
-  readonly addedValues?: readonly AddedValue[]
-  readonly respellings?: readonly Respelling[]
 }
 
 export const cellKey = (index: number, column: string): string => `${index}.${column}`

@@ -7,7 +7,13 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route, tenantRoute } from '#contract/http/route'
 import type { AccessPreviews } from '../security/access-previews.ts'
-import { byEvaluationOrder, type ManagedSecurity, type StoredRule, type StoredTable } from '../security/managed-security.ts'
+import {
+  byEvaluationOrder,
+  type ManagedSecurity,
+  requireAllowable,
+  type StoredRule,
+  type StoredTable,
+} from '../security/managed-security.ts'
 import type { Security } from '../security/security.ts'
 import { splitTags, type User, type UserService } from '../security/user-service.ts'
 
@@ -180,7 +186,7 @@ export const anonymousRoutes = (managed: ManagedSecurity, previews: AccessPrevie
         preview: async () => previews.setAnonymous(isAllowed),
       },
       async () => {
-        if (isAllowed) managed.requireAllowable(previews.state.file)
+        if (isAllowed) requireAllowable(previews.state.file)
         await managed.setAllowAnonymous(isAllowed)
         await managed.applyNow()
       },

@@ -100,7 +100,7 @@ export class DeliveryCheck {
       claims: connection?.claims ?? claimsOn(topic, detail?.subscriptions ?? []),
       window: connection?.window,
       isSilent: missing.includes(detail?.session.owner?.node ?? 0),
-      end: (end?.protocol ?? 'mqtt') === 'mqtt' ? end : undefined,
+      end: end?.protocol === 'mqtt' ? end : undefined,
       refusals,
       right: this.#rightOf(principal, topic),
       refused: this.#refusedOf(principal, refusals, topic),

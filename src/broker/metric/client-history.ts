@@ -25,8 +25,7 @@ export interface DisconnectEntry {
   readonly isOfSession: boolean
   /** The disconnect cause. */
   readonly reason: string | undefined
-  /** Absent from a node of an earlier release, which records MQTT only. */
-  readonly protocol?: string
+  readonly protocol: string
 }
 
 const REFUSALS_MAX = 4_000

@@ -136,8 +136,7 @@ export class QuotaExchange implements Component {
 
   /** With "drop-oldest", the logs get what the metadata leaves of the quota. */
   #storageOf(id: TenantId, { settings, reports, stored }: ClusterUse): StorageUse {
-    const { storedBytes, onFull, exactMaxBytes } = settings
-    const hasExactSizes = exactMaxBytes ?? this.#deps.tenants.numbered(id)?.hasCurrentDefaults ?? false
+    const { storedBytes, onFull, exactMaxBytes: hasExactSizes = true } = settings
     const metadataBytes = this.#quotas.get(id)?.storage.metadataBytes ?? 0
     if (onFull !== 'drop-oldest') return { bytesMax: storedBytes, dropsOldest: false, hasExactSizes, usedBytes: stored.all + metadataBytes }
     const bytesMax = storedBytes && Math.max(0, storedBytes - metadataBytes)
@@ -237,11 +236,10 @@ export class QuotaExchange implements Component {
     const reports = peers.map((peer) => peer.reports.get(id) ?? EMPTY_REPORT)
     const oldestMs = this.#ports.clock.monotonic() - SILENT_MS
     const silentCount = peers.filter(({ heardMs }) => Math.max(heardMs, this.#sinceMs.get(id) ?? heardMs) < oldestMs).length
-    const { settings, hasCurrentDefaults = false } = this.#deps.tenants.numbered(id) ?? {}
-    const countsAllBytes = settings?.countAllBytes ?? hasCurrentDefaults
+    const settings = this.#settingsOf(id)
     return {
-      settings: settings ?? {},
-      countsAllBytes,
+      settings,
+      countsAllBytes: settings.countAllBytes ?? true,
       reports,
       silentCount,
       measuredMs: Math.max(oldestMs, Math.min(this.#measuredMs, ...peers.flatMap((peer) => peer.reports.get(id)?.receivedMs ?? []))),

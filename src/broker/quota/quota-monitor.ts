@@ -11,7 +11,6 @@ import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { TenantDirectory } from '#contract/client/tenant-directory'
 import type { TenantId } from '#contract/record/tenant'
-import { isUndercut, storageQuotaOf } from '#contract/topic/storage-quota'
 import type { QuotaExchange } from './quota-exchange.ts'
 import { storedBytesOf } from './quota-keys.ts'
 import type { TenantQuota } from './tenant-quota.ts'
@@ -25,8 +24,6 @@ const MIB = 1024 * 1024
 export interface MonitorDeps {
   readonly tenants: TenantDirectory
   readonly exchange: Pick<QuotaExchange, 'quotas' | 'logs'>
-  /** `engine.retention.max_bytes`. */
-  readonly defaultBytes: () => number
   /** Whether `exact_max_bytes` would free space in a tenant that is nearly full. */
   readonly needsExactSizes: (tenant: TenantId) => boolean
   /** What the cluster can store with the default number of replicas. Undefined on a node that does not know. */
@@ -55,11 +52,6 @@ const SERIES: readonly (readonly [name: string, help: string, read: (row: Row) =
 export function quotaProblem(quota: TenantQuota): string | undefined {
   const keys = quota.nearlyReached()
   return keys.length === 0 ? undefined : `the tenant uses 90 % or more of its quota ${keys.map(snakeCase).join(', ')}`
-}
-
-function undecided(count: number, problem: string, key: string): readonly string[] {
-  const who = `${count === 1 ? 'a tenant' : `${count} tenants`} created by 0.2.0`
-  return count === 0 ? [] : [`${who} ${problem}; decide with robustmq ctl tenants update NAME ${key}=true, or false`]
 }
 
 export class QuotaMonitor implements Component {
@@ -95,23 +87,11 @@ export class QuotaMonitor implements Component {
   async stop(): Promise<void> {}
 
   warnings(): readonly string[] {
-    const { tenants, defaultBytes, needsExactSizes } = this.#deps
-    const upgraded = [...tenants.all()].filter(({ state, hasCurrentDefaults }) => state !== 'deleting' && hasCurrentDefaults !== true)
-    const undercut = upgraded.filter((tenant) => {
-      const quota = tenant.settings.keepUnread === undefined ? storageQuotaOf(tenant) : undefined
-      return quota?.mode === 'reject' && isUndercut(quota, defaultBytes())
-    })
-    const uncounted = upgraded.filter(
-      ({ settings }) =>
-        settings.countAllBytes === undefined && (settings.storedBytes ?? settings.byteRate ?? settings.deliveryByteRate) !== undefined,
-    )
-    const stuck = upgraded.filter(({ id, settings }) => settings.exactMaxBytes === undefined && needsExactSizes(id))
-    return [
-      ...this.#warnings,
-      ...undecided(stuck.length, "can stay full, because an independent topic's max_bytes deletes only whole files", 'exact_max_bytes'),
-      ...undecided(undercut.length, 'can lose unread messages to engine.retention.max_bytes before reaching stored_bytes', 'keep_unread'),
-      ...undecided(uncounted.length, 'can exceed byte quotas, as with retained or delayed messages and HTTP reads', 'count_all_bytes'),
-    ]
+    const { tenants, needsExactSizes } = this.#deps
+    const count = [...tenants.all()].filter(({ id, settings }) => settings.exactMaxBytes === false && needsExactSizes(id)).length
+    if (count === 0) return this.#warnings
+    const problem = `${count === 1 ? 'a tenant' : `${count} tenants`} can stay full, because an independent topic's max_bytes deletes only whole files`
+    return [...this.#warnings, `${problem}; run robustmq ctl tenants update NAME exact_max_bytes=true`]
   }
 
   reportAlarms(alarms: Alarms): void {

@@ -9,21 +9,18 @@ import { SUBJECT_NAME, SUBJECT_NAME_RULE } from '../schema/schema-identity.ts'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { lookupRoutes } from './lookup-routes.ts'
 import { CODES } from './responses.ts'
-import { type Protections, settingRoutes } from './setting-routes.ts'
+import { settingRoutes } from './setting-routes.ts'
 import { deleteRoutes, schemaBodyRoutes } from './subjects-admin.ts'
 
 const NOT_FOUND: readonly number[] = [CODES.subjectNotFound, CODES.versionNotFound, CODES.schemaNotFound]
 
-export const registryRoutes = (registry: SchemaRegistry, guards: SchemaGuards, protections: Protections): readonly RegistryRoute[] =>
-  [
-    ...lookupRoutes(registry),
-    ...schemaBodyRoutes(registry),
-    ...deleteRoutes(registry, guards),
-    ...settingRoutes(registry, protections),
-  ].map((route) => ({
-    ...route,
-    handle: (request) => answerOf(registry, route, request).catch((error: unknown) => refusalOf(error, route)),
-  }))
+export const registryRoutes = (registry: SchemaRegistry, guards: SchemaGuards): readonly RegistryRoute[] =>
+  [...lookupRoutes(registry), ...schemaBodyRoutes(registry), ...deleteRoutes(registry, guards), ...settingRoutes(registry)].map(
+    (route) => ({
+      ...route,
+      handle: (request) => answerOf(registry, route, request).catch((error: unknown) => refusalOf(error, route)),
+    }),
+  )
 
 async function answerOf(registry: SchemaRegistry, route: RegistryRoute, request: RegistryRequest): Promise<RegistryResponse> {
   if (!registry.isStarted) throw new PlatformError(ERROR_CODES.notReady, 'the node is starting: try again in a moment')

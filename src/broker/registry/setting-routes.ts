@@ -4,12 +4,8 @@
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { ALL_SUBJECTS, type SchemaSetting } from '../schema/schema-setting.ts'
+import { unsupportedProtection } from '../security/unsupported-protection.ts'
 import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './responses.ts'
-
-export interface Protections {
-  /** Called with a protection that a request asks for, and that cannot be applied. May throw invalid. */
-  refuse(protection: string): void
-}
 
 interface SettingField {
   readonly setting: SchemaSetting<string>
@@ -30,7 +26,7 @@ interface SettingForm {
   obstacleOf(request: RegistryRequest, value?: string): string | undefined
 }
 
-export function settingRoutes(registry: SchemaRegistry, protections: Protections): readonly RegistryRoute[] {
+export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
   return [
     ...routesOf({
       path: '/config',
@@ -46,7 +42,8 @@ export function settingRoutes(registry: SchemaRegistry, protections: Protections
         const subject = subjectOf(request)
         registry.demandWritable(subject)
         const scope = subject === ALL_SUBJECTS ? 'all subjects' : `subject '${subject}'`
-        if (value !== undefined) for (const member of protectionsIn(request.body)) protections.refuse(`${member} for ${scope}`)
+        const [member] = value === undefined ? [] : protectionsIn(request.body)
+        if (member !== undefined) throw unsupportedProtection(`${member} for ${scope}`)
         return undefined
       },
     }),

@@ -49,7 +49,7 @@ export function identityOf({ type, schema, references }: SchemaSource): string {
   return `${type} ${referenceKey(references)} ${SCHEMA_LANGUAGES[type].canonicalForm(schema)}`
 }
 
-/** Ignores only whitespace and the order of members. Release 0.2.0 gave each spelling an id of its own, which it must keep. */
+/** Ignores only whitespace and the order of members. Stored spellings of one schema may have different ids, which they must keep. */
 export const spellingOf = ({ type, schema }: SchemaSource): string =>
   type === 'protobuf' ? (schema.match(PROTOBUF_TOKEN) ?? []).join(' ') : plainJson(schema, type)
 

@@ -4,19 +4,16 @@
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
-import { needsFinalizing } from '#base/compatibility/compatibility'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { RateLimitedLog } from '#base/rate-limited-log'
+import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { QuotaGuard } from '#contract/client/quota-guard'
-import type { TenantMeta } from '#contract/client/tenant-meta'
 import { FRAME_BYTES, frameIdOf, PAYLOAD_BYTES_MAX, type ParsedSchema, Payload, type PayloadError, payloadError } from '#schema'
 import { CompiledSchemas } from './compiled-schemas.ts'
 import { ParsedSchemas } from './parsed-schemas.ts'
-import { excessOf, isTooLong, TEXT_KIB_MAX } from './previous-release.ts'
 import { demandReadable, identityOf, type SchemaSource, spellingOf } from './schema-identity.ts'
 import {
   ALL_SUBJECTS,
@@ -59,8 +56,6 @@ export class SchemaRegistry {
   readonly normalize: SchemaSetting<'false' | 'true'>
   readonly parsed: ParsedSchemas
   readonly compiled: CompiledSchemas
-  readonly #installation: TenantMeta['compatibility']
-  readonly #logger: Logger
   readonly ignoredMetadata: RateLimitedLog
   readonly #quota: QuotaGuard | undefined
   readonly #subjects = new Map<string, Subject>()
@@ -73,10 +68,7 @@ export class SchemaRegistry {
   })
   #isStarted = false
 
-  constructor(meta: Pick<TenantMeta, 'tables' | 'compatibility'>, clock: Clock, logger: Logger, quota: QuotaGuard | undefined) {
-    const { tables } = meta
-    this.#installation = meta.compatibility
-    this.#logger = logger
+  constructor(tables: ClusterTables, clock: Clock, logger: Logger, quota: QuotaGuard | undefined) {
     this.ignoredMetadata = new RateLimitedLog({ clock, logger }, 'warn', 'the metadata of a schema is neither stored nor compared', 60_000)
     this.#quota = quota
     quota?.countStored('schemas', () => this.#subjects.size)
@@ -103,26 +95,6 @@ export class SchemaRegistry {
     })
     await Promise.all([this.compiled.update(), this.#warmUp.join()])
     this.#isStarted = true
-  }
-
-  rollbackRisks(): readonly RollbackRisk[] {
-    const large = [...this.versions.bySubject.values()].flat().flatMap((one) => {
-      if (one.isDeleted) return []
-      const [name, excess] = [`version ${one.version} of the schema '${one.subject}'`, excessOf(one, this.versions)]
-      if (excess !== undefined) return riskWithout('largeSchemas', `${name} is rejected, because it has ${excess}`)
-      return isTooLong(one) ? riskWithout('longSchemas', `producers cannot look up ${name}, because it exceeds ${TEXT_KIB_MAX} KiB`) : []
-    })
-    const options = [
-      ...(this.policy.isUsed('strict') ? ['compatibilityPolicy STRICT'] : []),
-      ...(this.normalize.isUsed('true') ? ['normalize'] : []),
-    ]
-    return [...large, ...options.map((option) => riskWithout('registryOptions', `the schema registry would ignore ${option}`))]
-  }
-
-  /** For a tenant that is not running, in place of `start`. Compiles nothing. */
-  async storedRollbackRisks(): Promise<readonly RollbackRisk[]> {
-    await Promise.all([this.versions, this.policy, this.normalize].map((table) => table.follow(() => undefined)))
-    return this.rollbackRisks()
   }
 
   /** The subjects that topics are checked against. */
@@ -212,8 +184,6 @@ export class SchemaRegistry {
       const same = await this.findDuplicate(name, source, options)
       if (same !== undefined) return same
       const parsed = await this.#parseNew(name, source, api)
-      if (!this.#installation.allows('addedSchemaSyntax')) await this.#demandPreviousReleaseCompiles(name, source, parsed)
-      if (!this.#installation.allows('largeSchemas')) this.#demandPreviousLimits(source)
       this.demandWritable(name)
       this.#demandFree(name, source, options)
       if (!this.#subjects.has(name) && this.#quota?.admits('schemas') === false)
@@ -223,9 +193,8 @@ export class SchemaRegistry {
       if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, obstacle)
       const added = await this.versions.add(serial, name, source, options)
       if (added === undefined) continue
-      if (api === 'registry') await this.#warnOfLeniency(earlier, added, parsed)
       // A topic may be given this schema next.
-      else await this.compiled.of(added)
+      if (api === 'admin') await this.compiled.of(added)
       return added
     }
   }
@@ -244,9 +213,8 @@ export class SchemaRegistry {
     return newest !== undefined && spellingOf(newest) === spellingOf(source) ? newest : undefined
   }
 
-  /** Release 0.2.0 was always lenient, which remains the default for its installations and for the admin API. */
   policyOf(name: string, api: AddOptions['api']): Policy {
-    return this.policy.explicit(name) ?? (api === 'registry' && !this.#installation.keeps('lenientJsonSchemas') ? 'strict' : 'lenient')
+    return this.policy.explicit(name) ?? (api === 'registry' ? 'strict' : 'lenient')
   }
 
   /**
@@ -312,18 +280,6 @@ export class SchemaRegistry {
     )
   }
 
-  /** With a version that it cannot compile, release 0.2.0 stops validating the subject's topics, and cannot compare a later version. */
-  async #demandPreviousReleaseCompiles(name: string, source: SchemaSource, { defect, addedFeature }: ParsedSchema): Promise<void> {
-    const problem = defect ?? (await this.compiled.obstacleToAdding(name, source))
-    const feature = problem === undefined ? addedFeature : `a construct that the previous release rejects (${problem})`
-    if (feature !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, needsFinalizing(`a schema with ${feature}`))
-  }
-
-  #demandPreviousLimits(source: SchemaSource): void {
-    const excess = excessOf(source, this.versions)
-    if (excess !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, needsFinalizing(`a schema with ${excess}`))
-  }
-
   #comparedVersions(name: string): readonly SchemaVersion[] {
     const versions = this.#subjects.get(name)?.versions ?? []
     return this.compatibility.of(name).endsWith('-transitive') ? versions : versions.slice(0, 1)
@@ -347,20 +303,6 @@ export class SchemaRegistry {
       if (obstacle !== undefined) return `${obstacle} (compatibility of '${subject}' with version ${version}: ${level})`
     }
     return undefined
-  }
-
-  async #warnOfLeniency(earlier: readonly SchemaVersion[], added: SchemaVersion, parsed: ParsedSchema): Promise<void> {
-    const { subject, version, type } = added
-    if (type !== 'json' || !this.#installation.keeps('lenientJsonSchemas') || this.policy.explicit(subject) !== undefined) return
-    const problem = await this.#obstacleAmong(earlier, added, parsed, 'strict')
-    const advice = 'set compatibilityPolicy to STRICT or LENIENT with PUT /registry/config'
-    if (problem !== undefined)
-      this.#logger.log('warn', 'a schema is accepted only because upgraded installations are lenient', {
-        subject,
-        version,
-        problem,
-        advice,
-      })
   }
 
   #arrange(names: Iterable<string>): void {

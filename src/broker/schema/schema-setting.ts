@@ -67,11 +67,6 @@ export class SchemaSetting<Value extends string> {
     return this.explicit(subject) ?? this.values[0]
   }
 
-  /** Whether the value is set for any subject, or for all. */
-  isUsed(value: Value): boolean {
-    return [...this.#table.entries.keys()].some((subject) => this.own(subject) === value)
-  }
-
   /** Rejects with quotaExceeded. */
   async set(subject: string, value: Value): Promise<void> {
     if (this.own(subject) === undefined && this.#table.entries.size >= ENTRIES_MAX)

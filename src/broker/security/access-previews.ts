@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The effects of changing users, ACL rules and the configuration. Each preview builds the settings that its change would leave, and compares
 // them with the current ones. It changes nothing, and fails where its change would.
-import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import { readRule } from '#base/config/security-table'
 import type { Clock } from '#base/port/clock'
@@ -16,7 +15,14 @@ import { AccessPolicy } from './access-policy.ts'
 import { ANONYMOUS_OVERRULED } from './access-warnings.ts'
 import { loginsOf } from './listener-logins.ts'
 import { loginEffects, privilegeEffects } from './login-effects.ts'
-import { type ManagedSecurity, mergeSecurity, ruleNamesOf, type StoredRule, type StoredSecurity } from './managed-security.ts'
+import {
+  type ManagedSecurity,
+  mergeSecurity,
+  requireAllowable,
+  ruleNamesOf,
+  type StoredRule,
+  type StoredSecurity,
+} from './managed-security.ts'
 import type { PermissionRecord } from './permission-record.ts'
 import { shadowingEffects, wideningEffects } from './rule-effects.ts'
 import { spellingProblems } from './rule-spelling.ts'
@@ -28,7 +34,7 @@ import type { UserEntry } from './user-table.ts'
 
 export interface AccessPreviewDeps {
   readonly clock: Clock
-  readonly meta: Pick<MetaClient, 'subscribers'> & { readonly compatibility: Compatibility }
+  readonly meta: Pick<MetaClient, 'subscribers'>
   readonly users: UserService
   readonly managed: ManagedSecurity
   readonly security: Pick<Security, 'claims' | 'hasOtherLogins'>
@@ -71,7 +77,7 @@ export class AccessPreviews {
     users.requireNew(name)
     checkCredentials(change)
     const { file, stored } = this.state
-    const isOverruled = allowAnonymous === true && managed.isAllowOverruled(file)
+    const isOverruled = allowAnonymous === true && file.isAnonymousRefused
     const allowsAnonymous = (isOverruled ? undefined : allowAnonymous) ?? managed.decisionForNewUsers
     const effects = await this.#ofStored({ users: withUser(stored.users, { userName: userNameOf(name) }, change), allowsAnonymous })
     return isOverruled ? [...effects, noEffect(ANONYMOUS_OVERRULED)] : effects
@@ -96,9 +102,9 @@ export class AccessPreviews {
   }
 
   async setAnonymous(isAllowed: boolean): Promise<readonly Effect[]> {
-    const { managed, security } = this.#deps
+    const { security } = this.#deps
     const { config, file, stored } = this.state
-    if (isAllowed) managed.requireAllowable(file)
+    if (isAllowed) requireAllowable(file)
     const change = { allowsAnonymous: isAllowed, isRefusalPermanent: true }
     const settings = mergeSecurity(file, { ...stored, ...change })
     if (isAllowed && !settings.allowAnonymous)
@@ -175,8 +181,7 @@ export class AccessPreviews {
   async #ofSubscriptions({ engine, mqtt }: Config, before: SecuritySettings, after: SecuritySettings): Promise<readonly Effect[]> {
     const { clock, meta, security } = this.#deps
     if (!mayDenySubscriptions(before, after)) return []
-    const holdMs = meta.compatibility.allows('suspendedSubscriptions') ? engine.retention.changeHold : 0
-    const scan = subscriptionEffects({ clock, meta, claims: security.claims, holdMs }, before, after)
+    const scan = subscriptionEffects({ clock, meta, claims: security.claims, holdMs: engine.retention.changeHold }, before, after)
     const effects = (await bestEffort(clock, 2 * ESTIMATE_MS_MAX.change, scan)) ?? [UNCHECKED_SESSIONS]
     const hasMemorySessions = mqtt.sessionStorage === 'memory' || mqtt.session.some(({ storage }) => storage === 'memory')
     return hasMemorySessions ? [...effects, UNCHECKED_MEMORY_SESSIONS] : effects

@@ -12,8 +12,6 @@ export const PASSWORDS_UNCHECKED = 'no user is left, so a client with any name a
 
 export const ANONYMOUS_OVERRULED =
   'anonymous clients stay refused, because security.allow_anonymous is set to false; remove that setting first'
-export const REFUSAL_IGNORED =
-  'anonymous clients are accepted although security.allow_anonymous is false; run robustmq ctl anonymous refuse, or remove that setting'
 
 export class AccessWarnings {
   readonly #logger: Logger

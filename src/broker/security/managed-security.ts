@@ -3,7 +3,6 @@
 // with its configuration file.
 
 import { withTimeout } from '#base/async/deadline'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { readRule, readUser } from '#base/config/security-table'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -34,8 +33,6 @@ export interface StoredSecurity {
   readonly bindings: ReadonlyMap<string, AclBinding>
   readonly allowsAnonymous: boolean | undefined
   readonly isRefusalPermanent: boolean
-  /** Anonymous clients that the cluster allows stay allowed, even if the configuration refuses them explicitly. */
-  readonly allowOutranksFile: boolean
 }
 
 const DEBOUNCE_MS = 50
@@ -50,14 +47,11 @@ export class ManagedSecurity {
   readonly bindings: SerialTable<AclBinding>
   readonly rules: ClusterTable<StoredRule>
   readonly bans: ClusterTable<Ban>
-  /** See `ANONYMOUS_KEY`, `PERMANENT_KEY` and `SUBORDINATE_KEY`. */
+  /** See `ANONYMOUS_KEY` and `PERMANENT_KEY`. */
   readonly #anonymousSetting: ClusterTable<boolean>
   /** Has an entry once a broker has served clients that log in by signature. */
   readonly #signatureLogins: ClusterTable<boolean>
   #servesSignatureLogins = false
-  /** This node has run without an explicit refusal, so one that it sees now is newer than the stored allow. */
-  #hasRunWithoutRefusal = false
-  readonly #compatibility: Compatibility
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   #timer: Timer | undefined
@@ -69,8 +63,7 @@ export class ManagedSecurity {
   #applyingUsers: Set<string> | undefined
 
   /** `changed` applies the current state. Calls never overlap. */
-  constructor(tables: ClusterTables, compatibility: Compatibility, clock: Clock, changed: () => Promise<void>) {
-    this.#compatibility = compatibility
+  constructor(tables: ClusterTables, clock: Clock, changed: () => Promise<void>) {
     this.users = tables.table('mqtt-users', readStoredUser)
     this.permissions = tables.versionedTable('rabbitmq-permissions', readPermissionRecord)
     this.bindings = tables.serialTable('kafka-acls', readBinding)
@@ -108,16 +101,6 @@ export class ManagedSecurity {
     if (!allowed) await this.makeRefusalPermanent()
   }
 
-  /** Whether allowing anonymous clients would have no effect under these settings of the file. */
-  isAllowOverruled({ isAnonymousRefused }: SecuritySettings): boolean {
-    return isAnonymousRefused && !this.#allowOutranksFile
-  }
-
-  /** Throws conflict if `isAllowOverruled`. */
-  requireAllowable(ofFile: SecuritySettings): void {
-    if (this.isAllowOverruled(ofFile)) throw new PlatformError(ERROR_CODES.conflict, ANONYMOUS_OVERRULED)
-  }
-
   /** An allow applies only while the cluster has users. One that is left without them must not return with the next user. */
   get decisionForNewUsers(): boolean | undefined {
     return this.allowsAnonymous === true && this.users.entries.size === 0 ? undefined : this.allowsAnonymous
@@ -125,29 +108,13 @@ export class ManagedSecurity {
 
   /** Call before adding users, with the request's decision about anonymous clients if it has one. */
   async decideForNewUsers(allowAnonymous: boolean | undefined, ofFile: SecuritySettings): Promise<void> {
-    if (allowAnonymous === false || (allowAnonymous === true && !this.isAllowOverruled(ofFile)))
-      await this.setAllowAnonymous(allowAnonymous)
+    if (allowAnonymous === false || (allowAnonymous === true && !ofFile.isAnonymousRefused)) await this.setAllowAnonymous(allowAnonymous)
     else if (this.decisionForNewUsers !== this.allowsAnonymous) await this.#anonymousSetting.remove(ANONYMOUS_KEY)
   }
 
-  /**
-   * Replaces a stored allow that the configuration overrules, so that it cannot return later. `isWitness`: this node's configuration is
-   * complete from its start, and is that of a broker.
-   */
-  async reconcileAnonymous(ofFile: SecuritySettings, isWitness: boolean): Promise<void> {
-    this.#hasRunWithoutRefusal ||= isWitness && !ofFile.isAnonymousRefused
-    if (this.allowsAnonymous !== true) return
-    const isRecordDue = this.#hasRunWithoutRefusal && this.#predatesPrecedence && this.#compatibility.allows('anonymousPrecedence')
-    if (this.isAllowOverruled(ofFile)) await this.setAllowAnonymous(false)
-    else if (isRecordDue) await this.#anonymousSetting.put(SUBORDINATE_KEY, true)
-  }
-
-  get #predatesPrecedence(): boolean {
-    return this.#compatibility.keeps('storedAnonymousWins') && !this.#anonymousSetting.entries.has(SUBORDINATE_KEY)
-  }
-
-  get #allowOutranksFile(): boolean {
-    return this.#predatesPrecedence && !this.#hasRunWithoutRefusal
+  /** Replaces a stored allow that the configuration overrules, so that it cannot return later. */
+  async reconcileAnonymous({ isAnonymousRefused }: SecuritySettings): Promise<void> {
+    if (isAnonymousRefused && this.allowsAnonymous === true) await this.setAllowAnonymous(false)
   }
 
   get refusesAnonymousPermanently(): boolean {
@@ -192,11 +159,10 @@ export class ManagedSecurity {
       bindings: this.bindings.entries,
       allowsAnonymous: this.allowsAnonymous,
       isRefusalPermanent: this.#anonymousSetting.entries.has(PERMANENT_KEY),
-      allowOutranksFile: this.#allowOutranksFile,
     }
   }
 
-  /** The names of the rules that an earlier version made of imported permissions, by user. */
+  /** The names of the stored rules that stand for imported permissions, by user. */
   importedRules(): ReadonlyMap<string, readonly string[]> {
     const byUser = new Map<string, string[]>()
     for (const [name, { table }] of this.rules.entries) {
@@ -231,10 +197,13 @@ export class ManagedSecurity {
 
 /** Whether anonymous clients are allowed while managed users exist. */
 const ANONYMOUS_KEY = 'allowed'
-/** Set if a refusal also holds without users. 0.2.0 left its refusal behind with the last user, and then admitted anonymous clients. */
+/** Set if a refusal also holds without users. Without it, a refusal ends with the last user. */
 const PERMANENT_KEY = 'permanent'
-/** Set once an upgraded installation has had a stored allow without an explicit refusal in its configuration (D-3504). */
-const SUBORDINATE_KEY = 'subordinate'
+
+/** Throws conflict if the configuration overrules allowing anonymous clients. */
+export function requireAllowable({ isAnonymousRefused }: SecuritySettings): void {
+  if (isAnonymousRefused) throw new PlatformError(ERROR_CODES.conflict, ANONYMOUS_OVERRULED)
+}
 
 export function mergeSecurity(ofFile: SecuritySettings, stored: StoredSecurity): SecuritySettings {
   const { users, permissions, rules, bindings } = stored
@@ -255,12 +224,8 @@ export function mergeSecurity(ofFile: SecuritySettings, stored: StoredSecurity):
 }
 
 /** Undefined if the configuration decides. */
-function anonymousAccessOf(
-  ofFile: SecuritySettings,
-  { allowsAnonymous, isRefusalPermanent, allowOutranksFile }: StoredSecurity,
-  hasUsers: boolean,
-) {
-  if (allowsAnonymous === undefined || (ofFile.isAnonymousRefused && !(allowsAnonymous && allowOutranksFile))) return undefined
+function anonymousAccessOf(ofFile: SecuritySettings, { allowsAnonymous, isRefusalPermanent }: StoredSecurity, hasUsers: boolean) {
+  if (allowsAnonymous === undefined || ofFile.isAnonymousRefused) return undefined
   if (!hasUsers && (allowsAnonymous || !isRefusalPermanent)) return undefined
   return { allowAnonymous: allowsAnonymous, anonymousSetting: `robustmq ctl anonymous ${allowsAnonymous ? 'allow' : 'refuse'}` }
 }

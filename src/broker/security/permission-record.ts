@@ -45,13 +45,13 @@ const isRecord = objectOf({
 export const readPermissionRecord = (value: unknown): PermissionRecord | undefined =>
   isRecord(value) ? (value as PermissionRecord) : undefined
 
-/** Earlier versions imported permissions as ACL rules with these names. */
+/** A stored ACL rule with such a name stands for imported permissions, and the next import converts it. */
 const IMPORTED_RULE = /^rabbitmq-.*-[\da-f]{12}-(?:(?:allow|deny)-(?:publish|subscribe)|deny-all)$/
 
 /** The ACL rules with a lower order can grant a restricted user more than its permissions do. */
 export const PERMISSIONS_ORDER = -100
 
-/** The user whose imported permissions an ACL rule stands for, if an earlier version wrote it. */
+/** The user whose imported permissions an ACL rule stands for, if any. */
 export function importedUserOf(ruleName: string, { users }: Readonly<Record<string, unknown>>): string | undefined {
   return IMPORTED_RULE.test(ruleName) && Array.isArray(users) && users.length === 1 ? String(users[0]) : undefined
 }

@@ -73,7 +73,7 @@ export class PermissionService {
     if (rules !== undefined)
       throw new PlatformError(
         ERROR_CODES.conflict,
-        `an earlier version imported the permissions of '${userName}' as ACL rules; import the definitions again to convert them, or delete the rules ${rules.join(', ')}`,
+        `the imported permissions of '${userName}' are stored as ACL rules; import the definitions again to convert them, or delete the rules ${rules.join(', ')}`,
       )
   }
 

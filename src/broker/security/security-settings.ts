@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // The settings that decide logins and permissions, and how they follow from a configuration.
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { sourcesOfTenant } from '#base/config/authentication'
 import { admissionOf, type ListenerAdmission } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -25,15 +24,12 @@ export type SecuritySettings = Config['security'] &
 export const securitySettings = (
   { security, authentication, tls, listener, kafka }: Config,
   tenant: string,
-  compatibility: Compatibility,
   isAnonymousSet = false,
 ): SecuritySettings => ({
   ...security,
   clusterAdmins: kafka.clusterAdmins,
   isAnonymousRefused: isAnonymousSet && !security.allowAnonymous,
   anonymousSetting: isAnonymousSet ? 'security.allow_anonymous' : 'the default of security.allow_anonymous',
-  ...(security.kafkaAclScope === 'auto' && { kafkaAclScope: compatibility.keeps('kafkaAclsOnlyInKafka') ? 'kafka' : 'all' }),
-  ...(security.linkAuthenticators === 'auto' && { linkAuthenticators: compatibility.keeps('anyLinkAuthenticator') ? 'any' : 'listener' }),
   certificateIdentity: tls.identity,
   admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
   kafkaAdmissions: kafka.listener.map(admissionOf),

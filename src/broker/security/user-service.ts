@@ -2,7 +2,6 @@
 // Reads and changes users, for the admin API, the management API, imports and Kafka's SCRAM requests. Every stored credential is made by
 // `credentialsOf`, or is a SCRAM verifier, and passes `#entryOf`.
 
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -72,7 +71,6 @@ export interface UserServiceDeps {
   readonly permissions: PermissionService
   /** The settings of the configuration alone. */
   readonly settings: () => SecuritySettings
-  readonly compatibility: Compatibility
   /** Whether a certificate or an external source can vouch for a name that has no password here. */
   readonly hasOtherLogins: () => boolean
   /** Whether clients of this cluster may log in by signature. */
@@ -235,7 +233,7 @@ export class UserService {
   }
 
   async #hash(password: Buffer, isSigning: boolean): Promise<StoredCredentials> {
-    const { ports, settings, compatibility } = this.#deps
+    const { ports, settings } = this.#deps
     const { hashing, random } = ports
     const { passwordStorage, scramIterations } = settings()
     const salt = random.bytes(SALT_BYTES)
@@ -244,10 +242,7 @@ export class UserService {
         ? await hashScramPair(hashing, password, salt, scramIterations)
         : [await hashWithScrypt(hashing, password, salt)]
     const [passwordHash = '', secondHash] = hashes.map(formatStoredPassword)
-    if (!isSigning) return { passwordHash, secondHash }
-    // 0.2.0 ignores the signing key of a user with two hashes.
-    const keepsBoth = compatibility.allows('signingKeyWithTwoHashes')
-    return { passwordHash, secondHash: keepsBoth ? secondHash : undefined, signingKey: signingKeyOf(hashing, password) }
+    return { passwordHash, secondHash, ...(isSigning && { signingKey: signingKeyOf(hashing, password) }) }
   }
 
   #entryOf(

@@ -30,7 +30,7 @@ export async function settingsEffects(
   }
   if (after.onFull !== undefined && after.storedBytes === undefined)
     effects.push({ kind: 'no-effect', message: `on_full has no effect, because tenant '${name}' has no stored_bytes` })
-  const quota = storageQuotaOf({ ...(tenant ?? { hasCurrentDefaults: true }), settings: after })
+  const quota = storageQuotaOf({ settings: after })
   for (const effect of previewQuota(tenant?.isUsed ? storageQuotaOf(tenant) : undefined, quota))
     effects.push({ ...effect, message: `in tenant '${name}', ${effect.message}` })
   if (after.keepUnread === true && quota?.mode !== 'keep-unread')
@@ -51,9 +51,8 @@ function switchEffects(name: string, tenant: Tenant | undefined, after: TenantSe
       ? [{ kind: 'no-effect', message: `exact_max_bytes has no effect, because tenant '${name}' has no stored_bytes` }]
       : []
   if (tenant?.isUsed !== true) return []
-  const { settings: before, hasCurrentDefaults = false } = tenant
   const lossIfEnabled = (key: 'exactMaxBytes' | 'countAllBytes', loss: string): readonly Effect[] =>
-    (after[key] ?? hasCurrentDefaults) && !(before[key] ?? hasCurrentDefaults) ? lossOf('data-loss', `in tenant '${name}', ${loss}`) : []
+    after[key] !== false && tenant.settings[key] === false ? lossOf('data-loss', `in tenant '${name}', ${loss}`) : []
   return [
     ...lossIfEnabled('exactMaxBytes', 'independent topics lose what exceeds their max_bytes from 90 % of stored_bytes on'),
     ...(after.onFull === 'drop-oldest' ? lossIfEnabled('countAllBytes', 'the newly counted bytes displace the oldest messages') : []),

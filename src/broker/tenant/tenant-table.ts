@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the tenants in the root group. A deleted tenant's row moves to a key that is no valid name, so the name is free at once, and
 // the row stays until the tenant's data is erased.
-import { type RollbackRisk, riskOf } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,7 +11,6 @@ import type { StoredValues } from '#contract/change/file-edit'
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import { DEFAULT_TENANT, DEFAULT_TENANT_NAME, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
-import { settingsRisks } from './tenant-settings.ts'
 
 const STATES: readonly unknown[] = ['active', 'suspended', 'deleting'] satisfies readonly Tenant['state'][]
 const isTenant = objectOf({
@@ -86,12 +84,6 @@ export class TenantTable implements TenantDirectory, Component {
   }
 
   async stop(): Promise<void> {}
-
-  rollbackRisks(): readonly RollbackRisk[] {
-    return [...this.all()]
-      .filter(({ state }) => state !== 'deleting')
-      .flatMap(({ name, settings }) => settingsRisks(name, settings).map((risk) => riskOf(`tenant '${name}'`, risk)))
-  }
 
   get size(): number {
     return this.#byId.size

@@ -2,7 +2,6 @@
 // Admin routes that create, change, suspend and delete tenants.
 
 import * as z from 'zod'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
@@ -12,12 +11,11 @@ import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, type PreviewContext, widening } from '#contract/http/preview'
 import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
 import { type QuotaPreview, settingsEffects } from './tenant-effects.ts'
-import { changeSettings, requireKnownValues, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
+import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
 
 export interface TenantsAdminDeps {
   readonly table: TenantTable
-  readonly compatibility: Compatibility
   /** Says why a new tenant cannot have the name. */
   readonly conflictOf: (name: string) => string | undefined
   /** Whether this node's configuration file defines the tenant. */
@@ -102,9 +100,7 @@ function settingsAfter(
   refuseIfInFile(deps, name)
   const conflict = current === undefined ? deps.conflictOf(name) : method === 'post' ? `the tenant '${name}' exists already` : undefined
   if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-  const changed = changeSettings(name, (method === 'patch' && current) || {}, settings)
-  requireKnownValues(deps.compatibility, name, current ?? {}, changed)
-  return changed
+  return changeSettings(name, (method === 'patch' && current) || {}, settings)
 }
 
 async function previewSettings(deps: TenantsAdminDeps, request: SettingsRequest, { estimate }: PreviewContext): Promise<readonly Effect[]> {

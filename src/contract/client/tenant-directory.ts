@@ -27,7 +27,7 @@ export interface TenantQuotas {
 export interface TenantSettings extends TenantQuotas {
   /** What happens at `storedBytes`; 'reject' by default. */
   readonly onFull?: 'reject' | 'drop-oldest' | undefined
-  /** Whether a quota that rejects overrules the default size limit for unread messages. */
+  /** Whether a quota that rejects overrules the default size limit for unread messages. True by default, like the next two. */
   readonly keepUnread?: boolean | undefined
   /** Whether the byte quotas also cover the metadata, copies in queues, and reads over HTTP. */
   readonly countAllBytes?: boolean | undefined
@@ -44,7 +44,7 @@ export interface Tenant {
   /** Set by the first login or request. Until then, no node runs anything for the tenant. */
   readonly isUsed: boolean
   readonly createdAtMs: number
-  /** The default of `keepUnread`, `countAllBytes` and `exactMaxBytes`. Absent for a tenant that release 0.2.0 created. */
+  /** Absent until the tenant is migrated. Release 0.4.0 reads it as the default of `keepUnread`, `countAllBytes` and `exactMaxBytes`. */
   readonly hasCurrentDefaults?: boolean
   readonly settings: TenantSettings
 }

@@ -8,11 +8,8 @@ export interface StorageQuota {
   readonly mode: 'keep-unread' | 'reject' | 'drop-oldest'
 }
 
-export function storageQuotaOf({
-  settings,
-  hasCurrentDefaults,
-}: Pick<Tenant, 'settings' | 'hasCurrentDefaults'>): StorageQuota | undefined {
-  const { storedBytes: bytes, onFull = 'reject', keepUnread = hasCurrentDefaults } = settings
+export function storageQuotaOf({ settings }: Pick<Tenant, 'settings'>): StorageQuota | undefined {
+  const { storedBytes: bytes, onFull = 'reject', keepUnread = true } = settings
   return bytes === undefined ? undefined : { bytes, mode: onFull === 'reject' && keepUnread ? 'keep-unread' : onFull }
 }
 

@@ -3,8 +3,7 @@
 
 import { conflictsInTopic } from '#base/config/check/archive-check'
 import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-check'
-import { portableTable } from '#base/config/portable-values'
-import { SCHEMA, snakeCase } from '#base/config/schema'
+import { snakeCase } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { filterLevels, overlaps } from '#base/filter-relation'
@@ -124,9 +123,8 @@ export class TopicEditor {
   }
 
   #review(name: string, edit: Edit, entries: readonly TopicEntry[], isForced: boolean): Review {
-    const edited = edit(entries)
-    if (edited !== undefined) this.#meta.topicSettings.check(edited, entries)
-    const entry = edited && { ...edited, table: portableTable(SCHEMA.entries.topic, edited.table) }
+    const entry = edit(entries)
+    if (entry !== undefined) this.#meta.topicSettings.check(entry, entries)
     for (const [key, feature] of ADDED_KEYS) {
       const refusal = entry && valueIn(entry.table, key) !== undefined ? this.#meta.compatibility.refusal(feature, key) : undefined
       if (refusal !== undefined) throw refused(name, refusal)

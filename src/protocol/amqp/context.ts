@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dependencies shared by a node's AMQP components.
-import { FORMER_MESSAGE_BYTES_MAX } from '#base/message-size'
 import type { LogFields } from '#base/port/logger'
 import type { BrokerServices } from '#broker'
 import { sizeRefusal } from './codec/content-assembler.ts'
@@ -20,6 +19,5 @@ export const warn = ({ shared }: Pick<AmqpContext, 'shared'>, what: string, fiel
   shared.observers.refusals.log({ clientId: PROTOCOL_NAME, address: '' }, what, fields, subject)
 
 /** Says why a message body of this size is refused. Undefined if it is accepted. */
-export const oversizeOf = ({ config, meta }: Pick<AmqpContext, 'config' | 'meta'>, bodyBytes: number): string | undefined =>
-  sizeRefusal(bodyBytes, config().amqp.messageBytesMax) ??
-  (bodyBytes > FORMER_MESSAGE_BYTES_MAX ? meta.compatibility.refusal('largeMessages', 'a message above 16 MiB') : undefined)
+export const oversizeOf = ({ config }: Pick<AmqpContext, 'config'>, bodyBytes: number): string | undefined =>
+  sizeRefusal(bodyBytes, config().amqp.messageBytesMax)

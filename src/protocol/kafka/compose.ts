@@ -162,7 +162,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
 }
 
 function produceService(
-  { ports, shared, partitions, liveness, config, compatibility }: KafkaContext,
+  { ports, shared, partitions, liveness, config }: KafkaContext,
   topics: Topics,
   cluster: ClusterTransactions,
 ): ProduceService {
@@ -175,8 +175,7 @@ function produceService(
     traffic: shared.messaging.publisher.traffic,
     liveness,
     transactions,
-    replicatedBytesMax: () =>
-      liveness === undefined ? Number.POSITIVE_INFINITY : replicatedBytesMax(config().mqtt.maxPacketSize, compatibility),
+    replicatedBytesMax: () => (liveness === undefined ? Number.POSITIVE_INFINITY : replicatedBytesMax(config().mqtt.maxPacketSize)),
   })
 }
 

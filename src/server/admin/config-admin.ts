@@ -3,7 +3,6 @@
 
 import * as z from 'zod'
 import { validateRuntimeValues } from '#base/config/load'
-import { portableOverride } from '#base/config/portable-values'
 import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, snakeCase, tablesOf } from '#base/config/schema'
 import { SUGGESTIONS_MAX } from '#base/config/text/nearest'
@@ -193,7 +192,7 @@ function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly E
         const errors = text === null ? [] : validateRuntimeValues({ version: 0, values: { [path]: text } })
         for (const error of errors.slice(0, SUGGESTIONS_MAX))
           refuse(`${error.value ?? error.path}: expected ${error.expected ?? 'a known key'}`)
-        texts.set(path, text && portableOverride(path, text))
+        texts.set(path, text)
       }
     }
   }

@@ -121,7 +121,7 @@ export class ClusterSettings implements Component {
   warnings(): readonly string[] {
     if (!this.#effective.isSuspended || this.#ports.clock.monotonic() - this.#createdMs < PENDING_WARNING_MS) return []
     const silent = this.#silentEngines()
-    return silent.length === 0 ? [] : [`retention is suspended until the engines ${silent.join(', ')} have been upgraded and started`]
+    return silent.length === 0 ? [] : [`retention is suspended until the engines ${silent.join(', ')} have started`]
   }
 
   reportAlarms(alarms: Alarms): void {

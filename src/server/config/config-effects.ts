@@ -9,8 +9,7 @@ import type { PreviewContext } from '#contract/http/preview'
 import { AGREED_KEYS, isBroker, isEngine } from './agreed-keys.ts'
 import type { ProposedValues } from './runtime-config.ts'
 
-/** Releases before 0.4.0 do not send `isBroker`, and compare access in every role. */
-type Answer = { readonly isEngine: boolean; readonly isBroker?: boolean; readonly effects: readonly Effect[] }
+type Answer = { readonly isEngine: boolean; readonly isBroker: boolean; readonly effects: readonly Effect[] }
 
 type Queries = { effects(values: RuntimeValues, paths: readonly string[]): Promise<Answer> }
 
@@ -37,7 +36,7 @@ export class ConfigEffects {
     if (isEngine(change.after) && isBroker(change.after)) return (await this.#ofRoles(change)).effects
     const gathered = await estimate(this.#nodes.all('effects', [values, paths]))
     const answers = gathered?.answers.map(({ value }) => value) ?? []
-    const heard = { engine: answers.some((answer) => answer.isEngine), broker: answers.some((answer) => answer.isBroker !== false) }
+    const heard = { engine: answers.some((answer) => answer.isEngine), broker: answers.some((answer) => answer.isBroker) }
     // This node's own file has to stand in for the roles that did not answer.
     const unheard =
       heard.engine && heard.broker ? [] : changedKeys(change.before, change.after, paths).flatMap((key) => standIn(key, heard))

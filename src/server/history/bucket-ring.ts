@@ -9,7 +9,7 @@ export interface Bucket {
   readonly coveredMs: number
   /** Each value integrated over the sampled time. */
   readonly sums: readonly number[]
-  /** Integrated like `sums`. Absent in the buckets of earlier releases, which also ignore it. */
+  /** Integrated like `sums`. A saved bucket may lack it. */
   readonly protocols?: TrafficSplit
 }
 

@@ -7,7 +7,7 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route, TIME } from '#contract/http/route'
 import { mapSplit, TRAFFIC_FIELDS, type TrafficSplit, totalOf, trafficOf } from '#contract/http/traffic'
 import { mergeBuckets } from './bucket-ring.ts'
-import { type HistoryRange, type NodeHistory, RANGES, RESOLUTIONS, type Sample, SERIES, withProtocols } from './node-history.ts'
+import { type HistoryRange, type NodeHistory, RANGES, RESOLUTIONS, type Sample, SERIES } from './node-history.ts'
 
 /** A step is reported once it is this old. Rates over a shorter time are mostly noise. */
 const STEP_AGE_MS_MIN = 1000
@@ -48,7 +48,7 @@ export function historyRoute(nodes: ClusterQueries, history: NodeHistory, clock:
       const { stepMs, length } = RESOLUTIONS[range]
       const last = Math.floor((clock.realtime() - STEP_AGE_MS_MIN) / stepMs)
       const { answers, missing } = await histories.all('buckets', [range], { node })
-      const buckets = answers.flatMap(({ value }) => value.map(withProtocols))
+      const buckets = answers.flatMap(({ value }) => value)
       const steps = mergeBuckets(buckets, last - length + 1, last)
       return {
         data: steps.map(({ index, means, protocols }) => ({

@@ -28,7 +28,7 @@ const RATES = ['cpuPercent', 'messagesIn', 'messagesOut', 'messagesDropped', 'by
 export const SERIES = [...RATES, 'clients', 'memoryBytes', 'diskUsedBytes'] as const
 export type Sample = Readonly<Record<(typeof SERIES)[number], number>>
 
-/** Completes a bucket of an earlier release, which recorded MQTT only. */
+/** A saved bucket without `protocols` has counted MQTT only. */
 export function withProtocols(bucket: Bucket): Bucket {
   if (bucket.protocols !== undefined) return bucket
   const mqtt = trafficOf((figure) => bucket.sums[SERIES.indexOf(figure === 'connections' ? 'clients' : figure)] ?? 0)

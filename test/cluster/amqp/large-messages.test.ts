@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages of 64 MiB in AMQP and Kafka: on three nodes, and during an upgrade from the real 0.3.0.
+// Messages of 64 MiB in AMQP and Kafka, on three nodes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConfirmChannel } from 'amqplib'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
-import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { TopicClient } from '../kafka/shared/shared-topic.ts'
 import { WireClient } from '../kafka/wire-client.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { executableOf } from '../released/history/releases.ts'
 import { freePort, type TestScope } from '../server-process.ts'
 import { connectAmqp, endpointAt, openChannel } from './amqp-nodes.ts'
 
@@ -20,11 +19,10 @@ const RAISED = ['amqp.message_bytes_max=64MiB', 'kafka.batch_bytes_max=64MiB']
 /** The pattern's length divides no frame size, so a misplaced frame changes the content. */
 const bodyOf = (bytes: number): Buffer => Buffer.alloc(bytes, 'large message')
 
-async function startCluster(context: TestScope, limits: () => readonly string[], executable?: string) {
+async function startCluster(context: TestScope, limits: () => readonly string[]) {
   const ports: number[] = []
   while (ports.length < 6) ports.push(await freePort())
   const cluster = await MetaCluster.start(context, {
-    ...(executable !== undefined && { executable }),
     settings: ['roles=meta,broker,engine', 'engine.stripes=1', `admin.password=${PASSWORD}`],
     settingsOf: (node) => [`amqp.port=${ports[node - 1]}`, `kafka.port=${ports[node + 2]}`, ...limits()],
   })
@@ -79,29 +77,4 @@ test('the largest messages are replicated, caught up with, dead-lettered and del
   const reader = await topicAt(3)
   await eventually(async () => assert.ok((await reader.fetch(0, 1)).values[0] === `1:${value}`))
   for (const node of cluster.nodes) assert.doesNotMatch(cluster.process(node).stdout + cluster.process(node).stderr, /cannot be set aside/)
-})
-
-test('messages that 0.3.0 cannot carry wait until the upgrade is finalized', OPTIONS, async (context) => {
-  let limits: readonly string[] = []
-  const { cluster, channelAt, topicAt } = await startCluster(context, () => limits, executableOf('0.3.0'))
-  const upgrade = async (node: number): Promise<void> => {
-    assert.equal(await cluster.process(node).stop(), 0)
-    await (await cluster.spawn(node, undefined, executableOf('today'))).untilReady()
-  }
-  limits = RAISED
-  await upgrade(1)
-  const [refusing, waiting] = [await channelAt(1), await channelAt(1)]
-  await refusing.assertQueue('work')
-  const refusal = new Promise<Error>((resolve) => refusing.once('error', resolve))
-  refusing.sendToQueue('work', bodyOf(17 * MIB))
-  assert.match((await refusal).message, /406.*above 16 MiB is available once the upgrade is finalized/)
-  const topic = await (await topicAt(1)).create(1)
-  const value = 'x'.repeat(33 * MIB)
-  assert.equal(await topic.produce(0, [value]), -KAFKA_ERROR.messageTooLarge)
-
-  for (const node of [2, 3]) await upgrade(node)
-  const api = await ConnectorApi.login(cluster.process(1).httpPort)
-  await eventually(() => api.ask('POST', '/cluster/finalize'))
-  await eventually(async () => assert.equal(await topic.produce(0, [value]), 0))
-  await publish(waiting, 'work', bodyOf(33 * MIB))
 })

@@ -133,7 +133,7 @@ test('users and rules of the admin API', async (context) => {
   })
 })
 
-test('an upgrade locks out no client, and warns of the topics that stay open', async (context) => {
+test('an upgrade closes the topics that have Kafka ACLs, unless their scope is Kafka', async (context) => {
   const options = { directory: temporaryDirectory(context), settings: [...settings, KAFKA_ADMIN], config: '' }
   const { executable } = buildReleased(RELEASE_0_2_0)
   const old = await startKafkaNode(context, { ...options, executable })
@@ -144,9 +144,11 @@ test('an upgrade locks out no client, and warns of the topics that stay open', a
   await old.process.stop()
 
   const { process: node, kafkaPort } = await startKafkaNode(context, options)
+  assert.equal(await admits(node), false)
+  await node.reload('security.kafka_acl_scope = "kafka"')
   assert.equal(await admits(node), true)
-  await node.untilWritten('security.kafka_acl_scope')
-  await node.reload('security.kafka_acl_scope = "all"')
+  await node.untilWritten('topics that Kafka ACLs close are open')
+  await node.reload('')
   assert.equal(await admits(node), false)
   await (await WireClient.connect(context, kafkaPort)).call(DELETE_ACLS, { filters: acls })
   await node.untilWritten("the last Kafka ACL on 'topic:payroll'")

@@ -8,7 +8,6 @@ import { type ConnectFields, encodeConnect } from '../../conformance/harness/wir
 import { finished } from '../../unit/roles/robustmq-process.ts'
 import { ADMIN_PASSWORD_SETTING, adminCall } from '../admin-call.ts'
 import { ManagementClient } from '../amqp/management-client.ts'
-import { eventually } from '../eventually.ts'
 import { RELEASE_0_3_0 } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -48,8 +47,6 @@ async function logIn(node: ServerProcess, fields: ConnectFields = {}): Promise<C
 const effectsOf = async (node: ServerProcess, method: string, path: string, request?: object): Promise<readonly Effect[]> =>
   (await adminCall<{ effects: Effect[] }>(node, method, `${path}?dryRun=true`, request)).body.effects
 
-const alarmsOf = async (node: ServerProcess): Promise<string> => JSON.stringify((await adminCall(node, 'GET', '/alarms')).body)
-
 test('ctl access names the setting and the rule that decide for real clients', async (context) => {
   const { node } = await start(context)
   const ctl = await ctlOf(node)
@@ -74,20 +71,21 @@ test('ctl access names the setting and the rule that decide for real clients', a
   assert.equal(await logIn(node), undefined, 'the stored acceptance does not return')
 })
 
-test('an upgraded installation keeps what 0.3.0 accepted, and raises an alarm', async (context) => {
+test('an installation that 0.3.0 created obeys the file, and refuses protections and withdraws passwords like a new one', async (context) => {
   const old = await start(context, buildReleased(RELEASE_0_3_0).executable)
   await old.node.reload(CLOSED)
   await old.node.stop()
   const node = await old.restart(CLOSED)
-  assert.ok(await logIn(node))
-  assert.equal(await old.rabbitmq.status('PUT /vhosts/shop', PROTECTED), 201)
-  await eventually(async () => assert.match(await alarmsOf(node), /ignored_setting.*allow_anonymous/))
-  await adminCall(node, 'DELETE', '/anonymous-access')
   assert.equal(await logIn(node), undefined)
-  await eventually(async () => assert.match(await alarmsOf(node), /ignored_setting.*protected_from_deletion/))
+  assert.equal(await old.rabbitmq.status('PUT /vhosts/shop', PROTECTED), 400)
+  assert.ok(await logIn(node, ANN))
+  await old.rabbitmq.ask('PUT /users/ann', { tags: '' })
+  assert.equal(await logIn(node, ANN), undefined)
+  await node.reload('')
+  assert.equal(await logIn(node), undefined, 'the stored acceptance does not return')
 })
 
-test('a new installation refuses a protection that it cannot apply', async (context) => {
+test('a protection that cannot be applied is refused', async (context) => {
   const { node, rabbitmq } = await start(context)
   assert.equal(await rabbitmq.status('PUT /vhosts/shop', PROTECTED), 400)
   assert.equal(await rabbitmq.status('POST /definitions', { vhosts: [{ name: 'shop', metadata: PROTECTED }] }), 400)

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sizes, durations and times are accepted in the same forms everywhere, and are stored in forms that the earlier releases read.
+// Sizes, durations and times are accepted in the same forms everywhere.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PASSWORD } from '../connector-api.ts'
 import { ctlOf } from '../node-ctl.ts'
-import { RELEASE_0_3_0 } from '../released/commits.ts'
-import { buildReleased } from '../released/program.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { TenantFixture } from '../tenants/tenant-fixture.ts'
 
@@ -36,26 +34,24 @@ it('times may be dates or relative, and options in seconds take a unit', async (
   assert.deepEqual([await lagAt('now+1h'), await lagAt('now-1h')], [0, 1])
 })
 
-it('the previous release keeps the sizes and durations that it would have refused', async (context) => {
-  const { executable } = buildReleased(RELEASE_0_3_0)
+it('sizes and durations are stored as they were typed, and apply after a restart', async (context) => {
   const options = { context, directory: temporaryDirectory(context), settings: [`admin.password=${PASSWORD}`] }
-  await (await ServerProcess.start({ ...options, executable })).stop()
-  const upgraded = await ServerProcess.start(options)
-  const ctl = await ctlOf(upgraded.httpPort)
+  const node = await ServerProcess.start(options)
+  const ctl = await ctlOf(node.httpPort)
   await ctl.done('topic-settings put a filter=a/# max_bytes=1.2GB max_age=never')
   await ctl.done('topic-settings update b filter=b/# max_bytes=unlimited max_age=1y message_expiry=24h')
   await ctl.done('config set engine.retention.max_bytes=20Gi engine.retention.max_age=never mqtt_offline_message.max_age=unlimited')
   await ctl.done('config set topic=[{"filter":"c/#","max_bytes":"2Mi"}]')
   await ctl.done('connectors put hook type=http filter=a/# url=http://127.0.0.1:1/ timeout=0.00001y')
-  await upgraded.stop()
+  await node.stop()
 
-  const before = await ctlOf((await ServerProcess.start({ ...options, executable })).httpPort)
+  const restarted = await ctlOf((await ServerProcess.start(options)).httpPort)
   assert.deepEqual(
-    (await before.json<{ settings: object }[]>('topic-settings list')).map(({ settings }) => Object.values(settings).join(' ')),
-    ['a/# 1288490188B 36500d', 'true b/# 1024TiB 365d 24h'],
+    (await restarted.json<{ settings: object }[]>('topic-settings list')).map(({ settings }) => Object.values(settings).join(' ')),
+    ['a/# 1.2GB never', 'true b/# unlimited 1y 24h'],
   )
-  assert.match(await before.done('topics explain a/1'), /36500d/)
-  assert.match(await before.done('topics explain c/1'), /2MiB/)
-  assert.match(await before.done('config show engine.retention'), /max_age +"36500d".*max_bytes +"20GiB"/s)
-  assert.match(await before.done('connectors show hook'), /timeout +315360ms/)
+  assert.match(await restarted.done('topics explain a/1'), /36500d/)
+  assert.match(await restarted.done('topics explain c/1'), /2MiB/)
+  assert.match(await restarted.done('config show engine.retention'), /max_age +"36500d".*max_bytes +"20GiB"/s)
+  assert.match(await restarted.done('connectors show hook'), /timeout +0\.00001y/)
 })

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compares the values that today's validators accept with those of each release that can take over. A value that only today's accept
-// needs a row in FEATURES, or a portable form that means the same to the release.
+// needs a row in FEATURES.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import * as z from 'zod'
-import { FEATURES, type Feature } from '#base/compatibility/table'
-import { type Column, type Kind, respellingOf } from '#base/config/key'
+import type { Kind } from '#base/config/key'
 import * as config from '#base/config/schema'
-import { FORMER_MESSAGE_BYTES_MAX } from '#base/message-size'
-import { isTooLong } from '../../../src/broker/schema/previous-release.ts'
 import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
 import * as schemaSetting from '../../../src/broker/schema/schema-setting.ts'
 import * as connectors from '../../../src/connector/definition/definition.ts'
@@ -24,12 +21,10 @@ const SPELLINGS: readonly unknown[] = [
   ...['db', 'db:5432', '*.example', '[fd00::1]', '[fd00::1]:80', '10.0.0.0/8', '10.0.0.0/8:80', 'a b', 'a/#', '$a', 'ä', 'https://a/b'],
 ]
 
-const MESSAGE_LIMITS = ['amqp.message_bytes_max', 'kafka.batch_bytes_max']
-
 const samplesOf = ({ expected }: Kind<unknown>): readonly unknown[] =>
   [...SPELLINGS, ...(expected.match(/[\w.-]+/g) ?? [])].flatMap((sample) => [sample, [sample]])
 
-const kindsOf = ({ SCHEMA, keysOf, tablesOf }: typeof config): ReadonlyMap<string, Kind<unknown> & Pick<Column<unknown>, 'added'>> =>
+const kindsOf = ({ SCHEMA, keysOf, tablesOf }: typeof config): ReadonlyMap<string, Kind<unknown>> =>
   new Map<string, Kind<unknown>>([
     ...keysOf(SCHEMA).map(({ path, key }) => [path, key] as const),
     ...tablesOf(SCHEMA).flatMap(({ path, tables }) =>
@@ -48,18 +43,12 @@ for (const commit of ROLLING_UPGRADE_FROM)
   describe(`${releaseAt(commit).name} accepts, unless a feature withholds it,`, () => {
     const released = <Module>(path: string): Promise<Module> =>
       import(new URL(`../src/${path}.js`, pathToFileURL(buildReleased(commit, { withModules: true }).executable)).href)
-    const lacks = (feature: Feature): boolean => FEATURES[feature].since > releaseAt(commit).version
 
     it('every value of the configuration keys that it knows', async () => {
       const known = kindsOf(await released<typeof config>('base/config/schema'))
       const rejected = [...kindsOf(config)].flatMap(([path, kind]) =>
         samplesOf(kind)
           .filter((sample) => known.has(path) && kind.parse(sample) !== undefined && known.get(path)?.parse(sample) === undefined)
-          .filter((sample) => !(kind.added && lacks(kind.added.feature) && kind.added.partsOf(sample).length > 0))
-          .filter((sample) => known.get(path)?.parse(respellingOf(kind, sample)?.portable) !== kind.parse(sample))
-          .filter(
-            (sample) => !(lacks('largeMessages') && MESSAGE_LIMITS.includes(path) && Number(kind.parse(sample)) > FORMER_MESSAGE_BYTES_MAX),
-          )
           .map((sample) => `${path} = ${JSON.stringify(sample)}`),
       )
       assert.deepEqual(rejected, [])
@@ -82,8 +71,6 @@ for (const commit of ROLLING_UPGRADE_FROM)
       const { COMPATIBILITIES, MODES } = await released<typeof schemaSetting>('broker/schema/schema-setting')
       assert.deepEqual([schemaSetting.COMPATIBILITIES, schemaSetting.MODES], [COMPATIBILITIES, MODES])
       const { SCHEMA_BYTES_MAX } = await released<typeof schemaIdentity>('broker/schema/schema-identity')
-      const larger = { type: 'json', schema: ' '.repeat(SCHEMA_BYTES_MAX + 1), references: [] } as const
-      if (lacks('largeSchemas')) assert.ok(isTooLong(larger))
-      else assert.equal(schemaIdentity.SCHEMA_BYTES_MAX, SCHEMA_BYTES_MAX)
+      assert.equal(schemaIdentity.SCHEMA_BYTES_MAX, SCHEMA_BYTES_MAX)
     })
   })

@@ -80,7 +80,7 @@ test('ten days leave a bounded history, which a restart keeps with a gap for the
   assert.deepEqual(warnings, [])
 })
 
-test('rates by protocol survive a restart, and the buckets of an earlier release count as MQTT', async (context) => {
+test('rates by protocol survive a restart, and saved buckets without them count as MQTT', async (context) => {
   const kafkaAt = (count: number) => ({ connections: 3, messagesIn: count, messagesOut: 2 * count, bytesIn: 0, bytesOut: 0 })
   const { clock, start } = await setUp(context, (count) => ({ kafka: kafkaAt(count), amqp: trafficOf(() => 0) }))
   const first = await start()

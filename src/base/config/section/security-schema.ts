@@ -6,20 +6,7 @@ import { HASH_EXPECTED, ITERATIONS_DEFAULT, ITERATIONS_MIN, parseStoredPassword 
 import { LinearRegex, REGEX_RULE } from '../../text/linear-regex.ts'
 import { saslprep } from '../../text/saslprep.ts'
 import { hasWildcard, isValidFilter } from '../../topic-filter.ts'
-import {
-  type AddedForm,
-  boolean,
-  choice,
-  duration,
-  integer,
-  integers,
-  optional,
-  section,
-  tables,
-  text,
-  texts,
-  withAddedForm,
-} from '../key.ts'
+import { boolean, choice, duration, integer, integers, optional, section, tables, text, texts } from '../key.ts'
 import { whenGaining, whenLater, whenSetTo } from '../key-risk.ts'
 import { secret } from '../secret-key.ts'
 import { FLAPPING } from './operation-schema.ts'
@@ -99,11 +86,6 @@ export const DEFAULT_USER = {
   }),
 } as const
 
-const QUOTED_LIST: AddedForm = {
-  feature: 'quotedQosLists',
-  partsOf: (written) => (typeof written === 'string' && !/^\s*\d+\s*$/.test(written) ? [written] : []),
-}
-
 const ACL = tables(
   'ACL rules. The first matching rule decides. All keys of a rule must match; omitted keys match everything.',
   {
@@ -156,12 +138,7 @@ const ACL = tables(
         text: 'Client addresses or networks.',
       }),
     ),
-    qos: optional(
-      withAddedForm(
-        QUOTED_LIST,
-        integers({ example: [0, 1], min: 0, max: 2, text: 'QoS of the message, or QoS that the subscription asks for.' }),
-      ),
-    ),
+    qos: optional(integers({ example: [0, 1], min: 0, max: 2, text: 'QoS of the message, or QoS that the subscription asks for.' })),
     retain: optional(boolean({ example: true, text: 'RETAIN flag of the message. Ignored for subscriptions.' })),
   },
   { reload: true, risk: 'access' },
@@ -196,14 +173,14 @@ export const SECURITY = section('Client authentication and authorization.', {
     values: ['auto', 'all', 'kafka'],
     reload: true,
     risk: 'access',
-    text: 'The protocols in which a topic with Kafka ACLs is closed to the clients that they do not allow. "auto" is "all", but "kafka" on an installation created by 0.2.0 or earlier until it adopts kafka-acl-scope.',
+    text: 'The protocols in which a topic with Kafka ACLs is closed to the clients that they do not allow. "auto" is "all".',
   }),
   linkAuthenticators: choice({
     default: 'auto',
     values: ['auto', 'listener', 'any'],
     reload: true,
     risk: whenLater(['listener', 'auto', 'any'], 'access-widens', 'links may use passwords on every listener'),
-    text: 'With "listener", the authenticators of a [[listener]] apply to links too. With "any", a link may use a password on every listener. "auto" is "listener", but "any" on an installation created by 0.2.0 or earlier until it adopts link-authenticators.',
+    text: 'With "listener", the authenticators of a [[listener]] apply to links too. With "any", a link may use a password on every listener. "auto" is "listener".',
   }),
   protectKafkaTopics: boolean({
     default: false,

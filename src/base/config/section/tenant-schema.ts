@@ -1,17 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [[tenant]], which the admin API accepts too.
-import { isHostEntry, isPlainHost } from '../../allowed-hosts.ts'
+import { isHostEntry } from '../../allowed-hosts.ts'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
-import { type AddedForm, boolean, choice, integer, optional, size, tables, text, texts, withAddedForm } from '../key.ts'
-
-const HOST_PORTS: AddedForm = {
-  feature: 'connectorHostPorts',
-  partsOf: (written) =>
-    [written]
-      .flat()
-      .map(String)
-      .filter((entry) => !isPlainHost(entry)),
-}
+import { boolean, choice, integer, optional, size, tables, text, texts } from '../key.ts'
 
 const count = (example: number, text: string) => optional(integer({ example, min: 0, max: 1_000_000_000, text }))
 const rate = (example: number, text: string) => optional(integer({ example, min: 1, max: 1_000_000_000, text }))
@@ -55,31 +46,28 @@ export const TENANTS = tables(
     keepUnread: optional(
       boolean({
         example: true,
-        text: 'With stored_bytes and "reject", engine.retention.max_bytes deletes only consumed messages. Default: true, but false for a tenant created by 0.2.0.',
+        text: 'With stored_bytes and "reject", engine.retention.max_bytes deletes only consumed messages. Default: true.',
       }),
     ),
     countAllBytes: optional(
       boolean({
         example: true,
-        text: 'The byte quotas also cover retained, delayed, half and will messages, subscriptions, copies in queues, and reads over HTTP. Default: true, but false for a tenant created by 0.2.0.',
+        text: 'The byte quotas also cover retained, delayed, half and will messages, subscriptions, copies in queues, and reads over HTTP. Default: true.',
       }),
     ),
     exactMaxBytes: optional(
       boolean({
         example: true,
-        text: 'From 90 % of stored_bytes, the size limit of an independent topic deletes single messages instead of whole files. Default: true, but false for a tenant created by 0.2.0.',
+        text: 'From 90 % of stored_bytes, the size limit of an independent topic deletes single messages instead of whole files. Default: true.',
       }),
     ),
     connectorHosts: optional(
-      withAddedForm(
-        HOST_PORTS,
-        texts({
-          example: ['db.acme.example', '10.1.0.0/16'],
-          pattern: { test: (text) => text.length <= 255 && isHostEntry(text) },
-          expected: 'a host name, an IP address or a CIDR range, optionally with a port, as in db:5432 or [fd00::1]:5432',
-          text: 'The hosts that connectors and links of the tenant may reach. Default: none.',
-        }),
-      ),
+      texts({
+        example: ['db.acme.example', '10.1.0.0/16'],
+        pattern: { test: (text) => text.length <= 255 && isHostEntry(text) },
+        expected: 'a host name, an IP address or a CIDR range, optionally with a port, as in db:5432 or [fd00::1]:5432',
+        text: 'The hosts that connectors and links of the tenant may reach. Default: none.',
+      }),
     ),
   },
   { reload: true, risk: 'topics' },

@@ -38,12 +38,6 @@ export function parseDuration(text: string): number | undefined {
   return Number.isSafeInteger(durationMs) ? durationMs : undefined
 }
 
-/** The duration in a form that 0.2.0 and 0.3.0 read: they know no years. Other text stays as it is. */
-export function portableDuration(text: string): string {
-  const durationMs = /\d *y/i.test(text) ? parseDuration(text) : undefined
-  return durationMs === undefined ? text : formatDuration(durationMs)
-}
-
 /** Uses the largest unit that divides the value exactly. */
 export function formatDuration(durationMs: number): string {
   const [name, unitMs] = UNITS_MS.find(([, size]) => durationMs >= size && durationMs % size === 0) ?? (['ms', 1] as const)

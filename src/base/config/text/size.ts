@@ -15,12 +15,6 @@ export function parseSize(text: string): number | undefined {
   return bytes !== undefined && Number.isSafeInteger(Math.floor(bytes)) ? Math.floor(bytes) : undefined
 }
 
-/** The size in a form that 0.2.0 and 0.3.0 read: they know neither '10Gi' nor sizes that need rounding. Other text stays as it is. */
-export function portableSize(text: string): string {
-  const bytes = parseSize(text)
-  return bytes !== undefined && (bytes !== exactSize(text) || /i$/i.test(text.trim())) ? formatSize(bytes) : text
-}
-
 function exactSize(text: string): number | undefined {
   const match = /^(\d{1,15})(?:\.(\d{1,6}))? *(?:([kmgt])i?b?|b|bytes?)?$/i.exec(text.trim())
   if (match === null) return undefined

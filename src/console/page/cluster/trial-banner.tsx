@@ -8,7 +8,7 @@ import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 
 export function TrialBanner({ api, role }: Pick<PageProps, 'api' | 'role'>) {
-  // A failure is not shown, because a node of an earlier release has no such route, and each page reports an unreachable node itself.
+  // A failure is not shown, because each page reports an unreachable node itself.
   const { value, refresh } = usePolled('trial', 30_000, () => api.get<AdminApiSchemas['Trial']>('/trial'))
   const actions = useActionRunner(refresh)
   if (value?.isTrial !== true) return null

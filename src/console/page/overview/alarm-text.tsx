@@ -27,7 +27,6 @@ const CAUSES: Readonly<Record<Alarm['name'], Cause | undefined>> = {
   group_load: ['splits', 'cluster', 'splits'],
   settings: ['differences', 'configuration', 'differences'],
   held_change: ['held changes', 'changes'],
-  ignored_setting: ['access', 'access', 'listeners'],
   connector: CONNECTORS,
   connector_lag: CONNECTORS,
   site_link: SITES,

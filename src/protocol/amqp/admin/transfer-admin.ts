@@ -80,7 +80,7 @@ const LINE = z.strictObject({
 
 export const transferRoutes = (deps: AdminDeps): readonly ApiRoute[] => [exportRoute(deps), importRoute(deps)]
 
-function exportRoute({ topology, engine, meta, share }: AdminDeps): ApiRoute {
+function exportRoute({ topology, engine, share }: AdminDeps): ApiRoute {
   return tenantRoute(
     {
       ...READ,
@@ -98,7 +98,6 @@ function exportRoute({ topology, engine, meta, share }: AdminDeps): ApiRoute {
       const cursor = decodeCursor(CURSOR, after)
       if (cursor !== undefined && cursor.uid !== uid)
         throw new PlatformError(ERROR_CODES.conflict, `'${name}' was deleted during the export`)
-      if (queue.type !== 'stream') meta.compatibility.require('queueExport', 'exporting a queue')
       const { messages, next } = await (queue.type === 'stream'
         ? browseStream(engine, queue, cursor, EXPORT_PAGE_BYTES)
         : topology.withQueue(queue, (id) => engine.queues.browse(id, cursor, EXPORT_PAGE_BYTES)))

@@ -57,17 +57,11 @@ async function putUser(request: ManagementRequest): Promise<Response> {
   const { tags, password, password_hash: hash, hashing_algorithm: algorithm } = await request.body(USER)
   const name = request.param('user')
   const given = hash && hash !== HIDDEN_HASH ? `rabbitmq_sha${algorithm?.endsWith('512') ? 512 : 256}$${hash}` : undefined
-  const isWithdrawn = !password && !hash && ((hash ?? password) === '' || withdrawsByOmission(request, name))
+  // RabbitMQ clears the password of a user that is put without one.
+  const isWithdrawn = !password && !hash && ((hash ?? password) === '' || users.get(name)?.source === 'cluster')
   const passwordHash = isWithdrawn ? NO_PASSWORD : given
   const options = { isRestricted: true, allowAnonymous: anonymousDecision(request) }
   return stored(await users.put(name, { password: password || undefined, passwordHash, tags: tags ?? [] }, options))
-}
-
-/** RabbitMQ clears the password of a user that is put without one. Scripts written for an earlier release may rely on its staying. */
-function withdrawsByOmission({ deps: { users, protections } }: ManagementRequest, name: string): boolean {
-  if (users.get(name)?.source !== 'cluster') return false
-  if (protections.areTolerated) protections.refuse(`withdrawing the password of '${name}' by leaving it out`)
-  return !protections.areTolerated
 }
 
 function listUsers(request: ManagementRequest, isSelected: (name: string) => boolean): Promise<Response> {

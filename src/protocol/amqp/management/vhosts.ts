@@ -2,6 +2,7 @@
 // Routes that list, show, create, change and delete virtual hosts.
 
 import * as z from 'zod'
+import { unsupportedProtection } from '#broker'
 import { deletionProtectionOf } from '../admin/definitions/vhost-plan.ts'
 import { QUEUE_TYPES } from '../topology/model.ts'
 import type { VirtualHost } from '../topology/virtual-hosts.ts'
@@ -64,7 +65,7 @@ async function putVhost(request: ManagementRequest): Promise<Response> {
   const { caller } = request
   const name = request.param('vhost')
   const { description, tags, default_queue_type: type, protected_from_deletion: isProtected } = await request.body(VHOST)
-  if (isProtected) request.deps.protections.refuse(deletionProtectionOf(name))
+  if (isProtected) throw unsupportedProtection(deletionProtectionOf(name))
   const defaultQueueType = QUEUE_TYPES.find((known) => known === type)
   const isNew = await topology.vhosts.put({ name, description: description ?? '', tags: tags ?? [], defaultQueueType })
   // As in RabbitMQ, the creator may use its virtual host. A user without RabbitMQ permissions must not be restricted to this one.

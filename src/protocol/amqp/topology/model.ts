@@ -62,7 +62,7 @@ export interface BindingDeclaration {
 /** These properties, `policy` and what follows from it change with the policies. */
 interface Governed {
   readonly applied: AppliedPolicies | undefined
-  /** The arguments that an earlier version derived from the policies of an imported file. Each holds until a policy sets its key. */
+  /** Stored arguments that came from the policies of an imported file. Each holds until a policy sets its key. */
   readonly fixedPolicy: FieldTable | undefined
 }
 

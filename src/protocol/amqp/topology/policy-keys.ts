@@ -144,7 +144,7 @@ export function effectiveDefinition(applied: AppliedPolicies | undefined): Recor
 }
 
 /**
- * The arguments that policies add to an object's `own`, or override. Undefined if there are none. `fixed` are those that an earlier version
+ * The arguments that policies add to an object's `own`, or override. Undefined if there are none. `fixed` are those that are
  * stored with an imported object; each holds until a policy sets its key.
  */
 export function policyArguments(

@@ -36,7 +36,7 @@ export interface DeclaredRow {
   readonly isDurable: boolean
   readonly isAutoDelete: boolean
   readonly arguments: string
-  /** The fixed arguments that an earlier version derived from the policies of an imported file. No longer written. */
+  /** Fixed arguments from the policies of an imported file. Absent in new rows. */
   readonly policy?: string | undefined
 }
 

@@ -3,7 +3,6 @@
 
 import { BufferPool } from '#base/binary/buffer-pool'
 import { getUint32 } from '#base/binary/bytes'
-import { FORMER_MESSAGE_BYTES_MAX } from '#base/message-size'
 import type { Timer } from '#base/port/clock'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import { withServerNameAdvice } from '#base/server-name'
@@ -138,16 +137,10 @@ export class RemoteConnection implements RemoteConsumer, SocketHandler, FrameHan
     } else if (type === FRAME_CONTENT_HEADER || type === FRAME_BODY) this.#onContent(type, payload)
   }
 
-  get #bodyBytesMax(): number {
-    const { config, meta } = this.#context
-    const { messageBytesMax } = config().amqp
-    return meta.compatibility.allows('largeMessages') ? messageBytesMax : Math.min(messageBytesMax, FORMER_MESSAGE_BYTES_MAX)
-  }
-
   #onContent(type: number, payload: Buffer): void {
     const content = this.#content
     if (content === undefined) throw new AmqpError('UNEXPECTED_FRAME', 'content without a delivery')
-    const message = type === FRAME_BODY ? content.onBody(payload) : content.onHeader(payload, this.#bodyBytesMax)
+    const message = type === FRAME_BODY ? content.onBody(payload) : content.onHeader(payload, this.#context.config().amqp.messageBytesMax)
     if (message === undefined) return
     this.#content = undefined
     if (this.#state !== 'consuming') return

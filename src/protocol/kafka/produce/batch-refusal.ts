@@ -50,7 +50,7 @@ export const SHARED_EXTERNAL = new BatchRefusal(KAFKA_ERROR.policyViolation, not
 export const tooLargeToReplicate = (bytesMax: number): BatchRefusal =>
   new BatchRefusal(
     KAFKA_ERROR.messageTooLarge,
-    `a cluster replicates batches of up to ${bytesMax} bytes; 64 MiB once an upgrade is finalized, or mqtt.max_packet_size if that is more`,
+    `a cluster replicates batches of up to ${bytesMax} bytes, which is 64 MiB or mqtt.max_packet_size if that is more`,
   )
 export const LOG_BEHIND = retriable('too many bytes wait for the log of the partition')
 export const CUT_OFF = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'this node is cut off from its cluster')

@@ -50,11 +50,8 @@ export interface ChangesHost {
   isExternal(name: string): boolean
   /** The feature of the topic's [[topic]] table that shared partitions lack, if any. */
   unsharedFeatureOf(name: string): string | undefined
-  /** Undefined until every node supports shared partitions. */
   sharedLayoutOf(name: string, replicas: number | undefined): SharedLayout
   effectsOf(name: string, before: TopicEntry | undefined, after: TopicEntry): readonly Effect[]
-  /** Why no replication factor can change yet, if so. */
-  factorChangeBlocker(): string | undefined
   /** The reason for each of the topic's configs that is not honoured. */
   ignoredConfigsOf(name: string, entry: TopicEntry): ReadonlyMap<string, string>
   /** A topic has been removed by this node. */
@@ -214,9 +211,9 @@ export class TopicChanges {
 
   /** Also overrides the factors that reassignments gave single partitions. */
   #withFactor(name: string, entry: TopicEntry, replicas: number): TopicEntry | Refusal {
-    const problem = entry.shared === undefined ? this.#host.factorChangeBlocker() : notForShared('that, because other topics use its logs')
-    if (problem === undefined) return { ...entry, replicas, factorRevision: (entry.factorRevision ?? 0) + 1 }
+    if (entry.shared === undefined) return { ...entry, replicas, factorRevision: (entry.factorRevision ?? 0) + 1 }
     if (replicas === entry.replicas) return entry
+    const problem = notForShared('that, because other topics use its logs')
     return new Refusal(KAFKA_ERROR.invalidReplicationFactor, `The replication factor of '${name}' cannot be changed: ${problem}.`)
   }
 

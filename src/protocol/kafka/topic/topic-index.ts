@@ -14,7 +14,6 @@ export interface TopicEntry {
   /** Set if the partitions share their logs. Since data format 9. */
   readonly shared?: SharedLayout
   readonly settings: TopicOverrides
-  /** Release 0.2.0 preserves this field, and ignores it. */
   readonly held?: ConfigHold
 }
 

@@ -96,7 +96,6 @@ export class Topics implements KafkaTopics, Component {
       unsharedFeatureOf: (name) => unsharedFeatureOf(this.#resolver.resolve(name).deciderOf('archive')),
       sharedLayoutOf: (name, replicas) => partitions.shared.layoutOf(name, replicas),
       effectsOf: (name, before, after) => this.effectsOf(name, before, after),
-      factorChangeBlocker: () => this.factorChangeBlocker(),
       ignoredConfigsOf: (name, entry) => this.effects.ignoredOf({ ...entry, name }),
       removed: () => void this.#orphans.sweep(),
     })
@@ -165,7 +164,7 @@ export class Topics implements KafkaTopics, Component {
     ]
   }
 
-  /** Earlier releases could store a topic with the internal one's name, which then keeps it. */
+  /** A stored topic with the internal one's name keeps it. */
   byName(name: string): KnownTopic | undefined {
     return this.#byName.get(name) ?? (name === INTERNAL.name ? INTERNAL : undefined)
   }
@@ -198,11 +197,6 @@ export class Topics implements KafkaTopics, Component {
   get effects(): ConfigEffects {
     const { config, roster } = this.#context
     return new ConfigEffects(config(), this.#resolver, roster?.members('engine').length || 1)
-  }
-
-  /** A leader that runs the previous release would restore the former factor. */
-  factorChangeBlocker(): string | undefined {
-    return this.#context.compatibility.refusal('changeReplicationFactor', 'such a change')
   }
 
   /** `before` is undefined for a new topic. */

@@ -10,7 +10,7 @@ import type { OverdueWill } from '../presence/overdue-will.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
-import { hasCancelledWill, mayOvertake, retryOverdue, settlePrevious } from './previous-will.ts'
+import { hasCancelledWill, retryOverdue, settlePrevious } from './previous-will.ts'
 import { resumeSession } from './resume-session.ts'
 import { mayTakeOver, openOwnSession } from './session-ownership.ts'
 import { moveToMemory, planResume, planWithoutState } from './session-storage.ts'
@@ -176,12 +176,7 @@ async function openOver(
       : await planResume(context, stored, inMemory, expirySeconds > 0 && !inMemory)
   const { cleanStart, memory } = plan
   const will = willToStore(context, packet, access)
-  const queuesWills = context.meta.compatibility.allows('willQueues')
-  const nowMs = await context.offlineSessions.prepareOpen(
-    stored,
-    cleanStart,
-    (due, isKept) => queuesWills || mayOvertake(will, due, isKept),
-  )
+  const nowMs = await context.offlineSessions.prepareOpen(stored, cleanStart)
   if (client.hasLeft) return 'left'
   if (cleanStart) await context.shares.ending(clientId)
   const request = {
@@ -192,7 +187,7 @@ async function openOver(
     ...(memory && { memory }),
     expirySeconds,
     will,
-    queuesWills,
+    queuesWills: true,
     nowMs,
     // A quota counts the stored sessions, and only those get a disconnect event after a crash.
     isFirst:
@@ -206,7 +201,7 @@ async function openOver(
     const state = opened.present && opened.session.holder !== undefined ? await moveToMemory(context, opened, plan) : undefined
     const settled = await settlePrevious(context, opened)
     const session = await resumeSession(context, link, settled, scope, Math.min(packet.receiveMaximum, config.inflightMax), state)
-    return { session, present: opened.present, expirySeconds, keepsWill, overdueWill: retryOverdue(context, opened, settled, nowMs) }
+    return { session, present: opened.present, expirySeconds, keepsWill, overdueWill: retryOverdue(context, settled.session) }
   } catch (error) {
     // The meta service already records the client as connected.
     await context.offlineSessions.leave(opened.session, keepsWill)

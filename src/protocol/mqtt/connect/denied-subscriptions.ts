@@ -55,10 +55,9 @@ async function withdraw(
   access: Access,
   denied: readonly Subscription[],
 ): Promise<readonly Subscription[]> {
-  const { config, meta, clock, security, refusals } = context
+  const { config, clock, security, refusals } = context
   security.metrics.denied.subscribe.add(denied.length)
-  const isHeld = config.changeHold > 0 && meta.compatibility.allows('suspendedSubscriptions')
-  const isKept = (subscription: Subscription): boolean => isHeld && canSuspend(session, subscription)
+  const isKept = (subscription: Subscription): boolean => config.changeHold > 0 && canSuspend(session, subscription)
   await end(
     context,
     session,

@@ -2,21 +2,13 @@
 // Orders the will message of a session's previous connection before the new connection's messages.
 import type { OpenedSession } from '#contract/client/meta-client'
 import { isSameWill, isWillQueueFull, pendingWillsOf } from '#contract/record/pending-wills'
-import type { Will } from '#contract/record/session'
-import { willDueMs } from '#contract/record/session-deadlines'
+import type { Session } from '#contract/record/session'
 import { type PublishView, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import { OverdueWill } from '../presence/overdue-will.ts'
 import { destinationOf } from '../session/destination.ts'
 import { refusePublish } from '../session/publish-acks.ts'
 import type { SessionCore } from '../session/session-core.ts'
-
-/**
- * Whether a connection with the will message `own` may be accepted before `due` is stored, if the session has no room for another.
- * The next open would drop `own`. Unless the session keeps `due`, only `own` can stand for it after a crash.
- */
-export const mayOvertake = (own: Will | undefined, due: Will, isKept: boolean): boolean =>
-  own === undefined ? isKept : isSameWill(own, due)
 
 /** Whether the open has cancelled a delayed will message. The new one then applies even if its client never gets a CONNACK. */
 export function hasCancelledWill({ previous, session }: OpenedSession): boolean {
@@ -32,9 +24,9 @@ export async function settlePrevious({ offlineSessions, meta }: MqttContext, ope
   const [first, last] = [due[0], due.at(-1)]
   if (first === undefined || last === undefined) return opened
   const publishing = offlineSessions.publishPendingWill(session)
-  const needsRoom = !mayOvertake(session.will, last, true)
-  if (needsRoom && !meta.compatibility.allows('willQueues')) await publishing
-  else if (!(await offlineSessions.waitBriefly(first, publishing))) {
+  if (!(await offlineSessions.waitBriefly(first, publishing))) {
+    // Behind a full queue, the next open would drop this connection's will message.
+    const needsRoom = session.will !== undefined && !isSameWill(session.will, last)
     if (needsRoom && isWillQueueFull(due)) throw new Error(`${due.length} earlier will messages wait for the topic '${first.topic}'`)
     return opened
   }
@@ -44,19 +36,10 @@ export async function settlePrevious({ offlineSessions, meta }: MqttContext, ope
 }
 
 /** Starts to retry the will message that was due at the open and is still not stored, if there is one. */
-export function retryOverdue(context: MqttContext, opened: OpenedSession, settled: OpenedSession, nowMs: number): OverdueWill | undefined {
-  const { clock, offlineSessions, wills } = context
-  const { session, previous } = settled
-  if (session.pendingWill !== undefined)
-    return new OverdueWill(
-      clock,
-      pendingWillsOf(session).map(({ will }) => will.topic),
-      () => offlineSessions.publishPendingWill(session),
-    )
-  // Without `queuesWills`, an open removes a delayed will message from the session even after its delay.
-  if (previous?.will === undefined || !hasCancelledWill(opened) || willDueMs(previous) > nowMs) return undefined
-  const { will } = previous
-  return mayOvertake(session.will, will, false) ? new OverdueWill(clock, [will.topic], () => wills.publishHeld(previous, will)) : undefined
+export function retryOverdue({ clock, offlineSessions }: MqttContext, session: Session): OverdueWill | undefined {
+  if (session.pendingWill === undefined) return undefined
+  const topics = pendingWillsOf(session).map(({ will }) => will.topic)
+  return new OverdueWill(clock, topics, () => offlineSessions.publishPendingWill(session))
 }
 
 /** Whether the message is on the topic of a will message that is not stored yet, or may share its ordering key. */

@@ -183,24 +183,16 @@ export class OfflineSessions {
   }
 
   /**
-   * Before a stored session is opened, publishes the will message that is due by now or by a clean start. Rejects if it cannot be
-   * stored, unless the client `mayOvertake` it. `isKept` says whether the open keeps it as the pending will message. Returns the time
-   * by which the meta service judges expiry.
+   * Before a stored session is opened, publishes the will message that is due by now or by a clean start. If its log is unavailable,
+   * the open keeps it as a pending will message. Returns the time by which the meta service judges expiry.
    */
-  async prepareOpen(
-    stored: Session | undefined,
-    cleanStart: boolean,
-    mayOvertake?: (due: Will, isKept: boolean) => boolean,
-  ): Promise<number> {
+  async prepareOpen(stored: Session | undefined, cleanStart: boolean): Promise<number> {
     const nowMs = this.#meta.duties.clock.now()
     if (stored === undefined || !this.#isOffline(stored)) return nowMs
     const { pendingWill, will } = stored
-    const settle = (due: Will, isKept: boolean, publishing: Promise<void>): Promise<boolean> =>
-      mayOvertake?.(due, isKept) === true ? this.waitBriefly(due, publishing) : publishing.then(() => true)
-    if (pendingWill !== undefined && !(await settle(pendingWill.will, true, this.publishPendingWill(stored)))) return nowMs
+    if (pendingWill !== undefined && !(await this.waitBriefly(pendingWill.will, this.publishPendingWill(stored)))) return nowMs
     const offline = stored.owner === undefined ? stored : { ...stored, owner: undefined, disconnectedAtMs: nowMs }
-    if (will !== undefined && (cleanStart || willDueMs(offline) <= nowMs))
-      await settle(will, cleanStart || will.delaySeconds === 0, this.#publishWill(stored, will))
+    if (will !== undefined && (cleanStart || willDueMs(offline) <= nowMs)) await this.waitBriefly(will, this.#publishWill(stored, will))
     return nowMs
   }
 

@@ -4,11 +4,10 @@
 //   rocketmq/txn/state/ID      Transaction, as JSON
 //   rocketmq/txn/body/ID/N     chunk N of the headers and payload
 //   rocketmq/txn/aborted/ID    empty; refuses a late commit until the id expires
-//   rocketmq/txn/head          empty; once it exists, every change of a state rewrites it
+//   rocketmq/txn/head          empty; every change of a state rewrites it
 //
 // An id starts with its expiry time, so keys sort by expiry. The state is written first and deleted last, so no chunk is orphaned.
 import { prefixEnd } from '#base/binary/bytes'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { KV_LIMITS, type KvAction, type KvCompare, type KvItem, type KvRevision, type KvShard } from '#contract/client/kv-client'
 import type { MessageAuthor } from '#messaging'
 
@@ -59,14 +58,11 @@ const decodeState = ({ value, modRevision }: KvItem): StoredTransaction => ({
 
 export class HalfStore {
   readonly #kv: KvShard
-  readonly #compatibility: Pick<Compatibility, 'allows'>
-  #hasSeenHead = false
   /** `revision` is from before the read. */
   #listed: { readonly revision: KvRevision; readonly transactions: readonly StoredTransaction[] } | undefined
 
-  constructor(kv: KvShard, compatibility: Pick<Compatibility, 'allows'>) {
+  constructor(kv: KvShard) {
     this.#kv = kv
-    this.#compatibility = compatibility
   }
 
   /** Returns false if the transaction expired before all chunks were stored. */
@@ -153,20 +149,10 @@ export class HalfStore {
     return (await this.#kv.transaction({ compares, success, failure: [] })).succeeded
   }
 
-  /**
-   * Resolves with the new revision, or with undefined if a compare fails. Another broker may learn of the cluster version first and
-   * create the head, so a change that omits the head succeeds only while there is none.
-   */
+  /** Resolves with the new revision, or with undefined if a compare fails. */
   async #changeState(compares: readonly KvCompare[], actions: readonly KvAction[]): Promise<KvRevision | undefined> {
-    const writesHead = this.#hasSeenHead || this.#compatibility.allows('rocketmqTransactionHead')
-    const { succeeded, revision, results } = await this.#kv.transaction(
-      writesHead
-        ? { compares, success: [...actions, { kind: 'put', key: HEAD, value: Buffer.alloc(0) }], failure: [] }
-        : { compares: [...compares, hasRevision(HEAD, 0)], success: actions, failure: [{ kind: 'get', key: HEAD }] },
-    )
-    if (succeeded) return revision
-    if (results[0]?.kind !== 'get' || results[0].item === undefined) return undefined
-    this.#hasSeenHead = true
-    return await this.#changeState(compares, actions)
+    const success: readonly KvAction[] = [...actions, { kind: 'put', key: HEAD, value: Buffer.alloc(0) }]
+    const { succeeded, revision } = await this.#kv.transaction({ compares, success, failure: [] })
+    return succeeded ? revision : undefined
   }
 }

@@ -50,7 +50,7 @@ export class Transactions implements Component {
     this.#context = context
     this.#writer = writer
     this.#telemetry = telemetry
-    this.#store = new HalfStore(meta.kvShards.of('rocketmq/txn'), meta.compatibility)
+    this.#store = new HalfStore(meta.kvShards.of('rocketmq/txn'))
     const isDue = (): boolean => !this.#isIdle || ports.clock.monotonic() >= this.#idleSweepAtMs
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_INTERVAL_MS, () => this.#sweep().catch(ignoreFailure), isDue)
     context.shared.quota?.storage.countMetadata(() => this.#open.bytes)

@@ -47,7 +47,7 @@ export type Login =
   /** Too many wrong passwords, or too many logins at once. */
   | { readonly kind: 'throttled' }
 
-/** The tokens of 0.2.0 have no id. */
+/** A valid token may lack `id`. */
 const TOKEN = z.object({ name: z.string(), revision: z.string(), expires: z.number(), id: z.string().optional() })
 const TOKEN_ID_BYTES = 12
 const TOKEN_KEY = 'token-key'

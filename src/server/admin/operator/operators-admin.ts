@@ -2,14 +2,13 @@
 // Admin routes for logging in and for managing operators and API keys.
 
 import * as z from 'zod'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { widening } from '#contract/http/preview'
-import { type ApiRoute, type Caller, EXPIRY_PARAM, hasRole, KEY_ROLES, type KeyRole, ROLES, route, TIME } from '#contract/http/route'
+import { type ApiRoute, type Caller, EXPIRY_PARAM, hasRole, KEY_ROLES, ROLES, route, TIME } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 import { TENANT_ROLES, tenantOfRequest } from '../tenant-selector.ts'
 import type { ApiKey, Operator } from './operator.ts'
@@ -72,8 +71,8 @@ async function realmOf(
   return { tenant: name, operators: operators.of(tenant), apiKeys: apiKeys.of(tenant) }
 }
 
-export function operatorRoutes(access: OperatorAccess, compatibility: Compatibility): readonly ApiRoute[] {
-  return [...loginRoutes(access), logoutRoute(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access, compatibility)]
+export function operatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
+  return [...loginRoutes(access), logoutRoute(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access)]
 }
 
 const operatorResponse = (username: string, { role, createdMs }: Operator) => ({
@@ -254,7 +253,7 @@ function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
   ]
 }
 
-function apiKeyRoutes(access: OperatorAccess, compatibility: Compatibility): readonly ApiRoute[] {
+function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
   const common = { ...IN_REALM, tag: 'API keys' } as const
   return [
     route(
@@ -289,14 +288,12 @@ function apiKeyRoutes(access: OperatorAccess, compatibility: Compatibility): rea
         risk: 'access',
         preview: async ({ body: { name, role }, ...request }) => {
           const realm = await realmOf(access, request)
-          requireAvailable(role, compatibility)
           if (realm.apiKeys.entries.has(name)) throw nameTaken('API key', name)
           return role === 'admin' ? widening(`API key '${name}' gets full access to ${scopeOf(realm)}`) : []
         },
       },
       async ({ body: { name, role, description, expiresAt }, ...request }) => {
         const { tenant, apiKeys } = await realmOf(access, request)
-        requireAvailable(role, compatibility)
         const secret = await access.createKey(apiKeys, name, { role, description, expiresMs: expiresAt?.(access.now()) ?? 0 })
         return { name: tenant === undefined ? name : qualifiedName(tenant, name), secret }
       },
@@ -317,11 +314,6 @@ function apiKeyRoutes(access: OperatorAccess, compatibility: Compatibility): rea
       },
     ),
   ]
-}
-
-/** Release 0.2.0 rejects a key whose role it does not know. */
-function requireAvailable(role: KeyRole, compatibility: Compatibility): void {
-  if (role === 'registry') compatibility.require('registryApiKeys', 'an API key with the role registry')
 }
 
 const scopeOf = ({ tenant }: Realm): string => (tenant === undefined ? 'the cluster and all its tenants' : `tenant '${tenant}'`)

@@ -19,7 +19,7 @@ const SESSION = z.object({
   /** The default tenant. Absent for an operator of the cluster. */
   tenantId: z.number().optional(),
   otherTenants: z.array(z.object({ tenantId: z.number(), role: z.enum(ROLES) })).optional(),
-  /** For checking the roles against changed mappings. Release 0.2.0 stored none. */
+  /** For checking the roles against changed mappings. A stored session may lack them. */
   groups: z.array(z.string()).readonly().optional(),
   /** Otherwise `groups` has only those that were mapped at the login. */
   hasAllGroups: z.boolean().optional(),

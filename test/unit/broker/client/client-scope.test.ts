@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { type Account, type ClientScope, type ResourceKind, securitySettings } from '#broker'
 import { Draft } from '#messaging'
 import { HandClock } from '../../hand-clock.ts'
@@ -146,7 +145,7 @@ test('a permission is cached by action, name and qualifier until the rules chang
   ] as const)
     assert.ok(scope.may(action, kind, 'q', vhost))
   assert.deepEqual(asked, ['read q a', 'read q b', 'write q a'])
-  await security.reload(securitySettings(configOf({ security: { acl_default: 'deny' } }), 'default', NEW_INSTALLATION))
+  await security.reload(securitySettings(configOf({ security: { acl_default: 'deny' } }), 'default'))
   assert.equal(scope.may('read', kind, 'q', 'a'), false)
 })
 

@@ -2,7 +2,6 @@
 // Real client scopes without a node: real security and publisher, alarms that the test raises, and a schema that refuses 'bad…'.
 
 import assert from 'node:assert/strict'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
@@ -55,7 +54,7 @@ export function scopeRig(
   const security = new Security(
     ports,
     createSecurityMetrics(metrics),
-    securitySettings(config, 'default', NEW_INSTALLATION),
+    securitySettings(config, 'default'),
     new TenantClaims(),
     new LoginQueue(clock),
   )

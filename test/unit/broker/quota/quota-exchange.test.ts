@@ -83,7 +83,7 @@ function assertNear(actual: readonly number[], expected: readonly number[]): voi
 }
 
 function monitorOf(clock: HandClock, tenants: TenantDirectory, needsExactSizes: () => boolean): QuotaMonitor {
-  const deps = { tenants, exchange: { quotas: new Map(), logs: new Map() }, defaultBytes: () => 0, capacityBytes: async () => undefined }
+  const deps = { tenants, exchange: { quotas: new Map(), logs: new Map() }, capacityBytes: async () => undefined }
   return new QuotaMonitor({ clock, crash: assert.fail, metrics: new SimMetrics() }, { ...deps, needsExactSizes })
 }
 
@@ -164,7 +164,7 @@ test('stored bytes count each log once, and drop-oldest refuses only for queues'
   const fullness = () => quotas.map(({ storage: { isFull, isPinnedFull } }) => `${isFull} ${isPinnedFull}`)
   state.logs = [[[1, 600, false]], [[1, 590, false]], [[2, 300, true]]]
   await pass(2100)
-  assert.deepEqual(storage[0], { bytesMax: 1000, dropsOldest: false, hasExactSizes: false, usedBytes: 900 })
+  assert.deepEqual(storage[0], { bytesMax: 1000, dropsOldest: false, hasExactSizes: true, usedBytes: 900 })
   assert.deepEqual(fullness(), Array(3).fill('false false'))
   state.logs[2] = [[2, 400, true]]
   await pass(2100)
@@ -180,7 +180,7 @@ test('nodes exchange one request per pair and second, and none for quotas that e
   const { state, pass, set, storage } = await cluster({ queues: 5 })
   await pass(5000)
   assert.equal(state.calls, 0)
-  assert.deepEqual(storage[1], { bytesMax: undefined, dropsOldest: false, hasExactSizes: false, usedBytes: 0 })
+  assert.deepEqual(storage[1], { bytesMax: undefined, dropsOldest: false, hasExactSizes: true, usedBytes: 0 })
   set({ connections: 5 })
   await pass(500)
   state.calls = 0
@@ -212,15 +212,13 @@ test('a replica that has yet to drop its excess makes no other node drop', async
   )
 })
 
-test('a tenant of 0.2.0 gets a warning instead of refusals for its metadata, until the key is set', async () => {
-  const { clock, tenants, quotas, set } = await cluster({ storedBytes: 1000 })
-  const monitor = monitorOf(clock, tenants, () => false)
+test('metadata fills the quota, unless count_all_bytes is off', async () => {
+  const { quotas, set } = await cluster({ storedBytes: 1000, countAllBytes: false })
   const { storage } = quotas[0]
   storage.countMetadata(() => 1000)
   assert.equal(storage.admitsMetadata(), true)
-  assert.match(monitor.warnings().join(), /count_all_bytes=true/)
-  set({ storedBytes: 1000, countAllBytes: true })
-  assert.deepEqual([storage.admitsMetadata(), monitor.warnings()], [false, []])
+  set({ storedBytes: 1000 })
+  assert.equal(storage.admitsMetadata(), false)
   assert.deepEqual(
     [100, 100, 50].map((bytes) => storage.admitsSessionState(bytes)),
     [true, false, true],
@@ -235,30 +233,30 @@ test('a bounded number of closed connections drain without counting', async () =
   assert.equal(quotas[0].beginDrain(), true)
 })
 
-test('a tenant of 0.2.0 keeps whole files, and is warned when they fill it', async () => {
-  const settings = { storedBytes: 1000, countAllBytes: true }
+test('a tenant with exact_max_bytes = false keeps whole files, and is warned when they fill it', async () => {
+  const settings = { storedBytes: 1000 }
   const { clock, tenants, storage, pass, set } = await cluster(settings)
   const monitor = monitorOf(clock, tenants, () => true)
   for (const exactMaxBytes of [undefined, false, true]) {
     set({ ...settings, exactMaxBytes })
     await pass(1100)
-    assert.equal(storage[0]?.hasExactSizes, exactMaxBytes === true)
-    assert.equal(/exact_max_bytes=true/.test(monitor.warnings().join()), exactMaxBytes === undefined)
+    assert.equal(storage[0]?.hasExactSizes, exactMaxBytes !== false)
+    assert.equal(/exact_max_bytes=true/.test(monitor.warnings().join()), exactMaxBytes === false)
   }
 })
 
 test('with drop-oldest, the metadata displaces messages only where it is counted', async () => {
   const { quotas, storage, pass, set } = await cluster({})
   quotas[0].storage.countMetadata(() => 600)
-  for (const countAllBytes of [undefined, true]) {
+  for (const countAllBytes of [false, undefined]) {
     set({ storedBytes: 1000, onFull: 'drop-oldest', countAllBytes })
     await pass(1100)
-    assert.equal(storage[0]?.bytesMax, countAllBytes ? 400 : 1000)
+    assert.equal(storage[0]?.bytesMax, countAllBytes === false ? 1000 : 400)
   }
 })
 
 test('a copy takes space from its start until a measurement includes it', async () => {
-  const { state, quotas, pass } = await cluster({ storedBytes: 1000, countAllBytes: true })
+  const { state, quotas, pass } = await cluster({ storedBytes: 1000 })
   const { storage } = quotas[0]
   const endCopy = storage.beginCopy(1050)
   await pass(5000)
@@ -270,7 +268,7 @@ test('a copy takes space from its start until a measurement includes it', async 
 })
 
 test('copies get a tenth of the quota at a time in a tenant that publishers have overfilled', async () => {
-  const { state, quotas, pass } = await cluster({ storedBytes: 1000, countAllBytes: true })
+  const { state, quotas, pass } = await cluster({ storedBytes: 1000 })
   const spaceAt = async (topicBytes: number, queueBytes: number): Promise<readonly number[]> => {
     state.logs[1] = [
       [1, topicBytes, false],

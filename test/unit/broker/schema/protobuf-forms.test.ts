@@ -9,7 +9,6 @@ import type { Logger } from '#base/port/logger'
 import { StoredSchemaCatalog } from '../../../../src/broker/schema/schema-catalog.ts'
 import { SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts'
 import { decodeRecord } from '../../../../src/connector/definition/transform.ts'
-import { TestInstallation } from '../../../installation.ts'
 import { recordOf } from '../../connector/sink-record.ts'
 import { field, message } from '../../schema/protobuf-wire.ts'
 import { tablesWith } from './memory-tables.ts'
@@ -20,8 +19,7 @@ const PLANT =
   'syntax = "proto3"; package plant; message Reading { int32 t = 1; } message Alarm { int32 code = 1; message Part { int32 n = 1; } }'
 
 async function open() {
-  const meta = { tables: tablesWith(new Map()), compatibility: new TestInstallation().compatibility }
-  const registry = new SchemaRegistry(meta, clock, { log: () => undefined } as unknown as Logger, undefined)
+  const registry = new SchemaRegistry(tablesWith(new Map()), clock, { log: () => undefined } as unknown as Logger, undefined)
   await registry.start()
   const catalog = new StoredSchemaCatalog(registry, () => 'plant')
   const register = (subject: string, schema: string) => registry.add(subject, sourceOf(schema), { api: 'registry' })

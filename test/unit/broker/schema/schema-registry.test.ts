@@ -3,19 +3,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '#base/port/clock'
-import type { Logger } from '#base/port/logger'
 import type { SchemaType } from '#schema'
 import { type AddOptions, SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts'
-import { TestInstallation, upgradedInstallation } from '../../../installation.ts'
+import { SILENT } from '../../meta/meta-node.ts'
 import { times } from '../../schema/languages.ts'
 import { tablesWith } from './memory-tables.ts'
 
 /** Starts on stored versions of the subject 's'. Every clock read advances time, so each slice of work ends a turn. */
-async function open(
-  schemas: readonly string[],
-  inUse: readonly string[] = ['s'],
-  { type = 'json' as SchemaType, installation = new TestInstallation() } = {},
-) {
+async function open(schemas: readonly string[], inUse: readonly string[] = ['s'], { type = 'json' as SchemaType } = {}) {
   const loop = { nowMs: 0, turns: 0 }
   const endOfTurn = (run: () => void): void => {
     loop.turns++
@@ -23,10 +18,7 @@ async function open(
   }
   const clock = { realtime: () => 0, monotonic: () => (loop.nowMs += 10), endOfTurn } as Clock
   const entries = schemas.map((schema, at) => [`${at + 1}`, { subject: 's', version: at + 1, type, schema, createdMs: 0 }] as const)
-  const warnings: string[] = []
-  const logger = { log: (_: string, message: string) => void warnings.push(message) } as unknown as Logger
-  const meta = { tables: tablesWith(new Map<string, unknown>(entries)), compatibility: installation.compatibility }
-  const registry = new SchemaRegistry(meta, clock, logger, undefined)
+  const registry = new SchemaRegistry(tablesWith(new Map<string, unknown>(entries)), clock, SILENT, undefined)
   registry.setInUse(inUse)
   await registry.start()
   const check = (text: string, name = 's') => {
@@ -36,7 +28,7 @@ async function open(
   const add = (name: string, schema: string, options?: AddOptions) => registry.add(name, { type, schema, references: [] }, options)
   const register = async (name: string, schema: string, options?: AddOptions) =>
     (await add(name, schema, { ...options, api: 'registry' })).id
-  return { registry, installation, loop, warnings, check, add, register }
+  return { registry, loop, check, add, register }
 }
 
 const LARGE = JSON.stringify({ properties: Object.fromEntries(times(2000, (at) => [`p${at}`, { type: 'number' }])) })
@@ -120,7 +112,7 @@ test('only an import takes a schema with a defect', async () => {
   assert.equal(await register('s', schema), 70)
 })
 
-test('spellings of a schema share an id, unless an earlier release gave each its own', async () => {
+test('spellings of a schema share an id, unless each is stored with its own', async () => {
   const spelled = (names: object, type: unknown) =>
     JSON.stringify({ type: 'record', ...names, fields: [{ name: 'next', type: [type, 'R'] }] })
   const stored = [spelled({ name: 'n.R' }, 'null'), spelled({ name: 'R', namespace: 'n' }, 'null')]
@@ -142,63 +134,34 @@ test('normalizing Protobuf ignores order and qualification, but not options', as
   assert.equal(await register('s', file('bool b = 2; M a = 1;')), 4)
 })
 
-test('the admin API and upgraded installations may extend an open content model, until a policy is set', async () => {
+test('only the admin API may extend an open content model, until a policy is set', async () => {
   const withProperty = (name: string) => JSON.stringify({ properties: { [name]: { type: 'string' } } })
-  const fresh = await open(['{}'])
-  await assert.rejects(fresh.register('s', withProperty('a')), /open content model/)
-  assert.equal((await fresh.add('s', withProperty('a'))).version, 2)
-  const { registry, register, warnings } = await open(['{}'], [], { installation: upgradedInstallation() })
-  assert.equal(await register('s', withProperty('a')), 2)
-  assert.match(warnings.join(), /lenient/)
+  const { registry, register, add } = await open(['{}'])
+  await assert.rejects(register('s', withProperty('a')), /open content model/)
+  assert.equal((await add('s', withProperty('a'))).version, 2)
+  await registry.policy.set('', 'lenient')
+  assert.equal(await register('s', withProperty('b')), 3)
   await registry.policy.set('', 'strict')
-  await assert.rejects(register('s', withProperty('b')), /open content model/)
+  await assert.rejects(add('s', withProperty('c')), /open content model/)
+})
+
+test('built-in imports, defaults of later union branches and boolean roots can be registered', async () => {
+  for (const [type, schema] of [
+    ['protobuf', 'syntax = "proto3"; import "google/type/date.proto"; message M {}'],
+    ['avro', JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'a', type: ['null', 'int'], default: 1 }] })],
+    ['json', 'true'],
+    ['json', '{"$schema": "urn:custom"}'],
+  ] as const)
+    assert.equal(await (await open([], [], { type })).register('s', schema), 1)
 })
 
 const described = (length: number): string => JSON.stringify({ description: 'x'.repeat(length) })
 
-test('schemas that the previous release cannot compile wait for finalizing', async () => {
-  const importing = (file: string) => `syntax = "proto3"; import "google/${file}.proto"; message M {}`
-  const defaulting = (value: unknown) =>
-    JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'a', type: ['null', 'int'], default: value }] })
-  for (const [type, known, added] of [
-    ['protobuf', importing('protobuf/timestamp'), importing('type/date')],
-    ['avro', defaulting(null), defaulting(1)],
-    ['json', '{}', 'true'],
-    ['json', '{}', '{"$schema": "urn:custom"}'],
-  ] as const) {
-    const { installation, register } = await open([], [], { type })
-    installation.setFinalized(false)
-    assert.equal(await register('known', known), 1)
-    await assert.rejects(register('added', added), /once the upgrade is finalized/)
-    installation.setFinalized(true)
-    assert.equal(await register('added', added), 2)
-  }
-})
-
-test('a text beyond the limit of the previous release is accepted before finalizing, and is a risk', async () => {
-  const { installation, registry, register } = await open([], [])
-  installation.setFinalized(false)
-  assert.deepEqual([await register('short', described(60_000)), await register('long', described(70_000))], [1, 2])
-  assert.deepEqual(
-    registry.rollbackRisks().map(({ text }) => text),
-    ["producers cannot look up version 1 of the schema 'long', because it exceeds 64 KiB"],
-  )
-})
-
-test('references beyond the limit of the previous release wait for finalizing, and are a risk once stored', async () => {
-  const { installation, registry } = await open([], [])
+test('a schema may exceed 64 KiB, and its references 256 KiB', async () => {
+  const { registry, add } = await open([], [])
   const references = times(5, String).map((subject) => ({ name: `${subject}.json`, subject, version: 1 }))
-  for (const { subject } of references) await registry.add(subject, { type: 'json', schema: described(60_000), references: [] })
-  const add = (name: string, count: number) => registry.add(name, { type: 'json', schema: '{}', references: references.slice(0, count) })
-  await add('stored', 5)
-  installation.setFinalized(false)
-  await add('four', 4)
-  await assert.rejects(add('five', 5), /references of more than 256 KiB is available once the upgrade is finalized/)
-  await add('stored', 5)
-  assert.deepEqual(
-    registry.rollbackRisks().map(({ text }) => text),
-    ["version 1 of the schema 'stored' is rejected, because it has references of more than 256 KiB"],
-  )
+  for (const { subject } of references) await add(subject, described(70_000))
+  assert.equal((await registry.add('all', { type: 'json', schema: '{}', references })).version, 1)
 })
 
 test('a large Protobuf schema is serialized and normalized over many turns', async () => {

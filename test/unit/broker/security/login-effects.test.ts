@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { securitySettings } from '#broker'
 import { AccessPolicy } from '../../../../src/broker/security/access-policy.ts'
 import { loginsOf } from '../../../../src/broker/security/listener-logins.ts'
@@ -14,7 +13,7 @@ const USER = { user_name: 'ann', password: 'secret' }
 
 function stateOf(security: object) {
   const config = configOf({ security })
-  const policy = new AccessPolicy(securitySettings(config, 'default', NEW_INSTALLATION), new TenantClaims())
+  const policy = new AccessPolicy(securitySettings(config, 'default'), new TenantClaims())
   return { policy, logins: loginsOf(config, policy) }
 }
 

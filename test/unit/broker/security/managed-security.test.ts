@@ -8,10 +8,10 @@ import { HandClock } from '../../hand-clock.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
 
 async function setUp(context: TestContext) {
-  const { tables, compatibility } = (await createMetaNode()).service.defaultTenant
+  const { tables } = (await createMetaNode()).service.defaultTenant
   const clock = new HandClock()
   const appliedAtMs: number[] = []
-  const managed = new ManagedSecurity(tables, compatibility, clock, async () => void appliedAtMs.push(clock.nowMs))
+  const managed = new ManagedSecurity(tables, clock, async () => void appliedAtMs.push(clock.nowMs))
   context.after(() => managed.stop())
   return { managed, clock, appliedAtMs }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { type SecuritySettings, securitySettings } from '#broker'
 import { AccessPolicy } from '../../../../src/broker/security/access-policy.ts'
 import { shadowingEffects, wideningEffects } from '../../../../src/broker/security/rule-effects.ts'
@@ -13,7 +12,7 @@ import { depth } from '../../../depth.ts'
 import { configOf } from '../client/scope-rig.ts'
 
 const deps = { clock: new NodeClock(), claims: new TenantClaims(), checkers: [MQTT_ACCESS, kafkaAccess({ byName: () => undefined })] }
-const settingsOf = (security: object): SecuritySettings => securitySettings(configOf({ security }), 'default', NEW_INSTALLATION)
+const settingsOf = (security: object): SecuritySettings => securitySettings(configOf({ security }), 'default')
 const rule = (permission: string, topic: string, more: object = {}) => ({ permission, action: 'all', topics: [topic], ...more })
 const widens = async (before: SecuritySettings, after: SecuritySettings) => (await wideningEffects(deps, before, after)).length > 0
 

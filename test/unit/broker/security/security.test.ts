@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
 import { PlatformError } from '#base/error'
@@ -35,7 +34,7 @@ const credentialsOf = (userName: string, password: string) => ({
 function settingsOf(security: Readonly<Record<string, unknown>>): SecuritySettings {
   const outcome = loadConfig({ file: { name: 'test.toml', text: '', table: { security } } })
   assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
-  return securitySettings(outcome.config, 'default', NEW_INSTALLATION)
+  return securitySettings(outcome.config, 'default')
 }
 
 function newSecurity(given: Readonly<Record<string, unknown>>, hashing: Hashing = new NodeHashing(16)) {

@@ -3,7 +3,6 @@
 
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
 import type { LogFields } from '#base/port/logger'
@@ -21,7 +20,7 @@ export function newSecurity(context: TestContext, authentication: Json, security
   const settingsOf = (table: Json) => {
     const outcome = loadConfig({ file: { name: 'test.toml', text: '', table } })
     assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
-    return securitySettings(outcome.config, 'default', NEW_INSTALLATION)
+    return securitySettings(outcome.config, 'default')
   }
   const lines: string[] = []
   const logger = {

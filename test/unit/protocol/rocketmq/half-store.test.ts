@@ -16,40 +16,28 @@ const statesIn = async (store: HalfStore): Promise<readonly string[]> => (await 
 async function setUp(t: TestContext) {
   const shard = (await createMetaNode()).service.defaultTenant.kvShards.of('rocketmq/txn')
   const ranges = t.mock.method(shard, 'range').mock
-  return { shard, ranges, storeOf: (isFinalized: boolean) => new HalfStore(shard, { allows: () => isFinalized }) }
+  return { shard, ranges }
 }
 
-for (const isFinalized of [false, true])
-  test(`${isFinalized ? 'after' : 'before'} an upgrade is finalized, a list follows each change of another broker`, async (t) => {
-    const { ranges, storeOf } = await setUp(t)
-    const [reader, writer] = [storeOf(isFinalized), storeOf(isFinalized)]
-    assert.deepEqual(await statesIn(reader), [])
-    await begin(writer, 'a')
-    assert.deepEqual(await statesIn(reader), ['a open'])
-    const transaction = must(await writer.get('a'), 'it was created')
-    await writer.update(transaction, 'committed', 0)
-    assert.equal(await writer.update(transaction, 'aborted', 0), false)
-    assert.deepEqual(await statesIn(reader), ['a committed'])
-    await writer.remove(transaction)
-    assert.deepEqual([await statesIn(reader), await statesIn(reader), ranges.callCount()], [[], [], 4])
-  })
+test('a list follows each change of another broker', async (t) => {
+  const { shard, ranges } = await setUp(t)
+  const [reader, writer] = [new HalfStore(shard), new HalfStore(shard)]
+  assert.deepEqual(await statesIn(reader), [])
+  await begin(writer, 'a')
+  assert.deepEqual(await statesIn(reader), ['a open'])
+  const transaction = must(await writer.get('a'), 'it was created')
+  await writer.update(transaction, 'committed', 0)
+  assert.equal(await writer.update(transaction, 'aborted', 0), false)
+  assert.deepEqual(await statesIn(reader), ['a committed'])
+  await writer.remove(transaction)
+  assert.deepEqual([await statesIn(reader), await statesIn(reader), ranges.callCount()], [[], [], 4])
+})
 
 test('other writes to the shard do not make a broker read the transactions again', async (t) => {
-  const { shard, ranges, storeOf } = await setUp(t)
-  const store = storeOf(true)
+  const { shard, ranges } = await setUp(t)
+  const store = new HalfStore(shard)
   await begin(store, 'a')
   await store.list()
   await shard.transaction({ compares: [], success: [{ kind: 'put', key: Buffer.from('kafka/offset'), value: Buffer.of(1) }], failure: [] })
   assert.deepEqual([await statesIn(store), ranges.callCount()], [['a open'], 1])
-})
-
-test('a broker that has not seen the upgrade finalized never creates the head, but keeps an existing one current', async (t) => {
-  const { shard, storeOf } = await setUp(t)
-  const [lagging, current] = [storeOf(false), storeOf(true)]
-  await begin(lagging, 'a')
-  assert.equal((await shard.get(Buffer.from('rocketmq/txn/head'))).item, undefined)
-  await begin(current, 'b')
-  await current.list()
-  assert.equal(await begin(lagging, 'c'), true)
-  assert.deepEqual(await statesIn(current), ['a open', 'b open', 'c open'])
 })

@@ -5,6 +5,7 @@
 import * as z from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { unsupportedProtection } from '#broker'
 import { EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, FLAG_PARAM, tenantRoute } from '#contract/http/route'
 import { AmqpError } from '../../codec/amqp-error.ts'
@@ -77,7 +78,8 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
   warnOfParameters(file, report)
   const { users, policies, apply } = await planImport(deps, file, report, options.origin)
   // That API has no report in which to say what was left out.
-  if (options.origin === 'management') for (const protection of report.ignoredProtections) deps.protections.refuse(protection)
+  const [protection] = report.ignoredProtections
+  if (options.origin === 'management' && protection !== undefined) throw unsupportedProtection(protection)
   if (users.createsFirstUser && options.allowAnonymous === undefined) {
     if (!options.dryRun)
       throw new PlatformError(

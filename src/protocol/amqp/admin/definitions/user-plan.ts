@@ -35,7 +35,7 @@ export class UserPlan {
   readonly #warnings: PermissionWarnings
   readonly #permissions: ReadonlyMap<string, readonly Entry<'permissions'>[]>
   readonly #topicPermissions: ReadonlyMap<string, readonly Entry<'topic_permissions'>[]>
-  /** The ACL rules that an earlier version made of imported permissions, by user. */
+  /** The stored ACL rules that stand for imported permissions, by user. */
   readonly #importedRules: ReadonlyMap<string, readonly string[]>
   readonly #newUsers = new Map<string, UserChange>()
   readonly #origin: ImportOrigin

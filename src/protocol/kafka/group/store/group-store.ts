@@ -45,7 +45,7 @@ export async function readGroup({ inRoot, inShard }: Claim): Promise<ClaimedGrou
 }
 
 /**
- * Reads the state from the shard, after copying what an earlier version left in the root store. That state is frozen, so an interrupted
+ * Reads the state from the shard, after copying any that is still in the root store. That state is frozen, so an interrupted
  * copy is simply repeated. It stays until the group is deleted, because a running backup may have captured the shard before the copy.
  */
 async function readMoved(inRoot: ClaimedKeys, inShard: ClaimedKeys): Promise<ReadonlyMap<string, Buffer>> {

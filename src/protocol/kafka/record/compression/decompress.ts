@@ -18,7 +18,7 @@ const EXPECTED_RATIO = 4
 
 export interface DecompressOptions {
   readonly bytesMax?: number
-  /** See `Output.isStrict`. Off for stored batches, which earlier releases accepted unchecked. */
+  /** See `Output.isStrict`. Off for stored batches, which may have been accepted unchecked. */
   readonly isStrict?: boolean
 }
 

@@ -89,7 +89,7 @@ async function alter(deps: TopicDeps, request: Request): Promise<Refusals | Refu
   })
   const valid = [...named.values()].filter(([, target]) => refusals.get(target) === undefined)
   if (placement === undefined) return refusals
-  const fixedBecause = request.allowsFactorChange ? topics.factorChangeBlocker() : 'the request does not allow that'
+  const fixedBecause = request.allowsFactorChange ? undefined : 'the request does not allow that'
   const refused = await reassign(deps, placement, valid, fixedBecause)
   await Promise.all(Array.from(new Set(valid.map(([{ id }]) => id)), (id) => adoptCommonFactor(deps, placement, id)))
   return new Map([...refusals, ...refused])

@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { LoopShare } from '#base/async/loop-share'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { lazy } from '#base/lazy'
 import type { Metrics } from '#base/port/metrics'
@@ -39,7 +38,7 @@ export const MIB = 1024 * 1024
 const NO_METRICS: Metrics = { counter: () => ({ add: () => {} }), gauge: () => {}, histogram: () => ({ observe: () => {} }) }
 
 export function settingsOf(table: Readonly<Record<string, unknown>>): SecuritySettings {
-  return securitySettings(configOf(table), 'default', NEW_INSTALLATION)
+  return securitySettings(configOf(table), 'default')
 }
 
 const fixedTable = <Entry>(entries: readonly (readonly [string, Entry])[]): SerialTable<Entry> => ({

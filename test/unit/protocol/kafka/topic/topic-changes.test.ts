@@ -33,18 +33,15 @@ describe('changes of topics', () => {
     assert.deepEqual([errorOf(await create('a.b', 1)), errorOf(await create('d', 1))], [invalidTopic, policyViolation])
   })
 
-  it('give each new replication factor a revision, except for shared partitions and before finalizing', async () => {
+  it('give each new replication factor a revision, except for shared partitions', async () => {
     const { one, other } = await topicNodes()
     await one.changes.create({ name: 'orders', replicationFactor: 1 })
     await one.changes.alter('orders', [], { factor: 5 })
     await other.changes.alter('orders', [], { factor: 2 })
     const { replicas, factorRevision } = other.table.entries.get('orders') ?? {}
     assert.deepEqual([replicas, factorRevision], [3, 2])
-    const upgraded = (await topicNodes(configOf(), 'not finalized')).one
-    await upgraded.changes.create({ name: 'fixed' })
     await one.changes.create({ name: 'fixed', settings: set('robustmq.model', 'shared') })
-    for (const { changes } of [one, upgraded])
-      assert.equal(errorOf(await changes.alter('fixed', [], { factor: 5 })), KAFKA_ERROR.invalidReplicationFactor)
+    assert.equal(errorOf(await one.changes.alter('fixed', [], { factor: 5 })), KAFKA_ERROR.invalidReplicationFactor)
   })
 
   it('refuse the configs that would be ignored, if they are strict', async () => {

@@ -21,7 +21,7 @@ export function configOf(...settings: readonly string[]): Config {
   return outcome.config
 }
 
-export async function topicNodes(config = configOf(), factorChangeBlocker?: string) {
+export async function topicNodes(config = configOf()) {
   const { service, clock } = await createMetaNode()
   const node = async () => {
     const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
@@ -33,7 +33,6 @@ export async function topicNodes(config = configOf(), factorChangeBlocker?: stri
       unsharedFeatureOf: (name: string) => (name.startsWith('external') ? 'external storage' : undefined),
       sharedLayoutOf: () => ({ set: '3', logs: 4 }),
       effectsOf: () => [],
-      factorChangeBlocker: () => factorChangeBlocker,
       ignoredConfigsOf: (_name: string, { settings, replicas = 3 }: TopicEntry) => ignoredConfigs(settings, replicas, config),
       removed: () => {},
     }

@@ -217,13 +217,13 @@ test('Q13 a session that expires is ended after its will is stored, not before: 
   assert.deepEqual(scenario, ['append', 'take', 'release', 'end', 'forget'])
 })
 
-test('Q13 a will that could not be stored is tried again, and until then a client that may not overtake it gets no session', async () => {
+test('Q13 a will that could not be stored is tried again, and does not keep its client from connecting', async () => {
   const { scenario, store, prepareOpen, leave, pass } = await setUp()
   await leave(willOf())
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await pass(0)
   assert.deepEqual(scenario, ['append'])
-  const settling = assert.rejects(prepareOpen(true), /was not stored/)
+  const settling = prepareOpen(true)
   await pass(0)
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await settling
