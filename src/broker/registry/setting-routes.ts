@@ -2,9 +2,9 @@
 // Registry routes for the global and per-subject configuration and mode.
 
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { unsupportedProtection } from '#contract/http/unsupported-protection'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { ALL_SUBJECTS, type SchemaSetting } from '../schema/schema-setting.ts'
-import { unsupportedProtection } from '../security/unsupported-protection.ts'
 import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './responses.ts'
 
 interface SettingField {

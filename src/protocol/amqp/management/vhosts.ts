@@ -2,7 +2,7 @@
 // Routes that list, show, create, change and delete virtual hosts.
 
 import * as z from 'zod'
-import { unsupportedProtection } from '#broker'
+import { unsupportedProtection } from '#contract/http/unsupported-protection'
 import { deletionProtectionOf } from '../admin/definitions/vhost-plan.ts'
 import { QUEUE_TYPES } from '../topology/model.ts'
 import type { VirtualHost } from '../topology/virtual-hosts.ts'
