@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Emulates another release. Loaded with --import, this file replaces the three modules that define a program's capabilities. The older
 // release lacks one metadata command and one version of the inter-node protocol.
+
 import { register } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
 import { THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
+import { PROTOCOL } from '../../src/server/grpc/wire/protocol-version.ts'
 
 export type Release = 'older' | 'newer'
 
@@ -31,28 +33,21 @@ const programVersion = (version: number): string => `
   }`
 
 const protocolUpTo = (max: number): string => `
-  export const PROTOCOL = { min: 1, max: ${max} }
-  export const SOCKETS_PROTOCOL = 2
-  export const URGENCY_PROTOCOL = 3
-  export const RESUMABLE_SNAPSHOTS_PROTOCOL = 4
-  export const highestCommon = (a, b) => {
-    const highest = Math.min(a.max, b.max)
-    return highest >= Math.max(a.min, b.min) ? highest : undefined
-  }`
+  export * from './protocol-version.js?real'
+  export const PROTOCOL = { min: ${PROTOCOL.min}, max: ${max} }`
 
 /** Replacement modules, by path suffix. */
 const MODULES: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
   older: {
     ...SINGLE_MODULES,
     '/src/meta/program-version.js': programVersion(EMULATED_VERSIONS.older),
-    '/src/server/grpc/wire/protocol-version.js': protocolUpTo(1),
     // An entry with a command that is unknown ends the process.
     '/src/meta/machine/member.js': 'export class MemberMachine { commandTypes = [] }',
   },
   newer: {
     ...SINGLE_MODULES,
     '/src/meta/program-version.js': programVersion(EMULATED_VERSIONS.newer),
-    '/src/server/grpc/wire/protocol-version.js': protocolUpTo(2),
+    '/src/server/grpc/wire/protocol-version.js': protocolUpTo(PROTOCOL.max + 1),
   },
 }
 

@@ -61,8 +61,6 @@ type Shown = z.input<typeof PACKET>
 
 interface Wanted extends TraceTarget {
   readonly minutes: number
-  /** Sent by nodes of 0.2.0. Replaces the outer target. */
-  readonly target?: TraceTarget
 }
 
 type Connections = () => readonly TracedConnection[]
@@ -121,11 +119,10 @@ function feedOf(
   node: number,
   traces: PacketTraces,
   connections: readonly TracedConnection[],
-  wanted: Wanted,
+  { minutes, ...target }: Wanted,
   clock: Clock,
   lost: (count: number) => Shown,
 ): LiveFeed<TracedPacket, Shown> {
-  const { minutes, target = wanted } = wanted
   if (traces.size >= TRACES_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, `${TRACES_MAX} traces are running on this node already`)
   const feed = new LiveFeed<TracedPacket, Shown>({
     sizeMax: WAITING_MAX,

@@ -1,13 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A mutually authenticated connection to one incarnation of a node. A closed link is never reopened.
-import {
-  type CallOptions,
-  Client,
-  type ClientDuplexStream,
-  type ClientReadableStream,
-  type Metadata,
-  type ServiceError,
-} from '@grpc/grpc-js'
+import { type CallOptions, Client, type ClientReadableStream, type Metadata, type ServiceError } from '@grpc/grpc-js'
 import type { NodeAddress } from '#base/config/key'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -23,7 +16,6 @@ import { HELLO_KEY, metadataOf, NONCE_BYTES, PROOF_KEY } from './trust/peer-auth
 import { type PeerRegistry, refusal, refusalReasonOf } from './trust/peer-registry.ts'
 import { GrpcClientWire } from './wire/grpc-wire.ts'
 import { decodeHello, decodeSignedHello, encodeHello, type Hello } from './wire/peer-codec.ts'
-import { SOCKETS_PROTOCOL } from './wire/protocol-version.ts'
 import { connectStreamSocket } from './wire/socket-handshake.ts'
 import { SocketWire, type SocketWireOptions } from './wire/socket-wire.ts'
 import { brokenStream, failureOf, refusalOf } from './wire/status.ts'
@@ -49,12 +41,9 @@ type OpenSocket = (call: string) => Promise<ClientWire | undefined>
 
 export class GrpcLink {
   readonly peer: RpcPeer
-  /** The negotiated version. */
-  readonly protocol: number
   readonly #client: Client
   readonly #metadata: Metadata
-  /** Undefined if the peer's release does not support dedicated sockets. */
-  readonly #openSocket: OpenSocket | undefined
+  readonly #openSocket: OpenSocket
   #isClosed = false
 
   /** Rejects with `unreachable`, or with `refusedByPeer` whichever side refuses. */
@@ -67,26 +56,24 @@ export class GrpcLink {
       isAuthenticated = true
       const metadata = metadataOf(PROOF_KEY, proof)
       const reached = await prove(ports.clock, client, metadata)
-      const protocol = registry.protocolWith(serverHello)
       const openSocket: OpenSocket = async (call) => {
         const socket = await connectStreamSocket(ports.clock, { node: to, address: reached, tls: protection.tls }, { ticket, call })
         const broken = (reason: string): PlatformError => brokenStream(to, call, reason)
-        return socket && new SocketWire(socket, ports.clock, { protocol, messageBytesMax, directSocket, broken })
+        return socket && new SocketWire(socket, ports.clock, { messageBytesMax, directSocket, broken })
       }
       const peer = { nodeId: serverHello.node, bootEpoch: serverHello.boot }
-      return new GrpcLink(client, metadata, peer, protocol, protocol >= SOCKETS_PROTOCOL ? openSocket : undefined)
+      return new GrpcLink(client, metadata, peer, openSocket)
     } catch (error) {
       client.close()
       throw isPlatformError(error) ? error : openFailure(to, address, error as ServiceError, isAuthenticated)
     }
   }
 
-  private constructor(client: Client, metadata: Metadata, peer: RpcPeer, protocol: number, openSocket: OpenSocket | undefined) {
+  private constructor(client: Client, metadata: Metadata, peer: RpcPeer, openSocket: OpenSocket) {
     this.#openSocket = openSocket
     this.#client = client
     this.#metadata = metadata
     this.peer = peer
-    this.protocol = protocol
   }
 
   /** Rejects with the error of gRPC, or with `unreachable` when the link was closed meanwhile. */
@@ -101,21 +88,16 @@ export class GrpcLink {
     return this.#client.makeServerStreamRequest(pathOf(call), asIs, asIs, request, this.#metadata)
   }
 
-  /** As `serverStream`, with messages both ways. */
-  stream(call: string): ClientDuplexStream<Buffer, Buffer> {
-    this.#requireOpen()
-    return this.#client.makeBidiStreamRequest(pathOf(call), asIs, asIs, this.#metadata)
-  }
-
   /** Consumes the link to open one long-lived stream. Prefers a dedicated socket and falls back to gRPC, as behind an HTTP/2 proxy. */
   async wire(call: string): Promise<ClientWire> {
     const { nodeId } = this.peer
-    const wire = await this.#openSocket?.(call)
+    const wire = await this.#openSocket(call)
     if (wire !== undefined) {
       this.close()
       return wire
     }
-    const stream = this.stream(call).once('status', () => this.close())
+    this.#requireOpen()
+    const stream = this.#client.makeBidiStreamRequest(pathOf(call), asIs, asIs, this.#metadata).once('status', () => this.close())
     return new GrpcClientWire(stream, (status) => refusalOf(nodeId, call, status) ?? brokenStream(nodeId, call, status.details))
   }
 

@@ -18,7 +18,7 @@ import type { GrpcMetrics } from './grpc-metrics.ts'
 import { type ClusterProtection, serverCredentials, serverOptions, WINDOW_BYTES } from './grpc-options.ts'
 import { http2ServersOf, widenWindows } from './http2-servers.ts'
 import type { Certificates, ClusterTls } from './trust/certificates.ts'
-import { binaryHeader, isNode, type PeerAuthenticator, type Session } from './trust/peer-authenticator.ts'
+import { binaryHeader, type PeerAuthenticator, type Session } from './trust/peer-authenticator.ts'
 import { isStaleAddress, type PeerRegistry, refusalReasonOf } from './trust/peer-registry.ts'
 import { GrpcServerWire } from './wire/grpc-wire.ts'
 import { type Preface, SocketAcceptor } from './wire/socket-handshake.ts'
@@ -120,14 +120,6 @@ export class GrpcServer implements Component, RpcServer {
     })
   }
 
-  /** Like `handle`, but rejects operators. */
-  handleFromNodes(call: string, serve: (call: ServerCall, session: Session) => void): void {
-    this.handle(call, (served, session) => {
-      if (isNode(session)) serve(served, session)
-      else this.fail(served, forNodesOnly(call))
-    })
-  }
-
   /** Registers an unauthenticated call. Its only input is the header `key`. */
   handleUnauthenticated(call: string, key: string, answer: (header: Buffer) => Promise<Buffer>): void {
     this.#register(call, (served) => {
@@ -198,8 +190,7 @@ export class GrpcServer implements Component, RpcServer {
     this.#metrics.sockets.add(1)
     const broken = (reason: string): PlatformError => brokenStream(session.peer.nodeId, call, reason)
     const { messageBytesMax, directSocket } = this.#options
-    return (socket) =>
-      serve(new SocketWire(socket, this.#clock, { protocol: session.protocol, messageBytesMax, directSocket, broken }), session)
+    return (socket) => serve(new SocketWire(socket, this.#clock, { messageBytesMax, directSocket, broken }), session)
   }
 
   #register(call: string, serve: (call: ServerCall) => void): void {

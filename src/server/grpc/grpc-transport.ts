@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements PeerTransport for Raft, with one connection per peer and traffic class and one per snapshot.
 
-import { Metadata } from '@grpc/grpc-js'
 import { assert } from '#base/assert'
 import type { Gathered } from '#base/binary/gathered'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
@@ -9,7 +8,6 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
 import { FRAMES_CALL, FrameSender } from './frame-sender.ts'
-import type { ServerCall } from './grpc-call.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import type { GrpcPool } from './grpc-pool.ts'
 import { forNodesOnly, type GrpcServer } from './grpc-server.ts'
@@ -18,9 +16,8 @@ import { InboundPeers } from './trust/inbound-peers.ts'
 import { isNode, type PeerAuthenticator, type Session } from './trust/peer-authenticator.ts'
 import { refusal } from './trust/peer-registry.ts'
 import { decodeFrames } from './wire/peer-codec.ts'
-import { RESUMABLE_SNAPSHOTS_PROTOCOL } from './wire/protocol-version.ts'
 import { IncomingSnapshots, OutgoingSnapshot, RESUMABLE_SNAPSHOT_CALL } from './wire/resumable-snapshot.ts'
-import { receiveSnapshot, sendSnapshot, snapshotParts } from './wire/snapshot-stream.ts'
+import { receiveSnapshot, snapshotParts } from './wire/snapshot-stream.ts'
 import type { ClientWire, ServerWire } from './wire/wire.ts'
 
 /** Send queue limits per peer. Dropping is safe: late votes are useless, and entries are resent from the log. */
@@ -64,7 +61,6 @@ export class GrpcTransport implements PeerTransport {
       },
     })
     server.handleWire(FRAMES_CALL, (wire, session) => this.#receiveFrames(wire, session))
-    server.handleFromNodes('Peer/Snapshot', (call, session) => this.#serveSnapshotCall(call, session))
     this.#incoming = new IncomingSnapshots(pool.clock, (from, parts) => this.#receiveSnapshot(from, parts))
     server.handleWire(RESUMABLE_SNAPSHOT_CALL, (wire, session) => {
       if (!isNode(session)) throw forNodesOnly(RESUMABLE_SNAPSHOT_CALL)
@@ -107,10 +103,8 @@ export class GrpcTransport implements PeerTransport {
     try {
       const link = await this.#pool.connect(to)
       try {
-        const parts = snapshotParts(header, chunks)
-        if (link.protocol < RESUMABLE_SNAPSHOTS_PROTOCOL) return await sendSnapshot(link.stream('Peer/Snapshot'), to, parts)
         const transfer = new OutgoingSnapshot(this.#pool.clock, ++this.#lastSnapshotId, () => this.#reconnectSnapshot(to))
-        await transfer.send(await link.wire(RESUMABLE_SNAPSHOT_CALL), parts)
+        await transfer.send(await link.wire(RESUMABLE_SNAPSHOT_CALL), snapshotParts(header, chunks))
       } finally {
         link.close()
       }
@@ -229,15 +223,6 @@ export class GrpcTransport implements PeerTransport {
   async #reconnectSnapshot(to: NodeId): Promise<ClientWire> {
     if (this.#handler === undefined) throw notReady()
     return await (await this.#pool.connect(to)).wire(RESUMABLE_SNAPSHOT_CALL)
-  }
-
-  #serveSnapshotCall(call: ServerCall, { peer }: Session): void {
-    // The sender waits for this before it writes.
-    if (this.#snapshots.in < SNAPSHOTS_MAX) call.sendMetadata(new Metadata())
-    this.#receiveSnapshot(peer.nodeId, call).then(
-      () => call.end(),
-      (error: unknown) => this.#server.fail(call, error),
-    )
   }
 
   async #receiveSnapshot(from: NodeId, parts: AsyncIterable<Buffer>): Promise<void> {

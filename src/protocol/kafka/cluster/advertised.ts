@@ -4,21 +4,12 @@ import { isLoopback, isWildcard, joinAddress } from '#base/address'
 import { kafkaListenersOf } from '#base/config/kafka-listener'
 import type { Config } from '#base/config/schema'
 
-interface Address {
+export interface AdvertisedListener {
   /** Defaults to the local address of the client's connection. */
   readonly host?: string
   readonly port: number
-}
-
-export interface AdvertisedListener extends Address {
   readonly name: string
   readonly isTls: boolean
-}
-
-/** The two listeners that release 0.2.0 knows, in the form of its heartbeats. */
-export interface LegacyEndpoints {
-  readonly plain?: Address
-  readonly tls?: Address
 }
 
 /** The listeners of kafka.port and kafka.tls_port. */
@@ -46,17 +37,6 @@ export function findListener(listeners: readonly AdvertisedListener[], name: str
   const exact = named(listeners, name)
   return name === PLAIN || name === TLS ? (exact ?? named(listeners, name === PLAIN ? TLS : PLAIN)) : exact
 }
-
-/** Undefined if the node has neither listener, because 0.2.0 would advertise it with port 0. */
-export function toLegacyEndpoints(listeners: readonly AdvertisedListener[]): LegacyEndpoints | undefined {
-  const [plain, tls] = [named(listeners, PLAIN), named(listeners, TLS)]
-  return (plain ?? tls) && { ...(plain && { plain }), ...(tls && { tls }) }
-}
-
-export const fromLegacyEndpoints = ({ plain, tls }: LegacyEndpoints): readonly AdvertisedListener[] => [
-  ...(plain === undefined ? [] : [{ ...plain, name: PLAIN, isTls: false }]),
-  ...(tls === undefined ? [] : [{ ...tls, name: TLS, isTls: true }]),
-]
 
 const SETTING_NAMES: ReadonlyMap<string, string> = new Map([
   [PLAIN, 'PLAINTEXT'],

@@ -12,14 +12,7 @@ import { arrayOf, isBoolean, isCount, isString, objectOf, optional } from '#base
 import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { KafkaContext } from '../context.ts'
 import type { Caller } from '../service.ts'
-import {
-  type AdvertisedListener,
-  advertisedListenersOf,
-  findListener,
-  fromLegacyEndpoints,
-  type LegacyEndpoints,
-  toLegacyEndpoints,
-} from './advertised.ts'
+import { type AdvertisedListener, advertisedListenersOf, findListener } from './advertised.ts'
 import type { BrokerAddress, Brokers, ListedBrokers } from './brokers.ts'
 import { loadClusterId } from './cluster-id.ts'
 
@@ -27,35 +20,25 @@ interface Heartbeat {
   readonly node: number
   /** Absent while the node takes no Kafka clients. */
   readonly listeners?: readonly AdvertisedListener[] | undefined
-  /** What release 0.2.0 sends and reads instead of `listeners`. */
-  readonly endpoints?: LegacyEndpoints | undefined
   readonly rack?: string | undefined
   /** Set by a worker: the id of its node. */
   readonly parent?: number | undefined
 }
 
-const ADDRESS = { host: optional(isString), port: (port: unknown) => isCount(port) && (port as number) <= 0xffff }
-const isEndpoint = optional(objectOf(ADDRESS))
+const isPort = (port: unknown): boolean => isCount(port) && (port as number) <= 0xffff
 const isHeartbeat = objectOf({
   node: isCount,
   rack: optional(isString),
   parent: optional(isCount),
-  listeners: optional(arrayOf(objectOf({ ...ADDRESS, name: isString, isTls: isBoolean }))),
-  endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })),
+  listeners: optional(arrayOf(objectOf({ host: optional(isString), port: isPort, name: isString, isTls: isBoolean }))),
 })
 
 type HeartbeatRpc = { greet(heartbeat: Heartbeat): Promise<Heartbeat> }
 
-interface Peer extends Omit<Heartbeat, 'endpoints'> {
+interface Peer extends Heartbeat {
   /** The last round of this node in which the peer was heard. */
   readonly round: number
 }
-
-const peerOf = ({ listeners, endpoints, ...rest }: Heartbeat, round: number): Peer => ({
-  ...rest,
-  listeners: listeners ?? (endpoints && fromLegacyEndpoints(endpoints)),
-  round,
-})
 
 const describeListeners = (listeners: readonly AdvertisedListener[]): string =>
   listeners
@@ -113,7 +96,7 @@ export class LiveBrokers implements Brokers, Component {
     this.#rack = context.config().zone || undefined
     const greet = async (heartbeat: Heartbeat): Promise<Heartbeat> => {
       if (!isHeartbeat(heartbeat)) return this.#heartbeat
-      if (heartbeat.node !== this.self) this.#peers.set(heartbeat.node, peerOf(heartbeat, this.#round))
+      if (heartbeat.node !== this.self) this.#peers.set(heartbeat.node, { ...heartbeat, round: this.#round })
       this.#update()
       return this.#heartbeat
     }
@@ -223,7 +206,6 @@ export class LiveBrokers implements Brokers, Component {
       ? {
           node: this.self,
           listeners: this.#announced,
-          endpoints: toLegacyEndpoints(this.#announced),
           ...(this.#rack && { rack: this.#rack }),
           ...(parent !== undefined && { parent }),
         }
@@ -249,7 +231,7 @@ export class LiveBrokers implements Brokers, Component {
     for (const { node, value } of replies?.answers ?? []) {
       if (!isHeartbeat(value)) continue
       // A heartbeat received since the round started is newer than this reply.
-      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, peerOf(value, round))
+      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { ...value, round })
     }
     if (replies?.missing.some((node) => this.#live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#update()

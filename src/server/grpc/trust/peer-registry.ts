@@ -11,7 +11,7 @@ import { hasAssignedId, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { lostNodeAdvice } from '#base/recovery-advice'
 import type { Hello } from '../wire/peer-codec.ts'
-import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
+import { announcedRange, highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
 import { compareDisks, type DiskEvidence, type DiskVerdict, UNKNOWN_PEER } from './disk-evidence.ts'
 import type { KnownPeers } from './known-peers.ts'
 import { outdatedText } from './peer-version.ts'
@@ -97,7 +97,7 @@ export class PeerRegistry {
       programVersion = VERSION_FLOOR,
     } = this.self
     const identity = { cluster: clusterName, node: nodeId, disk: diskId, boot: bootEpoch, isOperator, address, numbers }
-    return { ...identity, protocol: this.#protocol, programVersion, peer, nonce, evidence: this.#evidence(peer) }
+    return { ...identity, protocol: announcedRange(this.#protocol), programVersion, peer, nonce, evidence: this.#evidence(peer) }
   }
 
   /** Whether an admitted incarnation is still the newest of its node, and its disk has not been retired. */
@@ -120,12 +120,6 @@ export class PeerRegistry {
   validateHello(peer: Hello, address: string): PlatformError | undefined {
     const { clusterName, nodeId, isOperator = false } = this.self
     const who = peer.isOperator ? `an operator's command (${address})` : `node ${peer.node} (${address})`
-    if (highestCommon(peer.protocol, this.#protocol) === undefined)
-      return refusal(
-        'protocol',
-        `${who} speaks protocol ${formatRange(peer.protocol)}, node ${nodeId} speaks ${formatRange(this.#protocol)}: ` +
-          'upgrade the older one, by way of a release that speaks both',
-      )
     if (peer.cluster !== clusterName)
       return refusal(
         'cluster',
@@ -152,7 +146,7 @@ export class PeerRegistry {
     return undefined
   }
 
-  /** The negotiated protocol version. The hello must have passed `validateHello`. */
+  /** The negotiated protocol version. The hello must have passed `admit`. */
   protocolWith(peer: Hello): number {
     return must(highestCommon(peer.protocol, this.#protocol), 'a peer without a common protocol was refused')
   }
@@ -167,6 +161,12 @@ export class PeerRegistry {
     const { nodeId, bootEpoch, isOperator = false, observer } = this.self
     const outdated = outdatedText(peer, this.#known.clusterVersion)
     if (outdated !== undefined) throw refusal('version', outdated, node)
+    if (highestCommon(peer.protocol, this.#protocol) === undefined)
+      throw refusal(
+        'protocol',
+        `${peer.isOperator ? 'this command or joining node' : `node ${node}`} speaks protocol ${formatRange(peer.protocol)}, ` +
+          `node ${nodeId} speaks ${formatRange(this.#protocol)}: upgrade the older one, by way of a release that speaks both`,
+      )
     if (peer.isOperator) return
     if (isOperator) return observer?.onVerdict({ kind: 'accept' }, peer)
     const before = this.#known.get(node)

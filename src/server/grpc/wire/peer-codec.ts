@@ -23,7 +23,7 @@ export interface Hello {
   readonly isOperator: boolean
   /** The advertised 'host:port'; '' if there is none. */
   readonly address: string
-  /** Settings that must be equal on all nodes. Empty for CLI commands and earlier releases. */
+  /** Settings that must be equal on all nodes. Empty for CLI commands. */
   readonly numbers: ReadonlyMap<string, number>
   /** Absent for a release that sends none. */
   readonly evidence?: DiskEvidence

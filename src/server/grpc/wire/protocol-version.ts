@@ -9,14 +9,13 @@ export interface ProtocolRange {
 }
 
 /** Increment `max` once per release with an incompatible change. Raise `min` at least one release later, to drop support. */
-export const PROTOCOL: ProtocolRange = Object.freeze({ min: 1, max: 4 })
+export const PROTOCOL: ProtocolRange = Object.freeze({ min: 4, max: 4 })
 
-/** The version that introduced dedicated sockets for long-lived streams. */
-export const SOCKETS_PROTOCOL = 2
-/** The version that introduced the `urgency` element on those sockets. */
-export const URGENCY_PROTOCOL = 3
-/** The version that introduced snapshots which outlast a connection. */
-export const RESUMABLE_SNAPSHOTS_PROTOCOL = 4
+/**
+ * The range in a node's hello. It starts at 1, so that an older release completes the handshake, which all versions share, and is refused
+ * once both sides are authenticated. Only such a refusal makes a node stop before it opens the data that the older release still needs.
+ */
+export const announcedRange = ({ max }: ProtocolRange): ProtocolRange => ({ min: 1, max })
 
 /** Undefined if the ranges do not overlap. */
 export function highestCommon(some: ProtocolRange, others: ProtocolRange): number | undefined {

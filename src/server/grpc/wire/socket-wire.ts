@@ -11,7 +11,6 @@ import type { Clock, Timer } from '#base/port/clock'
 import { malformed } from '#contract/proto/message-codec'
 import { NO_BYTES } from '../grpc-call.ts'
 import { WINDOW_BYTES } from '../grpc-options.ts'
-import { URGENCY_PROTOCOL } from './protocol-version.ts'
 import { ElementReader, encodeElement, KIND } from './socket-codec.ts'
 import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from './status.ts'
 import type { ClientWire, ServerWire, WireListener } from './wire.ts'
@@ -32,8 +31,6 @@ export interface DirectSocket {
 }
 
 export interface SocketWireOptions {
-  /** The negotiated version. */
-  readonly protocol: number
   /** Applies in both directions. */
   readonly messageBytesMax: number
   readonly directSocket: (socket: Socket) => DirectSocket
@@ -53,7 +50,7 @@ export class SocketWire implements ClientWire, ServerWire {
   #listener: WireListener | undefined
   #timer: Timer | undefined
   #silentTicks = 0
-  /** Both sides start with the value that fits a peer which announces none. */
+  /** Both sides start with the same value, and announce only changes. */
   #sentUrgency: number = URGENCY.lastHop
   #receivedUrgency: number = URGENCY.lastHop
   /** Message bytes sent for which no credit has been returned. */
@@ -142,7 +139,7 @@ export class SocketWire implements ClientWire, ServerWire {
 
   #announceUrgency(): void {
     const urgency = this.#clock.coalescer?.peerUrgency ?? this.#sentUrgency
-    if (urgency === this.#sentUrgency || this.#options.protocol < URGENCY_PROTOCOL) return
+    if (urgency === this.#sentUrgency) return
     this.#sentUrgency = urgency
     this.#send(KIND.urgency, Buffer.of(urgency))
   }

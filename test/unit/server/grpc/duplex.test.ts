@@ -8,28 +8,22 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
 import { TcpGate } from '../../../cluster/tcp-gate.ts'
 import { duplexSuite, fill, Side } from '../../../suite/duplex.ts'
-import { GrpcTestNode, type GrpcTestNodeOptions, WITHOUT_SOCKETS } from './grpc-test-node.ts'
+import { GrpcTestNode, refuseSockets } from './grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 
-async function nodes(
-  context: TestContext,
-  duplex: ReadonlyMap<string, DuplexHandler>,
-  second: Partial<GrpcTestNodeOptions> = {},
-): Promise<readonly [GrpcTestNode, GrpcTestNode]> {
+async function nodes(context: TestContext, duplex: ReadonlyMap<string, DuplexHandler>): Promise<readonly [GrpcTestNode, GrpcTestNode]> {
   const one = await GrpcTestNode.start(context, { nodeId: 1 })
-  const two = await GrpcTestNode.start(context, { nodeId: 2, ...second })
+  const two = await GrpcTestNode.start(context, { nodeId: 2 })
   two.server.register('Test', { unary: new Map(), serverStream: new Map(), duplex })
   one.knows(two, { nodeId: 3, address: '127.0.0.1:1' })
   return [one, two]
 }
 
-for (const [name, second] of [
-  ['a socket', {}],
-  ['gRPC', WITHOUT_SOCKETS],
-] as const)
+for (const name of ['a socket', 'gRPC'])
   duplexSuite(name, async (context, duplex) => {
-    const [one] = await nodes(context, duplex, second)
+    if (name === 'gRPC') refuseSockets(context)
+    const [one] = await nodes(context, duplex)
     return (call, listener, to = 2) => one.client.duplex(to, call, listener)
   })
 

@@ -11,6 +11,7 @@ import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { type ClusterProtection, type ClusterTls, type GrpcServer, type HandshakeObserver, type KnownPeers, refusalText } from '#server'
 import { createClusterGrpc } from '../../../../src/server/grpc/index.ts'
 import { type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from '../../../../src/server/grpc/trust/disk-evidence.ts'
+import { PeerAuthenticator } from '../../../../src/server/grpc/trust/peer-authenticator.ts'
 
 /** Remembers disks but no incarnations, so that a test can restart a node without carrying its memory over. */
 export class RememberedPeers implements KnownPeers {
@@ -54,8 +55,10 @@ export interface GrpcTestNodeOptions {
 
 export const OPEN: ClusterProtection = { secret: '', tls: undefined }
 
-/** Simulates the release that carries all streams over gRPC. */
-export const WITHOUT_SOCKETS: Partial<GrpcTestNodeOptions> = { protocol: { min: 1, max: 1 } }
+/** Until the test ends, nodes refuse every dedicated socket, so that streams fall back to gRPC as behind an HTTP/2 proxy. */
+export function refuseSockets({ mock }: TestContext): void {
+  mock.method(PeerAuthenticator.prototype, 'redeem', () => undefined)
+}
 
 export const SOCKET_STREAMS = 'robustmq_grpc_socket_streams_total'
 

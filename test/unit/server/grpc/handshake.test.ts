@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Peer authentication: the node handshake, secrets and certificates (M4, R35).
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it, type TestContext } from 'node:test'
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { PemFile } from '#base/port/network'
 import type { ClusterProtection, ClusterTls } from '#server'
 import { checkClusterTls, createClusterGrpc } from '../../../../src/server/grpc/index.ts'
+import { isOutdated } from '../../../../src/server/grpc/trust/peer-registry.ts'
 import { encodeHello } from '../../../../src/server/grpc/wire/peer-codec.ts'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { GrpcTestNode, type GrpcTestNodeOptions, OPEN, pair, RememberedPeers, SOCKET_STREAMS } from './grpc-test-node.ts'
@@ -124,11 +127,20 @@ describe('node handshake', () => {
     await Promise.all([two.until(() => two.frames.length === 1), one.until(() => one.frames.length === 1)])
     for (const node of [one, two]) assert.equal(node.gauges.get('robustmq_grpc_protocol')?.(), 2)
     const three = await GrpcTestNode.start(context, { nodeId: 3, protocol: { min: 3, max: 4 } })
+    const advice = /node 1 speaks protocol 1 to 2, node 3 speaks 3 to 4: upgrade the older one/
     three.knows(one)
     await three.until(() => three.lines.length > 0)
-    assert.match(three.reasons()[0] ?? '', /node 3 .* speaks protocol 3 to 4, node 1 speaks 1 to 2: upgrade the older one/)
-    assert.equal(one.counts.get('robustmq_grpc_refused_total protocol'), 1)
-    assert.equal(one.known.disks.get(3), undefined)
+    assert.match(three.reasons()[0] ?? '', advice)
+    one.knows(three)
+    await one.until(() => one.reasons().some((reason) => advice.test(reason)))
+    assert.ok((three.counts.get('robustmq_grpc_refused_total protocol') ?? 0) > 0)
+    assert.equal(three.known.disks.get(1), undefined)
+  })
+
+  it('R55 a node below the version floor is refused as outdated, although it shares no protocol version either', async (context) => {
+    const [one, two] = await pair(context, {}, { protocol: { min: 1, max: 3 }, programVersion: VERSION_FLOOR - 1 })
+    await assert.rejects(one.client.unary(2, 'Echo/echo', Buffer.alloc(0), 5000), (error) => isPlatformError(error) && isOutdated(error, 2))
+    await two.until(() => two.reasons().some((reason) => /node 2 runs a release before/.test(reason)))
   })
 
   it('the same secret lets nodes talk', async (context) => {

@@ -65,7 +65,7 @@ describe('an operator', () => {
   it('takes no part in consensus', async (context) => {
     const two = await GrpcTestNode.start(context, { nodeId: 2 })
     const { client } = operator(context, secret(''), two)
-    for (const call of ['Peer/Frames', 'Peer/Snapshot', 'Peer/ResumableSnapshot'])
+    for (const call of ['Peer/Frames', 'Peer/ResumableSnapshot'])
       await assert.rejects(client.unary(2, call, NOTHING, 5000), (error) => isPlatformError(error, ERROR_CODES.invalid))
     assert.deepEqual(two.frames, [])
   })

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { it, type TestContext } from 'node:test'
-import { type GrpcTestNode, type GrpcTestNodeOptions, pair } from './grpc-test-node.ts'
+import { type GrpcTestNode, pair, refuseSockets, SOCKET_STREAMS } from './grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 const CHUNKS = Array.from({ length: 24 }, (_, ordinal) => Buffer.alloc(MIB / 4, ordinal))
@@ -30,12 +30,12 @@ async function breakAfter(context: TestContext, from: GrpcTestNode, to: GrpcTest
   return line
 }
 
-async function setUp(context: TestContext, options: Partial<GrpcTestNodeOptions> = {}) {
+async function setUp(context: TestContext) {
   const taken: Buffer[] = []
   const onSnapshot = async (_: number, __: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> => {
     for await (const chunk of chunks) taken.push(chunk)
   }
-  const [one, two] = await pair(context, {}, { ...options, onSnapshot })
+  const [one, two] = await pair(context, {}, { onSnapshot })
   async function* chunks(): AsyncIterable<Buffer> {
     yield* CHUNKS
   }
@@ -53,8 +53,11 @@ it('a snapshot resumes over a line that never carries the whole of it', async (c
   assert.ok(line.breaks >= 3)
 })
 
-it('a peer with the protocol of 0.2.0 gets a snapshot in one call', async (context) => {
-  assert.ok(await (await setUp(context, { protocol: { min: 1, max: 3 } })).arrivesWhole())
+it('a snapshot goes by gRPC where a dedicated socket is refused', async (context) => {
+  refuseSockets(context)
+  const { two, arrivesWhole } = await setUp(context)
+  assert.ok(await arrivesWhole())
+  assert.equal(two.counts.get(SOCKET_STREAMS), undefined)
 })
 
 it('old entries of many groups take turns, so that none is dropped and a live append overtakes them', async (context) => {

@@ -11,10 +11,10 @@ import { asOneBuffer } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { directSocket, NodeClock } from '#runtime'
-import { PROTOCOL, SOCKETS_PROTOCOL, URGENCY_PROTOCOL } from '../../../../src/server/grpc/wire/protocol-version.ts'
+
 import { ElementReader, encodeElement, encodePreface, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
 import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
-import { GrpcTestNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-test-node.ts'
+import { GrpcTestNode, pair, SOCKET_STREAMS } from './grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 
@@ -64,12 +64,6 @@ it('frames of each class have a socket', async (context) => {
   const [one, two] = await pair(context)
   await sendBothClasses(one, two)
   assert.equal(two.counts.get(SOCKET_STREAMS), 2)
-})
-
-it('R55 frames to and from a node of the release before go by gRPC', async (context) => {
-  const [one, two] = await pair(context, {}, WITHOUT_SOCKETS)
-  await Promise.all([sendBothClasses(one, two), sendBothClasses(two, one)])
-  for (const node of [one, two]) assert.equal(node.counts.get(SOCKET_STREAMS), undefined)
 })
 
 it('frames go by gRPC through a proxy that passes nothing else', async (context) => {
@@ -125,7 +119,7 @@ for (const [what, bytes, code] of [
   it(`${what} closes the connection of a paused reader`, async (context) => {
     const socket = connect(await listen(context, (writer) => writer.resume().write(bytes)), '127.0.0.1')
     const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
-    const wire = new SocketWire(socket, new NodeClock(), { protocol: PROTOCOL.max, messageBytesMax: MIB, directSocket, broken })
+    const wire = new SocketWire(socket, new NodeClock(), { messageBytesMax: MIB, directSocket, broken })
     context.after(() => wire.cancel())
     wire.pause()
     const error = await new Promise<PlatformError>((onBreak) =>
@@ -136,7 +130,7 @@ for (const [what, bytes, code] of [
 
 it('messages arrive whole and in order across full, partial and blocked socket writes', async (context) => {
   const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
-  const options = { protocol: PROTOCOL.max, messageBytesMax: 16 * MIB, directSocket, broken }
+  const options = { messageBytesMax: 16 * MIB, directSocket, broken }
   // The large one is more than the buffers of a socket hold, and nobody reads while it is written.
   const messages = [Buffer.from('first'), [randomBytes(5000), randomBytes(12 * MIB), randomBytes(7)], Buffer.from('last')]
   const arrived: Buffer[] = []
@@ -156,24 +150,22 @@ it('messages arrive whole and in order across full, partial and blocked socket w
   assert.ok(messages.every((message, at) => asOneBuffer(message).equals(arrived[at] as Buffer)))
 })
 
-it('a wire announces a change of its urgency once, and not to an older peer', async (context) => {
-  const kindsSentIn = async (protocol: number): Promise<readonly number[]> => {
-    const kinds: number[] = []
-    const reader = new ElementReader(MIB, (kind) => kinds.push(kind))
-    const socket = connect(await listen(context, (peer) => peer.on('data', (chunk) => reader.add(chunk))), '127.0.0.1')
-    await once(socket, 'connect')
-    const wire = new SocketWire(socket, new NodeClock(), {
-      protocol,
-      messageBytesMax: MIB,
-      directSocket,
-      broken: (reason) => new PlatformError(ERROR_CODES.unreachable, reason),
-    })
-    context.after(() => wire.cancel())
-    for (const text of ['one', 'two']) wire.write(Buffer.from(text), () => {})
-    wire.end()
-    while (!kinds.includes(KIND.end)) await nextTurn()
-    return kinds.filter((kind) => kind !== KIND.credit)
-  }
-  assert.deepEqual(await kindsSentIn(URGENCY_PROTOCOL), [KIND.urgency, KIND.message, KIND.message, KIND.end])
-  assert.deepEqual(await kindsSentIn(SOCKETS_PROTOCOL), [KIND.message, KIND.message, KIND.end])
+it('a wire announces a change of its urgency once', async (context) => {
+  const kinds: number[] = []
+  const reader = new ElementReader(MIB, (kind) => kinds.push(kind))
+  const socket = connect(await listen(context, (peer) => peer.on('data', (chunk) => reader.add(chunk))), '127.0.0.1')
+  await once(socket, 'connect')
+  const wire = new SocketWire(socket, new NodeClock(), {
+    messageBytesMax: MIB,
+    directSocket,
+    broken: (reason) => new PlatformError(ERROR_CODES.unreachable, reason),
+  })
+  context.after(() => wire.cancel())
+  for (const text of ['one', 'two']) wire.write(Buffer.from(text), () => {})
+  wire.end()
+  while (!kinds.includes(KIND.end)) await nextTurn()
+  assert.deepEqual(
+    kinds.filter((kind) => kind !== KIND.credit),
+    [KIND.urgency, KIND.message, KIND.message, KIND.end],
+  )
 })

@@ -3,10 +3,11 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { it } from 'node:test'
-import { GrpcTestNode, WITHOUT_SOCKETS } from './grpc-test-node.ts'
+import { GrpcTestNode, refuseSockets } from './grpc-test-node.ts'
 
 it('three mebibytes of entries reach a node whose replies are blocked', { timeout: 120_000 }, async (context) => {
-  const two = await GrpcTestNode.start(context, { nodeId: 2, ...WITHOUT_SOCKETS })
+  refuseSockets(context)
+  const two = await GrpcTestNode.start(context, { nodeId: 2 })
   const links: { readonly caller: Socket; readonly called: Socket }[] = []
   const between = createServer((caller) => {
     const called = connect(two.port, '127.0.0.1')

@@ -214,20 +214,6 @@ describe('named listeners', () => {
     assert.deepEqual([addressesOn(nodes, 'external'), addressesOn(nodes, 'kafka')], [['1 one:9094'], ['2 127.0.0.1:9092']])
   })
 
-  test('heartbeats of 0.2.0 are understood and answered', async () => {
-    const nodes = new Nodes()
-    const greet = async () =>
-      ((await nodes.greet(1, { node: 2, endpoints: { plain: { port: 9192 } } })) as { endpoints?: { plain: { port: number } } }).endpoints
-    await nodes.add(1, external('one'))
-    assert.equal((await greet())?.plain.port, 9092)
-    assert.deepEqual(addressesOn(nodes, 'kafka'), ['1 127.0.0.1:9092', '2 reached:9192'])
-    assert.deepEqual(addressesOn(nodes, 'external'), ['1 one:9094'])
-    await nodes.add(1, 'kafka.port=0', external('one', { name: 'kafka' }))
-    assert.equal((await greet())?.plain.port, 9094)
-    await nodes.add(1, 'kafka.port=0', external('one'))
-    assert.equal(await greet(), undefined)
-  })
-
   test('advertised.listeners shows all of them', () => {
     assert.equal(formatAdvertisedListeners(configOf(external('::1')), 'reached'), 'PLAINTEXT://127.0.0.1:9092,EXTERNAL://[::1]:9094')
   })
