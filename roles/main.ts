@@ -136,14 +136,15 @@ async function run(command: ConfigOptions & StartOptions): Promise<void> {
   })
 }
 
-/** Whether the configuration, and the files that it names, are valid. */
+/** Whether the configuration, and the files that it names, are valid, and need no edit for an upgrade. */
 async function check(command: ConfigOptions): Promise<boolean> {
   const { checkFiles } = await import('./configuration/check-files.ts')
   const { withStoredCounts } = await import('./cluster/cluster-counts.ts')
   const { withAssignedId } = await import('./cluster/assigned-id.ts')
   const files = new NodeFileReader()
   const loaded = await withAssignedId(files, await nodeConfigOrExit(read(command)))
-  const problems = await checkFiles(files, (await withStoredCounts(files, loaded)).config)
+  const { config } = await withStoredCounts(files, loaded)
+  const problems = [...(await checkFiles(files, config)), ...(await upgradeProblems(files, config))]
   for (const problem of problems) printError(problem)
   for (const error of exposureErrors(loaded, 'unless the cluster stores users and refuses anonymous clients'))
     printError(`warning: ${formatConfigError(error)}`)
@@ -151,6 +152,18 @@ async function check(command: ConfigOptions): Promise<boolean> {
   warnOfEnvironment(loaded)
   if (problems.length === 0) process.stdout.write('the configuration is valid\n')
   return problems.length === 0
+}
+
+/** Only tenants and connectors can need an edit, and the check loads most of the server. */
+async function upgradeProblems(files: NodeFileReader, config: Config): Promise<readonly string[]> {
+  if (config.tenant.length + config.connector.length === 0) return []
+  const { checkUpgrade } = await import('./migration/offline-check.ts')
+  try {
+    return await checkUpgrade(files, config)
+  } catch (error) {
+    if (!isPlatformError(error)) throw error
+    return [`cannot tell whether the upgrade needs an edit; run this as the node's user: ${error.message}`]
+  }
 }
 
 async function runEmbedded(): Promise<void> {

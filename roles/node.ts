@@ -2,7 +2,7 @@
 // A node's lifecycle: components start in order and stop in reverse order.
 
 import { assert } from '#base/assert'
-import { collectRisks, type RollbackRisk } from '#base/compatibility/rollback-risk'
+import { collectRisks } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { messageOf } from '#base/error'
@@ -94,7 +94,7 @@ export class Node {
     return this.#components.flatMap((component) => (component.warnings?.() ?? []).map((warning) => `${component.name}: ${warning}`))
   }
 
-  rollbackRisks(): Promise<readonly RollbackRisk[]> {
+  rollbackRisks(): Promise<readonly string[]> {
     return collectRisks(this.#clock, this.#components)
   }
 

@@ -41,7 +41,7 @@ import { openDisk, storeSpace } from './disk-space.ts'
 import { openHostAuthorizer } from './embed/host-authorizer.ts'
 
 /** RocksDB's directory under data_path. The write-ahead log has a separate one. */
-const KV_DIRECTORY = 'kv'
+export const KV_DIRECTORY = 'kv'
 
 export interface RealPorts extends Ports {
   readonly metrics: PrometheusMetrics

@@ -10,7 +10,7 @@ import { IDENTITY_FILE } from './identity.ts'
 import { ADMISSION_MS, requestAdmission, type StartupPorts } from './member-query.ts'
 
 /** A separate subdirectory of data_path, so that emptying it cannot destroy the data of a node whose roles were changed. */
-const DIRECTORY = 'broker'
+export const BROKER_DIRECTORY = 'broker'
 /** Earlier releases wrote the files of connectors into that subdirectory. */
 const EARLIER_EXPORTS = 'export'
 
@@ -28,7 +28,7 @@ export async function joinAsBroker(ports: StartupPorts, config: Config): Promise
     const nodeId = await new RpcAdminClient(client, member, ADMISSION_MS).admitBroker(joinAddress(nodeIp, config.grpcPort))
     return { nodeId, nodeIp }
   })
-  const dataPath = `${config.dataPath}/${DIRECTORY}`
+  const dataPath = `${config.dataPath}/${BROKER_DIRECTORY}`
   await emptyDirectory(dataPath, EARLIER_EXPORTS)
   return { ...config, ...entry, dataPath, join: true }
 }

@@ -5,7 +5,7 @@
 //
 // Readmitting a node id starts a new generation of it. The node adopts that generation here, with empty data (D-050, D-051).
 //
-// The same query finds members of a release below the version floor. The node then stops with its data untouched, so that the release
+// The same query finds members that run below the version floor. The node then stops with its data untouched, so that the release
 // to upgrade through can still open it (D-1720).
 
 import { VERSION_FLOOR } from '#base/compatibility/releases'
@@ -32,6 +32,7 @@ import {
 } from './data-directory.ts'
 import { acceptIdentity, IDENTITY_FILE } from './identity.ts'
 import { queryMembers, type Reply, type StartupPorts } from './member-query.ts'
+import { requireFinalized } from './upgrade-check.ts'
 
 /** A member that takes longer counts as unreachable. The handshakes of the running node still apply its evidence. */
 const RESPONSE_TIMEOUT_MS = 3_000
@@ -80,12 +81,13 @@ export async function checkDisk(ports: StartupPorts, config: Config): Promise<Co
     const outdated = replies.find((reply) => reply !== undefined && 'outdated' in reply)?.outdated
     if (outdated !== undefined && !hasPassedFloor(local, responses))
       throw new PlatformError(ERROR_CODES.dataVersion, belowFloorText(outdated))
+    if (!hasPassedFloor(local, responses)) await Promise.all(responses.map(({ hello }) => requireFinalized(operator, hello)))
     // The directory is not locked yet. Reading it after the responses keeps it from looking stale when another process is using it.
     return await decideStartup(ports, config, await inspect(ports, config), responses)
   })
 }
 
-/** Whether the cluster already serves on this release. An outdated member is then refused, and stops nobody. */
+/** Whether the cluster version has reached the floor. An outdated member is then refused, and stops nobody. */
 const hasPassedFloor = ({ peers }: LocalData, responses: readonly MemberResponse[]): boolean =>
   peers.clusterVersion >= VERSION_FLOOR ||
   responses.some(({ hello }) => hello.programVersion > VERSION_FLOOR && hello.evidence?.hasQuorum === true)

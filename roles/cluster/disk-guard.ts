@@ -2,6 +2,7 @@
 // Acts on the verdicts of a running node's handshakes: stops a node whose disk is wrong, and reports disputes on /health/ready (D-050).
 import type { Component } from '#base/component'
 import type { Ports } from '#base/port/ports'
+import { PROGRAM_VERSION } from '#meta'
 import { type DiskVerdict, type HandshakeObserver, type Hello, type PeerFile, refusalText } from '#server'
 import { recordRefusal, refusalError } from './data-directory.ts'
 
@@ -14,6 +15,8 @@ type GuardPorts = Pick<Ports, 'clock' | 'disk' | 'logger' | 'crash'>
 export class DiskGuard implements Component, HandshakeObserver {
   readonly name = 'disk identity'
   readonly peers: PeerFile
+  /** The peers whose latest handshake announced an earlier release. */
+  readonly olderPeers = new Set<number>()
   /** Replaced once the metadata group exists. */
   hasQuorum = (): boolean => false
   readonly #ports: GuardPorts
@@ -58,7 +61,9 @@ export class DiskGuard implements Component, HandshakeObserver {
     return this.hasQuorum() ? this.#recentConflicts() : []
   }
 
-  onVerdict(verdict: DiskVerdict, { node, address }: Hello): void {
+  onVerdict(verdict: DiskVerdict, { node, address, programVersion }: Hello): void {
+    if (verdict.kind === 'accept' && programVersion < PROGRAM_VERSION) this.olderPeers.add(node)
+    else this.olderPeers.delete(node)
     if (verdict.kind === 'accept' || this.#refusal !== undefined) return
     const { clock, disk, crash } = this.#ports
     const text = refusalText(verdict, this.#node, node)

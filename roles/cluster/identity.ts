@@ -21,7 +21,7 @@ export interface Identity {
   readonly diskId: string
   /** The fixed settings by path. */
   readonly settings: ReadonlyMap<string, unknown>
-  /** The highest cluster version whose data the directory may hold. At least the version floor. */
+  /** The highest cluster version whose data the directory may hold. */
   readonly clusterVersion: number
 }
 

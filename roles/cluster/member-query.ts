@@ -14,10 +14,12 @@ import { loadGrpc, type OperatorClient } from '#server'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { withHealth } from '../wiring/startup-health.ts'
 import { linkOptions } from './cluster-grpc.ts'
+import { requireFinalized } from './upgrade-check.ts'
 
 /** Deadline of one call that a joining node makes. */
 export const ADMISSION_MS = 10_000
 const AWAITING_ADMISSION = 'waiting for admission to the cluster'
+const FINAL: readonly unknown[] = [ERROR_CODES.configInvalid, ERROR_CODES.dataVersion]
 const PAUSE_MS = 1_000
 /** A waiting node logs one warning per this many attempts. */
 const ATTEMPTS_PER_WARNING = 10
@@ -76,7 +78,7 @@ export function retryUntilAnswered<Answer>(
 
 /**
  * Calls `admit` with each member of `meta_addrs` in turn until one call succeeds. `nodeIp` is where that member can reach this node.
- * A rejection with configInvalid is final; other platform errors are retried.
+ * A rejection with configInvalid or dataVersion is final; other platform errors are retried.
  */
 export function requestAdmission<Answer>(
   ports: StartupPorts,
@@ -88,9 +90,10 @@ export function requestAdmission<Answer>(
     const problems = new Set<string>()
     for (const { node, address } of config.metaAddrs) {
       try {
+        await requireFinalized(operator, await operator.handshake(node))
         return { answer: await admit(operator, node, await advertisedHost(config.nodeIp, address)) }
       } catch (error) {
-        if (!isPlatformError(error) || error.code === ERROR_CODES.configInvalid) throw error
+        if (!isPlatformError(error) || FINAL.includes(error.code)) throw error
         problems.add(error.message)
       }
     }

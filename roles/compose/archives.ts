@@ -9,6 +9,7 @@ import type { Archives } from '#contract/client/pack-store'
 import type { ArchiveOptions } from '#engine'
 import type { MetaService } from '#meta'
 import { type ConfiguredArchives, readOnlyOnTrial } from '#storage'
+import type { Migration } from '../migration/migration.ts'
 
 /** The configured archives, which the simulator replaces. */
 export type NodeArchives = Archives & Component & Pick<ConfiguredArchives, 'describe' | 'conflictOf'>
@@ -25,6 +26,7 @@ export const archiveOptions = (
   config: Config,
   meta: MetaService,
   points: RecoveryPoints,
+  migration: Pick<Migration, 'wholePacksBeforeMs'>,
 ): ArchiveOptions => ({
   archives: readOnlyOnTrial(archives, meta.restoration),
   restoration: meta.restoration,
@@ -35,6 +37,6 @@ export const archiveOptions = (
   kv: meta.kv,
   clusterName: config.clusterName,
   intakeEpochMs: config.engine.intakeEpoch,
-  compatibility: meta.compatibility,
+  wholePacksBeforeMs: () => migration.wholePacksBeforeMs,
   cacheBytes: () => config.engine.archiveCacheBytes,
 })

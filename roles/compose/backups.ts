@@ -93,7 +93,7 @@ export function composeBackups(
   const barrier = cluster?.barrier && new QueueBarrier(exportPorts.random, cluster.barrier, nodes, hosts, engine.nodeQueues)
   const groups = backupGroups(config, meta, () => peersOf(ports, cluster), barrier)
   const collector = new GroupCollector(exportPorts, exporter, groups)
-  const { restoration, compatibility } = meta
+  const { restoration } = meta
   const writable = readOnlyOnTrial(archives, restoration)
   const marks = new SeriesMarks(
     ports,
@@ -116,13 +116,13 @@ export function composeBackups(
     mayDelete: (archive) => archiving.writer.mayDelete(archive),
     seriesMark: (archive) => marks.of(archive),
     records: () => collector.records('tables'),
-    stateVersion: async () => (meta.compatibility.allows('snapshotRenewals') ? await versions.current() : undefined),
+    stateVersion: () => versions.current(),
     inventory: () => new MetaObjectCounter(),
     splits,
     clusterVersion,
   })
   const continuous = new ContinuousBackup(backupPorts, config, {
-    ...{ state, groups, replicas, barrier, collector, compatibility },
+    ...{ state, groups, replicas, barrier, collector },
     isStandalone: cluster === undefined,
     archives: writable,
     local: exporter,

@@ -61,7 +61,7 @@ export function composeEngine(
   const { stripes, memoryBytes, tailBytes, scrubRate, segmentBytes, independentLogsMax, retention } = config.engine
   const isEngine = config.roles.includes('engine')
   const keepsRecords = hasDurableLogs(config.roles)
-  const scrubbed = scrubTargets(host, GROUP.log, meta.compatibility)
+  const scrubbed = scrubTargets(host, GROUP.log)
   const diskSpace = {
     disk: ports.disk,
     freeMinBytes: config.limits.diskFreeMin,

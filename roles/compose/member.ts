@@ -46,6 +46,8 @@ import {
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
 import { AllNodes, type ClusterSettings, type JoinService, withoutLimits } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
+import { upgradeCheck } from '../cluster/upgrade-check.ts'
+import type { Migration } from '../migration/migration.ts'
 import { composeAdmin, type NodeView, type PlacementView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import { composeHealth } from '../wiring/health.ts'
@@ -61,7 +63,7 @@ import { localStorageOf, membershipChanges } from './replicas.ts'
 import { composeSettings, configFacts } from './settings.ts'
 import { composeSplitAdvisor } from './split-advisor.ts'
 import { composeSplits } from './splits.ts'
-import { composeUpgrade } from './upgrade.ts'
+import { composeMigration, composeUpgrade } from './upgrade.ts'
 
 /** Deadline of a status or membership query to another node. */
 const QUERY_TIMEOUT_MS = 5_000
@@ -132,7 +134,11 @@ export function composeMember(
   const replicas = new ReplicaCounts(TopicResolver.ofConfig(config))
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const backupState = new BackupState(clock, service.tables)
+  const tenants = new TenantTable(clock, service.tables)
+  const facts = configFacts(view, (given) => settings.isAgreed(given))
+  const migration = composeMigration(ports, config, view, { meta: service, tenants, archives: stores.archives, facts })
   const engineDeps = {
+    migration,
     backupState,
     service,
     controller,
@@ -143,10 +149,8 @@ export function composeMember(
     placement: () => placement,
   }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
-  const tenants = new TenantTable(clock, service.tables)
   const audit = composeAudit(ports, config, view, service, tenants)
-  const facts = configFacts(view, (given) => settings.isAgreed(given))
-  const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols, facts, backupState }
+  const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols, facts, backupState, migration }
   const messaging = engine ? composeMessaging(ports, config, engine, services, clusterDeps) : withoutLogs(ports, config, host, service)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, () => settings.isSettled) }
@@ -223,6 +227,7 @@ const statusQuery =
 interface EngineDeps extends Pick<LogReplication, 'routes'> {
   readonly service: MetaService
   readonly backupState: BackupState
+  readonly migration: Migration
   readonly controller: Controller
   readonly root: RaftGroup
   readonly others: () => readonly number[]
@@ -237,7 +242,7 @@ function composeReplicatedEngine(
   host: RaftHost,
   stores: MemberStores,
   { server, client, bootEpoch }: ClusterLinks,
-  { service, controller, root, others, replicas, routes, placement, backupState }: EngineDeps,
+  { service, controller, root, others, replicas, routes, placement, backupState, migration }: EngineDeps,
 ): EngineService {
   const members = (): ReturnType<RaftGroup['status']>['conf'] => root.status().conf
   const fullNodes = (): readonly number[] => placement().fullNodes()
@@ -257,7 +262,7 @@ function composeReplicatedEngine(
   const shared = { routes, options, copies: stores.copies, reserve: stores.reserve }
   // Stored topic settings may keep more than the file, so nothing expires until they are loaded.
   return composeEngine(ports, withoutLimits(config), host, service, stores.segments, shared, {
-    ...archiveOptions(stores, config, service, backupState),
+    ...archiveOptions(stores, config, service, backupState, migration),
     fullNodes,
   })
 }
@@ -381,7 +386,7 @@ function serveMembership(
 
 /** A meta-only node runs only a scrubber in place of the messaging components. */
 const withoutLogs = (ports: Ports, { engine }: Config, host: RaftHost, meta: MetaService): MessagingComponents => ({
-  components: [new NodeScrubber(ports, scrubTargets(host, GROUP.log, meta.compatibility), engine.scrubRate)],
+  components: [new NodeScrubber(ports, scrubTargets(host, GROUP.log), engine.scrubRate)],
   routes: topicSettingsRoutes(new TopicEditor(meta.defaultTenant)),
   connections: () => 0,
 })
@@ -443,7 +448,7 @@ function composeController(
 function composeTrust(
   ports: Ports,
   { server, joins, guard }: ClusterLinks,
-  { tables, members }: MetaService,
+  { tables, members, versions }: MetaService,
   metadata: RaftGroup,
   replicaModes: ReplicaModes,
 ): { readonly early: readonly Component[]; readonly late: readonly Component[] } {
@@ -456,5 +461,5 @@ function composeTrust(
     isRemoved: async (node) => !membersOf(metadata).includes(node) && (await members.incarnations()).some((life) => life.node === node),
     resetReplica: (group, node) => replicaModes.set(group, node, 'partial'),
   })
-  return { early: [guard], late: [service, tokens] }
+  return { early: [guard], late: [upgradeCheck(versions, guard), service, tokens] }
 }

@@ -13,14 +13,13 @@ import { type ApiRoute, buildRoutes } from '#contract/http/route'
 import { type EngineService, storageRoutes } from '#engine'
 import type { ConfigFacts } from '#messaging'
 import { configEffects } from '#messaging'
-import { defaultsRoutes, type MetaService } from '#meta'
+import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import type { AuditLog } from '#server'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
-import { composeFormerBehaviours } from './former-behaviours.ts'
 import { composeStack } from './stack.ts'
 import type { RunningTenant } from './tenant.ts'
 import { barrierOfAll, type ComposedTenants, composeTenants } from './tenants.ts'
@@ -48,13 +47,14 @@ export interface NodeServices {
   readonly protocols: readonly ProtocolFactory[]
   readonly facts: ConfigFacts
   readonly backupState: ChangeHolder
+  readonly migration: Component
 }
 
 export function composeMessaging(
   ports: Ports,
   config: Config,
   engine: EngineService,
-  { meta, tenants, archives, nodes, alarms, audit, protocols, facts, backupState }: NodeServices,
+  { meta, tenants, archives, nodes, alarms, audit, protocols, facts, backupState, migration }: NodeServices,
   cluster: ClusterDeps | undefined,
 ): MessagingComponents {
   const common = { ports, meta, engine, nodes, audit, protocols, facts, cluster }
@@ -74,11 +74,10 @@ export function composeMessaging(
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat(engine.placement))
   const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
-  const behaviours = composeFormerBehaviours(config, { clock: ports.clock, meta, engine: engine.defaultTenant, tenants, stack, others })
   return {
     ...stack,
-    components: [...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
-    routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes, ...defaultsRoutes(behaviours)],
+    components: [migration, ...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
+    routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes],
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
       ...broker.shared.observers.systemValues.stats,

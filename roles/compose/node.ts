@@ -28,7 +28,7 @@ import { standalonePlacement } from './replicas.ts'
 import { configFacts } from './settings.ts'
 import { composeSplits } from './splits.ts'
 import { composeStorage } from './storage.ts'
-import { composeUpgrade } from './upgrade.ts'
+import { composeMigration, composeUpgrade } from './upgrade.ts'
 
 /** Directory of the write-ahead log below the data path. */
 export const WAL_DIRECTORY = 'wal'
@@ -106,6 +106,9 @@ function composeStandalone(
   const time = new ClockCheckpoints(clock, meta.tables, () => true, config.engine.qos0BatchTime > 0)
   const restored = new RestoredCluster(clock, meta.restoration, config, () => true)
   const backupState = new BackupState(clock, meta.tables)
+  const tenants = new TenantTable(clock, meta.tables)
+  const facts = configFacts(view, () => true)
+  const migration = composeMigration(ports, config, view, { meta, tenants, archives, facts })
   // Stored topic settings may keep more than the file, so nothing expires until they are loaded.
   const engine = composeEngine(
     ports,
@@ -114,12 +117,11 @@ function composeStandalone(
     meta,
     segments,
     undefined,
-    archiveOptions(stores, config, meta, backupState),
+    archiveOptions(stores, config, meta, backupState, migration),
   )
   const nodes = new AllNodes(config.nodeId, ports.clock)
-  const tenants = new TenantTable(clock, meta.tables)
   const audit = composeAudit(ports, config, view, meta, tenants)
-  const services = { meta, tenants, archives, nodes, alarms, audit, protocols, backupState, facts: configFacts(view, () => true) }
+  const services = { meta, tenants, archives, nodes, alarms, audit, protocols, backupState, facts, migration }
   const messaging = composeMessaging(ports, config, engine, services, undefined)
   const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }
   const splits = composeSplits(ports, meta, engine, nodes, tenants)

@@ -5,7 +5,6 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import type { ChangeHolder } from '#contract/change/held-change'
-import type { KeptBehaviour } from '#contract/change/kept-behaviour'
 import type { AuditFeed } from '#contract/client/audit'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { Ingest } from '#contract/http/ingest'
@@ -42,7 +41,6 @@ export interface Stack {
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
   readonly routes: readonly RouteSource[]
-  readonly keptBehaviours: () => Promise<readonly KeptBehaviour[]>
   readonly ingest: Ingest
   readonly registry: readonly RegistryRoute[]
   readonly management: ManagementApi | undefined
@@ -79,12 +77,11 @@ export function composeStack(
     broker,
     topics: topics.settings,
     changes: topics.changes,
-    settings: [broker.shared.messaging.views, topics.rollout, topics.settings, connectors.definitions, sites.definitions],
+    settings: [broker.shared.messaging.views, topics.settings, connectors.definitions, sites.definitions],
     components: [topics.handovers, connectors.connectionEvents, ...broker.components, holds, connectors, sites, searches, topics.changes],
     routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,
-    keptBehaviours: async () => topics.keptBehaviours(),
     ingest: connectors.ingest,
     registry: registryRoutes(broker.schemas, broker.guards),
   }

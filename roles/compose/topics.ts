@@ -8,7 +8,7 @@ import type { ChangeHolder } from '#contract/change/held-change'
 import { bestEffort, ESTIMATE_MS_MAX } from '#contract/http/preview'
 import type { TopicFacts } from '#contract/topic/explanation'
 import type { SizeScope } from '#contract/topic/lifetime'
-import { Placements, planOf } from '#contract/topic/placement'
+import { firstPlanOf, type PlacementFacts, Placements, planOf } from '#contract/topic/placement'
 import { storageQuotaOf } from '#contract/topic/storage-quota'
 import type { TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
@@ -21,13 +21,11 @@ import {
   HeldChanges,
   handoverRoutes,
   LossEstimator,
-  OrderRollout,
   storageChanges,
   type TenantChanges,
   TopicEditor,
   TopicHolds,
   TopicSettings,
-  topicBehaviours,
   topicSettingsRoutes,
 } from '#messaging'
 import type { TenantMeta } from '#meta'
@@ -53,7 +51,11 @@ export function composeTopics(
   holders: readonly ChangeHolder[],
 ) {
   const partitionedTopics = () => broker.partitionedTopics()
-  const placementsOf = (policy: TopicPolicy) => new Placements(planOf(policy, { isCluster: config.metaAddrs.length > 0 }))
+  const placementFacts = (): PlacementFacts => ({
+    isCluster: config.metaAddrs.length > 0,
+    movesSparkplug: meta.compatibility.has('sparkplugInSharedStripes'),
+  })
+  const placementsOf = (policy: TopicPolicy) => new Placements(planOf(policy, placementFacts()))
   const apply = (resolver: TopicResolver): void => {
     // The engine comes first, because the broker then places its topics again.
     engine.setTopics(resolver)
@@ -61,17 +63,9 @@ export function composeTopics(
     handovers.replan()
   }
   const quota = () => (tenancy.kind === 'tenant' ? storageQuotaOf(tenancy.tenant()) : undefined)
-  const rollout: OrderRollout = new OrderRollout({
-    ports,
-    meta,
-    nodes,
-    views: broker.shared.messaging.views,
-    isEngine: config.roles.includes('engine'),
-    onChange: () => settings.resolveAgain(),
-  })
-  const order = { orderKeys: () => rollout.keys, stripes: () => engine.lineage.count }
+  const stripes = (): number => engine.lineage.count
   const views = () => [...broker.shared.messaging.views.all(), ...broker.protocols.flatMap((protocol) => protocol.implicitViews?.() ?? [])]
-  const settings = new TopicSettings(config, { ...facts, ...order, ports, meta, archives, partitionedTopics, views, quota, apply })
+  const settings = new TopicSettings(config, { ...facts, stripes, ports, meta, archives, partitionedTopics, views, quota, apply })
   const handovers: Handovers = new Handovers({
     ports: { ...ports, logger: ports.logger.scope('storage') },
     meta,
@@ -81,7 +75,7 @@ export function composeTopics(
     roster: cluster?.roster,
     isBroker: config.roles.includes('broker'),
     plan: () => placementsOf(settings.resolver.policy).plan,
-    firstPlan: () => placementsOf(settings.resolver.policy.beforeFinalizing()).plan,
+    firstPlan: () => firstPlanOf(settings.resolver.policy, placementFacts()),
   })
   const editor = new TopicEditor(
     meta,
@@ -96,7 +90,7 @@ export function composeTopics(
   const factsOf = (topic: string): TopicFacts => ({
     partitions: partitionedTopics().find(({ name }) => name === topic),
     isCluster: config.metaAddrs.length > 0,
-    hasOneStripe: order.stripes() === 1,
+    hasOneStripe: stripes() === 1,
     isForcedDurable: broker.shared.messaging.router.isForcedDurable(topic),
   })
   const lifetimesOf = async (topic: string, { partitions, isForcedDurable }: TopicFacts, scopes: readonly SizeScope[]) => {
@@ -107,20 +101,9 @@ export function composeTopics(
     return await bestEffort(ports.clock, ESTIMATE_MS_MAX.dryRun, engine.lifetimesOf(topic, place, scopes))
   }
   return {
-    rollout,
     settings,
     handovers,
     changes,
-    keptBehaviours: () =>
-      topicBehaviours({
-        resolver: settings.resolver,
-        partitioned: partitionedTopics(),
-        views: broker.shared.messaging.views.all(),
-        rollout,
-        compatibility: meta.compatibility,
-        isCluster: config.metaAddrs.length > 0,
-        estimator,
-      }),
     routes: [
       () => topicSettingsRoutes(editor, estimator),
       () => handoverRoutes(handovers),

@@ -12,7 +12,6 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'bans',
   'changes',
   'clients',
-  'cluster/defaults',
   'connections',
   'connector-preview',
   'connector-types',

@@ -2,7 +2,6 @@
 // Composes the admin HTTP server: routes, authentication and forwarding.
 
 import type { HttpBindings } from '@hono/node-server'
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -74,7 +73,7 @@ import { certificatesOf } from './certificate-expiry.ts'
 export interface NodeView {
   readonly unready: () => readonly string[]
   readonly warnings: () => readonly string[]
-  readonly rollbackRisks: () => Promise<readonly RollbackRisk[]>
+  readonly rollbackRisks: () => Promise<readonly string[]>
   /** Absent without a data directory, as in the simulator. */
   readonly formatMarker?: { raise(clusterVersion: number): Promise<void> }
   readonly metrics: MetricsSource

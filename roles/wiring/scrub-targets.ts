@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gives the engine's scrubber access to the Raft log files and the metadata key range.
-import type { Compatibility } from '#base/compatibility/compatibility'
 import type { ScrubTargets } from '#engine'
 import { META_RANGE } from '#meta'
 import type { RaftHost } from '#raft'
 
 /** `firstGroup` is the Raft group id of log 0. */
-export const scrubTargets = (host: RaftHost, firstGroup: number, compatibility: Pick<Compatibility, 'allows'>): ScrubTargets => ({
+export const scrubTargets = (host: RaftHost, firstGroup: number): ScrubTargets => ({
   files: async (cursorOf) => {
     const { damaged, verified } = await host.scrub(cursorOf)
     return {
@@ -20,6 +19,5 @@ export const scrubTargets = (host: RaftHost, firstGroup: number, compatibility: 
     }
   },
   hasPeers: () => host.groups().some(({ conf }) => conf.voters.length > 1),
-  maySaveProgress: () => compatibility.allows('scrubProgress'),
   ranges: [{ name: 'metadata', range: META_RANGE }],
 })

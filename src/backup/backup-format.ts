@@ -16,7 +16,7 @@
 // Each later version is either of them, with data that earlier releases must refuse (`Release.backupVersion`). A snapshot with such data
 // has version 1, and guard records before its head.
 import { crc32c } from '#base/binary/crc32c'
-import { releaseOf, THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
+import { releaseOf, THIS_RELEASE, UNVERSIONED } from '#base/compatibility/releases'
 import { RELEASES } from '#base/compatibility/table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -29,7 +29,7 @@ const MAGIC = magicOf(1)
 export const GROUPS_MAGIC = magicOf(2)
 const ANY_MAGIC = /^RobustMQ backup ([1-9])\n$/
 /**
- * One for each format above the floor: the root group's applied index, in an encoding that a restore answers with "run a newer one".
+ * One for each versioned format: the root group's applied index, in an encoding that a restore answers with "run a newer one".
  * A release skips the guards that it knows, and stops at the next. Release 0.2.0 would take an unknown magic line for corruption, and
  * restore an older snapshot instead (D-2811).
  */
@@ -55,7 +55,7 @@ export interface BackupHead {
   /** RobustMQ version. */
   readonly version: string
   readonly createdAt: string
-  /** Decides which releases can restore the backup. At least the version floor. */
+  /** Decides which releases can restore the backup. This program writes at least the version floor. */
   readonly clusterVersion: number
   readonly clusterName: string
   readonly nodeId: number
@@ -79,33 +79,23 @@ export interface BackupContents extends Readonly<Record<string, unknown>> {
   readonly warnings?: readonly string[]
 }
 
-/** A head is stored as the release of its cluster version wrote it. */
-function storedHead({ clusterVersion, ...head }: BackupHead): object {
-  if (clusterVersion < FLAGGED.version) return head
-  return clusterVersion === FLAGGED.version ? { ...head, [FLAGGED.member]: true } : { ...head, clusterVersion }
-}
-
 export function decodeHead(bytes: Buffer): BackupHead {
   const { [FLAGGED.member]: isFlagged, ...head } = JSON.parse(bytes.toString())
-  return { clusterVersion: isFlagged ? FLAGGED.version : VERSION_FLOOR, ...head }
+  return { clusterVersion: isFlagged ? FLAGGED.version : UNVERSIONED, ...head }
 }
 
 export class BackupWriter {
   #chain = 0
 
   start(head: BackupHead): Buffer {
-    const isPlainImage = head.clusterVersion <= VERSION_FLOOR && !head.isCollected
-    return Buffer.concat([
-      isPlainImage ? MAGIC : magicOf(releaseOf(head.clusterVersion).backupVersion),
-      this.json('head', storedHead(head)),
-    ])
+    return Buffer.concat([magicOf(releaseOf(head.clusterVersion).backupVersion), this.json('head', head)])
   }
 
   startSnapshot(head: BackupHead): Buffer {
     const guards = SNAPSHOT_GUARDS.filter(({ version }) => version <= head.clusterVersion).flatMap(({ bytes }) =>
       this.record('pairs', bytes),
     )
-    return Buffer.concat([MAGIC, ...guards, this.json('head', storedHead(head))])
+    return Buffer.concat([MAGIC, ...guards, this.json('head', head)])
   }
 
   json(kind: RecordKind, value: unknown): Buffer {

@@ -3,7 +3,6 @@
 // that stay open until they have been read. Any other node collects the groups from their hosts.
 import { assert } from '#base/assert'
 import { pagesOf } from '#base/collection/kv-pages'
-import { notFinalized, versionAllows } from '#base/compatibility/compatibility'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -176,8 +175,6 @@ export class Backups {
 
   #collected(collector: GroupCollector, { bytes, skipped }: CollectionPlan): Backup {
     const skippedGroups = [...skipped.keys()]
-    if (skipped.size > 0 && !versionAllows(this.#source.clusterVersion(), 'partialBackups'))
-      throw notFinalized('a backup without the unavailable logs')
     const head = this.#head({ isCollected: true, ...(skipped.size > 0 && { skippedGroups }) })
     const barrier = this.#source.barrier?.()
     const without = new Set(skippedGroups)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What finalizing an upgrade needs of the root group.
+// What an upgrade needs of the root group.
 import type { Release } from '#base/compatibility/table'
 
 export interface MemberVersions {
@@ -11,24 +11,19 @@ export interface MemberVersions {
   readonly unregistered: readonly number[]
 }
 
-/** The stored names of the former behaviours that have ended. */
-export interface AdoptionStore {
-  /** Resolves when this node knows every adoption from before the call. */
-  upToDate(): Promise<void>
-  /** Idempotent. Resolves when this node knows the adoption. */
-  add(name: string): Promise<void>
-}
-
 export interface ClusterVersions {
-  readonly adoptions: AdoptionStore
   readonly clusterVersion: number
-  /** The release that the installation ran before this one. Undefined once the upgrade is finalized, and in a new installation. */
+  /** The version of the release that created the installation, or 0 if it recorded none. */
+  readonly createdAtVersion: number
+  /** The release that can take over again. Undefined once the upgrade is finalized, and in a new installation. */
   readonly rollbackTarget: Release | undefined
   readonly upgradeTimer: {
     elapsedMs(): Promise<number>
     advance(byMs: number): Promise<void>
     reset(): Promise<void>
   }
+  /** Raises the cluster version to the floor, if it is below. That needs no registration. */
+  raiseToFloor(): Promise<void>
   finalize(): Promise<void>
   memberVersions(): Promise<MemberVersions>
 }

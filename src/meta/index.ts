@@ -3,6 +3,7 @@
 
 export type { TenantMeta, TenantUsage } from '#contract/client/tenant-meta'
 export { AppliedSignal } from './applied-signal.ts'
+export type { ClusterVersions } from './cluster-versions.ts'
 export type { GroupIdentity, MetaGroupKind } from './codec/applied-codec.ts'
 export { isClusterSpecificKey, META_RANGE } from './codec/key.ts'
 export { BrokerNodes } from './controller/broker-nodes.ts'
@@ -31,8 +32,6 @@ export type { Splitters } from './controller/split/split-driver.ts'
 export { splitRoutes } from './controller/split/splits-admin.ts'
 export { StripeBootstrap } from './controller/stripe-bootstrap.ts'
 export { trialRoutes } from './controller/trial-admin.ts'
-export { defaultsRoutes } from './controller/upgrade/defaults-admin.ts'
-export { type BehaviourSurvey, FormerBehaviours } from './controller/upgrade/former-behaviours.ts'
 export { upgradeRoutes } from './controller/upgrade/upgrade-admin.ts'
 export { UpgradeFinalizer } from './controller/upgrade/upgrade-finalizer.ts'
 export { UsedTokens } from './controller/used-tokens.ts'
@@ -51,6 +50,7 @@ export {
   skipProducerIds,
   skipSessionEpochs,
   storedEntries,
+  storedValues,
   tenantOfItem,
 } from './meta-snapshot.ts'
 export { PROGRAM_VERSION, type ProgramVersion } from './program-version.ts'
@@ -66,11 +66,13 @@ export { isDeletionMarker } from './service/group/group-slot.ts'
 export { LocalGroup } from './service/group/local-group.ts'
 export { kvRpcService } from './service/kv/kv-rpc.ts'
 export { type AdministeredGroup, type AdministeredLogGroup, AdminService } from './service/member/admin-service.ts'
+export { CREATED_KEY } from './service/member/installation.ts'
 export { LineageService } from './service/member/lineage-service.ts'
 export { type AddressBook, MemberDirectory } from './service/member/member-directory.ts'
 export { RemovalWatch } from './service/member/removal-watch.ts'
 export { type MetaGroups, MetaService } from './service/meta-service.ts'
 export type { ProposalWaiter, Proposer } from './service/proposer.ts'
 export { completeSplits, groupsImpliedBy, type ReplayedGroup, storedGroupCount } from './service/split/restored-splits.ts'
+export type { StoredSettings } from './service/tenant/stored-settings.ts'
 export { ADMIN_SERVICE } from './wire/admin-wire.ts'
 export { KV_SERVICE } from './wire/kv-wire.ts'

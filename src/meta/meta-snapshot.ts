@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes the stored metadata to backups and archive snapshots, and adapts it when a new cluster is restored from one.
 
-import { readUint64, uint64Bytes } from '#base/binary/bytes'
+import { prefixEnd, readUint64, uint64Bytes } from '#base/binary/bytes'
 import { pagesIn } from '#base/collection/kv-pages'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
@@ -183,6 +183,17 @@ export async function storedEntries(kv: Kv, root: number, table: string) {
       if (name.startsWith(prefix)) found.push({ tenant, name: name.slice(prefix.length), entry: entryOf(pair.value) })
     }
   return found
+}
+
+/** The values in the key-value store of `default` whose keys begin with `prefix`, from the stored state of the root group. */
+export async function storedValues(
+  read: (range: KvRange) => Promise<readonly KvPair[]>,
+  root: number,
+  prefix: string,
+): Promise<ReadonlyMap<string, Buffer>> {
+  const gte = Buffer.from(prefix)
+  const pairs = await read(new GroupKeys(root).kvPairs({ gte, lt: prefixEnd(gte) }))
+  return new Map(pairs.map(({ key, value }) => [keyOfPair(key).toString(), decodePair(value).value]))
 }
 
 const restoredPair = (key: Buffer, value: Buffer): KvPair => ({

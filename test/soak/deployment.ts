@@ -10,7 +10,7 @@ import { isBrokerNode } from '#base/node-kind'
 import { eventually } from '../cluster/eventually.ts'
 import { FaultProxy } from '../cluster/fault-proxy.ts'
 import { untilLink } from '../cluster/link/link-fixture.ts'
-import { RELEASE_0_3_0 } from '../cluster/released/commits.ts'
+import { PREVIOUS_RELEASE } from '../cluster/released/commits.ts'
 import { buildReleased } from '../cluster/released/program.ts'
 import { cheapHash } from '../cluster/rules/matrix-node.ts'
 import { freePortsFrom } from '../cluster/server-process.ts'
@@ -55,7 +55,7 @@ export class Deployment {
   #store: UserServer
   #created = 0
   /** The program of the previous release, until the upgrade begins. */
-  #released: string | undefined = buildReleased(RELEASE_0_3_0).executable
+  #released: string | undefined = buildReleased(PREVIOUS_RELEASE).executable
 
   static async create(scope: SoakScope, stableZone: string): Promise<Deployment> {
     const store = await startPostgresql({ after: scope.after, skip: assert.fail } as unknown as TestContext, ['-c', 'fsync=on'])

@@ -120,7 +120,7 @@ export class Recovery {
         { clock: this.#clock, kv, logger: SILENT },
         {
           about: aboutNode(old),
-          clusterVersion: () => identity?.clusterVersion ?? VERSION_FLOOR,
+          clusterVersion: () => Math.max(VERSION_FLOOR, identity?.clusterVersion ?? 0),
           catchUp: async () => {},
           missingData: () => undefined,
           copy: async (view) => ({ view: view(), logs: [{ files, close: async () => {} }] }),

@@ -26,7 +26,7 @@ const STATUS = z
   .object({
     state: z
       .enum(['off', 'waiting', 'starting', 'ok', 'failing'])
-      .describe('`waiting`: until an upgrade is finalized or a trial ends. `starting`: there is no complete point yet.'),
+      .describe('`waiting`: until a trial ends. `starting`: there is no complete point yet.'),
     problem: z.string().optional(),
     archive: z.string().optional(),
     interval: z.string().optional(),

@@ -4,7 +4,6 @@
 import { type Alarms, summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import { ageOf } from '#base/clock-correction'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { formatDuration } from '#base/config/text/duration'
@@ -19,7 +18,6 @@ import { type BaseLane, type PointSource, PointWriter, type WriterPorts } from '
 
 export interface ContinuousSource extends PointSource {
   readonly archives: Archives
-  readonly compatibility: Compatibility
   readonly isTrial: () => boolean
   /** Whether this node is the one that writes points now. */
   readonly isWriter: () => boolean
@@ -71,7 +69,6 @@ export class ContinuousBackup implements Component {
   /** Monotonic. Undefined unless a point is being written. */
   #pointSinceMs: number | undefined
   #lastPointTookMs = 0
-  #isWaitLogged = false
   #isStopping = false
 
   constructor(ports: WriterPorts & Pick<Ports, 'crash' | 'metrics'>, config: Config, source: ContinuousSource) {
@@ -163,10 +160,8 @@ export class ContinuousBackup implements Component {
     return this.#startedMs !== Number.POSITIVE_INFINITY && !this.#isStopping
   }
 
-  /** Release 0.3.0 cannot export entries, and would delete the packs that points list. */
   get #obstacle(): string | undefined {
-    if (this.#source.isTrial()) return 'a trial copy writes no backups'
-    return this.#source.compatibility.refusal('continuousBackup', 'continuous backup')
+    return this.#source.isTrial() ? 'a trial copy writes no backups' : undefined
   }
 
   get #mayWrite(): boolean {
@@ -216,7 +211,7 @@ export class ContinuousBackup implements Component {
   }
 
   #hasWork(): boolean {
-    if (!this.#mayWrite) return this.#hasLapsed() || this.#isWaitUnlogged()
+    if (!this.#mayWrite) return this.#hasLapsed()
     return this.#jobs.points.isReady && (this.#isPointDue() || this.#ports.clock.monotonic() - this.#polledMs >= POLL_MS)
   }
 
@@ -236,17 +231,7 @@ export class ContinuousBackup implements Component {
     return ageOf(clock, expiryTime(clock), row.beganMs ?? row.sinceMs) > state.keepMs
   }
 
-  /** A node may not know the cluster version when it starts. */
-  #isWaitUnlogged(): boolean {
-    if (this.#isWaitLogged || !this.#isOn || this.#source.isTrial() || this.#obstacle === undefined) return false
-    return this.#ports.clock.monotonic() - this.#startedMs >= POLL_MS
-  }
-
   #round(): void {
-    if (this.#isWaitUnlogged()) {
-      this.#isWaitLogged = true
-      this.#ports.logger.log('warn', 'no recovery points are written yet', { reason: this.#obstacle })
-    }
     const { points } = this.#jobs
     if (!points.isReady) return
     if (this.#mayWrite) void points.run(() => this.#step())

@@ -19,7 +19,6 @@ import { type Command, type Secret, UPLOAD } from './command.ts'
 import { type CommandLine, type CommonOptions, parseCommandLine, type Values } from './command-line.ts'
 import { findCommand } from './commands.ts'
 import { runContextCommand } from './contexts.ts'
-import { type AdoptionReply, adoptionText, type DefaultsReply, defaultsText } from './defaults-text.ts'
 import { helpText } from './help.ts'
 import { INPUT_FILE, readInputFile } from './input-file.ts'
 import { eventText, ListOutput } from './list-output.ts'
@@ -114,7 +113,6 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   if (command.shows === 'split') return showSplit(shell, target, command, values, common)
   if (command.shows === 'erasure') return showErasure(shell, target, command, values, common)
   if (command.shows === 'undo') return showUndo(shell, target, command, values, common)
-  if (command.shows === 'adoption') return showAdoption(shell, target, command, values, common)
   if (command.shows === 'bundle') return showBundle(shell, target, command)
   if (command.shows === 'export' || command.shows === 'import') {
     const transfer = { shell, target, command, values }
@@ -164,7 +162,6 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
   else if (shows === 'backup') showBackup(shell, reply as BackupSummary)
   else if (shows === 'one') shell.out(recordText(withoutEffects(reply), shell.clock.realtime()))
   else if (shows === 'explanation') shell.out(explanationText(reply as ExplanationReply))
-  else if (shows === 'defaults') shell.out(defaultsText(reply as DefaultsReply))
   else if (shows === 'usage') showUsage(shell, command, reply as UsageReply)
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
@@ -208,15 +205,6 @@ async function showUndo(shell: Shell, target: Target, command: Command, values: 
   if (isRestored || common.isJson) showReply(shell, command, values, result.reply, common.isJson)
   else for (const line of lines.trimEnd().split('\n')) shell.out(`${printable(line)}\n`)
   return isRestored ? 0 : 1
-}
-
-/** Fails if a part of the named behaviour remains. With --all, manual steps are expected. */
-async function showAdoption(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
-  const result = await callWithEffects(shell, target, command, callOf(command, values), common.isConfirmed)
-  if (result.kind === 'failed') return fail(shell, result)
-  const reply = result.reply as AdoptionReply
-  shell.out(common.isJson ? `${printableJson(reply)}\n` : adoptionText(reply))
-  return values.has('body.name') && reply.remaining.length > 0 ? 1 : 0
 }
 
 async function showMove(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {

@@ -116,7 +116,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   if (noun === 'help') return rest[0] === 'verbs' ? { kind: 'help', about: 'verbs' } : parseCommandLine(['--help', ...rest])
   const commands = commandsOf(noun)
   if (commands.length === 0) return invalidUsage(`ctl ${noun} is not a command${nounHint(noun)}`, '')
-  const [word, afterVerb] = takeVerb(noun, rest, commands)
+  const [word, afterVerb] = takePositional(rest, [...commands.flatMap(optionsOf), ...OPTIONS_BEFORE_NOUN])
   // The verb may be omitted if it is the noun's only one or is implied, as in `ctl messages plant/line1`.
   const isOptional = commands.length === 1 || commands.some(({ isImplied }) => isImplied)
   const verb = isOptional && commands.every((command) => command.words !== `${noun} ${word}`) ? undefined : word
@@ -128,16 +128,6 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   }
   if (isHelp) return { kind: 'help', about: verb === undefined ? noun : found.words }
   return parseCommand(found, verb === undefined || found.words === noun ? rest : afterVerb)
-}
-
-/** A verb has two words if the noun has such a command, as in `cluster defaults adopt`. */
-function takeVerb(noun: string, words: readonly string[], commands: readonly Command[]): ReturnType<typeof takePositional> {
-  const options = [...commands.flatMap(optionsOf), ...OPTIONS_BEFORE_NOUN]
-  const [first, afterFirst] = takePositional(words, options)
-  const [second, afterSecond] = takePositional(afterFirst, options)
-  return commands.some((command) => command.words === `${noun} ${first} ${second}`)
-    ? [`${first} ${second}`, afterSecond]
-    : [first, afterFirst]
 }
 
 /** Without a verb, defaults to `list` or `show`. */

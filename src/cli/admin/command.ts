@@ -46,7 +46,7 @@ export interface ItemForm {
 }
 
 export interface Command {
-  /** The command's name, such as 'clients list', 'publish' or 'cluster defaults adopt'. */
+  /** The command's name, such as 'clients list' or 'publish'. */
   readonly words: string
   /** Method and path relative to /api/v1, such as 'GET /clients/{clientId}'; '' for a local command. */
   readonly call: string
@@ -68,7 +68,6 @@ export interface Command {
    * - 'erasure': the progress of a tenant's deletion, until it ends; a dry run shows the tenant's usage
    * - 'explanation': the settings and the limits of a topic
    * - 'changes': held changes with their effects
-   * - 'defaults': the former behaviours that apply; 'adoption': those that were adopted, and those that remain
    * - 'undo': the `done` message, or the lines that the operator has to restore
    * - 'bundle': the responses of several routes, as one JSON document
    * - 'cluster': the nodes and Raft groups of the cluster
@@ -92,8 +91,6 @@ export interface Command {
     | 'erasure'
     | 'explanation'
     | 'changes'
-    | 'defaults'
-    | 'adoption'
     | 'undo'
     | 'bundle'
     | 'cluster'

@@ -41,6 +41,3 @@ export interface TenantMeta extends MetaClient {
   /** Ends the view's watches, tables and notices, and keeps its data. Idempotent. The client of `default` ends only with the node. */
   close(): void
 }
-
-/** For examining a tenant that is not running. Writes reject. */
-export type InspectedMeta = Pick<TenantMeta, 'tables' | 'topicSettings' | 'compatibility' | 'close'>

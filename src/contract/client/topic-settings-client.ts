@@ -16,6 +16,7 @@ export interface TopicEntry {
 }
 
 export const TOPIC_ENTRIES_MAX = 1000
+export const TOPIC_ENTRY_NAME_LENGTH_MAX = 128
 
 export const inMatchOrder = (a: Omit<TopicEntry, 'table'>, b: Omit<TopicEntry, 'table'>): number =>
   a.order - b.order || (a.name < b.name ? -1 : 1)

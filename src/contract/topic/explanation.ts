@@ -113,7 +113,7 @@ function orderOf(settings: ResolvedTopic, topic: string, hasOneStripe: boolean):
   }
   if (settings.value('model') === 'independent') return { value: 'per topic', source: describeSource(settings.sourceOf('model')) }
   if (hasOneStripe) return { value: 'across topics with the same storage settings', source: 'one stripe' }
-  return { value: 'per topic', source: isSet ? 'order_by waits until the upgrade is finalized' : 'several stripes, and no order_by' }
+  return { value: 'per topic', source: 'several stripes, and no order_by' }
 }
 
 const explained = (name: string, removes: ExplainedLimit['removes'], unit: Unit, { value, source, heldBy }: Limit): ExplainedLimit => ({

@@ -20,6 +20,8 @@ export interface Placement {
 export interface PlacementFacts {
   /** A standalone node ignores `replicas` and `copies`. */
   readonly isCluster: boolean
+  /** As in `PlacementPlan`. */
+  readonly movesSparkplug: boolean
 }
 
 /** All that placements depend on. It is stored as JSON. */
@@ -33,18 +35,30 @@ export interface PlacementPlan {
 
 const STANDALONE_KEYS = ['storage', 'archive', 'model', 'orderBy'] as const
 const CLUSTER_KEYS = [...STANDALONE_KEYS, 'replicas', 'copies'] as const
+type PlacementKey = (typeof CLUSTER_KEYS)[number]
 const STANDALONE_REDUNDANCY = { replicas: STRIPE_REPLICAS, copies: STRIPE_REPLICAS }
 const OTHER_DEFAULTS = { offline: true, storeQos0: false, maxAge: 0, maxBytes: 0, offlineAge: 0, offlineMessages: 0 }
 
+export function planOf(policy: TopicPolicy, { isCluster, movesSparkplug }: PlacementFacts): PlacementPlan {
+  const plan = planWith(policy, isCluster, placementKeys(isCluster))
+  // The row only marks the region. It cannot carry the default, which an earlier row would hide.
+  return movesSparkplug ? { ...plan, rows: [...plan.rows, { filter: SPARKPLUG.filter, inherit: true }], movesSparkplug } : plan
+}
+
+/** Where the messages are while no plan is stored. An installation that moves Sparkplug topics wrote them without ordering keys. */
+export function firstPlanOf(policy: TopicPolicy, { isCluster, movesSparkplug }: PlacementFacts): PlacementPlan {
+  const keys = placementKeys(isCluster).filter((key) => key !== 'orderBy' || !movesSparkplug)
+  return planWith(policy, isCluster, keys)
+}
+
+const placementKeys = (isCluster: boolean): readonly PlacementKey[] => (isCluster ? CLUSTER_KEYS : STANDALONE_KEYS)
+
 /** A row without placement keys is kept only if it can hide a later one that has some. */
-export function planOf(policy: TopicPolicy, { isCluster }: PlacementFacts): PlacementPlan {
-  const { inputs, formerBehaviours, orderKeys } = policy
-  const { rows, defaults } = inputs
-  const keys = (isCluster ? CLUSTER_KEYS : STANDALONE_KEYS).filter((key) => key !== 'orderBy' || orderKeys !== 'none')
+function planWith({ inputs: { rows, defaults } }: TopicPolicy, isCluster: boolean, keys: readonly PlacementKey[]): PlacementPlan {
   const keysOf = (row: PolicyRow) => keys.filter((key) => row[key] !== undefined)
   const places = (row: PolicyRow): boolean => keysOf(row).length > 0
   const { replicas, copies } = isCluster ? defaults : STANDALONE_REDUNDANCY
-  const plan = {
+  return {
     rows: rows
       .slice(0, rows.findLastIndex(places) + 1)
       .filter((row) => row.inherit !== true || places(row))
@@ -55,9 +69,6 @@ export function planOf(policy: TopicPolicy, { isCluster }: PlacementFacts): Plac
       })),
     defaults: { storage: defaults.storage, model: defaults.model, replicas, copies },
   }
-  if (!formerBehaviours.has('sparkplugInSharedStripes') || orderKeys !== 'all') return plan
-  // The row only marks the region. It cannot carry the default, which an earlier row would hide.
-  return { ...plan, rows: [...plan.rows, { filter: SPARKPLUG.filter, inherit: true }], movesSparkplug: true }
 }
 
 export class Placements {
@@ -66,11 +77,7 @@ export class Placements {
 
   constructor(plan: PlacementPlan) {
     this.plan = plan
-    this.policy = new TopicPolicy(
-      { rows: plan.rows, defaults: { ...OTHER_DEFAULTS, ...plan.defaults }, unset: [], archives: [] },
-      new Set(),
-      plan.movesSparkplug ? 'all' : 'explicit',
-    )
+    this.policy = new TopicPolicy({ rows: plan.rows, defaults: { ...OTHER_DEFAULTS, ...plan.defaults }, unset: [], archives: [] })
   }
 
   /** The placement of a topic, or of a region (see `regionsOf`). Internal topics, such as AMQP streams, never have one copy. */
@@ -83,7 +90,7 @@ export class Placements {
       set: {
         replicas,
         copies: isInternalTopic(topic) ? undefined : copies,
-        orderBy: this.policy.orderOf(topic, settings),
+        orderBy: this.plan.movesSparkplug ? this.policy.orderOf(topic, settings) : settings.ownOrder,
         archive: settings.externalArchive,
       },
     }

@@ -18,7 +18,6 @@ const EFFECTS_MAX = 50
 /** Between them, these show every limit of a Kafka topic. Shared partitions have no archive. */
 const PARTITION_KINDS = [false, true].flatMap((isShared) => [{ isShared }, { isShared, retentionMs: Number.POSITIVE_INFINITY }])
 const WHOLE_PARTITIONS = { logs: 'partitions', includes: () => true } as const
-const SHORTENING = 'set retention.ms, or run robustmq ctl cluster defaults adopt kafka-max-age'
 const TOO_MANY = 'the change affects too many overlapping filters to list its effects; robustmq ctl topics explain shows them for a topic'
 
 /** The stored messages that a shorter retention deletes. */
@@ -238,8 +237,6 @@ function overruledInPartitions(topic: PartitionedTopic, settings: ResolvedTopic,
     texts.push(`${describeSource(storage)} does not apply, because Kafka topics are always stored on disk`)
   if (maxAge !== undefined && !topic.expires) texts.push(`${describeSource(maxAge.source)} does not apply with cleanup.policy=compact`)
   else if (maxAge !== undefined && age.value < maxAge.value) texts.push(actsFirst(age, maxAge, 'ms'))
-  else if (maxAge !== undefined && age.value > maxAge.value)
-    texts.push(`${describeSource(maxAge.source)} does not shorten retention in an installation upgraded from 0.2.0; ${SHORTENING}`)
   return texts.map((text) => ({ kind: 'no-effect', filter: topic.name, subject: 'Kafka topic', text }))
 }
 

@@ -2,7 +2,6 @@
 // One version of the settings of all topics, and the rules by which rows, archives, Kafka configs and defaults combine (D-2700).
 
 import { FilterList } from '#base/collection/filter-list'
-import type { FormerBehaviour } from '#base/compatibility/table'
 import type { TopicRow } from '#base/config/topic-table'
 import { covers, filterLevels } from '#base/filter-relation'
 import { hasWildcard } from '#base/topic-filter'
@@ -52,29 +51,17 @@ const decides = (row: PolicyRow, key: SettingKey): boolean =>
 /** Identifies a row across versions. A name has no space. */
 export const rowId = ({ name, filter }: PolicyRow): string => name ?? ` ${filter}`
 
-/** The ordering keys that apply: 'none' until an upgrade is finalized, and 'explicit' without the default for Sparkplug. */
-export type OrderKeys = 'none' | 'explicit' | 'all'
-
 export class TopicPolicy {
   readonly inputs: PolicyInputs
-  readonly formerBehaviours: ReadonlySet<FormerBehaviour>
-  readonly orderKeys: OrderKeys
   /** The settings of every topic that matches no row. */
   readonly unmatched: ResolvedTopic
   readonly #rows: FilterList<PolicyRow>
   #byId: ReadonlyMap<string, PolicyRow> | undefined
 
-  constructor(inputs: PolicyInputs, formerBehaviours: ReadonlySet<FormerBehaviour>, orderKeys: OrderKeys) {
+  constructor(inputs: PolicyInputs) {
     this.inputs = inputs
-    this.formerBehaviours = formerBehaviours
-    this.orderKeys = orderKeys
     this.unmatched = new ResolvedTopic(this, [])
     this.#rows = new FilterList(inputs.rows)
-  }
-
-  /** An installation from 0.2.0 gets its ordering keys only when it is finalized. */
-  beforeFinalizing(): TopicPolicy {
-    return this.formerBehaviours.has('sparkplugInSharedStripes') ? new TopicPolicy(this.inputs, this.formerBehaviours, 'none') : this
   }
 
   /** For a filter, only the rows that cover all of it count. */
@@ -89,9 +76,7 @@ export class TopicPolicy {
 
   /** The levels of the ordering key of a topic or region, ascending. Undefined if each topic is ordered only in itself. */
   orderOf(topic: string, settings = this.resolve(topic)): OrderBy | undefined {
-    if (this.orderKeys === 'none' || settings.value('model') === 'independent') return undefined
-    const byDefault = this.orderKeys === 'all' && isSparkplug(topic) ? SPARKPLUG.orderBy : undefined
-    return settings.own('orderBy')?.toSorted((a, b) => a - b) ?? byDefault
+    return settings.ownOrder ?? (isSparkplug(topic) && settings.value('model') !== 'independent' ? SPARKPLUG.orderBy : undefined)
   }
 
   /** The rows in which the first match gives a topic's value of `key`. */
@@ -146,6 +131,11 @@ export class ResolvedTopic {
   logStorage(mustBeDurable: boolean): StorageType {
     const storage = this.value('storage')
     return storage === 'external' || (mustBeDurable && storage === 'memory') ? 'segment' : storage
+  }
+
+  /** The ordering key that the rows set, as in `TopicPolicy.orderOf`. */
+  get ownOrder(): OrderBy | undefined {
+    return this.value('model') === 'independent' ? undefined : this.own('orderBy')?.toSorted((a, b) => a - b)
   }
 
   /** The archive that takes the payloads directly, if any. */
@@ -206,10 +196,8 @@ export class ResolvedTopic {
     const maxAge = isArchived ? this.archivedAge() : (this.ownLimit('maxAge') ?? NO_LIMIT)
     if (isArchived && this.externalArchive === undefined) return maxAge
     const retention = retentionLimitOf(partitions)
-    const withoutMaxAge = retention ?? this.defaultLimit('maxAge')
-    if (maxAge === NO_LIMIT) return withoutMaxAge
-    const explicit = retention === undefined ? maxAge : lower(retention, maxAge)
-    return this.policy.formerBehaviours.has('kafkaIgnoresShortMaxAge') && !isArchived ? higher(explicit, withoutMaxAge) : explicit
+    if (maxAge === NO_LIMIT) return retention ?? this.defaultLimit('maxAge')
+    return retention === undefined ? maxAge : lower(retention, maxAge)
   }
 }
 

@@ -3,8 +3,6 @@
 //
 // While a change is held, the policy from before it stays beside the current one, and each limit is the higher of the two unless the
 // operator asked for the lower. Settings that delete nothing always come from the current policy.
-import { OLDEST_INSTALLATION } from '#base/compatibility/compatibility'
-import type { FormerBehaviour } from '#base/compatibility/table'
 import type { Config } from '#base/config/schema'
 import type { StorageModel } from '../client/engine-client.ts'
 import { higher, type Limit, lower, NO_LIMIT } from './limit.ts'
@@ -48,7 +46,7 @@ export class TopicResolver {
 
   /** For the time until the stored settings are loaded. */
   static ofConfig(config: Config): TopicResolver {
-    return new TopicResolver(new TopicPolicy(inputsOf(config), OLDEST_INSTALLATION.formerBehaviours(), 'none'))
+    return new TopicResolver(new TopicPolicy(inputsOf(config)))
   }
 
   get rows(): readonly PolicyRow[] {
@@ -144,11 +142,6 @@ export class TopicResolver {
     return this.#limit(topic, (settings) => settings.archivedAge(fallback))
   }
 
-  /** The age at which single records in the packs of `archive` expire. In 0.2.0, those of a topic that had left it stayed with their pack. */
-  packedRecordAge(topic: string, archive?: string): Limit {
-    return this.archivedAge(topic, this.policy.formerBehaviours.has('packedRecordsOutliveTopic') ? undefined : archive)
-  }
-
   /** No lower than `archivedAge` of any topic under the filters. For when they have too many regions to ask about each. */
   archivedAgeBound(filters: readonly string[], formerArchive: string): number {
     if (filters.length === 0) return this.#limit(undefined, (settings) => settings.archivedAge(formerArchive)).value
@@ -209,25 +202,10 @@ export class TopicResolver {
     ])
   }
 
-  /** As `archivedAgeInputs`, for `packedRecordAge`. */
-  packedRecordAgeInputs(): unknown {
-    return this.policy.formerBehaviours.has('packedRecordsOutliveTopic')
-      ? ['whole packs', this.archivedAgeInputs()]
-      : this.archivedAgeInputs()
-  }
-
-  /** The resolver that an adoption would give. It is asked for, and so also applies to the held policies. */
-  without(behaviour: FormerBehaviour): TopicResolver {
-    const kept = new Set([...this.policy.formerBehaviours].filter((other) => other !== behaviour))
-    const adopt = ({ inputs, orderKeys }: TopicPolicy): TopicPolicy => new TopicPolicy(inputs, kept, orderKeys)
-    const holds = this.holds.map(({ id, policy, after }) => ({ id, policy: adopt(policy), ...(after && { after: adopt(after) }) }))
-    return new TopicResolver(adopt(this.policy), holds, this.formerOneCopy)
-  }
-
   /** For a tenant that is stopped, and so cannot record the change. Its side effects wait until the tenant runs again. */
   withDefaultsOf(config: Config): TopicResolver {
     const { defaults, unset } = inputsOf(config)
-    const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset }, this.policy.formerBehaviours, this.policy.orderKeys)
+    const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset })
     if (changedFilters(this.policy, policy).length === 0) return this
     return new TopicResolver(policy, [...this.holds, { id: PENDING, policy: this.policy }], this.formerOneCopy)
   }

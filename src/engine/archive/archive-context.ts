@@ -32,6 +32,8 @@ export interface ArchiveContext extends Pick<Ports, 'kv' | 'clock' | 'logger' | 
   readonly plan: () => ArchivePlan
   /** This cluster's object name prefix. Rejects while the meta service is unavailable. */
   readonly owner: () => Promise<string>
+  /** Records from before this time expire only with their pack once their topic has left the archive. 0 in most installations. */
+  readonly wholePacksBeforeMs: () => number
   readonly isStopping: () => boolean
 }
 

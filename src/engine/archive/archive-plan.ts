@@ -75,7 +75,7 @@ export class ArchivePlan {
 
   /** With `archive`, that archive's limit may apply to a topic that has left it. */
   maxAgeMs(topic: string, archive?: string): number {
-    return this.topics.packedRecordAge(topic, archive).value
+    return this.topics.archivedAge(topic, archive).value
   }
 
   /** The age at which every topic of a selection has expired. Topics without settings use the archive's limit. */

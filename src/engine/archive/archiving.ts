@@ -3,8 +3,6 @@
 // else.
 
 import { sleep } from '#base/async/sleep'
-import type { Compatibility } from '#base/compatibility/compatibility'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
@@ -17,7 +15,7 @@ import type { RecoveryPoints } from '#contract/client/kept-points'
 import type { Archives } from '#contract/client/pack-store'
 import { notOnTrial, type Restoration } from '#contract/client/restoration'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
-import { type EpochKv, IntakeEpochs, STALE } from '../external/intake-epochs.ts'
+import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
 import { PackList } from '../log/archived/pack-list.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { Stripe } from '../log/stripe.ts'
@@ -66,7 +64,7 @@ export interface ArchiveOptions {
   /** Must fail when full instead of waiting for space. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number
-  readonly compatibility: Compatibility
+  readonly wholePacksBeforeMs: ArchiveContext['wholePacksBeforeMs']
   readonly restoration: Restoration
   readonly points: RecoveryPoints
   /** Nodes whose disks are nearly full. Absent on a standalone node. */
@@ -140,7 +138,15 @@ export class Archiving {
     }
     const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, isListed)
     const { cleanupOf, policyOf, removedLogs } = deps
-    const state = { cleanupOf, policyOf, plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
+    const { wholePacksBeforeMs } = options
+    const state = {
+      cleanupOf,
+      policyOf,
+      wholePacksBeforeMs,
+      plan: () => this.#plan,
+      owner: () => owner.get(),
+      isStopping: () => this.#isStopping,
+    }
     const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...state }
     this.#context = context
     this.reads = new ArchivedReads(context, deps.unpacker)
@@ -152,7 +158,6 @@ export class Archiving {
       lost,
       catalogue: deps.catalogue,
       removedLogs,
-      compatibility: options.compatibility,
       startJob: (name, work) => this.#startJob(name, work),
       onReleased: () => this.#sweeper.listSoon(),
     })
@@ -160,12 +165,11 @@ export class Archiving {
       lost,
       writer: this.writer,
       points: options.points,
-      compatibility: options.compatibility,
       removedLogs,
       catchUp: deps.catchUp,
     })
     this.#series = new SeriesReconciler(context, this.#sweeper)
-    this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper), options.compatibility)
+    this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper))
     this.#payloads = new PackPayloads(context, deps.payloads)
     this.#markers = new MarkerKeeper(context, deps.stores)
     const packer = new Packer(context, this.#sweeper, this.#payloads)
@@ -208,7 +212,7 @@ export class Archiving {
   /** Takes effect at once: records that these settings select are held until they are archived. */
   setTopics(topics: TopicResolver): void {
     this.#plan = new ArchivePlan(topics)
-    this.#eraser.setAgeRules(topics.packedRecordAgeInputs())
+    this.#eraser.setAgeRules(topics.archivedAgeInputs())
     this.#holdAll()
     this.#schedule(0)
   }
@@ -266,25 +270,6 @@ export class Archiving {
       ),
       ...(logs.all.some(({ leading, machine }) => leading && machine.archive.blocksAppends) ? [BACKPRESSURE_WARNING] : []),
       ...failures,
-    ]
-  }
-
-  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
-    const archives = this.#context.archives.all()
-    const contested = archives.filter(({ name }) => this.writer.conflictIn(name) !== undefined)
-    const lost = archives.length === 0 ? [] : [...(await new LostLogs(this.#options.kv).all(STALE)).values()]
-    return [
-      ...contested.map(({ name }) =>
-        riskWithout('archiveClaims', `the archive '${name}' has another writer, and each would delete the other's messages`),
-      ),
-      ...lost.map(({ id, name }) =>
-        riskWithout('lostLogPacks', `the packed messages of the discarded log ${id} ('${name}') would be deleted`),
-      ),
-      ...this.#series
-        .suspendedTopics()
-        .map((topic) =>
-          riskWithout('contiguousPartitions', `retention would delete the messages of the Kafka topic '${topic}' that follow its packs`),
-        ),
     ]
   }
 

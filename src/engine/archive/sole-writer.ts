@@ -95,7 +95,7 @@ export class SoleWriter {
     if (!isRemoved) throw new PlatformError(ERROR_CODES.notReady, `archive '${name}' has another writer`)
   }
 
-  /** Reports an object that is ahead of this cluster's state. That also reveals a writer without heartbeats, such as release 0.2.0. */
+  /** Reports an object that is ahead of this cluster's state. That also reveals a writer without heartbeats. */
   async reportAhead(archive: string, object: string): Promise<void> {
     await this.#update(archive, (row) => (row.isClaimed || row.foreign !== undefined ? row : { ...row, foreign: object }))
   }

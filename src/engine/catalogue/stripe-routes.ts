@@ -126,7 +126,7 @@ export class StripeRoutes {
     return this.#rows?.markerOf(index) ?? this.idOf(this.markerAddressOf(index))
   }
 
-  /** Several memory logs add no throughput. Only a cluster that hashes by name spreads topics over them, as 0.2.0 expects. */
+  /** Several memory logs add no throughput. Only a cluster that hashes by name spreads topics over them. */
   memoryLogOf(topic: string, isOrdered: boolean): LogId {
     const { compatibility, isCluster } = this.#hashing
     const isSpread = isCluster && compatibility.topicHashing === 'name' && !isOrdered

@@ -4,7 +4,6 @@
 
 import { type Alarms, summarize } from '#base/alarms'
 import { must } from '#base/assert'
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { expiryTime, type Timer } from '#base/port/clock'
@@ -72,7 +71,6 @@ import type { MessagingEngine, TenantEngine } from '../tenant/tenant-engine.ts'
 import { eraseLogs } from '../tenant/tenant-erasure.ts'
 import { TenantViews } from '../tenant/tenant-views.ts'
 import { defineLifetimeQuery } from '../tenant/topic-lifetimes.ts'
-import { hashingRisks } from '../topic/hashing-risks.ts'
 import { defineTopicQueries } from '../topic/topic-list.ts'
 import { type CommitListeners, createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
@@ -347,11 +345,6 @@ export class EngineService implements Component {
     return this.#cluster?.unavailable.describe() ?? []
   }
 
-  async rollbackRisks(): Promise<readonly RollbackRisk[]> {
-    const found = await Promise.all([hashingRisks(this.#table, this.#hashing), this.archives?.rollbackRisks() ?? []])
-    return [...found.flat(), ...this.#retention.rollbackRisks()]
-  }
-
   reportAlarms(alarms: Alarms): void {
     alarms.report('external_store', summarize(this.#intake.failures()))
     alarms.report('blocked_readers', summarize([...this.#reader.warnings(), ...this.#maintenance.blockedWarnings()]))
@@ -559,7 +552,7 @@ export class EngineService implements Component {
         forgetOrigins: defineForgetOrigins(queries),
         abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
         initialPlacements: (tenant) => {
-          const plan = planOf(this.#options.topics.policy, { isCluster: this.#cluster !== undefined })
+          const plan = planOf(this.#options.topics.policy, { isCluster: this.#cluster !== undefined, movesSparkplug: false })
           return new Placements(tenant === DEFAULT_TENANT ? plan : { ...plan, rows: [] })
         },
         setTopics: (tenant, topics) => this.#setTopics(tenant, topics),

@@ -6,7 +6,7 @@ import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
 import { type Limit, NO_LIMIT, zeroIfNone } from '#contract/topic/limit'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
-import { bytesOfPart, dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
+import { dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits, UNLIMITED } from '../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { budgetOfFiles, budgetOfLogs, type SizeBudget } from '../log/maintenance/size-budget.ts'
@@ -79,13 +79,6 @@ export class RetentionPlan implements RetentionRound {
     return [...this.#dedicated.values()].some(
       ({ machine, maxBytes }) => machine.storage === 'segment' && maxBytes > 0 && (machine.stored?.writer.storedBytes ?? 0) > maxBytes,
     )
-  }
-
-  /** Whether a rocksdb stripe holds more than an equal part of the joint size limit. */
-  get hasStripeAboveShare(): boolean {
-    const { maxBytes } = this.#cluster
-    const stripes = this.#stripesOf('rocksdb')
-    return maxBytes > 0 && !this.#keepsUnread && stripes.some((machine) => bytesOfPart(machine, 'rest') > maxBytes / stripes.length)
   }
 
   setTopics(resolver: TopicResolver): void {

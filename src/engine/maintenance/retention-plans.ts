@@ -2,7 +2,6 @@
 // The retention plan of each tenant. The cluster's limits apply to every tenant separately, and only once its topic settings are known,
 // because those may allow more.
 
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { LogId } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
@@ -44,11 +43,6 @@ export class RetentionPlans implements RetentionRound {
 
   setTopics(tenant: TenantId, topics: TopicResolver): void {
     this.of(tenant).setTopics(topics)
-  }
-
-  rollbackRisks(): readonly RollbackRisk[] {
-    const text = 'rocksdb messages would be deleted, because each shared log would get only an equal part of engine.retention.max_bytes'
-    return [...this.#plans.values()].some((plan) => plan.hasStripeAboveShare) ? [riskWithout('jointRocksdbLimit', text)] : []
   }
 
   remove(log: LogId): void {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that show and force handovers, and the part that handovers have in a change of topic settings.
 import * as z from 'zod'
-import { needsFinalizing } from '#base/compatibility/compatibility'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import type { Effect } from '#contract/change/effect'
@@ -65,7 +64,7 @@ export function handoverRoutes(handovers: Handovers): readonly ApiRoute[] {
         body: FORCE,
         reply: z.object({ forced: z.number().describe('The number of handovers.') }),
         risk: 'data-loss',
-        preview: async ({ body: { filter } }) => (await handovers.force([filter], true)).map((move) => unordered(move)),
+        preview: async ({ body: { filter } }) => (await handovers.force([filter], true)).map(unordered),
       },
       async ({ body: { filter } }) => ({ forced: (await handovers.force([filter])).length }),
     ),
@@ -77,9 +76,7 @@ export function storageChanges(handovers: Handovers, placementsOf: (policy: Topi
   return {
     preview: (before, after, isForced) => {
       const move = moveOf(before, after)
-      if (move === undefined) return []
-      if (!handovers.isCoordinated) return [unordered(move, `; ${needsFinalizing('an ordered handover')}`)]
-      return isForced ? [unordered(move)] : []
+      return move !== undefined && isForced ? [unordered(move)] : []
     },
     prepare: async (before, after) => {
       if (moveOf(before, after) !== undefined) await handovers.storeFirstPlan()
@@ -90,14 +87,14 @@ export function storageChanges(handovers: Handovers, placementsOf: (policy: Topi
       await handovers.settled()
       const moves = forced === undefined ? [] : await handovers.force(move?.filters ?? [forced])
       const { waiting } = handovers
-      if (waiting === undefined) return move === undefined ? moves.map((one) => unordered(one)) : []
+      if (waiting === undefined) return move === undefined ? moves.map(unordered) : []
       const advice = 'The handover is retried until it succeeds; --force gives up their order instead'
       return [{ kind: 'notice', message: `${waiting.move} still use their previous storage: ${waiting.obstacle}. ${advice}` }]
     },
   }
 }
 
-const unordered = (move: TopicMove, more = ''): Effect => ({
+const unordered = (move: TopicMove): Effect => ({
   kind: 'order-changes',
-  message: `${move}: new messages may overtake those in the previous storage, and one that a publisher resends may arrive twice${more}`,
+  message: `${move}: new messages may overtake those in the previous storage, and one that a publisher resends may arrive twice`,
 })

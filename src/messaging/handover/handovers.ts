@@ -6,8 +6,6 @@ import { Backoff } from '#base/async/backoff'
 import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { isSameList } from '#base/collection/same-list'
-import { needsFinalizing } from '#base/compatibility/compatibility'
-import type { RollbackRisk } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -19,7 +17,6 @@ import { type PlacementPlan, Placements } from '#contract/topic/placement'
 import { TopicMove } from '#contract/topic/topic-move'
 import { PagedState } from '../settings/paged-state.ts'
 import { type DriverDeps, HandoverDriver } from './handover-driver.ts'
-import { handoverRisks } from './handover-risks.ts'
 import {
   droppedSources,
   HANDOVER_FORMAT,
@@ -43,10 +40,10 @@ const POLL_MS = 10
 export type HandoversDeps = DriverDeps &
   LocalRoutesDeps & {
     readonly ports: Pick<Ports, 'hashing' | 'crash'>
-    readonly meta: Pick<TenantMeta, 'tables' | 'compatibility'>
+    readonly meta: Pick<TenantMeta, 'tables'>
     /** The plan that this node's settings ask for. */
     readonly plan: () => PlacementPlan
-    /** The plan that this node's settings asked for before the upgrade was finalized. It applies until a plan is stored. */
+    /** The plan that applies until one is stored. */
     readonly firstPlan: () => PlacementPlan
   }
 
@@ -71,11 +68,6 @@ export class Handovers implements Component {
     this.#table = new PagedState(deps.meta.tables, deps.ports.hashing, HANDOVER_FORMAT)
     this.#driver = new HandoverDriver(deps, this.#table, () => this.#requireRunning())
     this.#sleeper = new Sleeper(deps.ports.clock)
-  }
-
-  /** A node of release 0.2.0 would not pause. Until a cluster is finalized, each node therefore follows its own settings. */
-  get isCoordinated(): boolean {
-    return this.#deps.roster === undefined || this.#deps.meta.compatibility.allows('coordinatedHandovers')
   }
 
   /** The topics that do not follow their settings yet, and why. */
@@ -116,20 +108,12 @@ export class Handovers implements Component {
     return [`${due.move} still use their previous storage: ${due.obstacle}; see robustmq ctl topics handovers`]
   }
 
-  rollbackRisks(): readonly RollbackRisk[] {
-    return handoverRisks(this.#table.state)
-  }
-
   /** Call when the result of `plan` may have changed. */
   replan(): void {
     if (this.#local === undefined) return
     const plan = this.#deps.plan()
     if (this.#table.nameOf(plan) === this.#table.nameOf(this.#local.wanted.plan)) return
-    const wanted = new Placements(plan)
-    const unordered = this.isCoordinated ? undefined : TopicMove.between(this.#local.wanted, wanted)
-    if (unordered !== undefined)
-      this.#deps.ports.logger.log('warn', `${unordered} change their logs; ${needsFinalizing('an ordered handover')}`)
-    this.#local.wanted = wanted
+    this.#local.wanted = new Placements(plan)
     this.#retries.reset()
     this.#wake()
   }
@@ -143,11 +127,11 @@ export class Handovers implements Component {
   }
 
   /**
-   * Call before a stored setting changes. Brokers store the first plan soon after an upgrade is finalized. If none has yet, the next one
+   * Call before a stored setting changes. Brokers store the first plan soon after they start. If none has yet, the next one
    * to start would take the changed settings for the plan in use, and skip the handover.
    */
   async storeFirstPlan(): Promise<void> {
-    while (this.isCoordinated && this.#table.state === undefined)
+    while (this.#table.state === undefined)
       if (!(await this.#table.replace(undefined, this.#followed(this.#requireRunning().wanted)))) await this.#table.upToDate()
   }
 
@@ -166,7 +150,7 @@ export class Handovers implements Component {
       await this.#table.upToDate()
       const { routes, wanted } = this.#requireRunning()
       const { state } = this.#table
-      if (state === undefined || !this.isCoordinated) return []
+      if (state === undefined) return []
       const waiting = filters.some((filter) => this.#due?.move.concerns(filter)) ? this.#due?.move : undefined
       const forced = state.boundaries.filter((boundary) => hasSources(boundary) && !boundary.isForced && isAbout(boundary, filters))
       const moves = [...forced.map(({ move }) => new TopicMove(move)), ...(waiting === undefined ? [] : [waiting])]
@@ -186,11 +170,9 @@ export class Handovers implements Component {
     return this.#local
   }
 
-  /** Until the first state is stored, a coordinated node keeps the plan that it has. */
+  /** Until the first state is stored, a node keeps the plan that it has. */
   #followed(initial: Placements): HandoverState {
-    const { state } = this.#table
-    const { plan } = (this.isCoordinated ? this.#local?.routes.placements : this.#local?.wanted) ?? initial
-    return this.isCoordinated && state !== undefined ? state : { plan, attempts: 0, boundaries: state?.boundaries ?? [] }
+    return this.#table.state ?? { plan: (this.#local?.routes.placements ?? initial).plan, attempts: 0, boundaries: [] }
   }
 
   #onStateChanged(): void {
@@ -244,7 +226,6 @@ export class Handovers implements Component {
     const { ports, roster, nodes } = this.#deps
     const { wanted } = this.#requireRunning()
     const { state } = this.#table
-    if (!this.isCoordinated) return WAIT_MS
     if (state === undefined) return await this.#table.replace(state, this.#followed(wanted)).then(() => DEFER_MS)
     if (state.pending !== undefined) return undefined
     if (this.#due === undefined) return await this.#expire(state)
@@ -260,14 +241,13 @@ export class Handovers implements Component {
   }
 
   async #expire(state: HandoverState): Promise<number | undefined> {
-    const { engine, meta, ports } = this.#deps
+    const { engine, ports } = this.#deps
     const logs = new Set(state.boundaries.filter(hasSources).flatMap(({ ends }) => ends.map(([log]) => log)))
     const extents = logs.size === 0 ? new Map() : await engine.confirm([...logs])
     const boundaries = withoutExpired(state.boundaries, extents, ports.clock.realtime())
     // A recovery point would otherwise bring back the earlier records without the boundary that orders them.
-    if (meta.compatibility.allows('continuousBackup'))
-      for (const [log, end] of droppedSources(state.boundaries, boundaries, extents))
-        if (!(await engine.handover.trimExpired(log, end))) return this.#expiryChecks.next()
+    for (const [log, end] of droppedSources(state.boundaries, boundaries, extents))
+      if (!(await engine.handover.trimExpired(log, end))) return this.#expiryChecks.next()
     if (!isSameList(boundaries, state.boundaries)) await this.#table.replace(state, { ...state, boundaries })
     return logs.size === 0 ? undefined : this.#expiryChecks.next()
   }

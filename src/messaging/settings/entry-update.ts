@@ -20,23 +20,20 @@ export interface UpdateContext {
   readonly entries: readonly TopicEntry[]
   /** The settings of a filter if `entries` were the only stored ones. */
   readonly resolve: (entries: readonly TopicEntry[], filter: string) => ResolvedTopic
-  /** If false, a new entry gets a copy of what it would inherit. */
-  readonly canInherit: boolean
 }
 
 /** The result is not validated. */
-export function updatedEntry({ name, order, settings }: EntryUpdate, { entries, resolve, canInherit }: UpdateContext): TopicEntry {
+export function updatedEntry({ name, order, settings }: EntryUpdate, { entries, resolve }: UpdateContext): TopicEntry {
   const existing = entries.find((entry) => entry.name === name)
   const others = entries.filter((entry) => entry !== existing)
-  const base = existing?.table ?? (canInherit ? { inherit: true } : {})
+  const base = existing?.table ?? { inherit: true }
   const table = merged(base, settings)
   const filter = valueIn(table, 'filter')
   if (typeof filter !== 'string' || !isValidFilter(filter)) return { name, order: order ?? 0, table }
   const entry = { name, order: order ?? existing?.order ?? orderBeforeWider(name, filter, others), table }
+  if (String(valueIn(table, 'inherit')) !== 'true') return entry
   const later = others.filter((other) => inMatchOrder(entry, other) < 0)
   const inherited = resolve(later, filter)
-  if (existing === undefined && !canInherit) return { ...entry, table: merged(topicTableOf(inherited.merged), settings) }
-  if (String(valueIn(table, 'inherit')) !== 'true') return entry
   // Setting one key of a group ends the inheritance of the others.
   const sets = (given: TopicTable, group: readonly SettingKey[]): boolean => group.some((key) => valueIn(given, key) !== undefined)
   const keys = KEY_GROUPS.filter((group) => sets(table, group) && !sets(base, group)).flat()

@@ -2,7 +2,6 @@
 // A tenant's held changes, from all the components that hold any, and their alarm.
 
 import { type Alarms, summarize } from '#base/alarms'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -73,16 +72,7 @@ export class HeldChanges implements Component {
     const problem = summarize(changes.map(({ id, summary, untilMs }) => `${summary} (${id}, until ${formatRfc3339(untilMs)})`))
     alarms.report('held_change', problem && `messages will be lost when a hold ends: ${problem}. See robustmq ctl changes`)
   }
-
-  rollbackRisks(): readonly RollbackRisk[] {
-    return heldChangeRisks(this.list())
-  }
 }
-
-export const heldChangeRisks = (changes: readonly Pick<HeldChange, 'id' | 'effects'>[]): readonly RollbackRisk[] =>
-  changes.flatMap(({ id, effects }) =>
-    effects.map(({ message }) => riskWithout('heldChanges', `the held change ${id} would act at once: ${message}`)),
-  )
 
 export const notHeld = (id: string): PlatformError =>
   new PlatformError(ERROR_CODES.notFound, `there is no held change '${id}'; its hold may have ended`)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stores the topic settings that were last applied, and those from before each held change, in a table that release 0.2.0 ignores.
+// Stores the topic settings that were last applied, and those from before each held change.
 
 import type { Hashing } from '#base/port/hashing'
 import { arrayOf, isCount, isString, objectOf, optional } from '#base/text/json-shape'

@@ -6,13 +6,11 @@ import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-chec
 import { snakeCase } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect } from '#contract/change/effect'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { type TopicEntry, withEntry } from '#contract/client/topic-settings-client'
 import { describeSource, SETTING_KEYS } from '#contract/topic/limit'
 import type { PolicyRow } from '#contract/topic/policy-inputs'
-import type { TopicEffect } from '#contract/topic/topic-effects'
 import type { TopicPolicy } from '#contract/topic/topic-policy'
 import { type EntryUpdate, updatedEntry, valueIn } from './entry-update.ts'
 import type { TopicSettings } from './topic-settings.ts'
@@ -46,22 +44,16 @@ interface Review extends EditOutcome {
   readonly complete?: () => Promise<readonly Effect[]> | undefined
 }
 
-/** An earlier release would ignore a whole entry with one of these keys. */
-const ADDED_KEYS = [
-  ['inherit', 'inheritedTopicSettings'],
-  ['order_by', 'orderingKeys'],
-] as const
-
 export class TopicEditor {
   readonly #storage: StorageChanges | undefined
-  readonly #meta: Pick<TenantMeta, 'topicSettings' | 'compatibility'>
+  readonly #meta: Pick<TenantMeta, 'topicSettings'>
   readonly #settings: TopicSettings | undefined
   readonly #validate: RowValidator | undefined
   readonly #noticeOf: ((row: PolicyRow) => string | undefined) | undefined
 
   /** A meta-only node has no `settings`. It stores a change as it is, and the engines hold its side effects when they see it. */
   constructor(
-    meta: Pick<TenantMeta, 'topicSettings' | 'compatibility'>,
+    meta: Pick<TenantMeta, 'topicSettings'>,
     settings?: TopicSettings,
     validate?: RowValidator,
     storage?: StorageChanges,
@@ -83,10 +75,8 @@ export class TopicEditor {
     const settings = this.#requireSettings()
     const resolve = (entries: readonly TopicEntry[], filter: string) => settings.policyOf({ ...settings.version, entries }).resolve(filter)
     return (entries) => {
-      const canInherit = this.#meta.compatibility.allows('inheritedTopicSettings')
-      const entry = updatedEntry(update, { entries, resolve, canInherit })
+      const entry = updatedEntry(update, { entries, resolve })
       const before = entries.find(({ name }) => name === update.name)?.table
-      if (before === undefined && !canInherit) requireNoHold(settings, entry)
       for (const [written, value] of Object.entries(update.settings)) {
         if (value !== null || valueIn(before ?? {}, written) !== undefined) continue
         const key = SETTING_KEYS.find((known) => valueIn({ [written]: true }, known))
@@ -125,10 +115,6 @@ export class TopicEditor {
   #review(name: string, edit: Edit, entries: readonly TopicEntry[], isForced: boolean): Review {
     const entry = edit(entries)
     if (entry !== undefined) this.#meta.topicSettings.check(entry, entries)
-    for (const [key, feature] of ADDED_KEYS) {
-      const refusal = entry && valueIn(entry.table, key) !== undefined ? this.#meta.compatibility.refusal(feature, key) : undefined
-      if (refusal !== undefined) throw refused(name, refusal)
-    }
     const settings = this.#settings
     if (settings === undefined) return { entry, effects: [] }
     const before = { ...settings.version, entries }
@@ -156,14 +142,6 @@ export class TopicEditor {
     if (this.#settings !== undefined) return this.#settings
     throw new PlatformError(ERROR_CODES.notReady, 'this request needs a node with the role engine or broker, and none is reachable')
   }
-}
-
-/** A copy of the inherited limits would count as a request for them, and end the hold on their topics. */
-function requireNoHold(settings: TopicSettings, { name, table }: TopicEntry): void {
-  const levels = filterLevels(String(valueIn(table, 'filter')))
-  const affects = ({ filters }: TopicEffect): boolean => filters.length === 0 || filters.some((one) => overlaps(filterLevels(one), levels))
-  const hold = settings.holds.find((held) => settings.sideEffectsOf(held).some(affects))
-  if (hold !== undefined) throw refused(name, `confirm or undo the held change ${hold.id} first, or finalize the upgrade`)
 }
 
 /** A conflict of one of the row's own keys with the defaults, or with a key that it inherits. */

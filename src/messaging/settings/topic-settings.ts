@@ -6,8 +6,6 @@
 
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { hasExpired } from '#base/clock-correction'
-import { needsFinalizing } from '#base/compatibility/compatibility'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import { formatConfigError } from '#base/config/config-error'
 import { isSame } from '#base/config/same-value'
@@ -28,7 +26,7 @@ import { Placements, planOf } from '#contract/topic/placement'
 import { inputsOf, type PolicyInputs, type PolicyRow } from '#contract/topic/policy-inputs'
 import type { StorageQuota } from '#contract/topic/storage-quota'
 import { immediateEffects, isHoldNeeded, sideEffects, type TopicEffect } from '#contract/topic/topic-effects'
-import { type OrderKeys, type PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
+import { type PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import { type HeldPolicy, PENDING, TopicResolver } from '#contract/topic/topic-resolver'
 import { moveEffects } from '../view/view-placement.ts'
 import type { View } from '../view/view-registry.ts'
@@ -37,7 +35,6 @@ import { type HistoryState, type Hold, PolicyHistory, type SettingsVersion } fro
 const CHECK_MS = 1_000
 /** Every hold adds to the cost of resolving a limit. From this many on, a change joins the newest hold if that keeps enough. */
 const SEPARATE_HOLDS_MAX = 8
-const UNREAD_BEYOND_MAX_BYTES = 'unread messages beyond engine.retention.max_bytes would be deleted, although stored_bytes allows more'
 
 /** What a node knows about its configuration beyond the values. */
 export interface ConfigFacts {
@@ -55,7 +52,6 @@ export interface TopicSettingsDeps extends ConfigFacts {
   readonly partitionedTopics: () => readonly PartitionedTopic[]
   readonly views: () => readonly View[]
   readonly quota: () => StorageQuota | undefined
-  readonly orderKeys: () => OrderKeys
   /** The number of stripes in each set. */
   readonly stripes: () => number
   readonly apply: (resolver: TopicResolver) => void
@@ -79,7 +75,6 @@ export class TopicSettings implements Component {
   #resolverId = ''
   #isRunning = false
   #timer: Timer | undefined
-  #stopWatchingAdoptions: (() => void) | undefined
 
   constructor(config: Config, deps: TopicSettingsDeps) {
     this.#deps = deps
@@ -107,7 +102,6 @@ export class TopicSettings implements Component {
   async start(): Promise<void> {
     await this.#history.watch(() => this.#update())
     await this.#deps.meta.topicSettings.watch((entries) => this.#onEntries(entries))
-    this.#stopWatchingAdoptions = this.#deps.meta.compatibility.watchAdoptions(() => this.resolveAgain())
     this.#isRunning = true
     this.reload(this.#config)
   }
@@ -121,7 +115,6 @@ export class TopicSettings implements Component {
 
   async stop(): Promise<void> {
     this.#isRunning = false
-    this.#stopWatchingAdoptions?.()
     this.#timer?.cancel()
   }
 
@@ -135,61 +128,13 @@ export class TopicSettings implements Component {
     if (!isSame(this.#deps.quota(), this.#file.quota)) this.reload(this.#config)
   }
 
-  /** For a change outside the settings: the ordering keys, or the former behaviours. */
-  resolveAgain(): void {
-    this.#resolverId = ''
-    this.#update()
-  }
-
-  /** Errors in settings stored by a version with different keys, and settings that wait for the upgrade. */
+  /** Errors in settings stored by a version with different keys. */
   warnings(): readonly string[] {
-    const isWaiting = this.#deps.orderKeys() === 'none' && this.#file.rows.some(({ orderBy }) => orderBy !== undefined)
-    return [...this.#read(this.#entries).problems, ...(isWaiting ? [needsFinalizing('order_by of [[topic]]')] : [])]
-  }
-
-  /** HeldChanges reports the recorded holds. A stopped tenant records none, so a change of its quota or of the defaults stays pending. */
-  rollbackRisks(): readonly RollbackRisk[] {
-    const { policy } = this.#resolver
-    const partitioned = this.#deps.partitionedTopics()
-    const keptLonger = partitioned.filter((topic) => {
-      const settings = policy.resolve(topic.name)
-      const hasCopies = settings.isArchivedIn(topic) && settings.externalArchive === undefined
-      return topic.expires && !hasCopies && settings.age(topic).value > policy.unmatched.age(topic).value
-    })
-    const defaultMs = policy.unmatched.defaultLimit('maxAge').value
-    // A topic of any model may have earlier messages in shared logs.
-    const longLived = policy.inputs.rows.filter(({ maxAge = 0, archive }) => maxAge > defaultMs && archive === undefined)
-    const keepsMore = (this.#resolver.unreadQuota()?.value ?? 0) > this.#resolver.sharedLimit('maxBytes').value
-    const heldRetentions = partitioned.filter((topic) => {
-      const { heldBy, source } = this.#resolver.age(topic.name, topic)
-      return topic.expires && source.kind === 'kafka' && heldBy !== undefined && heldBy !== topic.held?.id
-    })
-    const pending = this.#isEngine ? this.#resolver.holds.filter(({ id }) => id === PENDING) : []
-    return [
-      ...pending
-        .flatMap((hold) => sideEffects(hold, policy, partitioned))
-        .map(({ message }) => riskWithout('heldChanges', `a change that is not recorded yet would act at once: ${message}`)),
-      ...heldRetentions.map(({ name }) =>
-        riskWithout('kafkaRetentionHeld', `a held max_age would shorten the Kafka topic '${name}' at once`),
-      ),
-      ...(keepsMore ? [riskWithout('unreadWithinQuota', UNREAD_BEYOND_MAX_BYTES)] : []),
-      ...[
-        ...longLived.map(
-          ({ filter }) => `any messages of '${filter}' in shared logs would be deleted by engine.retention, despite their max_age`,
-        ),
-        ...keptLonger.map(
-          ({ name }) => `the Kafka topic '${name}' would lose its messages older than engine.retention.max_age; set retention.ms`,
-        ),
-      ].map((text) => riskWithout('longerRetention', text)),
-    ]
+    return this.#read(this.#entries).problems
   }
 
   policyOf({ file, entries }: SettingsVersion): TopicPolicy {
-    return new TopicPolicy(
-      { ...file, rows: [...this.#read(entries).rows, ...file.rows] },
-      this.#deps.meta.compatibility.formerBehaviours(),
-      this.#deps.orderKeys(),
-    )
+    return new TopicPolicy({ ...file, rows: [...this.#read(entries).rows, ...file.rows] })
   }
 
   /** What the step from one version to another would do now. */
@@ -201,8 +146,9 @@ export class TopicSettings implements Component {
     const heldUntil = formatRfc3339(this.#deps.ports.clock.realtime() + engine.retention.changeHold)
     const partitioned = this.#deps.partitionedTopics()
     const held = options.isHeld ? sideEffects({ id: PENDING, policy: previous }, policy, partitioned) : []
-    const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, options))
-    const ofViews = moveEffects(this.#deps.views(), placementsOf(previous), placementsOf(policy), this.#deps.meta.compatibility)
+    const movesSparkplug = this.#deps.meta.compatibility.has('sparkplugInSharedStripes')
+    const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, { ...options, movesSparkplug }))
+    const ofViews = moveEffects(this.#deps.views(), placementsOf(previous), placementsOf(policy))
     return [
       ...held.map((effect) => ({ ...effect, heldUntil })),
       ...immediateEffects(new TopicResolver(previous, holds), policy, options, partitioned),

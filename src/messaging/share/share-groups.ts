@@ -71,7 +71,7 @@ interface OfflineMember extends OfflineSession {
 
 const CHECKPOINT_INTERVAL_MS = 5 * 60_000
 
-/** For such a filter, 0.2.0 saved a cursor only in the stripe of the topic's name, but 0.3.0 writes to that of its ordering key. */
+/** A stored group with such a filter may have a cursor only in the stripe of the topic's name, and none in that of its ordering key. */
 const hasTwoHashes = (filter: string): boolean => isSparkplug(filter) && !hasWildcard(filter)
 
 const isUnused = ({ pins, group }: Entry): boolean => pins === 0 && group.memberCount === 0
@@ -482,8 +482,6 @@ export class ShareGroups implements ShareRegistry {
     const held = offline.flatMap(({ uid }) => group.held(uid))
     group.abandon(unheld(progress, [...held, ...elsewhere.held, ...elsewhere.done]))
     for (const { log, position } of elsewhere.done) group.finish(log, position)
-    // After a rollback, 0.3.0 would start at the end of a stripe that has no cursor.
-    if (hasTwoHashes(shared.filter) && progress.length > cursors.length) group.saveSoon()
     for (const { uid, clientId } of members) this.leftGroup(group, uid, clientId)
     return group
   }

@@ -2,7 +2,6 @@
 // Where the topics of a view are stored, and what a change of that means for its consumers.
 
 import { groupBy } from '#base/collection/group-by'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { isSame } from '#base/config/same-value'
 import type { Effect } from '#contract/change/effect'
 import type { StorageType } from '#contract/client/engine-client'
@@ -31,29 +30,19 @@ export const regionsUnder = (filter: string, ...placements: readonly Placements[
   )
 
 /** One effect for each protocol that has views whose topics change logs. */
-export function moveEffects(
-  views: readonly View[],
-  before: Placements,
-  after: Placements,
-  compatibility: Compatibility,
-): readonly Effect[] {
+export function moveEffects(views: readonly View[], before: Placements, after: Placements): readonly Effect[] {
   if (isSame(before.plan, after.plan)) return []
   const logsOf = (placement: Placement) => ({ ...stripesOf(placement), model: placement.model })
   const moves = (region: string): boolean => !isSame(logsOf(before.of(region)), logsOf(after.of(region)))
   const moved = views.filter(({ filter }) => regionsUnder(filter, before, after)?.some(moves) ?? true)
   return [...groupBy(moved, ({ protocol }) => protocol).values()].flatMap(([first, ...others]) =>
-    first === undefined ? [] : moveEffect(first, others.length, compatibility),
+    first === undefined ? [] : moveEffect(first, others.length),
   )
 }
 
-function moveEffect(view: View, otherCount: number, compatibility: Compatibility): Effect {
+function moveEffect(view: View, otherCount: number): Effect {
   const subject = `topics of ${describeView(view)}${otherCount > 0 ? ` and of ${otherCount} more` : ''} move to other`
   const overtaking = "so a consumer with a backlog can get a topic's newer messages before its older ones"
-  if (view.protocol === 'rocketmq') return { kind: 'order-changes', message: `${subject} logs: order holds only per log, ${overtaking}` }
-  if (compatibility.allows('viewLayouts'))
-    return { kind: 'order-changes', message: `${subject} partitions: order holds only per partition, ${overtaking}` }
-  return {
-    kind: 'backlog-loss',
-    message: `${subject} logs, and consumers can miss messages; run robustmq ctl cluster finalize first`,
-  }
+  const unit = view.protocol === 'rocketmq' ? 'log' : 'partition'
+  return { kind: 'order-changes', message: `${subject} ${unit}s: order holds only per ${unit}, ${overtaking}` }
 }

@@ -43,11 +43,10 @@ const keyOf = ({ protocol, name }: ViewName): string => `${protocol}/${name}`
 
 export const describeView = ({ protocol, name }: ViewName): string => `the ${VIEW_NOUNS[protocol]} '${name}'`
 
-export type ViewMeta = Pick<TenantMeta, 'tables' | 'compatibility'>
+export type ViewMeta = Pick<TenantMeta, 'tables'>
 
 export class ViewRegistry implements Component {
   readonly name = 'views'
-  readonly #meta: ViewMeta
   readonly #router: Pick<ShardRouter, 'forceDurable'>
   readonly #random: Random
   readonly #table: SerialTable<View>
@@ -58,7 +57,6 @@ export class ViewRegistry implements Component {
   readonly #byName: Partial<Record<ViewProtocol, ReadonlyMap<string, View>>> = {}
 
   constructor(config: Config, meta: ViewMeta, router: Pick<ShardRouter, 'forceDurable'>, random: Random) {
-    this.#meta = meta
     this.#router = router
     this.#random = random
     this.#table = meta.tables.serialTable('views', (value) => (isView(value) ? (value as View) : undefined))
@@ -114,8 +112,6 @@ export class ViewRegistry implements Component {
 
   /** Throws what `create` would, by this node's cache. */
   checkCreation(view: View): void {
-    // Brokers of release 0.2.0 would neither serve the view nor store its QoS 0 messages.
-    this.#meta.compatibility.require('storedViews', `creating a ${VIEW_NOUNS[view.protocol]} outside [[${view.protocol}.topic]]`)
     const existing = this.find(view.protocol, view.name)
     if (existing !== undefined && existing.filter !== view.filter) {
       const place = this.isStored(view) ? '' : ` in [[${view.protocol}.topic]]`

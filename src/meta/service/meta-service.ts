@@ -13,7 +13,7 @@ import type { Ports } from '#base/port/ports'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
 import type { KvClient } from '#contract/client/kv-client'
 import type { LogCatalogueClient, RetainedWrite } from '#contract/client/meta-client'
-import type { InspectedMeta, TenantMeta } from '#contract/client/tenant-meta'
+import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 import type { ClusterVersions } from '../cluster-versions.ts'
@@ -34,7 +34,6 @@ import { createKvShards } from './kv/kv-shards.ts'
 import { KvTables } from './kv/kv-table.ts'
 import { LogCatalogueService } from './log-catalogue-service.ts'
 import { LogDirectoryService } from './log-directory-service.ts'
-import { AdoptionTable } from './member/adoption-table.ts'
 import { MemberService } from './member/member-service.ts'
 import { NodeService, type RootMembership } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
@@ -42,7 +41,7 @@ import { countAllRetained } from './retained/retained-totals.ts'
 import { RetainedWriter } from './retained/retained-writer.ts'
 import { SessionService } from './session-service.ts'
 import { ShardGroups, type ShardSource } from './split/shard-groups.ts'
-import { InspectedKv } from './tenant/inspected-kv.ts'
+import { StoredSettings } from './tenant/stored-settings.ts'
 import { type SharedServices, TenantClient, type TenantStore } from './tenant/tenant-client.ts'
 import { TenantEraser } from './tenant/tenant-eraser.ts'
 import { TenantKv } from './tenant/tenant-kv.ts'
@@ -169,11 +168,9 @@ export class MetaService implements LogCatalogueClient, Component {
     return view
   }
 
-  /** Opens a read-only view of what the local replica has of a tenant's tables and topic settings. */
-  inspectTenant(tenant: TenantId): InspectedMeta {
-    checkTenant(tenant)
-    const kv = new InspectedKv(new TenantKv(this.#services.kv, tenant))
-    return new TenantClient(this.#services, tenant, { kv, tables: new KvTables(kv, this.#ports.clock, this.#logger) })
+  /** Opens the tables and topic settings of any tenant, whether or not it runs. The caller closes them. */
+  openSettings(tenant: TenantId): StoredSettings {
+    return new StoredSettings(new TenantKv(this.#services.kv, tenant), this.#ports.clock, this.#logger)
   }
 
   /**
@@ -214,12 +211,14 @@ export class MetaService implements LogCatalogueClient, Component {
    */
   awaitLeadersDuringStart(components: readonly Component[]): Component {
     this.#services.leaderTimeout.disable()
-    const interrupt = (): void => {
-      this.#services.leaderTimeout.abort()
-      this.tables.interrupt()
-    }
-    for (const component of components) component.interrupt ??= interrupt
+    for (const component of components) component.interrupt ??= () => this.interruptStart()
     return { name: 'leader timeout', start: async () => this.#services.leaderTimeout.reset(), stop: async () => {} }
+  }
+
+  /** Makes what waits for a meta leader during start-up reject. */
+  interruptStart(): void {
+    this.#services.leaderTimeout.abort()
+    this.tables.interrupt()
   }
 
   /** Calls `listener` whenever this node learns of a higher cluster version. */
@@ -336,7 +335,7 @@ function createServices(ports: MetaPorts, groups: MetaGroups, program: ProgramVe
     indexes,
     sessions,
     kvShards: createKvShards(offset.initial, clock),
-    nodes: new NodeService(root, gate, new AdoptionTable(tables), groups, ports.crash),
+    nodes: new NodeService(root, gate, groups, ports.crash),
     restoration: new RestorationTable(tables),
     catalogue: new LogCatalogueService(root, groups.metadata.kv),
     exclusive: new ExclusiveService(data.initial, (keys) => sessions.liveUids(keys)),

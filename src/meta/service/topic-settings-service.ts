@@ -18,6 +18,7 @@ import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/cl
 import {
   inMatchOrder,
   TOPIC_ENTRIES_MAX,
+  TOPIC_ENTRY_NAME_LENGTH_MAX,
   type TopicEntry,
   type TopicSettingsClient,
   type TopicTable,
@@ -29,7 +30,8 @@ const PREFIX = 'topic-settings/'
 /** '0' sorts immediately after '/'. */
 const SPAN: KvSpan = Object.freeze({ gte: Buffer.from(PREFIX), lt: Buffer.from('topic-settings0') })
 const VERSION = 1
-const NAME = /^[\w.-]{1,128}$/
+const NAME = new RegExp(`^[\\w.-]{1,${TOPIC_ENTRY_NAME_LENGTH_MAX}}$`)
+const PUTS_PER_TRANSACTION = 64
 const RETRY_MS = 1_000
 
 export class TopicSettingsService implements TopicSettingsClient {
@@ -61,7 +63,7 @@ export class TopicSettingsService implements TopicSettingsClient {
     const same = others.find((other) => other.table.filter === filter && !inherits(inMatchOrder(other, entry) < 0 ? other : entry))
     if (same !== undefined)
       throw refused([`topic settings '${name}': filter = ${filter}: expected a filter that '${same.name}' does not have already`])
-    if (others.length >= TOPIC_ENTRIES_MAX)
+    if (others.length >= TOPIC_ENTRIES_MAX && others.length === entries.length)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the limit of ${TOPIC_ENTRIES_MAX} topic settings is reached; remove one first`)
   }
 
@@ -69,7 +71,7 @@ export class TopicSettingsService implements TopicSettingsClient {
     const key = keyOf(name)
     const { item } = await this.#kv.get(key)
     if (!isSame(item && this.#decode(item), previous)) return false
-    const value = entry && Buffer.from(JSON.stringify({ version: VERSION, order: entry.order, table: entry.table }))
+    const value = entry && encode(entry)
     const { succeeded } = await this.#kv.transaction({
       compares: [{ kind: 'revision', key, revision: item?.modRevision ?? 0 }],
       success: [value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value }],
@@ -77,6 +79,15 @@ export class TopicSettingsService implements TopicSettingsClient {
     })
     if (succeeded) await this.#notify()
     return succeeded
+  }
+
+  /** For migrations: stores valid entries whatever their number. A failure may leave some of them stored. */
+  async putAll(entries: readonly TopicEntry[]): Promise<void> {
+    for (let at = 0; at < entries.length; at += PUTS_PER_TRANSACTION) {
+      const batch = entries.slice(at, at + PUTS_PER_TRANSACTION)
+      const success = batch.map((entry) => ({ kind: 'put', key: keyOf(entry.name), value: encode(entry) }) as const)
+      await this.#kv.transaction({ compares: [], success, failure: [] })
+    }
   }
 
   async list(): Promise<readonly TopicEntry[]> {
@@ -157,6 +168,8 @@ function inherits({ name, table }: TopicEntry): boolean {
   const reading = readTopicTable(name, table)
   return reading.kind === 'read' && reading.row.inherit === true
 }
+
+const encode = ({ order, table }: TopicEntry): Buffer => Buffer.from(JSON.stringify({ version: VERSION, order, table }))
 
 const keyOf = (name: string): Buffer => Buffer.from(PREFIX + name)
 

@@ -5,10 +5,12 @@ declare module 'level-rocksdb' {
   namespace open {
     export interface OpenOptions {
       /** Bytes of the block cache. */
-      readonly cacheSize: number
+      readonly cacheSize?: number
       /** Bytes of a memtable. */
-      readonly writeBufferSize: number
-      readonly compression: boolean
+      readonly writeBufferSize?: number
+      readonly compression?: boolean
+      /** Takes no lock and writes no file. */
+      readonly readOnly?: boolean
       /** Tables that stay open. */
       readonly maxOpenFiles?: number
     }

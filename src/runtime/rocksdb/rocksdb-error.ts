@@ -43,3 +43,10 @@ export function storeError(directory: string, operation: string, cause: Error): 
   if (/^Corruption/i.test(message) || /^IO error:.*No such file or directory/s.test(message)) return storeCorrupt(directory, message, cause)
   return new PlatformError(ERROR_CODES.diskFailed, `cannot ${operation} ${directory}: ${message}`, options)
 }
+
+/** Runs a call of the binding, and converts its error. */
+export function promised(directory: string, operation: string, call: (done: (error?: Error | null) => void) => void): Promise<void> {
+  return new Promise((resolve, reject) => {
+    call((error) => (error ? reject(storeError(directory, operation, error)) : resolve()))
+  })
+}

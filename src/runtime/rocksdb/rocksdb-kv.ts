@@ -24,7 +24,7 @@ import type { Logger } from '#base/port/logger'
 import { type ScrubCursor, unpacedCursor } from '#base/port/scrub'
 import { DetachableIterator } from './detachable-iterator.ts'
 import { loadRocksdb } from './rocksdb-binding.ts'
-import { storeClosed, storeCorrupt, storeError, tableCorrupt } from './rocksdb-error.ts'
+import { promised, storeClosed, storeCorrupt, storeError, tableCorrupt } from './rocksdb-error.ts'
 import { requireFiles, restoreChain } from './rocksdb-format.ts'
 import { hexOfKey, StoreGuard, type StoreGuardOptions } from './rocksdb-guard.ts'
 import { type PairValidator, RocksdbIterator } from './rocksdb-iterator.ts'
@@ -413,12 +413,6 @@ function describeFlaw({ table, text, part, low, high }: TableFlaw, { describeKey
   const [first, last] = [describeKey(low), describeKey(high)]
   const affected = first === last ? first : `everything from ${first} to ${last}`
   return `${table.name}: ${text}${part === 'filter' ? '' : `, which may affect ${affected}`}`
-}
-
-function promised(directory: string, operation: string, call: (done: level.Done) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    call((error) => (error ? reject(storeError(directory, operation, error)) : resolve()))
-  })
 }
 
 /** The binding gives this error no code. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compares the values that today's validators accept with those of each release that can take over. A value that only today's accept
-// needs a row in FEATURES.
+// Compares what today's validators accept with the previous release, which can take over until an upgrade is finalized. A key or value
+// that only today's accept needs a row in FEATURES, and then an exception here.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import * as z from 'zod'
 import type { Kind } from '#base/config/key'
@@ -11,7 +11,7 @@ import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
 import * as schemaSetting from '../../../src/broker/schema/schema-setting.ts'
 import * as connectors from '../../../src/connector/definition/definition.ts'
 import * as kafka from '../../../src/protocol/kafka/topic/setting/topic-settings.ts'
-import { ROLLING_UPGRADE_FROM, releaseAt } from './commits.ts'
+import { PREVIOUS_RELEASE } from './commits.ts'
 import { buildReleased } from './program.ts'
 
 /** Spellings that a parser might learn. The choices and bounds of each key are added from its description. */
@@ -39,38 +39,34 @@ function constraintsOf({ schemaOf }: typeof connectors, type: string): Readonly<
   return JSON.parse(JSON.stringify(properties, (key, value) => (isAnnotation(key, value) ? undefined : value)))
 }
 
-for (const commit of ROLLING_UPGRADE_FROM)
-  describe(`${releaseAt(commit).name} accepts, unless a feature withholds it,`, () => {
-    const released = <Module>(path: string): Promise<Module> =>
-      import(new URL(`../src/${path}.js`, pathToFileURL(buildReleased(commit, { withModules: true }).executable)).href)
+const released = <Module>(path: string): Promise<Module> =>
+  import(new URL(`../src/${path}.js`, pathToFileURL(buildReleased(PREVIOUS_RELEASE, { withModules: true }).executable)).href)
 
-    it('every value of the configuration keys that it knows', async () => {
-      const known = kindsOf(await released<typeof config>('base/config/schema'))
-      const rejected = [...kindsOf(config)].flatMap(([path, kind]) =>
-        samplesOf(kind)
-          .filter((sample) => known.has(path) && kind.parse(sample) !== undefined && known.get(path)?.parse(sample) === undefined)
-          .map((sample) => `${path} = ${JSON.stringify(sample)}`),
-      )
-      assert.deepEqual(rejected, [])
-    })
+it('the previous release accepts every configuration key and value', async () => {
+  const known = kindsOf(await released<typeof config>('base/config/schema'))
+  const rejected = [...kindsOf(config)].flatMap(([path, kind]) =>
+    samplesOf(kind)
+      .filter((sample) => kind.parse(sample) !== undefined && known.get(path)?.parse(sample) === undefined)
+      .map((sample) => `${path} = ${JSON.stringify(sample)}`),
+  )
+  assert.deepEqual([rejected, [...kindsOf(config).keys()].filter((path) => !known.has(path))], [[], []])
+})
 
-    it('every type and setting of connectors', async () => {
-      const known = await released<typeof connectors>('connector/definition/definition')
-      for (const type of connectors.TYPES.split(', ')) {
-        assert.deepEqual({ [type]: constraintsOf(connectors, type) }, { [type]: constraintsOf(known, type) })
-      }
-    })
+it('the previous release accepts every type and setting of connectors', async () => {
+  const known = await released<typeof connectors>('connector/definition/definition')
+  for (const type of connectors.TYPES.split(', '))
+    assert.deepEqual({ [type]: constraintsOf(connectors, type) }, { [type]: constraintsOf(known, type) })
+})
 
-    it('every Kafka topic config', async () => {
-      const known = await released<typeof kafka>('protocol/kafka/topic/setting/topic-settings')
-      assert.deepEqual([...kafka.TOPIC_SETTINGS.keys()], [...known.TOPIC_SETTINGS.keys()])
-      assert.equal(kafka.SETTINGS_LENGTH_MAX, known.SETTINGS_LENGTH_MAX)
-    })
+it('the previous release accepts every Kafka topic config', async () => {
+  const known = await released<typeof kafka>('protocol/kafka/topic/setting/topic-settings')
+  assert.deepEqual([...kafka.TOPIC_SETTINGS.keys()], [...known.TOPIC_SETTINGS.keys()])
+  assert.equal(kafka.SETTINGS_LENGTH_MAX, known.SETTINGS_LENGTH_MAX)
+})
 
-    it('every level, mode and size of schemas', async () => {
-      const { COMPATIBILITIES, MODES } = await released<typeof schemaSetting>('broker/schema/schema-setting')
-      assert.deepEqual([schemaSetting.COMPATIBILITIES, schemaSetting.MODES], [COMPATIBILITIES, MODES])
-      const { SCHEMA_BYTES_MAX } = await released<typeof schemaIdentity>('broker/schema/schema-identity')
-      assert.equal(schemaIdentity.SCHEMA_BYTES_MAX, SCHEMA_BYTES_MAX)
-    })
-  })
+it('the previous release accepts every level, mode and size of schemas', async () => {
+  const { COMPATIBILITIES, MODES } = await released<typeof schemaSetting>('broker/schema/schema-setting')
+  assert.deepEqual([schemaSetting.COMPATIBILITIES, schemaSetting.MODES], [COMPATIBILITIES, MODES])
+  const { SCHEMA_BYTES_MAX } = await released<typeof schemaIdentity>('broker/schema/schema-identity')
+  assert.equal(schemaIdentity.SCHEMA_BYTES_MAX, SCHEMA_BYTES_MAX)
+})

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The released versions. Every later version must read their data, which released-versions.test.ts checks.
-import { releaseOf, VERSION_FLOOR } from '#base/compatibility/releases'
+import { releaseOf, UNVERSIONED } from '#base/compatibility/releases'
 import type { Release } from '#base/compatibility/table'
 
 export interface ReleasedCommit {
@@ -22,7 +22,7 @@ export interface ReleasedCommit {
   readonly hasRocketmq?: boolean
   /** Whether the release stores tenants, and the other state that completes format 9. */
   readonly hasTenants?: boolean
-  /** The version of a cluster that the release creates. Needed only if it is above the version floor. */
+  /** The version of a cluster that the release creates. Absent up to 0.2.0. */
   readonly clusterVersion?: number
 }
 
@@ -30,12 +30,10 @@ export const SECOND_RELEASE = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
 export const THIRD_RELEASE = 'ccdd0363c38abe6368208a442bbb30f29331fc2f'
 export const RELEASE_0_2_0 = '58700186ec9d88dc9186ed8c69bf9bca1a063378'
 export const RELEASE_0_3_0 = '276ccf0290266f54822e8126a1957992086f06e3'
+export const RELEASE_0_4_0 = '3699940e2dfd265cb8f9378917bb88b2321bf2e1'
 
-/** The newest release that can no longer share a cluster with today's program. */
-export const BELOW_FLOOR = THIRD_RELEASE
-
-/** A cluster on each of these commits is upgraded to today's program node by node. The first is the newest of them. */
-export const ROLLING_UPGRADE_FROM: readonly string[] = [RELEASE_0_3_0, RELEASE_0_2_0]
+/** A cluster on this release is upgraded to today's program node by node, and can be rolled back to it. */
+export const PREVIOUS_RELEASE = RELEASE_0_4_0
 
 /** Add a row for each release and each new format, and remove none: a user may skip any number of versions. */
 export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
@@ -201,8 +199,19 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasTenants: true,
     clusterVersion: 12,
   },
+  {
+    commit: RELEASE_0_4_0,
+    reason: 'Format 11: release 0.4.0.',
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+    hasTenants: true,
+    clusterVersion: 12,
+  },
 ]
 
 /** The row of the compatibility table whose version a cluster of this commit has. */
 export const releaseAt = (commit: string): Release =>
-  releaseOf(RELEASED_COMMITS.find((row) => row.commit === commit)?.clusterVersion ?? VERSION_FLOOR)
+  releaseOf(RELEASED_COMMITS.find((row) => row.commit === commit)?.clusterVersion ?? UNVERSIONED)

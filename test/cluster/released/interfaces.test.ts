@@ -10,13 +10,13 @@ import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 import { EXECUTABLE, ServerProcess } from '../server-process.ts'
-import { ROLLING_UPGRADE_FROM } from './commits.ts'
+import { PREVIOUS_RELEASE } from './commits.ts'
 import { fieldsOf, type JsonSchema, type OpenApiDocument, operationsOf } from './open-api-names.ts'
 import { buildReleased } from './program.ts'
 
 type Names = readonly string[]
 
-const RELEASED = buildReleased(ROLLING_UPGRADE_FROM[0] ?? '', { withModules: true }).executable
+const RELEASED = buildReleased(PREVIOUS_RELEASE, { withModules: true }).executable
 const HELP_PAGES = ['', 'pub', 'sub', 'bench', 'ctl cluster', 'import mosquitto', 'import emqx', 'import retained']
 
 /** The intended removals, each with all names that continue it, such as options and labels. CHANGELOG.md gives the replacements. */
@@ -25,11 +25,13 @@ const REMOVED: Names = [
   ...['connectors', 'permissions', 'policies', 'topic-permissions', 'topic-settings'].map((noun) => `${noun} set`),
   ...['kafka-topics', 'rocketmq-groups', 'tenants', 'vhosts'].map((noun) => `${noun} set`),
   ...['config get', 'connections kick', 'kafka-connections kick', 'connectors replay', 'links replay', 'kafka-topics produce'],
-  ...['me password', 'schemas add', 'schemas compatibility', 'sessions end', 'tenants replace'],
+  ...['me password', 'schemas add', 'schemas compatibility', 'sessions end', 'tenants replace', 'cluster defaults'],
   ...['meta_commands_total', 'meta_entries_total', 'meta_retained_messages'],
   ...['hits', 'misses'].flatMap((kind) => [`robustmq_engine_entry_${kind}`, `robustmq_raft_log_index_page_${kind}`]),
 ]
-const IS_REMOVED = new RegExp(`^(ctl |# TYPE )?(${REMOVED.join('|')})($|[ :{])|^get \\S+/stats .*\\.mqttOnlyNodes`)
+const IS_REMOVED = new RegExp(
+  `^(ctl |# TYPE )?(${REMOVED.join('|')})($|[ :{])|^\\w+ \\S+/cluster/defaults|^get \\S+/stats .*\\.mqttOnlyNodes`,
+)
 
 /** `name` is relative to the root of the executable's package. */
 const fileOf = (executable: string, name: string): URL => new URL(`../../${name}`, pathToFileURL(executable))

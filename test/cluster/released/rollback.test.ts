@@ -1,61 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
-// A standalone node goes from each supported release to this one and back, as docs/operate/upgrading.md describes, and is then finalized.
+// A standalone node goes from the previous release to this one and back, as docs/operate/upgrading.md describes, and is then finalized.
 import assert from 'node:assert/strict'
-import { readdirSync, statSync } from 'node:fs'
-import { type TestContext, test } from 'node:test'
-import { pathToFileURL } from 'node:url'
-import { RELEASES } from '#base/compatibility/table'
-import * as schema from '#base/config/schema'
+import { test } from 'node:test'
 import { ctl } from '../amqp/admin-calls.ts'
 import { tomlTable } from '../archives/real-stores.ts'
 import { ConnectorApi } from '../connector-api.ts'
 import { ProtocolTraffic } from '../protocol-traffic.ts'
 import { EXECUTABLE, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { byTopic, publishAll, readStored } from '../transform/transform-fixture.ts'
-import { RELEASE_0_2_0, RELEASED_COMMITS, type ReleasedCommit, ROLLING_UPGRADE_FROM, releaseAt } from './commits.ts'
+import { PREVIOUS_RELEASE, RELEASED_COMMITS, releaseAt } from './commits.ts'
+import { listing } from './data-listing.ts'
 import { buildReleased } from './program.ts'
 import { statesOf } from './release-states.ts'
 import { topicTables } from './stored-states.ts'
 
-const programOf = (commit: string): string => buildReleased(commit, { withModules: true }).executable
-const OVERRIDE = ['config', 'set', 'engine.retention.change_hold=1h']
-
-const listing = (directory: string): readonly string[] =>
-  readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => {
-    const { size, mtimeMs } = statSync(`${directory}/${name}`)
-    return `${name} ${size} ${mtimeMs}`
-  })
+const release = RELEASED_COMMITS.find(({ commit }) => commit === PREVIOUS_RELEASE) ?? assert.fail('the release is listed')
+const previous = buildReleased(PREVIOUS_RELEASE).executable
 
 async function assertRefused(
   directory: string,
   launch = (executable: string) => ServerProcess.spawn({ directory, executable }),
 ): Promise<void> {
   const before = listing(directory)
-  for (const commit of ROLLING_UPGRADE_FROM) {
-    const refused = await launch(programOf(commit))
-    assert.equal(await refused.exited, 1, refused.stderr)
-    assert.match(refused.stderr, /by a newer version of RobustMQ|format version 1[01], .*run a newer one/)
-    assert.deepEqual(listing(directory), before)
-  }
+  const refused = await launch(previous)
+  assert.equal(await refused.exited, 1, refused.stderr)
+  assert.match(refused.stderr, /by a newer version of RobustMQ|format version 12, .*run a newer one/)
+  assert.deepEqual(listing(directory), before)
 }
-
-for (const commit of ROLLING_UPGRADE_FROM)
-  test(`every key that ${releaseAt(commit).name} does not know is listed`, async () => {
-    const added = RELEASES.filter(({ version }) => version > releaseAt(commit).version).flatMap(({ addedKeys }) => addedKeys)
-    const pathsOf = ({ SCHEMA, keysOf, tablesOf }: typeof schema): readonly string[] => [
-      ...keysOf(SCHEMA).map(({ path }) => path),
-      ...tablesOf(SCHEMA).flatMap(({ path, tables }) =>
-        added.includes(path) ? path : Object.keys(tables.columns).map((name) => `${path}[].${name}`),
-      ),
-    ]
-    const released = new Set(pathsOf(await import(new URL('../src/base/config/schema.js', pathToFileURL(programOf(commit))).href)))
-    assert.deepEqual(
-      pathsOf(schema)
-        .filter((path) => !released.has(path))
-        .sort(),
-      added.toSorted(),
-    )
-  })
 
 test('a new installation is final at once', async (context) => {
   const directory = temporaryDirectory(context)
@@ -63,12 +34,7 @@ test('a new installation is final at once', async (context) => {
   await assertRefused(directory)
 })
 
-for (const release of RELEASED_COMMITS.filter(({ commit }) => ROLLING_UPGRADE_FROM.includes(commit)))
-  test(`an upgrade from ${releaseAt(release.commit).name} can be rolled back until it is finalized`, (context) =>
-    rollBack(context, release))
-
-async function rollBack(context: TestContext, release: ReleasedCommit): Promise<void> {
-  const previous = programOf(release.commit)
+test('an upgrade can be rolled back until it is finalized', async (context) => {
   const [directory, files] = [temporaryDirectory(context), temporaryDirectory(context)]
   const { states, settings, listeners } = await statesOf(context, release, 'killed')
   const config =
@@ -95,13 +61,6 @@ async function rollBack(context: TestContext, release: ReleasedCommit): Promise<
   node = await start(EXECUTABLE, 'cluster.finalize_after=never')
   const status = await ctl(node.httpPort, 'cluster', 'upgrade-status')
   assert.ok(status.includes(`rollback to ${releaseAt(release.commit).name} is possible`), status)
-  assert.equal(status.includes('until cluster.finalize_after is removed'), release.commit === RELEASE_0_2_0, status)
-  if (release.commit === RELEASE_0_2_0)
-    await assert.rejects(
-      ctl(node.httpPort, ...OVERRIDE, 'topic=[{"filter": "a", "inherit": true}]'),
-      /change_hold is available once the upgrade is finalized.*inherit is available once/s,
-    )
-  else for (const words of [OVERRIDE, ['config', 'unset', 'engine.retention.change_hold']]) await ctl(node.httpPort, ...words)
   await write('upgraded')
   await ctl(node.httpPort, 'backup', `${files}/unfinalized`)
   for (const state of states) await state.write(node)
@@ -121,16 +80,16 @@ async function rollBack(context: TestContext, release: ReleasedCommit): Promise<
   await write('finalized')
   await node.kill()
 
-  await context.test('earlier releases then refuse the data, later backups and the archive, and change nothing', async () => {
+  await context.test('the previous release then refuses the data, later backups and the archive, and changes nothing', async () => {
     await assertRefused(directory)
     const empty = temporaryDirectory(context)
     await assertRefused(empty, (older) => runOn(empty, older, 'restore', `${files}/finalized`))
     await assertRefused(empty, (older) => runOn(empty, older, 'ctl', 'archive', 'restore'))
     await assertRefused(await restored(EXECUTABLE, 'restore', `${files}/finalized`))
   })
-  await context.test('nothing was lost on the way, and what had to wait works', async () => {
+  await context.test('nothing was lost on the way', async () => {
     node = await start(EXECUTABLE)
-    await Promise.all([traffic.verify(), ctl(node.httpPort, ...OVERRIDE)])
+    await traffic.verify()
     assert.deepEqual(await stepsAt(node), ['released', 'upgraded', 'rolled back', 'finalized'])
     await node.kill()
   })
@@ -144,4 +103,4 @@ async function rollBack(context: TestContext, release: ReleasedCommit): Promise<
       await copy.kill()
     }
   })
-}
+})

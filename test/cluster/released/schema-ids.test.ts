@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Schema ids across an upgrade from release 0.2.0, and a rollback to it.
+// Schema ids across an upgrade from release 0.2.0.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -12,9 +12,7 @@ const json = (properties: object) => ({ schemaType: 'JSON', schema: JSON.stringi
 
 /** The first two pairs are equal today, and were not in 0.2.0. */
 const OLD = [avro({ name: 'n.R' }), avro({ name: 'R', namespace: 'n' }), protobuf('one'), protobuf('two'), json({})]
-/** The first is too large for release 0.2.0, and the second needs the lenient policy. */
-const NEW = [avro({ name: 'n.R', doc: 'a'.repeat(130_000) }), json({ a: { type: 'string' } })]
-const UNCOMPILABLE = json({ a: { pattern: '(?=a)' } })
+const NEW = [avro({ name: 'n.R', doc: 'a'.repeat(130_000) })]
 
 async function ask({ httpPort }: ServerProcess, path: string, body?: object): Promise<{ id?: number; schema?: string }> {
   const response = await fetch(`http://127.0.0.1:${httpPort}/registry${path}`, body && { method: 'POST', body: JSON.stringify(body) })
@@ -28,12 +26,10 @@ test('every schema keeps its id', async (context) => {
   for (const [options, registered, stored] of [
     [released, OLD, OLD],
     [current, all, all],
-    [released, OLD, all],
   ] as const) {
     const node = await ServerProcess.start(options)
     for (const [at, body] of registered.entries()) assert.equal((await ask(node, `/subjects/${body.schemaType}/versions`, body)).id, at + 1)
     for (const [at, { schema }] of stored.entries()) assert.equal((await ask(node, `/schemas/ids/${at + 1}`)).schema, schema)
-    if (options === current) assert.match(JSON.stringify(await ask(node, '/subjects/other/versions', UNCOMPILABLE)), /finalize/)
     assert.equal(await node.stop(), 0)
   }
 })

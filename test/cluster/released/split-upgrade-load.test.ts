@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The rolling upgrade of the smallest split layout, under full load and with the default stripes and timers. Needs the machine to itself.
-import { ROLLING_UPGRADE_FROM } from './commits.ts'
+import { PREVIOUS_RELEASE } from './commits.ts'
 import { testSplitUpgrade } from './split-upgrade.ts'
 
-for (const commit of ROLLING_UPGRADE_FROM)
-  testSplitUpgrade(commit, {
-    load: 'full load',
-    layout: { founders: ['meta'], joiners: ['engine'] },
-    order: ['first', 1, 2],
-    killed: [1, 2],
-    waves: [['first'], [1], [2]],
-    sendIntervalMs: 50,
-  })
+testSplitUpgrade(PREVIOUS_RELEASE, {
+  load: 'full load',
+  layout: { founders: ['meta'], joiners: ['engine'] },
+  order: ['first', 1, 2],
+  killed: [1, 2],
+  waves: [['first'], [1], [2]],
+  sendIntervalMs: 50,
+})

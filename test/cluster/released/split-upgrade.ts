@@ -106,13 +106,11 @@ export function testSplitUpgrade(commit: string, scenario: SplitUpgrade): void {
       else {
         const old = must(typeof node === 'string' ? brokers.get(node)?.process : cluster.process(node), 'the node has started')
         const code = await old.stop()
-        // With long election timeouts, a broker of 0.2.0 or 0.3.0 can wait in vain for the confirmation that it has left.
-        if (executable === released || !old.stderr.includes('broker nodes did not stop'))
-          assert.equal(
-            code,
-            0,
-            `node ${node} of ${executable === released ? 'this' : 'the earlier'} release exited with ${code}:\n${old.stderr}`,
-          )
+        assert.equal(
+          code,
+          0,
+          `node ${node} of ${executable === released ? 'this' : 'the earlier'} release exited with ${code}:\n${old.stderr}`,
+        )
       }
       if (typeof node === 'string') await startBroker(node, executable)
       else

@@ -20,9 +20,9 @@ async function stopAll(cluster: MetaCluster): Promise<boolean> {
   return codes.every((code) => code === 0)
 }
 
-async function startAll(cluster: MetaCluster, version = VERSION_FLOOR): Promise<void> {
+async function startAll(cluster: MetaCluster): Promise<void> {
   await Promise.all(cluster.nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
-  await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, version))
+  await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, VERSION_FLOOR))
 }
 
 for (const release of RELEASED_COMMITS) {
@@ -36,7 +36,7 @@ for (const release of RELEASED_COMMITS) {
     for (const state of states) await state.write(cluster.process(1))
 
     const isClean = await stopAll(cluster)
-    await startAll(cluster, release.clusterVersion)
+    await startAll(cluster)
 
     // The chart history is saved late in a shutdown. Everything else must survive an unfinished one.
     const kept = states.filter(({ what }) => isClean || what !== 'the chart history')

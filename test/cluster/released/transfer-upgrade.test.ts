@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// `ctl messages export` and `import` on the data of release 0.3.0: before finalizing, after it, and after a restore.
+// `ctl messages export` and `import` on the data of release 0.3.0, also after a restore.
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
@@ -23,7 +23,7 @@ const payloadOf = ({ payload, payloadEncoding }: Line): Buffer =>
   Buffer.from(String(payload), payloadEncoding === 'base64' ? 'base64' : 'utf8')
 const contentOf = ({ storedAt: _, offset: __, ...content }: Line): Line => content
 
-test('messages of 0.3.0 are exported and imported, those of a queue once the upgrade is finalized, and a restore keeps them', async (context) => {
+test('messages of 0.3.0 are exported and imported, and a restore keeps them', async (context) => {
   const [directory, files, ports] = [temporaryDirectory(context), temporaryDirectory(context), await protocolPorts()]
   const options = { context, directory, settings: [`admin.password=${PASSWORD}`, ...portSettings(ports)] }
   let node = await ServerProcess.start({ ...options, executable: buildReleased(RELEASE_0_3_0).executable })
@@ -71,15 +71,7 @@ test('messages of 0.3.0 are exported and imported, those of a queue once the upg
   }
 
   node = await ServerProcess.start(options)
-  for (const topic of TOPICS) await roundTrip(topic)
-  const refused = await ctl('messages', 'export', QUEUE, '--file', 'early.ndjson')
-  assert.equal(refused.code, 1)
-  assert.match(refused.stderr, /exporting a queue is available once the upgrade is finalized/)
-  assert.ok(!existsSync(join(files, 'early.ndjson')))
-  assert.equal((await (await amqpChannel(context, ports, 'reader')).checkQueue('jobs')).messageCount, PAYLOADS.length)
-
-  await (await ConnectorApi.login(node.httpPort)).ask('POST', '/cluster/finalize')
-  await roundTrip(QUEUE)
+  for (const source of [...TOPICS, QUEUE]) await roundTrip(source)
 
   const [backup, restored] = [join(files, 'node.backup'), temporaryDirectory(context)]
   await succeeds('backup', backup)

@@ -5,41 +5,28 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { depth } from '../../depth.ts'
 import { type History, type Phase, runHistory } from './history/installation.ts'
-import type { ReleaseName } from './history/releases.ts'
 import { SPARKPLUG_ROOT } from './history/topics.ts'
 
 const FIRST_SEED = Number(process.env['HISTORY_SEED'] ?? 1)
 
-/** Upgrades, rolls back, upgrades and finalizes. */
-function roundTrip(from: ReleaseName, to: ReleaseName, { hasSparkplugRisk = false } = {}): readonly Phase[] {
-  const upgraded = { release: to, rollbackTo: from, hasSparkplugRisk }
-  return [upgraded, { release: from }, { ...upgraded, finalizes: true }]
-}
-
 const ON_0_2_0: Phase = { release: '0.2.0' }
 const TO_0_3_0: Phase = { release: '0.3.0', reordersSparkplug: true }
-const RESTART: Phase = { release: 'today' }
-const NEW_ON_0_3_0: History = { phases: [{ release: '0.3.0' }, ...roundTrip('0.3.0', 'today')] }
+const ON_0_4_0: Phase = { release: '0.4.0' }
+const TODAY: Phase = { release: 'today' }
+/** Upgrades, rolls back, upgrades and finalizes. */
+const ROUND_TRIP: readonly Phase[] = [TODAY, ON_0_4_0, { ...TODAY, finalizes: true }]
+const NEW_ON_0_3_0: History = { phases: [{ release: '0.3.0' }, ...ROUND_TRIP] }
 
 const HISTORIES: readonly (readonly [string, History])[] = [
-  ['of 0.2.0', { phases: [ON_0_2_0, ...roundTrip('0.2.0', 'today')] }],
-  ['that is unfinalized on 0.3.0', { phases: [ON_0_2_0, TO_0_3_0, ...roundTrip('0.3.0', 'today', { hasSparkplugRisk: true }), RESTART] }],
-  ['that was finalized on 0.3.0', { phases: [ON_0_2_0, { ...TO_0_3_0, finalizes: true }, ...roundTrip('0.3.0', 'today')] }],
-  ['of 0.2.0 that is finalized at once', { phases: [ON_0_2_0, { release: 'today', rollbackTo: '0.2.0', finalizes: true }, RESTART] }],
+  ['of 0.2.0', { phases: [ON_0_2_0, ...ROUND_TRIP] }],
+  ['of 0.2.0 that is unfinalized on 0.3.0', { phases: [ON_0_2_0, TO_0_3_0, { ...TODAY, finalizes: true }, TODAY] }],
+  ['of 0.2.0 that was finalized on 0.3.0', { phases: [ON_0_2_0, { ...TO_0_3_0, finalizes: true }, ...ROUND_TRIP] }],
+  ['of 0.2.0 that is unfinalized on 0.4.0', { phases: [ON_0_2_0, ON_0_4_0, { ...TODAY, finalizes: true }, TODAY] }],
+  ['of 0.2.0 that was finalized on 0.4.0', { phases: [ON_0_2_0, { ...ON_0_4_0, finalizes: true }, ...ROUND_TRIP] }],
+  ['that went to 0.3.0 after a rollback from 0.4.0', { phases: [ON_0_2_0, ON_0_4_0, ON_0_2_0, TO_0_3_0, TODAY] }],
   ['of 0.3.0', NEW_ON_0_3_0],
   ['of 0.3.0 with one stripe', { ...NEW_ON_0_3_0, settings: ['engine.stripes=1'] }],
-  [
-    'that goes to 0.3.0 after a rollback to 0.2.0',
-    {
-      phases: [
-        ON_0_2_0,
-        { release: 'today', rollbackTo: '0.2.0' },
-        ON_0_2_0,
-        TO_0_3_0,
-        { release: 'today', rollbackTo: '0.3.0', hasSparkplugRisk: true, finalizes: true },
-      ],
-    },
-  ],
+  ['of 0.4.0', { phases: [ON_0_4_0, ...ROUND_TRIP] }],
 ]
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + depth(1, HISTORIES.length); seed++) {
@@ -53,7 +40,7 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + depth(1, HISTORIES.length); seed
 if (depth(false, true))
   test('the same test finds that an upgrade to 0.3.0 reorders and hides Sparkplug messages, and nothing else', async (context) => {
     const history: History = {
-      phases: [ON_0_2_0, ...roundTrip('0.2.0', '0.3.0')],
+      phases: [ON_0_2_0, { release: '0.3.0' }, ON_0_2_0, { release: '0.3.0', finalizes: true }],
       // The rollback hides these too, but no later message overtakes them, so the run would end in a timeout.
       omits: ({ name, isRetained = false }) => isRetained && name.startsWith(SPARKPLUG_ROOT),
     }

@@ -1,25 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which releases can share a cluster, and the cluster version while a member is absent (D-1720, D-1721).
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { must } from '#base/assert'
+import { type TestContext, test } from 'node:test'
 import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { PROGRAM_VERSION } from '../../../src/meta/program-version.ts'
+import { depth } from '../../depth.ts'
+import { ctl } from '../amqp/admin-calls.ts'
+import { PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { ProtocolTraffic, threeBrokers } from '../protocol-traffic.ts'
 import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
-import { BELOW_FLOOR, ROLLING_UPGRADE_FROM } from './commits.ts'
+import type { ServerProcess } from '../server-process.ts'
+import { PREVIOUS_RELEASE, RELEASE_0_2_0, RELEASE_0_3_0, releaseAt } from './commits.ts'
+import { listing } from './data-listing.ts'
 import { buildReleased } from './program.ts'
 
 const untilClusterVersion = (cluster: MetaCluster, version: number): Promise<void> =>
   eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, version))
 
-const startNodes = (cluster: MetaCluster, nodes: readonly number[]): Promise<unknown> =>
-  Promise.all(nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
+const startNodes = (cluster: MetaCluster, nodes: readonly number[], executable?: string): Promise<unknown> =>
+  Promise.all(nodes.map(async (node) => (await cluster.spawn(node, undefined, executable)).untilReady()))
 
 test('two of three founders serve everything; the third is refused on the previous release and joins on this one', async (context) => {
-  const { executable } = buildReleased(must(ROLLING_UPGRADE_FROM[0], 'there is a release'))
+  const { executable } = buildReleased(PREVIOUS_RELEASE)
   const { settingsOf, brokerOf } = await threeBrokers()
   const cluster = await MetaCluster.plan(context, { settingsOf })
   let serving = [1, 2]
@@ -44,9 +48,12 @@ test('two of three founders serve everything; the third is refused on the previo
   await traffic.verify()
 })
 
-test('a cluster below the floor refuses a rolling upgrade, and is upgraded all at once without waiting for an absent node', async (context) => {
-  const advice = 'upgrade all nodes to 0.2.0'
-  const { executable } = buildReleased(BELOW_FLOOR)
+for (const commit of depth([RELEASE_0_2_0], [RELEASE_0_2_0, RELEASE_0_3_0]))
+  test(`a cluster of ${releaseAt(commit).name} refuses a rolling upgrade, and is upgraded all at once without waiting for an absent node`, (context) =>
+    upgradeAtOnce(context, buildReleased(commit).executable))
+
+async function upgradeAtOnce(context: TestContext, executable: string): Promise<void> {
+  const advice = 'upgrade all nodes to 0.4.0 and finalize'
   const { settingsOf, brokerOf } = await threeBrokers()
   let runsThisRelease = false
   const cluster = await MetaCluster.start(context, {
@@ -60,9 +67,11 @@ test('a cluster below the floor refuses a rolling upgrade, and is upgraded all a
   publisher.destroy()
 
   await cluster.process(3).stop()
+  const data = listing(cluster.directoryOf(3))
   const early = await cluster.spawn(3)
   assert.equal(await early.exited, 1)
-  assert.match(early.stderr, new RegExp(`node [12] runs a release before 0.2.0.*${advice}`))
+  assert.match(early.stderr, new RegExp(`node [12] runs a release before 0.4.0.*${advice}`))
+  assert.deepEqual(listing(cluster.directoryOf(3)), data)
   const broker = await cluster.spawnBroker('early')
   await broker.untilWritten(advice)
   await broker.kill()
@@ -89,4 +98,40 @@ test('a cluster below the floor refuses a rolling upgrade, and is upgraded all a
   const { port } = cluster.process(3)
   await publisher.finish(port)
   assertDelivery([publisher], await readAll(port, 'reader', distinctReached(publisher.sent)), { qos: 2 })
+}
+
+test('a cluster whose upgrade to the previous release is not finalized refuses every new node, and keeps its rollback', async (context) => {
+  const [oldest, previous] = [buildReleased(RELEASE_0_3_0).executable, buildReleased(PREVIOUS_RELEASE).executable]
+  const cluster = await MetaCluster.start(context, {
+    executable: oldest,
+    settings: ['roles=meta,broker,engine', 'engine.stripes=1', `admin.password=${PASSWORD}`],
+  })
+  await Promise.all(cluster.nodes.map((node) => cluster.process(node).kill()))
+  await startNodes(cluster, cluster.nodes, previous)
+  const assertRefused = async (node: ServerProcess): Promise<void> => {
+    assert.equal(await node.exited, 1, node.stderr)
+    assert.match(node.stderr, /node [12] runs 0.4.0, and the upgrade to that release is not finalized.*ctl cluster finalize/)
+  }
+
+  await cluster.process(3).stop()
+  const data = listing(cluster.directoryOf(3))
+  await assertRefused(await cluster.spawn(3))
+  assert.deepEqual(listing(cluster.directoryOf(3)), data)
+  await assertRefused(await cluster.spawnBroker('early'))
+  assert.equal((await cluster.admin(1).members()).members.length, 3)
+
+  // The members come back only after the node has asked for them.
+  await Promise.all([1, 2].map((node) => cluster.process(node).kill()))
+  const early = await cluster.spawn(3)
+  await early.untilWritten('opened the data')
+  await startNodes(cluster, [1, 2], previous)
+  await assertRefused(early)
+
+  await startNodes(cluster, [3], oldest)
+  await cluster.process(3).stop()
+  await startNodes(cluster, [3], previous)
+  await untilClusterVersion(cluster, releaseAt(RELEASE_0_3_0).version)
+  await eventually(async () => ctl(cluster.process(1).httpPort, 'cluster', 'finalize'))
+  await cluster.process(3).stop()
+  await startNodes(cluster, [3])
 })

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bugs that change nothing in a new installation, and move the Sparkplug topics of an upgraded one.
+// Bugs that change nothing in a new installation, and move the topics of an upgraded one to other logs.
 import type { Mutant } from './mutant.ts'
 
 const COMMON = {
-  hunt: 'single',
+  hunt: 'brokers',
   drawsInstallation: true,
   rule: 'Q18',
   seedsMax: 300,
@@ -17,6 +17,6 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     ...COMMON,
     name: 'finalizing-changes-the-topic-hashing',
     to: "return this.#isFinal ? 'key' : this.#installation.origin.topicHashing;",
-    expected: ['stripe', ' got client-n', 'replay of'],
+    expected: ['stripe'],
   },
 ]

@@ -2,30 +2,19 @@
 // Moves busy topics to other logs and back, with faults aimed at the steps of the handovers. It loses, repeats and reorders nothing.
 
 import { ERROR_CODES } from '#base/error-code'
-import type { UpgradeStatus } from '../../../src/meta/controller/upgrade/upgrade-status.ts'
 import { HANDOVER_STEP, StepFaults } from '../stripe-split/step-faults.ts'
-import { needsFinalizing } from '../upgrade/installation.ts'
 import { type Operation, type OperationContext, SPREAD_MS } from './operation.ts'
 
-const FEATURES = ['coordinatedHandovers', 'inheritedTopicSettings', 'orderingKeys'] as const
-const RETRY_MS = 500
 /** More topics would get too many logs of their own. */
 const INDEPENDENT_TOPICS_MAX = 8
 
 export const changeStorage: Operation = {
-  adapt: (drawn) => {
-    const { upgrade } = drawn
-    return needsFinalizing(upgrade, FEATURES) && upgrade.finalizes === 'never'
-      ? { ...drawn, upgrade: { ...upgrade, finalizes: 'under load' } }
-      : drawn
-  },
   run: async (context) => {
     const { cluster, admin, random } = context
     new StepFaults(cluster, random, random.pick([0, 0.1, 0.3]), HANDOVER_STEP)
     const changes = random.range(2, 5)
     for (let left = changes; left > 0; left--) {
       await admin.sleep(((2 * SPREAD_MS) / changes) * random.fraction())
-      if (needsFinalizing(cluster.configuration.upgrade, FEATURES)) await untilFinalized(context)
       await change(context, left < changes && random.chance(0.2))
     }
   },
@@ -33,10 +22,6 @@ export const changeStorage: Operation = {
     await admin.untilHandedOver()
     cluster.probe.reached('operation.changeStorage.settled')
   },
-}
-
-async function untilFinalized({ admin }: OperationContext): Promise<void> {
-  while ((await admin.request<UpgradeStatus>('GET /cluster/upgrade', {})).state !== 'finalized') await admin.sleep(RETRY_MS)
 }
 
 /** Two entries overlap, so that a change can move topics in both directions. */

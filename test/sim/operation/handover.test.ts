@@ -114,31 +114,10 @@ test('a topic whose only copy is down waits with a reason, until it is forced', 
   await publish('new')
 })
 
-test('`order_by` gets a handover, although no broker has run since finalizing', async () => {
+test('`order_by` in the file of an installation that had no ordering keys gets a handover', async () => {
   const upgrade = { createdAtVersion: 10, clusterVersion: 10, previousVersion: 10, finalizes: 'never' } as const
   const adjust = (config: Config): Config => ({ ...config, topic: [rowOf({ filter: 'a', order_by: [1] })] })
-  const { cluster, publish, states } = await setUp('three engines and a broker', { upgrade, votersServe: false, adjust })
-  const { client, host, world } = cluster
-  await publish('old')
-  client.pause(600_000)
-  await world.runFor(20_000)
-  await cluster.on(host, () => callRoute(host, 'POST /cluster/finalize', {}))
-  await world.runFor(2_000)
-  await cluster.restart([client])
-  await world.runFor(10_000)
-  assert.deepEqual(await states(), ['ordered'])
-})
-
-test('a change right after finalizing gets a handover, although no broker has run in between', async () => {
-  const upgrade = { createdAtVersion: 10, clusterVersion: 10, previousVersion: 10, finalizes: 'never' } as const
-  const { cluster, requestOf, publish, states } = await setUp('three engines and a broker', { upgrade, votersServe: false })
-  const { client, host, world } = cluster
-  await publish('old')
-  client.pause(600_000)
-  await world.runFor(20_000)
-  await cluster.on(host, () => callRoute(host, 'POST /cluster/finalize', {}))
-  await world.runFor(2_000)
-  await cluster.on(host, () => callRoute(host, 'PUT /topic-settings/{name}', requestOf({ storage: 'rocksdb' })))
-  await cluster.restart([client])
-  assert.deepEqual(await states(), ['ordered'])
+  const { cluster } = await setUp('three engines and a broker', { upgrade, votersServe: false, adjust })
+  await cluster.world.runFor(10_000)
+  assert.equal(cluster.nodes.probe.counts().get('handover.completed'), 1)
 })

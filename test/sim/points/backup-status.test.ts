@@ -12,14 +12,13 @@ import { SimProbe } from '../port/probe.ts'
 import { World } from '../world/world.ts'
 import { vaultOn } from './vault.ts'
 
-function startNode(own: Partial<BrokerConfiguration>) {
+function startNode() {
   const world = new World({ seed: 1, recording: true })
   const store = { extraMs: 0 }
   const observer = { onCall: () => store.extraMs, onRemove: () => {}, reached: () => {} }
   const backend = new SimBackend(world, world.random.stream('vault'), { delayMs: 1, lossRatio: 0, lateRatio: 0, listLagMs: 0 }, observer)
   const configuration: BrokerConfiguration = {
     ...asStandalone(drawBrokerConfiguration(world.random.stream('node'))),
-    ...own,
     vaultOf: (incarnation) => vaultOn(backend, incarnation),
     adjust: (config) => ({ ...config, backup: { archive: 'vault', interval: 1_000, keep: 60_000 } }),
   }
@@ -32,12 +31,11 @@ function startNode(own: Partial<BrokerConfiguration>) {
     const { state, problem } = await world.runUntil(callRoute<{ state: string; problem?: string }>(node, 'GET /backups', {}))
     return { state, problem }
   }
-  const waitLines = (): number => log.tail().filter((line) => line.includes('no recovery points are written yet')).length
-  return { store, statusAfter, waitLines }
+  return { store, statusAfter }
 }
 
 it('the status names a slow store until it has recovered', async () => {
-  const { store, statusAfter, waitLines } = startNode({})
+  const { store, statusAfter } = startNode()
   assert.deepEqual(await statusAfter(10_000), { state: 'ok', problem: undefined })
 
   store.extraMs = 5_000
@@ -46,12 +44,4 @@ it('the status names a slow store until it has recovered', async () => {
 
   store.extraMs = 0
   assert.deepEqual(await statusAfter(15_000), { state: 'ok', problem: undefined })
-  assert.equal(waitLines(), 0)
-})
-
-it('a node logs once that its backups wait for the upgrade to be finalized', async () => {
-  const upgrade = { createdAtVersion: 11, clusterVersion: 11, previousVersion: 11, finalizes: 'never' } as const
-  const { statusAfter, waitLines } = startNode({ upgrade })
-  assert.equal((await statusAfter(20_000)).state, 'waiting')
-  assert.equal(waitLines(), 1)
 })

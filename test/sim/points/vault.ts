@@ -58,10 +58,8 @@ export class Vault implements PointSource {
 
   adapt(drawn: BrokerConfiguration): BrokerConfiguration {
     const { backup, hasSmallWal } = this.configuration
-    const { upgrade } = drawn
     return {
       ...drawn,
-      ...(upgrade?.finalizes === 'never' && { upgrade: { ...upgrade, finalizes: 'before the load' } }),
       vaultOf: (incarnation) => vaultOn(this.#parts.backend, incarnation),
       adjust: (plain): Config => {
         const config = drawn.adjust?.(plain) ?? plain

@@ -152,7 +152,6 @@ export const CLUSTER_ROUTES: Readonly<Record<string, Draw>> = {
   })),
   'DELETE /splits': bare,
   'POST /cluster/finalize': bare,
-  'POST /cluster/defaults/adopt': withBody(() => ({ all: true })),
   'PUT /log-level': withBody(() => ({ level: 'info' })),
 }
 

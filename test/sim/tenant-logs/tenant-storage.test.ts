@@ -146,7 +146,7 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
       const cluster = await TenantCluster.start(layout, ['engine.stripes=1', 'engine.retention.check_interval=1s'])
       const { inputs } = resolverOf([{ filter: 't/0', maxAge: 2e6 }], { maxAge: 1e6, maxBytes: 10 * KIB }).policy
       await cluster.as(HOG, cluster.host, (view) => {
-        view.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota: { bytes: KIB * KIB, mode } }, new Set(), 'all')))
+        view.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota: { bytes: KIB * KIB, mode } })))
         view.setHoldSource(async () => {})
       })
       await publish(cluster, HOG, 'segment', range(0, 30))

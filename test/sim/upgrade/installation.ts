@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The installation on which a run begins. An upgraded one starts with the rows that earlier releases leave in the root group, from which
-// the nodes derive the topic hashing, the former behaviours and the allowed features, as they do in production.
-import { versionAllows } from '#base/compatibility/compatibility'
-import { THIS_RELEASE } from '#base/compatibility/releases'
-import { type Feature, RELEASES } from '#base/compatibility/table'
+// the nodes derive the topic hashing and the steps of the migration, as they do in production.
+import { releaseOf, THIS_RELEASE } from '#base/compatibility/releases'
+import { RELEASES, type TopicHashing } from '#base/compatibility/table'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { encodeClusterVersion } from '../../../src/meta/codec/cluster-version-codec.ts'
 import { GroupKeys } from '../../../src/meta/codec/key.ts'
@@ -17,7 +16,9 @@ import type { SimRandom } from '../world/random.ts'
 const NEW_RATIO = 0.25
 const SPARKPLUG_RATIO = { new: 0.3, upgraded: 0.6 } as const
 const CREATED_KEY = Buffer.from('created-at-version')
+const UPGRADE_KEY = Buffer.from('upgraded-from')
 const RECORDS_CREATOR_SINCE = 11
+const RECORDS_ORIGIN_SINCE = 12
 const DAY_MS = 86_400_000
 
 /** Releases, by their versions. */
@@ -55,6 +56,10 @@ const HISTORIES: readonly History[] = earlierVersionsFrom(0).flatMap((createdAtV
   ),
 )
 
+/** A release without a hashing of its own has kept that of the creating release, in these runs. */
+export const hashingOf = ({ createdAtVersion, previousVersion }: History): TopicHashing =>
+  releaseOf(previousVersion).topicHashing ?? releaseOf(createdAtVersion).topicHashing ?? 'key'
+
 /** Draws from a stream of its own, so a seed has the same faults and clients on any installation. */
 export function withInstallation<Drawn extends Installed>(drawn: Drawn, root: SimRandom, options: InstallationOptions): Drawn {
   if (options.drawsInstallation !== true) return drawn
@@ -72,22 +77,21 @@ export function withInstallation<Drawn extends Installed>(drawn: Drawn, root: Si
   return { ...drawn, workload, age, roundMs, upgrade: { ...history, finalizes } }
 }
 
-export const needsFinalizing = (upgrade: Upgrade | undefined, features: readonly Feature[]): upgrade is Upgrade =>
-  upgrade !== undefined && !features.every((feature) => versionAllows(upgrade.clusterVersion, feature))
-
 /** The store of every node before its first start. Nodes that join later get it too, because they apply the root's log from its start. */
-export function storeBefore({ createdAtVersion, clusterVersion, previousVersion }: Upgrade, founders: number): SortedMap {
+export function storeBefore(upgrade: Upgrade, founders: number): SortedMap {
+  const { createdAtVersion, clusterVersion, previousVersion } = upgrade
   const keys = new GroupKeys(GROUP.metadata)
   const store = new SortedMap()
   const put = (key: Buffer, value: Buffer): void => store.set(key.toString('latin1'), value)
   put(keys.clusterVersion, encodeClusterVersion(clusterVersion))
   for (let node = 1; node <= founders; node++)
     put(keys.node(node), encodeNode({ bootEpoch: 1, registeredAtMs: EPOCH_MS - DAY_MS, programVersion: previousVersion }))
-  if (createdAtVersion < RECORDS_CREATOR_SINCE) return store
-  put(keys.kvHead, encodeKvHead({ revision: 1, blockBytes: 0, blocks: [] }))
-  put(
-    keys.kvPair(CREATED_KEY),
-    encodePair({ createRevision: 1, modRevision: 1, version: 1, value: encodeClusterVersion(createdAtVersion) }),
-  )
+  const putRow = (key: Buffer, value: Buffer): void => {
+    put(keys.kvHead, encodeKvHead({ revision: 1, blockBytes: 0, blocks: [] }))
+    put(keys.kvPair(key), encodePair({ createRevision: 1, modRevision: 1, version: 1, value }))
+  }
+  if (createdAtVersion >= RECORDS_CREATOR_SINCE) putRow(CREATED_KEY, encodeClusterVersion(createdAtVersion))
+  if (previousVersion >= RECORDS_ORIGIN_SINCE && createdAtVersion < previousVersion)
+    putRow(UPGRADE_KEY, Buffer.from(JSON.stringify({ version: createdAtVersion, topicHashing: hashingOf(upgrade) })))
   return store
 }

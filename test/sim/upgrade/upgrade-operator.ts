@@ -1,31 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finalizes a run's upgrade through the admin API, or checks that it can still be rolled back. Finalizing may lose, repeat and reorder
-// nothing, although it hands Sparkplug topics over to other logs.
+// nothing, and neither may the migration, which hands Sparkplug topics over to other logs.
 
-import { releaseOf } from '#base/compatibility/releases'
+import { FLOOR_RELEASE } from '#base/compatibility/releases'
 import type { EngineClient } from '#contract/client/engine-client'
 import type { UpgradeStatus } from '../../../src/meta/controller/upgrade/upgrade-status.ts'
 import type { BrokerCluster, BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { LivenessBroken } from '../cluster/liveness.ts'
 import { AdminClient, type AdminNode, type AdminTarget } from '../operation/admin-client.ts'
 import type { SimProbe } from '../port/probe.ts'
-import { HANDOVER_STEP, StepFaults } from '../stripe-split/step-faults.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure } from '../world/world.ts'
 import type { Upgrade } from './installation.ts'
-import { checkStripes } from './stripe-checker.ts'
+import { checkMemoryLogs, checkStripes } from './stripe-checker.ts'
 
 const WAIT_MS_MAX = 180_000
 const POLL_MS = 50
 const RETRY_MS = 500
 const REPEAT_MS = 5_000
-/** The time in which healthy nodes decide to move the Sparkplug topics. */
-const ROLLOUT_MS = 2_500
 /** Leaves the rest of the load for the time afterwards. */
 const LOAD_SHARE_MAX = 0.6
 
 export interface UpgradeTarget<Node extends AdminNode> extends AdminTarget<Node> {
   readonly probe: SimProbe
+  /** Absent for a node that is never in a cluster. */
+  readonly configuration?: { readonly voters: number }
   /** The engine as the tenant of the clients sees it. */
   viewOf(program: Node['program']): EngineClient | undefined
   describe(): string
@@ -45,13 +44,10 @@ export class UpgradeOperator<Node extends AdminNode = BrokerNode> {
     this.#admin = new AdminClient(target, this.#random.stream('admin'), undefined)
   }
 
-  /** Undefined for a new installation. Also aims faults at the steps of the handover. */
+  /** Undefined for a new installation. */
   static of(cluster: BrokerCluster): UpgradeOperator | undefined {
     const { upgrade } = cluster.configuration
-    if (upgrade === undefined) return undefined
-    const random = cluster.world.random.stream('upgrade faults')
-    if (upgrade.finalizes === 'under load') new StepFaults(cluster, random, random.pick([0, 0.1, 0.3]), HANDOVER_STEP)
-    return new UpgradeOperator<BrokerNode>(cluster, upgrade)
+    return upgrade && new UpgradeOperator<BrokerNode>(cluster, upgrade)
   }
 
   /** Called when the nodes serve, before any client connects. */
@@ -59,7 +55,7 @@ export class UpgradeOperator<Node extends AdminNode = BrokerNode> {
     const { createdAtVersion, clusterVersion, previousVersion, finalizes } = this.#upgrade
     this.#target.probe.reached(`upgrade.created-${createdAtVersion}.finalized-${clusterVersion}.ran-${previousVersion}`)
     await this.#complete('the status is known', this.#checkRollbackTarget())
-    if (finalizes === 'before the load') await this.#complete('the upgrade is finalized', this.#finalizeAndSettle())
+    if (finalizes === 'before the load') await this.#complete('the upgrade is finalized', this.#finalize())
   }
 
   /** Called when the faults begin. */
@@ -72,7 +68,7 @@ export class UpgradeOperator<Node extends AdminNode = BrokerNode> {
   async finish(): Promise<void> {
     const { finalizes } = this.#upgrade
     this.#isFinishing = true
-    if (finalizes === 'under load') await this.#complete('the upgrade is finalized', this.#finalizeAndSettle())
+    if (finalizes === 'under load') await this.#complete('the upgrade is finalized', this.#finalize())
     if (finalizes === 'never') await this.#complete('the status is known', this.#checkRollbackTarget())
     await this.#complete('the stripes are read', this.#checkStripes())
     this.#target.probe.reached(`upgrade.finalizes-${finalizes.replaceAll(' ', '-')}`)
@@ -84,15 +80,13 @@ export class UpgradeOperator<Node extends AdminNode = BrokerNode> {
       await this.#admin.request('POST /cluster/finalize', {})
   }
 
-  async #finalizeAndSettle(): Promise<void> {
+  async #finalize(): Promise<void> {
     const { state } = await this.#admin.request<UpgradeStatus>('POST /cluster/finalize', {})
     if (state !== 'finalized') throw new SimFailure(`the upgrade is ${state} after finalizing`)
-    await this.#admin.sleep(ROLLOUT_MS)
-    await this.#admin.untilHandedOver()
   }
 
   async #checkRollbackTarget(): Promise<void> {
-    const { name } = releaseOf(this.#upgrade.previousVersion)
+    const { name } = FLOOR_RELEASE
     const { message } = await this.#admin.request<UpgradeStatus>('GET /cluster/upgrade', {})
     if (!message.includes(`a rollback to ${name} is possible`)) throw new SimFailure(`no rollback to ${name} is offered: ${message}`)
   }
@@ -101,7 +95,9 @@ export class UpgradeOperator<Node extends AdminNode = BrokerNode> {
     for (; ; await this.#admin.sleep(RETRY_MS)) {
       const node = await this.#admin.anyNode('engine')
       const engine = this.#target.viewOf(node.program)
-      if (engine !== undefined && (await this.#admin.on(node, () => checkStripes(engine, this.#upgrade))).kind === 'done') return
+      if (engine === undefined) continue
+      checkMemoryLogs(engine, this.#upgrade, (this.#target.configuration?.voters ?? 1) > 1)
+      if ((await this.#admin.on(node, () => checkStripes(engine, this.#upgrade))).kind === 'done') return
     }
   }
 

@@ -1,34 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of upgraded installations. The probes prove that a seed still draws what its name says.
-import assert from 'node:assert/strict'
+// Runs on upgraded installations, whose nodes migrate at their first start.
 import { it } from 'node:test'
 import { BrokerSimulation } from '../cluster/broker/broker-simulation.ts'
 import { composeProduction } from '../composition.ts'
+import { FreshSeeds, isSmallCluster } from '../fresh-seeds.ts'
 import { Simulation } from '../simulation.ts'
+import type { Upgrade } from './installation.ts'
 
-const FROM_0_2_0 = 'upgrade.created-10.finalized-10.ran-10'
-const MOVES_UNDER_LOAD = [FROM_0_2_0, 'upgrade.finalizes-under-load', 'handover.completed']
+const seeds = new FreshSeeds(import.meta.url)
+const FROM_0_2_0 = { createdAtVersion: 10, previousVersion: 10 }
 
-function assertReached(reached: ReadonlyMap<string, number>, probes: readonly string[]): void {
-  assert.deepEqual(
-    probes.filter((probe) => !reached.has(probe)),
-    [],
-  )
-}
+const has = (wanted: Partial<Upgrade>, upgrade: Upgrade | undefined): boolean =>
+  upgrade !== undefined && Object.entries(wanted).every(([key, value]) => upgrade[key as keyof Upgrade] === value)
 
-const SINGLE: readonly (readonly [seed: number, what: string, probes: readonly string[]])[] = [
-  [45, 'a node from 0.2.0 is finalized between crashes, and its Sparkplug topics keep their order', MOVES_UNDER_LOAD],
-  [140, 'a node from 0.2.0 keeps its hashing and its rollback across restarts', [FROM_0_2_0, 'upgrade.finalizes-never']],
-  [19, 'a node that came from 0.2.0 through an unfinalized 0.3.0 meets every guarantee', ['upgrade.created-10.finalized-10.ran-11']],
-  [12, 'an unfinalized node from 0.3.0 meets every guarantee', ['upgrade.created-11.finalized-11.ran-11', 'upgrade.finalizes-never']],
+const SINGLE: readonly (readonly [what: string, upgrade: Partial<Upgrade>, probes: readonly string[]])[] = [
+  ['from 0.2.0 hands its Sparkplug topics over, and is finalized', { ...FROM_0_2_0, finalizes: 'under load' }, ['handover.completed']],
+  ['that came from 0.2.0 through 0.3.0 meets every guarantee', { createdAtVersion: 10, previousVersion: 11 }, []],
+  ['from 0.4.0 keeps its rollback across restarts', { createdAtVersion: 12, finalizes: 'never' }, ['upgrade.finalizes-never']],
 ]
 
-for (const [seed, what, probes] of SINGLE)
-  it(`seed ${seed}: ${what}`, async () => {
-    const simulation = new Simulation({ seed, compose: composeProduction, shares: true, drawsInstallation: true })
-    assertReached((await simulation.run()).probes, probes)
-  })
+for (const [what, upgrade, probes] of SINGLE)
+  it(`a node ${what}`, () =>
+    seeds.reach((seed) => new Simulation({ seed, compose: composeProduction, shares: true, drawsInstallation: true }), probes, {
+      where: ({ configuration }) => has(upgrade, configuration.upgrade) && configuration.workload.usesSparkplug === true,
+    }))
 
-it('a cluster from 0.2.0 is finalized under faults, and its Sparkplug topics keep their order', async () => {
-  assertReached((await new BrokerSimulation({ seed: 59, drawsInstallation: true }).run()).probes, MOVES_UNDER_LOAD)
-})
+it('a cluster from 0.2.0 hands its Sparkplug topics over, and they keep their order under faults', () =>
+  seeds.reach((seed) => new BrokerSimulation({ seed, drawsInstallation: true }), ['handover.completed'], {
+    where: ({ configuration }) =>
+      isSmallCluster(configuration) && has(FROM_0_2_0, configuration.upgrade) && configuration.workload.usesSparkplug === true,
+  }))

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Backups, type GroupCollector, verifyBackup } from '#backup'
-import { THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
+import { THIS_RELEASE } from '#base/compatibility/releases'
 import type { Clock } from '#base/port/clock'
 import { NodeClock } from '#runtime'
 import { SILENT } from '../../../roles/wiring/silent-logger.ts'
@@ -12,7 +12,7 @@ import { MemoryKv } from '../meta/memory-kv.ts'
 import { ManualClock } from '../raft/log/manual-clock.ts'
 import { FakeSplits } from './fake-splits.ts'
 
-function nodeThat(makes: 'an image' | 'a collected backup', isFinal = false, clock: Clock = new NodeClock()) {
+function nodeThat(makes: 'an image' | 'a collected backup', clock: Clock = new NodeClock()) {
   const splits = new FakeSplits()
   const collector = {
     isAllLocal: async () => makes === 'an image',
@@ -23,7 +23,7 @@ function nodeThat(makes: 'an image' | 'a collected backup', isFinal = false, clo
     { clock, kv: new MemoryKv(), logger: SILENT },
     {
       about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
-      clusterVersion: () => (isFinal ? THIS_RELEASE.version : VERSION_FLOOR),
+      clusterVersion: () => THIS_RELEASE.version,
       catchUp: async () => {},
       missingData: () => undefined,
       copy: async (view) => ({ view: view(), logs: [] }),
@@ -44,9 +44,8 @@ for (const kind of ['an image', 'a collected backup'] as const)
       await take(true)
     })
 
-    it('leaves out an unavailable log only once release 0.2.0 need not read the result', async () => {
-      await assert.rejects(nodeThat(kind).backups.start(false, true), /once the upgrade is finalized/)
-      const { warnings } = await verifyBackup((await nodeThat(kind, true).backups.start(false, true)).chunks)
+    it('leaves out an unavailable log on request', async () => {
+      const { warnings } = await verifyBackup((await nodeThat(kind).backups.start(false, true)).chunks)
       assert.match(String(warnings), /^log 9 was unavailable/)
     })
 
@@ -70,7 +69,7 @@ for (const kind of ['an image', 'a collected backup'] as const)
 
 it('a download outlasts long pauses of its reader, unless another backup is requested during one', async () => {
   const clock = new ManualClock()
-  const { backups, splits } = nodeThat('a collected backup', false, clock)
+  const { backups, splits } = nodeThat('a collected backup', clock)
   const open = async () => (await backups.start(false)).chunks[Symbol.asyncIterator]()
   const slow = await open()
   for (let chunk = 0; chunk < 2; chunk++) {

@@ -100,8 +100,6 @@ it('bash completes every subcommand, also after options and operands', { skip: p
     'bench latency',
     'restore b --check',
     'ctl cluster rejoin',
-    'ctl cluster defaults adopt',
-    'ctl cluster defaults adopt --all',
     'ctl --context p queues purge q --vhost',
     'ctl queues list --sort depth',
     'ctl nodes -o json',

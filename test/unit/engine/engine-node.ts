@@ -181,7 +181,6 @@ export class EngineNode {
         scrubbed: options.scrubbed ?? {
           files: async () => ({ damaged: [], verified: new Map() }),
           hasPeers: () => false,
-          maySaveProgress: () => true,
           ranges: [],
         },
         diskSpace: options.diskSpace,

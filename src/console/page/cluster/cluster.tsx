@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for history, logs and archives.
 
-import { useState } from 'preact/hooks'
 import { type ClusterView, type GroupView, type Replica, useCluster, warningsOf } from '../../api/cluster.ts'
 import type { ClusterMember } from '../../api/types.ts'
 import { Failure } from '../../component/failure.tsx'
@@ -12,7 +11,6 @@ import { NodeCards } from '../overview/nodes.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { Archives } from './archives.tsx'
 import { ContinuousBackup } from './continuous-backup.tsx'
-import { FormerBehaviours } from './former-behaviours.tsx'
 import { Logs } from './logs.tsx'
 import { Moves } from './moves.tsx'
 import { NodeActions } from './node-actions.tsx'
@@ -35,8 +33,6 @@ export function ClusterPage(props: PageProps) {
   const { query } = props.route
   const tab = tabIn(query, TABS)
   const actions = useActionRunner(() => undefined)
-  // Finalizing changes what can be adopted.
-  const [isFinal, setFinalized] = useState(false)
   const backUp = (): Promise<void> =>
     actions.run(() => props.api.download('/backup'), 'The backup was downloaded. Use robustmq restore to restore it.')
   return (
@@ -49,8 +45,7 @@ export function ClusterPage(props: PageProps) {
         )}
       </Title>
       <Outcome of={actions} />
-      <UpgradeNotice api={props.api} role={props.role} onFinalized={() => setFinalized(true)} />
-      {hasRole(props.role, 'admin') && <FormerBehaviours key={String(isFinal)} api={props.api} />}
+      <UpgradeNotice api={props.api} role={props.role} />
       <Tabs path={['cluster']} params={query} tabs={TABS} />
       {tab === 'groups' && <Groups {...props} />}
       {tab === 'placement' && <Placement {...props} />}

@@ -4,13 +4,12 @@ import { usePolled } from '../../api/use-polled.ts'
 import { DialogForm } from '../../component/dialog-form.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 
-export function UpgradeNotice({ api, role, onFinalized }: Pick<PageProps, 'api' | 'role'> & { readonly onFinalized: () => void }) {
+export function UpgradeNotice({ api, role }: Pick<PageProps, 'api' | 'role'>) {
   const { value, refresh } = usePolled('upgrade', 5000, () => api.get<AdminApiResponses['GET /cluster/upgrade']>('/cluster/upgrade'))
   if (value === undefined || value.state === 'finalized') return null
   const finalize = async (): Promise<void> => {
     await api.send('POST', '/cluster/finalize')
     refresh()
-    onFinalized()
   }
   return (
     <section class="notice warn stack" aria-label="Upgrade">

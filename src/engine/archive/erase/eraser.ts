@@ -6,7 +6,6 @@
 
 import { crc32c } from '#base/binary/crc32c'
 import { ageCutoff } from '#base/clock-correction'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
@@ -19,7 +18,7 @@ import { FilterSet } from '../../log/read/filter-set.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
 import { packPrefixOf } from '../pack-name.ts'
-import { hiddenIn } from './hidden-records.ts'
+import { hiddenIn, limitingArchive } from './hidden-records.ts'
 import type { PackRewriter } from './pack-rewriter.ts'
 
 const EVERYTHING = new FilterSet('all')
@@ -28,8 +27,6 @@ const EVERYTHING = new FilterSet('all')
 interface Pass {
   readonly stripe: Stripe
   readonly series: Series
-  /** Before format 10, packs can only be dropped. */
-  readonly mayRewrite: boolean
   /** The scan for deletions comes first. */
   readonly scans: Scan[]
   readonly stopped: () => boolean
@@ -44,18 +41,14 @@ interface Scan extends ErasureScan {
 export class Eraser {
   readonly #context: ArchiveContext
   readonly #rewriter: PackRewriter
-  readonly #compatibility: Compatibility
   /** By archive, monotonic. */
   readonly #lastRunMs = new Map<string, number>()
-  /** The progress before `packErasure`. It is not carried over, because those scans have passed the packs that need a rewrite. */
-  readonly #unsaved = new WeakMap<Series, readonly ErasureScan[]>()
   /** Empty until the stored settings are known, which may keep more than the file does. */
   #ageBasis = ''
 
-  constructor(context: ArchiveContext, rewriter: PackRewriter, compatibility: Compatibility) {
+  constructor(context: ArchiveContext, rewriter: PackRewriter) {
     this.#context = context
     this.#rewriter = rewriter
-    this.#compatibility = compatibility
   }
 
   /** `rules` is JSON that changes whenever the plan's age limit of any topic does, and is otherwise the same on all nodes. */
@@ -85,20 +78,18 @@ export class Eraser {
   async #erase(stripe: Stripe, series: Series): Promise<void> {
     const { isStopping } = this.#context
     const { machine } = stripe
-    const mayRewrite = this.#compatibility.allows('packErasure')
     const ageBasis = this.#ageBasis
-    const known = (mayRewrite ? series.progress.scans : this.#unsaved.get(series)) ?? []
+    const known = series.progress.scans ?? []
     const scans = known.filter(({ ageMs, basis }) => ageMs === undefined || basis === ageBasis).map((scan) => ({ ...scan }))
     const stopped = (): boolean =>
       isStopping() || !stripe.leading || machine.isAbandoned || machine.archive.get(series.id) !== series || this.#ageBasis !== ageBasis
-    const pass: Pass = { stripe, series, mayRewrite, scans, stopped }
+    const pass: Pass = { stripe, series, scans, stopped }
     try {
       await this.#eraseDeleted(pass)
       if (expiresByAge(this.#context, machine.log)) await this.#eraseExpired(pass, ageBasis)
       if (pass.failure !== undefined) throw pass.failure
     } finally {
-      if (!mayRewrite) this.#unsaved.set(series, scans)
-      else if (!stopped() && JSON.stringify(scans) !== JSON.stringify(known))
+      if (!stopped() && JSON.stringify(scans) !== JSON.stringify(known))
         await stripe.changeArchive({ kind: 'scanned', series: series.id, scans })
     }
   }
@@ -136,7 +127,8 @@ export class Eraser {
     const only = logs.describe(stripe.machine.log)?.topic
     addScan(only === undefined ? plan.shortestAgeMs : plan.maxAgeMs(only, series.archive))
     const visit = async (pack: Pack): Promise<void> => {
-      const agesMs = [...new Set((await this.#topicsOf(pass, pack, EVERYTHING)).map((topic) => plan.maxAgeMs(topic, series.archive)))]
+      const archive = limitingArchive(this.#context, series.archive, pack.newestMs)
+      const agesMs = [...new Set((await this.#topicsOf(pass, pack, EVERYTHING)).map((topic) => plan.maxAgeMs(topic, archive)))]
       for (const ageMs of agesMs) addScan(ageMs)
       if (agesMs.some((ageMs) => isOlder(pack, ageMs))) await this.#clean(pass, pack)
     }
@@ -168,11 +160,11 @@ export class Eraser {
   }
 
   async #clean(pass: Pass, pack: Pack): Promise<void> {
-    const { stripe, series, mayRewrite } = pass
+    const { stripe, series } = pass
     const topics = await this.#topicsOf(pass, pack, EVERYTHING)
     const hiddenBefore = hiddenIn(this.#context, stripe.machine, series.archive)({ topics, appendTimeMs: pack.newestMs })
     if (hiddenBefore?.every((position) => position >= pack.to)) await this.#rewriter.drop(stripe, series, pack)
-    else if (mayRewrite && pass.failure === undefined)
+    else if (pass.failure === undefined)
       await this.#rewriter.rewrite(stripe, series, pack).catch((error: unknown) => {
         if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
         pass.failure = error

@@ -9,6 +9,10 @@ import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
+/** The archive whose `max_age` applies to a packed record of a topic that has left it. Undefined if the record stays as long as its pack. */
+export const limitingArchive = (context: ArchiveContext, packedIn: string | undefined, appendTimeMs: number): string | undefined =>
+  appendTimeMs < context.wholePacksBeforeMs() ? undefined : packedIn
+
 /** An `Exclusion`, as of the time of the call. Pass `packedIn` if all records are from packs of that archive. */
 export function hiddenIn(
   context: ArchiveContext,
@@ -22,7 +26,8 @@ export function hiddenIn(
     const ageMs = ageOf(context.clock, nowMs, appendTimeMs)
     const mayBeOld = expires && ageMs > plan.shortestAgeMs
     if (!mayBeOld && archive.hidden.size === 0) return undefined
-    const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic, packedIn) ? ALL : (archive.hidden.get(topic) ?? 0)))
+    const limiting = limitingArchive(context, packedIn, appendTimeMs)
+    const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic, limiting) ? ALL : (archive.hidden.get(topic) ?? 0)))
     return before.some((position) => position > 0) ? before : undefined
   }
 }

@@ -38,7 +38,7 @@ export class PackRewriter {
     if (!(await this.#series.dropPack(stripe, series.id, pack))) throw outdated(pack)
   }
 
-  /** Needs format 10. Rejects with dataDamaged, or with notReady if the archive fails or the series or settings have changed meanwhile. */
+  /** Rejects with dataDamaged, or with notReady if the archive fails or the series or settings have changed meanwhile. */
   async rewrite(stripe: Stripe, series: Series, old: Pack): Promise<void> {
     const { access, clock, plan } = this.#context
     const { machine } = stripe

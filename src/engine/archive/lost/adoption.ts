@@ -5,7 +5,6 @@
 import { summarize } from '#base/alarms'
 import { groupBy } from '#base/collection/group-by'
 import { slicesOf } from '#base/collection/slices'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { listAllObjects } from '#contract/client/pack-listing'
 import { STALE } from '../../external/intake-epochs.ts'
@@ -33,7 +32,6 @@ export interface AdoptionDeps {
   readonly lost: LostLogs
   readonly catalogue: LogCatalogue
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
-  readonly compatibility: Compatibility
   readonly startJob: (name: string, work: () => Promise<void>) => void
   /** Called when packs may have become orphans. */
   readonly onReleased: () => void
@@ -122,7 +120,7 @@ export class Adoption {
   /** Every step can be repeated, by this leader or the next. */
   async #adopt(stripe: Stripe, id: LogId): Promise<void> {
     const { clock, logs, logger } = this.#context
-    const { lost, compatibility } = this.#deps
+    const { lost } = this.#deps
     const { machine } = stripe
     if (clock.monotonic() - (this.#resumedAtMs.get(stripe) ?? Number.NEGATIVE_INFINITY) < SUBSCRIBER_LEAD_MS) return
     const all = await lost.all()
@@ -134,7 +132,7 @@ export class Adoption {
     if (row.state === 'waiting') {
       const isUnused = machine.archive.awaitsAdoption && machine.end === 0 && machine.archive.nextSeries === 0 && !stripe.lastInFlight
       const isTaken = [...all.values()].some((other) => other.id < id && this.#adopterOf(other) === machine.log)
-      const state = isUnused && !isTaken && compatibility.allows('lostLogAdoption') ? 'adopting' : 'stranded'
+      const state = isUnused && !isTaken ? 'adopting' : 'stranded'
       await lost.save({ ...row, state, successor: machine.log })
       if (state === 'stranded') return
     }

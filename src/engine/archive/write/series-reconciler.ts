@@ -112,12 +112,12 @@ export class SeriesReconciler {
   }
 
   warnings(): readonly string[] {
-    const problem = summarize(this.suspendedTopics().map((topic) => `the retention of the Kafka topic '${topic}' is suspended`))
+    const problem = summarize(this.#suspendedTopics().map((topic) => `the retention of the Kafka topic '${topic}' is suspended`))
     return problem === undefined ? [] : [`${problem}: ${ARCHIVED_HISTORY}`]
   }
 
   /** The Kafka topics whose retention waits behind archived packs. */
-  suspendedTopics(): readonly (string | undefined)[] {
+  #suspendedTopics(): readonly (string | undefined)[] {
     const { logs, policyOf, cleanupOf } = this.#context
     const topics = new Set<string | undefined>()
     for (const { machine } of logs.all) {

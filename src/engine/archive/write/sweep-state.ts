@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the sweeper has yet to do in one archive: its deletion candidates, and the progress of its listing.
 //
-// After a restart, a small archive is simply listed again. Once a listing takes several steps, and the cluster version allows it, the
-// state is kept in this node's store instead, under keys that no backup carries:
+// After a restart, a small archive is simply listed again. Once a listing takes several steps, the state is kept in this node's store
+// instead, under keys that no backup carries:
 //
 //   'sweep/' archive 0            -> JSON of SavedListing
 //   'sweep/' archive 0 candidate  -> empty
@@ -70,8 +70,9 @@ export class SweepState {
     for (const name of names) if (this.#candidates.delete(name)) this.#candidates.set(name, this.#clock.monotonic())
   }
 
-  /** Schedules the next step of a listing. With `startsSaving`, the state is stored from now on. */
-  async schedule(after: string | undefined, delayMs: number, startsSaving = false): Promise<void> {
+  /** Schedules the next step of a listing. A listing that continues `after` an object is stored from now on. */
+  async schedule(after: string | undefined, delayMs: number): Promise<void> {
+    const startsSaving = after !== undefined
     this.after = after
     this.dueMs = this.#clock.monotonic() + delayMs
     const unsaved = startsSaving && !this.#isSaved ? Array.from(this.#candidates.keys(), (name) => this.#rowOf(name, EMPTY)) : []

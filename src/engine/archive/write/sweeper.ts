@@ -7,7 +7,6 @@
 //
 // Most orphans are known when they arise. A daily listing of all packs verifies that none was missed, as after a crash.
 import { must } from '#base/assert'
-import type { Compatibility } from '#base/compatibility/compatibility'
 import { ignoreFailure } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecoveryPoints } from '#contract/client/kept-points'
@@ -45,7 +44,6 @@ interface LogFates {
 export interface SweeperDeps {
   readonly lost: LostLogs
   readonly writer: SoleWriter
-  readonly compatibility: Compatibility
   readonly points: RecoveryPoints
   /** Asks the catalogue which logs were removed. */
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
@@ -101,7 +99,7 @@ export class Sweeper {
     state.dueMs = clock.monotonic() + deleteAfterMs
     const rest = await this.#list(name, packPrefixOf(await owner()), state.after, STEP_OBJECTS)
     if (rest === undefined) await state.schedule(undefined, intervalMs)
-    else await state.schedule(rest.after, PAUSE_MS_PER_OBJECT * rest.count, this.#deps.compatibility.allows('sweepProgress'))
+    else await state.schedule(rest.after, PAUSE_MS_PER_OBJECT * rest.count)
   }
 
   #stateOf(archive: string): Promise<SweepState> {

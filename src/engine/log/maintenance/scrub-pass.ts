@@ -2,8 +2,8 @@
 // The progress and the pace of the scrubber (D-3400).
 //
 // A pass verifies every stored byte once. It keeps a cursor for each store and log, and the scrubber's rounds advance them over new data.
-// The next pass begins when this one has lasted ten times as long as its reading took, or after a day. Once the cluster version allows it,
-// the cursors are saved, so that a pass resumes after a restart.
+// The next pass begins when this one has lasted ten times as long as its reading took, or after a day. The cursors
+// are saved, so that a pass resumes after a restart.
 import { Sleeper } from '#base/async/sleep'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -49,7 +49,6 @@ export class ScrubPass {
   readonly #kv: Pick<Kv, 'get' | 'write'>
   readonly #clock: Clock
   readonly #bytes: Counter
-  readonly #maySave: () => boolean
   readonly #cursors = new Map<string, PassCursor>()
   #startedMs: number | undefined
   #costMs = 0
@@ -60,11 +59,10 @@ export class ScrubPass {
   /** Bytes charged since the last pause. */
   #unpacedBytes = 0
 
-  constructor(kv: Pick<Kv, 'get' | 'write'>, clock: Clock, bytes: Counter, maySave: () => boolean) {
+  constructor(kv: Pick<Kv, 'get' | 'write'>, clock: Clock, bytes: Counter) {
     this.#kv = kv
     this.#clock = clock
     this.#bytes = bytes
-    this.#maySave = maySave
     this.sleeper = new Sleeper(clock)
   }
 
@@ -126,7 +124,7 @@ export class ScrubPass {
     this.#costMs += costMs
     this.#unsavedMs += costMs
     this.#unpacedBytes += charged
-    if (this.#unsavedMs >= SAVE_INTERVAL_MS && this.#isResumable && this.#maySave()) await this.#save()
+    if (this.#unsavedMs >= SAVE_INTERVAL_MS && this.#isResumable) await this.#save()
     if (this.#unpacedBytes < Math.min((rate * BURST_MS) / 1000, BURST_BYTES_MAX) || this.isStopped) return
     const waitMs = Math.max(1, (1000 * this.#unpacedBytes) / rate)
     this.#unpacedBytes = 0

@@ -62,8 +62,6 @@ export interface ScrubTargets {
   files(cursorOf: ScrubCursors): Promise<FileScrub>
   /** Whether other nodes can take over from this one. */
   hasPeers(): boolean
-  /** Whether the cluster version allows storing the progress of a pass. */
-  maySaveProgress(): boolean
   /** Ranges of the store that are not the engine's, with a name for messages. */
   readonly ranges: readonly { readonly name: string; readonly range: KvRange }[]
 }
@@ -103,7 +101,7 @@ export class Scrubber {
   constructor(targets: ScrubTargets, ports: ScrubberPorts, metrics: ScrubberMetrics) {
     this.#targets = targets
     this.#ports = ports
-    this.#pass = new ScrubPass(ports.kv, ports.clock, metrics.bytes, () => targets.maySaveProgress())
+    this.#pass = new ScrubPass(ports.kv, ports.clock, metrics.bytes)
     this.#metrics = metrics
   }
 

@@ -5,7 +5,6 @@
 import type { Alarms } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Correction } from '#base/clock-correction'
-import { type RollbackRisk, riskWithout } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
@@ -28,7 +27,7 @@ export class ClockCheckpoints implements Component {
   readonly name = 'clock-checkpoints'
   readonly #clock: ClusterClock
   readonly #table: ClusterTable<Checkpoint>
-  /** A table of its own, because release 0.2.0 rewrites the checkpoint. */
+  /** Stored in a table of its own. */
   readonly #corrections: ClusterTable<readonly Correction[]>
   readonly #rounds: PeriodicTask
   readonly #sparesFlash: boolean
@@ -57,13 +56,6 @@ export class ClockCheckpoints implements Component {
 
   reload({ meta }: Config): void {
     this.#clock.holdMs = meta.clockJumpHold
-  }
-
-  rollbackRisks(): readonly RollbackRisk[] {
-    if (this.#clock.corrections.length === 0) return []
-    return [
-      riskWithout('clockCorrections', 'the clock was set forward, and the skipped time would count towards the age of earlier messages'),
-    ]
   }
 
   reportAlarms(alarms: Alarms): void {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Controls online splits: accepts one request at a time, reports its progress, and keeps splits and backups apart. Runs on every node.
 
-import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -34,13 +33,11 @@ type SplitQueries = { readonly activity: () => Promise<NodeActivity> }
 
 interface SplitMeta {
   readonly tables: ClusterTables
-  readonly compatibility: Compatibility
 }
 
 export class GroupSplits implements Component, SplitExclusion {
   readonly name = 'splits'
   readonly #clock: Clock
-  readonly #meta: SplitMeta
   readonly #splitters: Splitters
   readonly #table: SplitTable
   readonly #driver: SplitDriver
@@ -52,7 +49,6 @@ export class GroupSplits implements Component, SplitExclusion {
 
   constructor(ports: SplitPorts, meta: SplitMeta, nodes: ClusterQueries, splitters: Splitters) {
     this.#clock = ports.clock
-    this.#meta = meta
     this.#splitters = splitters
     this.#table = new SplitTable(meta.tables)
     this.#driver = new SplitDriver(ports, this.#table, splitters, async () => (await this.#activity()).some(isCopying))
@@ -104,8 +100,6 @@ export class GroupSplits implements Component, SplitExclusion {
       await this.#refresh()
       const { active } = this.#table
       if (active === undefined || active.isCancelled) return
-      // The driver may be of release 0.2.0, which would stop halfway through a stripe.
-      if (active.state === 'running') this.#meta.compatibility.require('cancelRunningSplit', 'cancelling a running split')
       if (await this.#table.cancel(active, (await this.groupsOf(active.kind).catch(ignoreFailure)) ?? active.from)) return
     }
   }

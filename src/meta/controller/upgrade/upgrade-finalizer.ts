@@ -3,7 +3,7 @@
 // measures that time on its monotonic clock, and only while every member responds (D-2601, D-2602).
 
 import { PeriodicTask } from '#base/async/periodic-task'
-import { describeRisks, RISK_CHECK_MS, type RollbackRisk } from '#base/compatibility/rollback-risk'
+import { RISK_CHECK_MS } from '#base/compatibility/rollback-risk'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
@@ -28,7 +28,7 @@ export interface FinalizerDeps {
   readonly leads: () => boolean
   /** Whether this node's `cluster.finalize_after` is set rather than the default. */
   readonly isConfigured: () => boolean
-  readonly rollbackRisks: () => Promise<readonly RollbackRisk[]>
+  readonly rollbackRisks: () => Promise<readonly string[]>
   /** Makes the releases before the cluster version refuse this node's data directory. Idempotent. */
   readonly markData: () => Promise<void>
 }
@@ -108,8 +108,7 @@ export class UpgradeFinalizer implements Component {
   }
 
   async #localRisks(): Promise<readonly string[]> {
-    const { clusterVersion, rollbackTarget } = this.#deps.versions
-    return rollbackTarget === undefined ? [] : describeRisks(await this.#deps.rollbackRisks(), clusterVersion, rollbackTarget.version)
+    return this.#deps.versions.rollbackTarget === undefined ? [] : await this.#deps.rollbackRisks()
   }
 
   async #round(): Promise<void> {

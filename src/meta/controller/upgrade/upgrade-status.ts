@@ -75,6 +75,6 @@ export function mergeRisks(
   const risks = [...reporters]
     .map(([risk, nodes]) => (nodes.size === examined.length ? risk : `${risk} (${nodesText([...nodes])})`))
     .sort((a, b) => Number(b.startsWith(NOT_EXAMINED)) - Number(a.startsWith(NOT_EXAMINED)))
-  if (unexamined.length > 0) risks.unshift(notExamined(nodesText(unexamined), 'down, starting or not responding').text)
+  if (unexamined.length > 0) risks.unshift(notExamined(nodesText(unexamined), 'down, starting or not responding'))
   return risks.length > RISKS_MAX ? [...risks.slice(0, RISKS_MAX), `and ${risks.length - RISKS_MAX} more`] : risks
 }

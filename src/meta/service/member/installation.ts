@@ -1,23 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where this installation comes from: the release that created it, and the one that it ran before the present upgrade. A node stores
 // both before it registers, because the registrations are the only evidence, and its own replaces a part of it (D-2600, D-3301).
-import { groupBy } from '#base/collection/group-by'
 import { releaseOf } from '#base/compatibility/releases'
 import type { TopicHashing } from '#base/compatibility/table'
 import { isSame } from '#base/config/same-value'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
 import type { KvItem } from '#contract/client/kv-client'
 import { decodeClusterVersion, encodeClusterVersion } from '../../codec/cluster-version-codec.ts'
 import { nodeOfKey } from '../../codec/key.ts'
 import { itemOf } from '../../codec/kv-codec.ts'
 import { decodeNode, type StoredNode } from '../../codec/node-codec.ts'
 import { transactKv } from '../../command/kv-command.ts'
-import { nodesText } from '../../controller/upgrade/upgrade-status.ts'
 import { scanRange } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
 
-const CREATED_KEY = Buffer.from('created-at-version')
+/** Absent in an installation that 0.2.0 or an earlier release created. */
+export const CREATED_KEY = Buffer.from('created-at-version')
 /** Earlier releases read no key of the root store that they have not written themselves. */
 const UPGRADE_KEY = Buffer.from('upgraded-from')
 
@@ -63,7 +60,6 @@ export class Installation {
 
   /**
    * Reads the local replica, which must have caught up since the node started. Resolves with the row that `record` has yet to store.
-   * Rejects with dataVersion if the members are in the middle of an earlier upgrade.
    */
   async load(): Promise<MissingRow | undefined> {
     // In this order, because another node may store a row and register in between.
@@ -94,20 +90,15 @@ export class Installation {
   /**
    * The version that the members run, if this node is the first of them on this release. That is so again after a complete rollback,
    * after which the installation may have run any release. A restored node may have a new id, and goes by the last registration.
+   * Members that were stopped in the middle of an upgrade have written under both hashings, so the newer release counts.
    */
   #previousVersion(registrations: Registrations): number | undefined {
     const all = [...registrations]
     const members = this.#members()
     const ofMembers = all.filter(([node]) => members?.includes(node) !== false)
     const evidence = ofMembers.length > 0 ? ofMembers : all.toSorted(([, a], [, b]) => a.registeredAtMs - b.registeredAtMs).slice(-1)
-    if (evidence.some(([, { programVersion }]) => programVersion >= this.#programVersion)) return undefined
-    const byRelease = groupBy(evidence, ([, { programVersion }]) => releaseOf(programVersion))
-    if (byRelease.size <= 1) return [...byRelease.keys()][0]?.version
-    const parts = [...byRelease].map(([{ name }, nodes]) => `${name} on ${nodesText(nodes.map(([node]) => node))}`)
-    throw new PlatformError(
-      ERROR_CODES.dataVersion,
-      `the cluster is in the middle of an earlier upgrade, with ${parts.join(' and ')}: start all members on one of those releases first, or remove those that are gone`,
-    )
+    const newest = Math.max(...evidence.map(([, { programVersion }]) => programVersion))
+    return evidence.length === 0 || newest >= this.#programVersion ? undefined : releaseOf(newest).version
   }
 
   async #read(key: Buffer): Promise<KvItem | undefined> {

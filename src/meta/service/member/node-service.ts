@@ -13,7 +13,6 @@ import { decodeClusterVersion } from '../../codec/cluster-version-codec.ts'
 import { decodeNode } from '../../codec/node-codec.ts'
 import { type RegisterReply, raiseClusterVersion, registerNode } from '../../command/node-command.ts'
 import type { GroupClient } from '../group-client.ts'
-import type { AdoptionTable } from './adoption-table.ts'
 import { Installation, readRegistrations } from './installation.ts'
 import { UpgradeTimer } from './upgrade-timer.ts'
 import type { VersionGate } from './version-gate.ts'
@@ -28,7 +27,6 @@ export interface RootMembership {
 export class NodeService implements ClusterVersions, InstallationVersions {
   readonly compatibility = new Compatibility(this)
   readonly upgradeTimer: UpgradeTimer
-  readonly adoptions: AdoptionTable
   readonly #group: GroupClient
   readonly #gate: VersionGate
   readonly #installation: Installation
@@ -39,8 +37,7 @@ export class NodeService implements ClusterVersions, InstallationVersions {
   #reading = false
   #isDirty = false
 
-  constructor(group: GroupClient, gate: VersionGate, adoptions: AdoptionTable, membership: RootMembership, crash: (reason: Error) => void) {
-    this.adoptions = adoptions
+  constructor(group: GroupClient, gate: VersionGate, membership: RootMembership, crash: (reason: Error) => void) {
     this.#group = group
     this.#gate = gate
     this.#installation = new Installation(group, gate.programVersion, () => membership.members?.())
@@ -63,7 +60,7 @@ export class NodeService implements ClusterVersions, InstallationVersions {
   }
 
   get rollbackTarget(): Release | undefined {
-    return this.#isFinal ? undefined : releaseOf(Math.max(this.clusterVersion, this.#installation.origin.version))
+    return this.#isFinal ? undefined : releaseOf(Math.max(this.clusterVersion, this.#gate.floor))
   }
 
   get #isFinal(): boolean {
@@ -74,7 +71,6 @@ export class NodeService implements ClusterVersions, InstallationVersions {
   async load(): Promise<void> {
     await this.#installation.load()
     await this.#readClusterVersion()
-    if (this.compatibility.formerBehaviours().size > 0) await this.adoptions.load()
   }
 
   stop(): void {
@@ -126,8 +122,12 @@ export class NodeService implements ClusterVersions, InstallationVersions {
 
   /** Raises the cluster version as far as it rises without finalizing. Call after a member joins, leaves or restarts. */
   async raiseClusterVersion(): Promise<void> {
+    if (this.createdAtVersion === this.#gate.programVersion) await this.finalize()
+    await this.raiseToFloor()
+  }
+
+  async raiseToFloor(): Promise<void> {
     const gate = this.#gate
-    if (this.createdAtVersion === gate.programVersion) await this.finalize()
     if (gate.clusterVersion < gate.floor) gate.raise(await this.#group.submit(raiseClusterVersion(gate.floor, [])))
   }
 

@@ -10,7 +10,7 @@ import { type ConfiguredTopic, holdIdOf, withHeld } from './setting/topic-settin
 import type { Topics } from './topics.ts'
 
 /** Leaves out a hold that keeps no more than the defaults do. */
-export const describeHolds = (topics: readonly ConfiguredTopic[], configEffects: ConfigEffects): readonly HeldChange[] =>
+const describeHolds = (topics: readonly ConfiguredTopic[], configEffects: ConfigEffects): readonly HeldChange[] =>
   topics.flatMap((topic) => {
     const { name, held } = topic
     const effects = configEffects.ofHold(topic).map(withoutBasis)

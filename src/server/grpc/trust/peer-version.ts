@@ -5,6 +5,8 @@ import { FLOOR_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Hello } from '../wire/peer-codec.ts'
 
+const FULL_STOP = 'or back up, stop every node, and start them all on the new release'
+
 /** Cause and remedy if the peer is too old. A CLI command applies no entries, so the cluster version does not concern it. */
 export function outdatedText(peer: Hello, clusterVersion: number): string | undefined {
   const version = peer.programVersion
@@ -20,4 +22,8 @@ export function outdatedText(peer: Hello, clusterVersion: number): string | unde
 
 export const belowFloorText = (node: NodeId): string =>
   `node ${node} runs a release before ${FLOOR_RELEASE.name}, which cannot share a cluster with later releases: ` +
-  `upgrade all nodes to ${FLOOR_RELEASE.name} first, or stop all older nodes and start them on the new release`
+  `upgrade all nodes to ${FLOOR_RELEASE.name} and finalize that upgrade first, ${FULL_STOP}`
+
+export const unfinalizedText = (node: NodeId): string =>
+  `node ${node} runs ${FLOOR_RELEASE.name}, and the upgrade to that release is not finalized: ` +
+  `run ${FLOOR_RELEASE.name} on all nodes and then robustmq ctl cluster finalize, ${FULL_STOP}`

@@ -13,7 +13,7 @@ import { BATCH_AT } from '../../../../src/protocol/kafka/record/kafka-batch.ts'
 import { METADATA } from '../../../../src/protocol/kafka/topic/request/metadata.ts'
 import { eventually, until } from '../../eventually.ts'
 import { MetaCluster } from '../../meta-cluster.ts'
-import { RELEASE_0_2_0 } from '../../released/commits.ts'
+import { PREVIOUS_RELEASE } from '../../released/commits.ts'
 import { buildReleased } from '../../released/program.ts'
 import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from '../kafka-nodes.ts'
@@ -128,7 +128,7 @@ filter = "sensors/+"
 })
 
 test('a rolling upgrade and failovers truncate nothing, and a recovery does', WITH_CLIENT, async (context) => {
-  const { executable } = buildReleased(RELEASE_0_2_0)
+  const { executable } = buildReleased(PREVIOUS_RELEASE)
   const { cluster, bootstrap, kafkaPortOf } = await startKafkaCluster(context, { executable, settings: ['engine.stripes=1'] })
   const epochAt = async (node: number) => await epochOf(await WireClient.connect(context, kafkaPortOf(node)))
   await produce(bootstrap, 'v0')

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Takes a standalone node through a history of releases, with the workloads of two tenants.
 import assert from 'node:assert/strict'
+import { FLOOR_RELEASE } from '#base/compatibility/releases'
 import { Seeded } from '../../../fuzz/seeded.ts'
 import { ctl } from '../../amqp/admin-calls.ts'
 import { ConnectorApi, PASSWORD } from '../../connector-api.ts'
@@ -11,17 +12,13 @@ import { ServerProcess, type TestScope, temporaryDirectory } from '../../server-
 import type { Endpoint } from './endpoint.ts'
 import type { Finding } from './ledger.ts'
 import { replay } from './mqtt-clients.ts'
-import { executableOf, type ReleaseName, sparkplugRisksIn } from './releases.ts'
+import { executableOf, type ReleaseName } from './releases.ts'
 import { ARCHIVED_ROOT, configWith, drawTopics, ORDERED_ROOT, SPARKPLUG_ROOT, TENANT, type Topic, tenantTopics } from './topics.ts'
 import { Workload } from './workload.ts'
 
 /** One run of the node's process. */
 export interface Phase {
   readonly release: ReleaseName
-  /** The release that `upgrade-status` must offer. */
-  readonly rollbackTo?: ReleaseName
-  /** Whether 0.2.0 could still take over, but would not find all Sparkplug messages. */
-  readonly hasSparkplugRisk?: boolean
   /** Whether the start of this phase may reorder Sparkplug topics, as 0.3.0 does after 0.2.0. */
   readonly reordersSparkplug?: boolean
   readonly finalizes?: boolean
@@ -43,10 +40,9 @@ interface Tenant {
   readonly at: Endpoint
 }
 
-async function assertRollback({ httpPort }: ServerProcess, { rollbackTo, hasSparkplugRisk }: Phase): Promise<void> {
+async function assertRollback({ httpPort }: ServerProcess, isFinal: boolean): Promise<void> {
   const status = await ctl(httpPort, 'cluster', 'upgrade-status')
-  assert.ok(status.includes(rollbackTo === undefined ? 'No upgrade is pending' : `rollback to ${rollbackTo} is possible`), status)
-  assert.deepEqual(sparkplugRisksIn(status), hasSparkplugRisk ? ['only with 0.2.0'] : [], status)
+  assert.ok(status.includes(isFinal ? 'No upgrade is pending' : `rollback to ${FLOOR_RELEASE.name} is possible`), status)
 }
 
 /** Resolves when the topics under `root` have moved to ordered stripes. */
@@ -86,6 +82,7 @@ export async function runHistory(scope: TestScope, { phases, settings = [], omit
   const other = new Workload(TENANT, tenantTopics(topics), new Seeded(random.below(2 ** 32)))
   const hasKeysFromStart = phases[0].release !== '0.2.0'
   if (hasKeysFromStart) for (const workload of [main, other]) workload.orderedRoots.add(SPARKPLUG_ROOT)
+  let isFinal = false
 
   for (const [index, phase] of phases.entries()) {
     const node = await ServerProcess.start({ ...options, executable: executableOf(phase.release) })
@@ -108,12 +105,13 @@ export async function runHistory(scope: TestScope, { phases, settings = [], omit
     }
 
     await publishLive()
-    if (phase.release === 'today') await assertRollback(node, phase)
+    if (phase.release === 'today') await assertRollback(node, isFinal)
     if (phase.finalizes) {
       await Promise.all([ctl(node.httpPort, 'cluster', 'finalize'), publishLive()])
-      await assertRollback(node, { release: phase.release })
+      await assertRollback(node, true)
+      isFinal = phase.release === 'today'
     }
-    if ((phase.finalizes || hasKeysFromStart) && !main.orderedRoots.has(ORDERED_ROOT)) {
+    if ((phase.finalizes || phase.release === 'today' || hasKeysFromStart) && !main.orderedRoots.has(ORDERED_ROOT)) {
       await api.ask('PUT', '/topic-settings/ordered', { settings: { filter: `${ORDERED_ROOT}/#`, order_by: [2] } })
       const moved = [SPARKPLUG_ROOT, ORDERED_ROOT].filter((root) => !main.orderedRoots.has(root))
       await Promise.all([publishLive(), ...moved.map((root) => untilHandedOver(api, root))])

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Seeded configurations over a few topic levels, and every topic that can tell their filters apart.
-import { OLDEST_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { inputsOf } from '#contract/topic/policy-inputs'
@@ -46,9 +45,4 @@ export function drawConfig(random: SimRandom, mayInherit: boolean): Config {
 export const archivesOf = ({ archive }: Config) =>
   archive.map(({ name, maxAge = Number.POSITIVE_INFINITY }) => ({ name, maxAgeMs: maxAge }))
 
-export const policyOf = (config: Config, isFromFloor = false): TopicPolicy =>
-  new TopicPolicy(
-    inputsOf(config, archivesOf(config)),
-    isFromFloor ? OLDEST_INSTALLATION.formerBehaviours() : new Set(),
-    isFromFloor ? 'none' : 'all',
-  )
+export const policyOf = (config: Config): TopicPolicy => new TopicPolicy(inputsOf(config, archivesOf(config)))

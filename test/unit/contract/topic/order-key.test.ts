@@ -4,13 +4,13 @@ import { test } from 'node:test'
 import { readTopicTable } from '#base/config/topic-table'
 import { parseStripeSetKey, stripeSetKeyOf } from '#contract/client/stripe-set'
 import { orderEffects } from '#contract/topic/order-effects'
-import { Placements, planOf } from '#contract/topic/placement'
+import { firstPlanOf, type PlacementPlan, Placements, planOf } from '#contract/topic/placement'
 import type { PolicyRow } from '#contract/topic/policy-inputs'
-import { type OrderKeys, TopicPolicy } from '#contract/topic/topic-policy'
+import type { TopicPolicy } from '#contract/topic/topic-policy'
 import { resolverOf } from './resolvers.ts'
 
 const LINES: PolicyRow = { filter: 'line/#', orderBy: [2] }
-const place = (policy: TopicPolicy): Placements => new Placements(planOf(policy, { isCluster: true }))
+const place = (policy: TopicPolicy): Placements => new Placements(planOf(policy, { isCluster: true, movesSparkplug: false }))
 
 function effectsOf(before: readonly PolicyRow[], after: readonly PolicyRow[], hasOneStripe = false): string {
   const effects = orderEffects(resolverOf(before).policy, resolverOf(after).policy, place, hasOneStripe)
@@ -35,21 +35,19 @@ test("a stripe set's key has its ordering key", () => {
   }
 })
 
-test('only a finalized upgrade moves topics for their order, and no other setting hides the default for Sparkplug', () => {
-  const { inputs } = resolverOf([
+test('the first plan of an installation that moves Sparkplug topics has no ordering keys, and no other setting hides the default for Sparkplug', () => {
+  const { policy } = resolverOf([
     { filter: 'line/#', orderBy: [3, 2] },
     { filter: '#', storage: 'segment' },
-  ]).policy
-  const setsOf = (isFromFloor: boolean, keys: OrderKeys) =>
-    ['line/1', 'spBv1.0/g/NDATA/n', 'spBv1.0x/g'].map((topic) =>
-      stripeSetKeyOf(
-        place(new TopicPolicy(inputs, new Set(isFromFloor ? (['sparkplugInSharedStripes'] as const) : []), keys)).of(topic).set,
-      ),
-    )
-  assert.deepEqual(setsOf(true, 'none'), [undefined, undefined, undefined])
-  assert.deepEqual(setsOf(true, 'explicit'), ['3o2.3', undefined, undefined])
-  assert.deepEqual(setsOf(true, 'all'), ['3o2.3', '3o2.4', undefined])
-  assert.deepEqual(setsOf(false, 'all'), ['3o2.3', undefined, undefined])
+  ])
+  const setsOf = (plan: PlacementPlan) =>
+    ['line/1', 'spBv1.0/g/NDATA/n', 'spBv1.0x/g'].map((topic) => stripeSetKeyOf(new Placements(plan).of(topic).set))
+  const upgraded = { isCluster: true, movesSparkplug: true }
+  const fresh = { ...upgraded, movesSparkplug: false }
+  assert.deepEqual(setsOf(firstPlanOf(policy, upgraded)), [undefined, undefined, undefined])
+  assert.deepEqual(setsOf(planOf(policy, upgraded)), ['3o2.3', '3o2.4', undefined])
+  assert.deepEqual(setsOf(planOf(policy, fresh)), ['3o2.3', undefined, undefined])
+  assert.deepEqual(firstPlanOf(policy, fresh), planOf(policy, fresh))
 })
 
 test('a preview warns when a setting separates the topics of one key', () => {

@@ -19,9 +19,7 @@ const CASES = Array.from({ length: depth(60, 300) }, (_, seed) => {
   const random = new SimRandom(seed)
   const hold = { id: 'held', policy: policyOf(drawConfig(random, true)) }
   const { inputs } = hold.policy
-  const policy = random.chance(0.3)
-    ? policyOf(drawConfig(random, true))
-    : new TopicPolicy({ ...inputs, rows: inputs.rows.slice(1) }, new Set(), 'all')
+  const policy = random.chance(0.3) ? policyOf(drawConfig(random, true)) : new TopicPolicy({ ...inputs, rows: inputs.rows.slice(1) })
   return { seed, hold, policy, held: new TopicResolver(policy, [hold]), filters: [drawFilter(random), drawFilter(random)] as const }
 })
 

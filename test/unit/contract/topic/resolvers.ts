@@ -22,8 +22,7 @@ export const resolverOf = (
   rows: readonly PolicyRow[] = [],
   defaults: Partial<TopicDefaults> = {},
   archives: PolicyInputs['archives'] = [],
-): TopicResolver =>
-  new TopicResolver(new TopicPolicy({ rows, defaults: { ...DEFAULTS, ...defaults }, unset: [], archives }, new Set(), 'all'))
+): TopicResolver => new TopicResolver(new TopicPolicy({ rows, defaults: { ...DEFAULTS, ...defaults }, unset: [], archives }))
 
 export const placementsOf = (rows: readonly PolicyRow[] = [], defaults: Partial<TopicDefaults> = {}): Placements =>
-  new Placements(planOf(resolverOf(rows, defaults).policy, { isCluster: true }))
+  new Placements(planOf(resolverOf(rows, defaults).policy, { isCluster: true, movesSparkplug: false }))

@@ -10,14 +10,17 @@ import { ExternalLog, textsOf } from './intake/external-node.ts'
 
 const PARTITION = partitionOf('orders', 0)
 
-async function packAndLose(log: ExternalLog, texts: readonly string[]): Promise<void> {
+async function packAndLose(log: ExternalLog, texts: readonly string[], state?: 'stranded'): Promise<void> {
   const { node } = log
   await log.send(texts)
   await node.during(node.archives.packNow(10 * SECOND))
   await log.send(['unpacked'])
-  await new LostLogs(node.root).add({ id: log.id, storage: 'segment', topic: nameOfPartition(PARTITION), createdAtMs: 0 })
+  const lost = new LostLogs(node.root)
+  await lost.add({ id: log.id, storage: 'segment', topic: nameOfPartition(PARTITION), createdAtMs: 0 })
+  if (state !== undefined) await lost.save({ ...((await lost.all()).get(log.id) ?? assert.fail('the log is lost')), state })
   await node.during(node.engine.defaultTenant.partitions.remove(PARTITION))
   await node.pass(20 * SECOND)
+  if (state !== undefined) await node.during(node.engine.defaultTenant.partitions.create(PARTITION, undefined))
   log.id = node.engine.defaultTenant.partitions.find(PARTITION) ?? assert.fail('the partition has no successor')
 }
 
@@ -39,15 +42,13 @@ test('a partition that is lost twice keeps its packed records and their offsets,
   assert.deepEqual([node.cold.packs, node.root.keys('lost-log/')], [[], []])
 })
 
-test('before format 10 the packs are kept and reported, and the partition starts empty', async () => {
+test('stranded packs are kept and reported, and the partition starts empty', async () => {
   const log = await ExternalLog.partition()
   const { node } = log
-  node.installation.setFinalized(false)
-  await packAndLose(log, textsOf(0, 3))
+  await packAndLose(log, textsOf(0, 3), 'stranded')
   await log.send(['new'])
   assert.deepEqual([await log.read(), node.cold.packs.length], [['new'], 1])
   assert.match(node.archives.warnings().join(), /kept but not served/)
-  assert.match(JSON.stringify(await node.archives.rollbackRisks()), /packed messages of the discarded log/)
   for (const name of node.cold.packs) node.cold.objects.delete(name)
   await node.pass(61 * SECOND)
   assert.deepEqual(node.archives.warnings(), [])

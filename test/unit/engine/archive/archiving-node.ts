@@ -6,7 +6,6 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { ArchiveOptions } from '#engine'
-import { TestInstallation } from '../../../installation.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
 import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
@@ -29,7 +28,7 @@ export class ArchivingNode {
   /** What was written, by log. */
   readonly written = new Map<LogId, SeenRecord[]>()
   node = undefined as unknown as EngineNode
-  readonly installation = new TestInstallation()
+  wholePacksBeforeMs = 0
   #all: readonly Archive[] = []
   #tables: readonly TopicRow[] = []
 
@@ -143,7 +142,7 @@ export class ArchivingNode {
       restoration: { isTrial: false, origins: [], watch: () => () => {} },
       points: { kept: undefined, confirmKept: async () => undefined },
       cacheDisk: undefined,
-      compatibility: this.installation.compatibility,
+      wholePacksBeforeMs: () => this.wholePacksBeforeMs,
       cacheBytes: () => 0,
     }
   }

@@ -73,16 +73,15 @@ test("a topic that has left an archive leaves its shared packs at the archive's 
   assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [0, 20])
 })
 
-test('before format 10 only whole packs go, and shared ones follow when the upgrade is finalized', async () => {
-  const one = await packed(['plant/1'])
-  one.installation.setFinalized(false)
+test('in an upgraded installation, that spares the packs from before the migration', async () => {
+  const one = await packed(['plant/1', 'plant/2'])
+  one.wholePacksBeforeMs = one.node.clock.realtime()
   await one.write(SEGMENT, ['plant/1', 'plant/2'], 5)
   await one.pass(20 * SECOND)
-  await erase(one, 'plant/1')
-  assert.equal(storedOf(one, 'plant/1'), 5)
-  one.installation.setFinalized(true)
-  await one.pass(BOUND_MS)
-  assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [0, 5])
+  assert.equal(storedOf(one, 'plant/1'), 25)
+  one.archives.setTopics(resolverOf([{ ...PLANT, filter: 'plant/2', maxAge: 9000 * SECOND }], {}, [{ name: 'cold', maxAge: 40 * SECOND }]))
+  await one.pass(40 * SECOND + BOUND_MS)
+  assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [20, 25])
 })
 
 test('a rewrite is not swept while it waits to be listed', async (context) => {

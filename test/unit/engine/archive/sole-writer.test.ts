@@ -41,7 +41,6 @@ for (const hasBeats of [true, false]) {
     await one.pass(30 * SECOND)
     assert.ok(one.cold.objects.has(foreign))
     assert.match(one.archives.warnings().join(), /another writer.*ctl archive claim cold/)
-    assert.match(JSON.stringify(await one.archives.rollbackRisks()), /'cold' has another writer/)
 
     await one.during(one.archives.writer.claim({ name: 'cold', store: one.cold } as unknown as Archive))
     await one.pass(30 * SECOND)

@@ -57,15 +57,6 @@ test('an orphan that was found before a restart is deleted after it', async () =
   assert.ok(!one.cold.objects.has(orphan))
 })
 
-test('before an upgrade is finalized, nothing is saved and a restart lists the archive again', async () => {
-  const { one, counts, restart } = await withLargeArchive()
-  one.installation.setFinalized(false)
-  await one.pass(6 * SECOND)
-  await restart()
-  await one.pass(30 * SECOND)
-  assert.equal(counts.listed, 1000 + OBJECTS)
-})
-
 const DELETE_AFTER_MS = 20 * SECOND
 
 async function passUntil(one: ArchivingNode, isReached: () => boolean): Promise<void> {

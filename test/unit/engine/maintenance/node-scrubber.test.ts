@@ -22,7 +22,6 @@ function setUp(bytesPerSecond: number) {
   const places: ScrubTargets = {
     files: async () => ({ damaged: [{ path: 'wal/7', offset: 12, text: 'a frame is damaged', entries: [] }], verified: new Map() }),
     hasPeers: () => true,
-    maySaveProgress: () => true,
     ranges: [{ name: 'metadata', range: { gte: Buffer.from('m'), lt: Buffer.from('n') } }],
   }
   const crash = (reason: Error): void => assert.fail(reason)

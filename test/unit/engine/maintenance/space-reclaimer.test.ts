@@ -166,7 +166,7 @@ test('over a size limit that keeps unread records, a backlog is scanned again on
   const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: 1_000 } })
   const { inputs } = resolverOf([], { maxBytes: 1 }).policy
   const quota = { bytes: SIZE, mode: 'keep-unread' } as const
-  node.engine.defaultTenant.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota }, new Set(), 'all')))
+  node.engine.defaultTenant.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota })))
   const { reader, readsWhileIdle, left } = await withBacklog(node)
   const reads = await readsWhileIdle()
   assert.ok(reads < 50, `${reads} rows`)

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
@@ -14,7 +15,6 @@ import { TopicEditor, TopicHolds, TopicSettings } from '#messaging'
 import { NodeHashing } from '#runtime'
 import { KvTables } from '../../../../src/meta/service/kv/kv-table.ts'
 import { eventually } from '../../../cluster/eventually.ts'
-import { TestInstallation } from '../../../installation.ts'
 import { ManualClock } from '../../engine/engine-node.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
 
@@ -29,14 +29,13 @@ function configOf(topic: readonly TopicTable[], retention: object = {}): Config 
   return outcome.config
 }
 
-async function setUp(context: TestContext, first: Config, isFinal = true) {
-  const { compatibility } = new TestInstallation().setFinalized(isFinal)
+async function setUp(context: TestContext, first: Config) {
   const { kv, topicSettings } = (await createMetaNode()).service.defaultTenant
   const clock = new ManualClock()
   const logged: string[] = []
   const logger: Logger = { log: (_level, message) => void logged.push(message), scope: () => logger }
   const startNode = async (config: Config) => {
-    const meta = { topicSettings, tables: new KvTables(kv, clock, logger), compatibility }
+    const meta = { topicSettings, tables: new KvTables(kv, clock, logger), compatibility: NEW_INSTALLATION }
     const ports = { clock, logger, hashing: new NodeHashing(1) }
     const facts = { isSet: () => false, isAgreed: () => true }
     const settings = new TopicSettings(config, {
@@ -48,7 +47,6 @@ async function setUp(context: TestContext, first: Config, isFinal = true) {
       meta,
       archives: { all: () => [COLD] },
       partitionedTopics: () => [],
-      orderKeys: () => 'all',
       apply() {},
     })
     const editor = new TopicEditor(meta, settings)
@@ -92,16 +90,9 @@ describe('stored topic settings', () => {
     assert.deepEqual(settings.warnings(), [])
   })
 
-  it('may lengthen retention without a warning, which a rollback would undo', async (context) => {
-    const { set, settings } = await setUp(context, configOf([]))
+  it('may lengthen retention without a warning', async (context) => {
+    const { set } = await setUp(context, configOf([]))
     assert.deepEqual((await set('a', { filter: 'a/#', max_age: '365d' })).effects, [])
-    assert.match(
-      settings
-        .rollbackRisks()
-        .map(({ text }) => text)
-        .join(),
-      /'a\/#' in shared logs would be deleted/,
-    )
   })
 
   it('name the limit that acts before a larger max_bytes, and the entry that hides them', async (context) => {
@@ -152,17 +143,11 @@ describe('an update', () => {
     await assert.rejects(update('p', { filter: 'plant/#', max_aeg: null }), /no such key/)
   })
 
-  it('writes a complete row until the upgrade is finalized, when inherit is refused', async (context) => {
-    const { set, update } = await setUp(context, configOf([PLANT]), false)
-    assert.deepEqual((await update('plant', { filter: 'plant/#', schema: 'reading' })).entry?.table, { ...PLANT, schema: 'reading' })
-    await assert.rejects(set('other', { filter: 'a', inherit: true }), /finalize/)
-  })
-
   it('does not copy a limit that is held back', async (context) => {
-    const { set, update, days } = await setUp(context, configOf([{ filter: '#', max_age: '1d' }]), false)
+    const { set, update, days } = await setUp(context, configOf([{ filter: '#', max_age: '1d' }]))
     await set('plant', PLANT)
     await set('plant')
-    await assert.rejects(update('schema', { filter: 'plant/#', schema: 'reading' }), /undo the held change topics-1/)
+    await update('schema', { filter: 'plant/#', schema: 'reading' })
     assert.equal(days('plant/1'), 1825)
   })
 })

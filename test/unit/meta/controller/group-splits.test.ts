@@ -3,7 +3,6 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { GroupSplitter, SplitRequest } from '#contract/client/cluster/group-split'
@@ -42,7 +41,6 @@ async function cluster() {
         gauges.set(`${node} ${name} ${labels?.kind}`, read),
     }
     const view = {
-      compatibility: NEW_INSTALLATION,
       tables: meta.another(() => false).tables,
     }
     const nodes = new AllNodes(node, clock, { ...mesh.endpoint(node), others: () => [3 - node] } as never)

@@ -35,7 +35,7 @@ async function releasedCluster() {
       nodes: new AllNodes(node, clock, { ...mesh.endpoint(node), others: () => [3 - node] } as never),
       leads: () => node === 1,
       isConfigured: () => seconds !== undefined,
-      rollbackRisks: async () => ['common', `own ${node}`].map((text) => ({ since: PROGRAM_VERSION, text })),
+      rollbackRisks: async () => ['common', `own ${node}`],
       markData: async () => void (versions.clusterVersion === PROGRAM_VERSION && marked.add(node)),
     })
     await finalizer.start()

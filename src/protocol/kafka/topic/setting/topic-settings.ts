@@ -216,7 +216,7 @@ const limitOf = (text: string): number =>
 export const retentionMsOf = ({ 'retention.ms': text }: TopicOverrides): number | undefined =>
   text === undefined ? undefined : limitOf(text)
 
-/** A config that is set wins, because release 0.2.0 sets one without ending its hold. */
+/** A config that is set wins over its held value. */
 export const withHeld = ({ settings, held }: Pick<ConfiguredTopic, 'settings' | 'held'>): TopicOverrides =>
   held === undefined ? settings : { ...held.settings, ...settings }
 

@@ -3,9 +3,7 @@
 //
 // Any broker appends what a layout lacks: the stripe sets in which the settings place matching topics, the independent logs of such topics,
 // and the sets in which a search finds matching messages. Being late loses nothing, because groups read an added partition from its start.
-// Until an upgrade is finalized, nothing is stored, and a view has the one set that release 0.2.0 derives from the settings.
 import { CoalescedCall } from '#base/async/coalesced-call'
-import { needsFinalizing } from '#base/compatibility/compatibility'
 import { ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
@@ -149,18 +147,10 @@ export class KafkaViews {
   /** Describes the matching messages that a view omits. */
   omissionsOf(name: string): readonly string[] {
     const state = this.#states.get(name)
-    if (state === undefined) return []
-    const { view, layout, first, placements } = state
-    if (layout.sources.length >= VIEW_PARTITIONS_MAX)
-      return [
-        `${describeView(view)} has the maximum of ${VIEW_PARTITIONS_MAX} partitions, and omits further logs; replace it with a new view`,
-      ]
-    if (this.#context.compatibility.allows('viewLayouts')) return []
-    return [...placements]
-      .filter(([, placement]) => placement.model === 'independent' || setNameOf(stripesOf(placement)) !== setNameOf(first))
-      .map(
-        ([region]) => `${describeView(view)} lacks the messages of topics that match '${region}': ${needsFinalizing('reading their logs')}`,
-      )
+    if (state === undefined || state.layout.sources.length < VIEW_PARTITIONS_MAX) return []
+    return [
+      `${describeView(state.view)} has the maximum of ${VIEW_PARTITIONS_MAX} partitions, and omits further logs; replace it with a new view`,
+    ]
   }
 
   /** What may surprise about the partitions of a new view. */
@@ -177,7 +167,7 @@ export class KafkaViews {
 
   /** Only a broker's settings are sure to give the id that clients know. */
   get #mayWrite(): boolean {
-    return this.#isRunning && this.#context.compatibility.allows('viewLayouts') && this.#context.config().roles.includes('broker')
+    return this.#isRunning && this.#context.config().roles.includes('broker')
   }
 
   /** A reload has nobody to answer to, so its notices go to the log. */
@@ -206,11 +196,11 @@ export class KafkaViews {
   }
 
   #stateOf(view: View): ViewState {
-    const { ports, compatibility } = this.#context
+    const { ports } = this.#context
     const key = layoutKeyOf(ports.hashing, view)
     const previous = this.#states.get(view.name)
     // The settings may change between the first use of an id and its storage.
-    const kept = previous?.key === key && compatibility.allows('viewLayouts') ? previous : undefined
+    const kept = previous?.key === key ? previous : undefined
     const { first = this.#firstStripesOf(view), foundSets = new Set<string>(), searchedTo = new Map<LogId, Position>() } = kept ?? {}
     const layout = this.#table.entries.get(key) ?? firstLayoutOf(ports.hashing, view, first, this.#messaging.store.lineage.count)
     return { view, key, first, layout, foundSets, searchedTo, placements: this.#placementsUnder(view.filter) }
@@ -218,12 +208,15 @@ export class KafkaViews {
 
   #firstStripesOf({ filter, uid }: View): Stripes {
     const { compatibility, liveness } = this.#context
-    if (uid !== undefined || !compatibility.keeps('viewIdsFromSettings')) return stripesOf(this.#placements.of(filter))
+    if (uid !== undefined || !compatibility.has('viewIdsFromSettings')) return stripesOf(this.#placements.of(filter))
     return releasedStripesOf(this.#resolver.resolve(filter), liveness !== undefined)
   }
 
   #placementsOf({ policy }: TopicResolver): Placements {
-    return new Placements(planOf(policy, { isCluster: this.#context.liveness !== undefined }))
+    const { liveness, compatibility } = this.#context
+    return new Placements(
+      planOf(policy, { isCluster: liveness !== undefined, movesSparkplug: compatibility.has('sparkplugInSharedStripes') }),
+    )
   }
 
   /** If there are too many regions, the search finds their sets. */
@@ -238,7 +231,7 @@ export class KafkaViews {
     return this.#logs.bySource
   }
 
-  /** Polls for new logs and for finalization while there are views, which also retries failed writes. */
+  /** Polls for new logs while there are views, which also retries failed writes. */
   #check(): void {
     const { clock } = this.#context.ports
     this.#timer?.cancel()

@@ -44,7 +44,7 @@ export const setsOf = ({ sources }: ViewLayout): ReadonlySet<string> =>
 /** Whether a change of settings can move a topic between two of the partitions. */
 export const isMixed = (layout: ViewLayout): boolean => setsOf(layout).size > 1 || layout.sources.some(isCount)
 
-/** The only stripes that release 0.2.0 shows, given the settings that cover the whole filter. */
+/** The first stripes of a view under `viewIdsFromSettings`, given the settings that cover the whole filter. */
 export const releasedStripesOf = (settings: ResolvedTopic, isCluster: boolean): Stripes =>
   stripesOf({
     storage: settings.logStorage(true),

@@ -187,7 +187,6 @@ test("a partition's retention spares what was archived while the topic was local
     await node.pass(2 * SECOND)
     assert.deepEqual(await log.read(), [...textsOf(0, 3), ...textsOf(3, 9, 1000)])
     assert.match(node.archives.warnings().join(), /retention of the Kafka topic 'orders' is suspended/)
-    assert.match(JSON.stringify(await node.archives.rollbackRisks()), /Kafka topic 'orders' that follow its packs/)
 
     await node.during(node.engine.defaultTenant.partitions.trim(log.id, 3))
     await node.pass(5 * SECOND)

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LOCAL_PREFIX } from '#base/port/kv'
 import type { FileScrub, ScrubTargets } from '#engine'
 import type { ScrubCursors } from '#raft'
 import { corruptEntry, corruptRecordsOf, corruptReference } from '../../corrupt-records.ts'
@@ -36,7 +35,6 @@ class FakePlaces implements ScrubTargets {
   scrubs = 0
 
   hasPeers = () => false
-  maySaveProgress = (): boolean => true
 
   async files(cursorOf: ScrubCursors): Promise<FileScrub> {
     this.scrubs++
@@ -257,18 +255,6 @@ describe('passes of the scrubber', () => {
     assert.deepEqual([scrubbed.steps, node.kv.writes], [steps, writes])
     await seconds(node, 2000, 60)
     assert.ok(scrubbed.steps > steps)
-  })
-
-  test('progress is not stored until the upgrade is finalized', async () => {
-    const scrubbed = new LongFiles()
-    scrubbed.maySaveProgress = () => false
-    const node = await EngineNode.start({ scrubRate: RATE, scrubbed })
-    const key = Buffer.concat([LOCAL_PREFIX, Buffer.from('scrub/1')])
-    await seconds(node, 200)
-    assert.equal(await node.kv.get(key), undefined)
-    scrubbed.maySaveProgress = () => true
-    await seconds(node, 2)
-    assert.notEqual(await node.kv.get(key), undefined)
   })
 
   test('known corruption is checked again at once, also after a restart', async () => {

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Compatibility } from '#base/compatibility/compatibility'
+import { THIS_RELEASE, VERSION_FLOOR } from '#base/compatibility/releases'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { createMetaMachine, type ProgramVersion } from '#meta'
@@ -56,8 +57,8 @@ describe('the registration of a node', () => {
 
 describe('an installation', () => {
   const stateOf = ({ compatibility }: { compatibility: Compatibility }) => [
-    compatibility.keeps('lenientJsonSchemas'),
-    compatibility.allows('storedViews'),
+    compatibility.has('sparkplugInSharedStripes'),
+    compatibility.clusterVersion,
   ]
   const restarted = async (kv: MemoryKv) => {
     const node = await createMetaNode({ kv: kv.fork() })
@@ -75,9 +76,9 @@ describe('an installation', () => {
       })
       await assert.rejects(first.service.registerNode(1, NOW_MS), /killed/)
       const { service } = await restarted(first.kv)
-      assert.equal(service.compatibility.formerBehaviours().size, 0)
+      assert.equal(service.versions.createdAtVersion, THIS_RELEASE.version)
       await service.registerNode(1, NOW_MS)
-      assert.deepEqual(stateOf(service), [false, true])
+      assert.deepEqual(stateOf(service), [false, THIS_RELEASE.version])
     })
 
   it('of 0.2.0 counts as upgraded before and after finalizing, also for a tenant', async () => {
@@ -85,23 +86,10 @@ describe('an installation', () => {
     await old.metadata.commit(encodeEntry([registerNode(1, NOW_MS, 10), raiseClusterVersion(10, [1])]))
     const { service, kv } = await restarted(old.kv)
     await service.registerNode(1, NOW_MS)
-    assert.deepEqual(stateOf(service), [true, false])
+    assert.deepEqual(stateOf(service), [true, VERSION_FLOOR])
     await service.versions.finalize()
     const tenant = (await restarted(kv)).service.openTenant(1)
-    assert.deepEqual(stateOf(tenant), [true, true])
-  })
-
-  it('tells every tenant of an adoption, and keeps it across a restart', async (context) => {
-    const old = await createMetaNode()
-    await old.metadata.commit(encodeEntry([registerNode(1, NOW_MS, 10), raiseClusterVersion(10, [1])]))
-    const { service, kv } = await restarted(old.kv)
-    const { compatibility } = service.openTenant(1)
-    const listener = context.mock.fn(() => assert.equal(compatibility.keeps('lenientJsonSchemas'), false))
-    compatibility.watchAdoptions(listener)
-    await service.versions.adoptions.add('json-schema-policy')
-    assert.equal(listener.mock.callCount(), 1)
-    const again = (await restarted(kv)).service.compatibility
-    assert.deepEqual([again.keeps('lenientJsonSchemas'), again.keeps('kafkaAclsOnlyInKafka')], [false, true])
+    assert.deepEqual(stateOf(tenant), [true, THIS_RELEASE.version])
   })
 })
 

@@ -4,6 +4,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { must } from '#base/assert'
+import { Compatibility } from '#base/compatibility/compatibility'
+import { VERSION_FLOOR } from '#base/compatibility/releases'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
@@ -16,7 +18,6 @@ import { moveEffects } from '../../../../../src/messaging/view/view-placement.ts
 import { KvTables } from '../../../../../src/meta/service/kv/kv-table.ts'
 import { KafkaViews } from '../../../../../src/protocol/kafka/topic/view/kafka-views.ts'
 import { viewHolds } from '../../../../../src/protocol/kafka/topic/view/view-holds.ts'
-import { upgradedInstallation } from '../../../../installation.ts'
 import { HandClock } from '../../../hand-clock.ts'
 import { createMetaNode } from '../../../meta/meta-node.ts'
 import { configOf, SILENT } from './topic-nodes.ts'
@@ -32,8 +33,7 @@ const resolverOf = (...rows: readonly object[]) => TopicResolver.ofConfig(config
 async function cluster() {
   const { service, clock } = await createMetaNode()
   let logs: readonly LogDescription[] = (['rocksdb', 'memory', 'segment'] as const).map((storage, id) => ({ id, storage, model: 'shared' }))
-  const upgrade = upgradedInstallation()
-  const { compatibility } = upgrade
+  const compatibility = new Compatibility({ clusterVersion: VERSION_FLOOR, createdAtVersion: 0, topicHashing: 'name' })
   const lineage = { initialCount: 1, count: 1, addUnorderedReaders: () => {}, afterCountChange: () => {} }
   const [matching, failing] = [new Set<LogId>(), new Set<LogId>()]
   const store = { lineage, logs: () => logs, confirm: async () => new Map(logs.map(({ id }) => [id, { kind: 'current', end: 9 }])) }
@@ -43,7 +43,7 @@ async function cluster() {
   }
   const broker = async (config = IN_FILE, resolver = resolverOf()) => {
     const tables = new KvTables(service.kv, clock, SILENT)
-    const registry = new ViewRegistry(config, { compatibility, tables }, { forceDurable: () => {} }, new CryptoRandom())
+    const registry = new ViewRegistry(config, { tables }, { forceDurable: () => {} }, new CryptoRandom())
     const ports = { clock: new HandClock(), logger: SILENT, hashing: new NodeHashing(1) }
     const context = { ports, tables, compatibility, config: () => config, liveness: {}, partitions: { endOfMatching } }
     const views = new KafkaViews({ ...context, shared: { messaging: { store, views: registry } } } as never, () => {})
@@ -66,7 +66,7 @@ async function cluster() {
     await table.watch(() => {})
     return table.entries.size
   }
-  return { upgrade, lineage, matching, failing, broker, addLog, layoutCount }
+  return { lineage, matching, failing, broker, addLog, layoutCount }
 }
 
 it('a view keeps its id and partitions through a move, a move back, a split and a restart', async () => {
@@ -109,25 +109,6 @@ it('a view gains matching independent logs, and stripes with earlier messages as
   assert.deepEqual((await shown()).logs.slice(3), [0])
 })
 
-it('until an upgrade is finalized, a view is that of the release, warns of omissions and stores nothing', async () => {
-  const { broker, upgrade, layoutCount } = await cluster()
-  upgrade.setFinalized(false)
-  const { registry, views, shown } = await broker(IN_FILE, resolverOf(ROCKSDB))
-  assert.deepEqual((await shown()).logs, [0])
-  views.setResolver(resolverOf({ ...ROCKSDB, filter: 's/a' }, { filter: '+/b', model: 'independent' }, { filter: 's/c', max_age: '1h' }))
-  assert.deepEqual(await shown(), { id: RELEASED_ID, logs: [2] })
-  assert.deepEqual(
-    views.omissionsOf('v').map((warning) => /match '(.*?)'/.exec(warning)?.[1]),
-    ['s/a', 's/b'],
-  )
-  await assert.rejects(registry.create({ ...VIEW, name: 'new' }), /cluster finalize/)
-  assert.equal(await layoutCount(), 0)
-
-  upgrade.setFinalized(true)
-  views.setResolver(resolverOf(ROCKSDB))
-  assert.deepEqual([await shown(), views.omissionsOf('v')], [{ id: RELEASED_ID, logs: [2, 0] }, []])
-})
-
 it('a view that is taken over from the file keeps its id, and a recreated one does not', async () => {
   const { broker, layoutCount } = await cluster()
   const { registry, shown } = await broker()
@@ -149,13 +130,11 @@ it('a view that is taken over from the file keeps its id, and a recreated one do
 })
 
 it('a preview names only the views whose topics change logs', () => {
-  const placementsOf = (...rows: readonly object[]) => new Placements(planOf(resolverOf(...rows).policy, { isCluster: true }))
-  const kindsOf = (row: object, isFinal = true) =>
-    moveEffects([VIEW], placementsOf(), placementsOf(row), upgradedInstallation().setFinalized(isFinal).compatibility).map(
-      ({ kind }) => kind,
-    )
+  const placementsOf = (...rows: readonly object[]) =>
+    new Placements(planOf(resolverOf(...rows).policy, { isCluster: true, movesSparkplug: false }))
+  const kindsOf = (row: object) => moveEffects([VIEW], placementsOf(), placementsOf(row)).map(({ kind }) => kind)
   for (const row of [ROCKSDB, { filter: '+/a', replicas: 5 }, { filter: 's/a', model: 'independent' }])
-    assert.deepEqual([kindsOf(row), kindsOf(row, false)], [['order-changes'], ['backlog-loss']])
+    assert.deepEqual(kindsOf(row), ['order-changes'])
   for (const row of [
     { ...ROCKSDB, filter: 'other/#' },
     { ...ROCKSDB, storage: 'memory' },
