@@ -2,7 +2,8 @@
 // A timing wheel with one-second resolution for the CONNECT, keep-alive and drain deadlines of connections. Extending a deadline costs
 // one assignment, because an item is only checked when its old slot comes up.
 //
-// Pending input is read before deadlines are checked, so a pause of this process does not time out a client that sent in time.
+// A pause of this process must not time out a client that sent in time. Pending input is therefore read before deadlines are checked.
+// One read may bring only a part of it, so the deadlines that passed during a pause also wait for the next tick.
 import type { Clock, Timer } from '#base/port/clock'
 
 export interface Expiring {
@@ -13,6 +14,8 @@ export interface Expiring {
 }
 
 const TICK_MS = 1_000
+/** A tick that is later than this follows a pause. */
+const LATENESS_MS_MAX = 250
 const SLOTS = 256
 
 export class DeadlineWheel {
@@ -22,6 +25,7 @@ export class DeadlineWheel {
   /** The slot of each item. */
   readonly #placed = new Map<Expiring, number>()
   #tick = 0
+  #armedMs = 0
   /** Stays set until its tick has been processed; undefined while the wheel is idle. */
   #timer: Timer | undefined
 
@@ -64,32 +68,34 @@ export class DeadlineWheel {
   }
 
   #arm(): void {
+    this.#armedMs = this.#clock.monotonic()
     this.#timer = this.#clock.after(TICK_MS, this.#onTick)
   }
 
   readonly #onTick = (): void => this.#clock.endOfTurn(this.#onInputRead)
 
   readonly #onInputRead = (): void => {
-    const now = Math.floor(this.#clock.monotonic() / TICK_MS)
+    const nowMs = this.#clock.monotonic()
+    const untilMs = nowMs - this.#armedMs > TICK_MS + LATENESS_MS_MAX ? this.#armedMs : nowMs
+    const last = Math.floor(untilMs / TICK_MS)
     // After a stall the wheel catches up, but goes round at most once.
-    this.#tick = Math.max(this.#tick, now - SLOTS)
-    while (this.#tick < now) {
+    this.#tick = Math.max(this.#tick, last - SLOTS)
+    while (this.#tick < last) {
       this.#tick++
-      this.#expireSlot(this.#tick % SLOTS)
+      this.#expireSlot(this.#tick % SLOTS, untilMs)
     }
     if (this.#placed.size > 0) this.#arm()
     else this.#timer = undefined
   }
 
-  #expireSlot(slot: number): void {
+  #expireSlot(slot: number, untilMs: number): void {
     const items = this.#slots.get(slot)
     if (items === undefined) return
     this.#slots.delete(slot)
-    const nowMs = this.#clock.monotonic()
     for (const item of items) {
       // An earlier callback may have removed this item.
       if (this.#placed.get(item) !== slot) continue
-      if (item.deadlineMs > nowMs) {
+      if (item.deadlineMs > untilMs) {
         this.#place(item)
         continue
       }

@@ -87,13 +87,35 @@ test('M7: input that arrived during an event-loop stall is read before deadlines
   const received = { deadlineMs: 5000, onDeadline: () => expired.push('heard') }
   const gone = { deadlineMs: 5000, onDeadline: () => expired.push('gone') }
   for (const item of [silent, received, gone]) wheel.add(item)
-  clock.stallUntil(9000, () => {
+  clock.runUntil(4000)
+  clock.stallUntil(5200, () => {
     received.deadlineMs = 14_000
     wheel.remove(gone)
   })
   assert.deepEqual(expired, ['silent'])
   clock.runUntil(16_000)
   assert.deepEqual(expired, ['silent', 'heard'])
+})
+
+test('M7: a deadline that passed during a pause waits a tick for the input that the first read did not bring', () => {
+  const clock = new ManualClock()
+  const wheel = new DeadlineWheel(clock)
+  const expired: string[] = []
+  const received = { deadlineMs: 5000, onDeadline: () => expired.push('heard') }
+  wheel.add(received)
+  wheel.add({ deadlineMs: 5000, onDeadline: () => expired.push('silent') })
+  clock.stallUntil(9000)
+  received.deadlineMs = 14_000
+  clock.runUntil(10_000)
+  assert.deepEqual(expired, ['silent'])
+})
+
+test('deadlines fire although every tick is late', () => {
+  const clock = new ManualClock()
+  const calledMs: number[] = []
+  new DeadlineWheel(clock).add({ deadlineMs: 5000, onDeadline: () => calledMs.push(clock.nowMs) })
+  for (const atMs of [3000, 6000, 9000, 12_000]) clock.stallUntil(atMs)
+  assert.deepEqual(calledMs, [9000])
 })
 
 test('repeatedly emptying and refilling the wheel uses one timer, and an idle wheel has none', () => {
