@@ -43,6 +43,7 @@ function divide(batch: RecordBatch, logs: readonly LogId[]): ReadonlyMap<LogId, 
     const { builder, indexes } = part
     parts.set(log, part)
     builder.followsForwarded = batch.followsForwarded
+    if (batch.qosMax > 0) builder.keep()
     builder.copy(batch, cursor, builder.topic(batch.topics[cursor.topic] as string), cursor.position - indexes.length)
     indexes.push(index)
   }

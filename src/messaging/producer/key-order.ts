@@ -14,6 +14,8 @@ interface StoredLane {
   readonly batch: number
   /** Batches up to this number were delivered or have failed. */
   readonly settled: number
+  /** Batches up to this number were built before the last split or handover. */
+  readonly reroutedAt: number
 }
 
 /** The number of each publisher's last batch in one log. */
@@ -35,7 +37,7 @@ export class KeyOrder {
   mayOvertake(publisher: number): boolean {
     for (const { lane, recent, older } of this.#logs.values()) {
       const batch = recent.get(publisher) ?? older?.get(publisher)
-      if (batch !== undefined && (batch > lane.settled || this.#lagTracker.mayBeOvertaken(lane.log))) return true
+      if (batch !== undefined && (batch > lane.settled || this.#lagTracker.mayBeOvertaken(lane.log, batch <= lane.reroutedAt))) return true
     }
     return false
   }

@@ -21,9 +21,12 @@ export class LagTracker {
     return this.#counts.has(log)
   }
 
-  /** Whether a message that passes through memory could reach a client before what is stored in `log`. */
-  mayBeOvertaken(log: LogId): boolean {
-    return this.isClustered || this.has(log)
+  /**
+   * Whether a message that passes through memory could reach a client before a batch that was appended to `log`. A split or a handover
+   * may have sent a batch with outdated routes to another log, so the lag in every log counts for it.
+   */
+  mayBeOvertaken(log: LogId, hasOutdatedRoutes: boolean): boolean {
+    return this.isClustered || (hasOutdatedRoutes ? this.any : this.has(log))
   }
 
   /** One more client is behind in `log`. */

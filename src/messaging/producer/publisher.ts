@@ -6,6 +6,7 @@ import { waitAtMost } from '#base/async/deadline'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
+import { PAUSED_LOG } from '#contract/client/handover-client'
 import type { LogIntake } from '#contract/client/log-intake'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
@@ -155,7 +156,8 @@ export class Publisher {
   append(shard: Shard, draft: Draft, owner: PublishOwner | undefined, tag: number): LogId {
     let log = draft.logIn(shard)
     const { isOrdered, lastLog } = shard
-    if ((isOrdered || draft.sequence >= WILL_SEQUENCE) && log === shard.transient && this.#mayOvertake(shard, draft)) log = shard.logFor(1)
+    const mustWait = (isOrdered || draft.sequence >= WILL_SEQUENCE) && log === shard.transient && this.#mayOvertake(shard, draft)
+    if (mustWait) log = shard.logFor(1)
     if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
     const lane = this.#laneOf(log) ?? this.#newLane(log)
     if (isOrdered) this.#flushUnstored(lane)
@@ -164,6 +166,7 @@ export class Publisher {
       this.#submit(lane)
       topic = lane.builder.topic(shard.topic)
     }
+    if (mustWait && isOrdered) this.#keepForLaggards(lane)
     if (isOrdered && !lane.isInMemory) this.#noteStored(shard, draft.publisher, lane, log !== lastLog)
     if (!lane.isInMemory && lane.builder.recordCount === 0) lane.intake = this.#store.intakeOf?.(log)
     if (draft.isPlain && shard.messageExpiryMs === undefined && shard.storesAuthor !== true)
@@ -331,7 +334,7 @@ export class Publisher {
   #submit(lane: Lane, refusal?: AppendOutcome): void {
     const { owners, retained, retainedBytes, retainedWrite, switched } = lane
     if (this.#lingering.size > 0) this.#lingering.delete(lane)
-    if (this.#lagTracker.any && this.#lagTracker.has(lane.log)) lane.builder.keep()
+    if (this.#lagTracker.any && (lane.log === PAUSED_LOG || this.#lagTracker.has(lane.log))) lane.builder.keep()
     lane.builder.followsForwarded = switched !== undefined
     const number = lane.batch++
     const batch = lane.isInMemory ? lane.builder.buildUnsealed() : lane.builder.build()
@@ -407,7 +410,13 @@ export class Publisher {
       lane.successors ??= new Set()
       lane.successors.add(this.#laneOf(successor) ?? this.#newLane(successor))
     }
+    this.#keepForLaggards(this.#laneOf(successor) ?? this.#newLane(successor))
     return successor
+  }
+
+  /** After a handover to a memory log, a QoS 0 message must be readable there until clients have caught up in the former log. */
+  #keepForLaggards(lane: Lane): void {
+    if (lane.isInMemory && this.#lagTracker.any) lane.builder.keep()
   }
 
   #forget(log: LogId): void {
@@ -429,7 +438,8 @@ export class Publisher {
       if (!isRouteCurrent) shard.lastLog = this.#follow(shard, lastLog)
       return shard.lastLog
     }
-    const isOvertaking = log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog)
+    const isOvertaking =
+      log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog, isStored && !isRouteCurrent)
     // A stored birth would pass for the current one if its successor were not stored (D-3100).
     const staysStored = isOvertaking || (log === transient && isStored && isSparkplugBirth(shard.topic))
     let next = staysStored ? shard.storedLog : log
