@@ -2,6 +2,7 @@
 // Makes random changes of the settings, and says which limits each of them named.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Effect } from '#contract/change/effect'
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import type { SimRandom } from '../world/random.ts'
 import { ARCHIVES, type ConfigFile, type Installation, parseFile } from './installation.ts'
@@ -30,8 +31,18 @@ export interface Operation {
   readonly confirmed?: string
 }
 
+export interface ListedChange {
+  readonly id: string
+  readonly effects: readonly Effect[]
+}
+
 const namedIn = ({ filter, max_age: age }: TopicTable): readonly NamedLimit[] =>
   typeof age === 'string' && age !== '' ? [{ filter: String(filter), ageMs: Number.parseInt(age, 10) * 1000 }] : []
+
+function kafkaAgeIn({ message }: Effect): readonly NamedLimit[] {
+  const [, filter, age] = /^Kafka topic '(\w+)': retention falls from \w+ to (\d+s),/.exec(message) ?? []
+  return filter === undefined ? [] : namedIn({ filter, max_age: age })
+}
 
 function drawStorage(random: SimRandom, hasArchives: boolean): TopicTable {
   const archive = random.pick(ARCHIVES)
@@ -82,14 +93,19 @@ export class Operator {
     this.#installation = installation
   }
 
+  async heldChanges(): Promise<readonly ListedChange[]> {
+    return (await this.#installation.request<{ data: ListedChange[] }>('GET /changes')).data
+  }
+
   async heldIds(): Promise<readonly string[]> {
-    return (await this.#installation.request<{ data: { id: string }[] }>('GET /changes')).data.map(({ id }) => id)
+    return (await this.heldChanges()).map(({ id }) => id)
   }
 
   async act(): Promise<Operation> {
     const random = this.#random
     const { file } = this.#installation
-    const held = await this.heldIds()
+    const changes = await this.heldChanges()
+    const held = changes.map(({ id }) => id)
     const name = random.pick(NAMES)
     const action = random.pick([
       () => this.#set(name),
@@ -100,7 +116,7 @@ export class Operator {
       () => this.#alterKafkaTopic(),
       () => this.#replaceFile('reload', edited(random, file)),
       () => this.#replaceFile(random.pick(['reload', 'restart']), edited(random, edited(random, file))),
-      ...(held.length === 0 ? [] : [() => this.#confirm(random.pick(held)), () => this.#undo(random.pick(held))]),
+      ...(held.length === 0 ? [] : [() => this.confirm(random.pick(changes)), () => this.#undo(random.pick(held))]),
     ])
     try {
       const operation = await action()
@@ -111,6 +127,15 @@ export class Operator {
       if (!refusals.some((code) => isPlatformError(error, code))) throw error
       return { kind: 'refused', named: [], detail: String(error) }
     }
+  }
+
+  /**
+   * Names the ages that the change has listed for Kafka topics. Their messages can depend on two holds, one of a config and one of the
+   * settings under which that config applies, and confirming either accepts the loss.
+   */
+  async confirm({ id, effects }: ListedChange): Promise<Operation> {
+    await this.#installation.request('POST /changes/{id}/confirm', { params: { id } })
+    return { kind: 'confirm', named: effects.flatMap(kafkaAgeIn), detail: id, confirmed: id }
   }
 
   get #hasArchives(): boolean {
@@ -163,11 +188,6 @@ export class Operator {
     const isNew = (table: TopicTable) => !before.tables.some((old) => old.filter === table.filter && old['max_age'] === table['max_age'])
     const ages = Object.entries(file.ages).flatMap(([key, age]) => (age === before.ages[key] ? [] : { filter: '#', max_age: age }))
     return { kind, named: [...file.tables.filter(isNew), ...ages].flatMap(namedIn), detail: file }
-  }
-
-  async #confirm(id: string): Promise<Operation> {
-    await this.#installation.request('POST /changes/{id}/confirm', { params: { id } })
-    return { kind: 'confirm', named: [], detail: id, confirmed: id }
   }
 
   /** An undo names the values that it puts back. */
