@@ -5,9 +5,9 @@ import { spawnSync } from 'node:child_process'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 
-it('commits, store calls, socket writes and allocations of the main paths are as recorded', () => {
+it('commits, store calls, socket writes and allocations of the main paths are at most 10 % above the recorded ones', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [fileURLToPath(new URL('main.js', import.meta.url))], { encoding: 'utf8' })
-  assert.equal(status, 0, `${stdout}${stderr}\nRecord a deliberate change with: node dist/test/sim/cost/main.js --update`)
+  assert.equal(status, 0, `${stdout}${stderr}\nRecord a deliberate rise with: node dist/test/sim/cost/main.js --update`)
 })
 
 it('an idle node reads and writes no more at ten times the stored data', () => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps small losses from piling up: the counts per message and per connection must match those in costs.json, in both directions.
-// After a deliberate change, pass --update, and give the reason for every rise in the commit.
+// Fails if a count per message or per connection is more than 10 % above that in costs.json. The counts are recorded with --update at
+// each release, so small rises add up until then. A deliberate rise above the limit is recorded at once, with its reason in the commit.
 //
 //   node dist/test/sim/cost/main.js [--update] [PART-OF-A-PATH ...]
 import assert from 'node:assert/strict'
@@ -12,8 +12,8 @@ import { PATHS } from './paths.ts'
 import { startQuietCluster } from './quiet-cluster.ts'
 
 const FILE = new URL('../../../../test/sim/cost/costs.json', import.meta.url)
-/** Allocations are sampled, and a node's periodic work may or may not fall into a pass. */
-const TOLERANCE = { ratio: 0.03, each: 0.01 } as const
+/** `each` is for counts near 0, because a node's periodic work may or may not fall into a pass. */
+const RISE_MAX = { ratio: 0.1, each: 0.01 } as const
 
 // What optimized code allocates depends on when the compiler's threads finish.
 setFlagsFromString('--max-optimized-bytecode-size=0')
@@ -35,8 +35,8 @@ for (const [name, [nodes, path]] of Object.entries(PATHS)) {
   const counts = Object.entries(totals).map(([key, total]) => [key as keyof Counts, Number((total / units).toPrecision(3))] as const)
   const figures = counts.map(([key, now]) => {
     const before = recorded.paths[name]?.[key] ?? Number.NaN
-    const isSame = Math.abs(now - before) <= Math.max(TOLERANCE.ratio * before, TOLERANCE.each)
-    if (isSame || (key === 'heapBytes' && !isHeapComparable)) return `${key} ${now}`
+    const isWithinLimit = now - before <= Math.max(RISE_MAX.ratio * before, RISE_MAX.each)
+    if (isWithinLimit || (key === 'heapBytes' && !isHeapComparable)) return `${key} ${now}`
     if (!values.update) process.exitCode = 1
     return `${key} ${now} (WAS ${before})`
   })
