@@ -1,3 +1,4 @@
+# Runs weekly, and as part of a release.
 name: Full tier
 
 on:
@@ -10,7 +11,18 @@ permissions:
   contents: read
 
 jobs:
+  # All shards get one first seed, which a rerun of failed jobs keeps.
+  seed:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      first: ${{ steps.draw.outputs.first }}
+    steps:
+      - id: draw
+        run: echo "first=$(shuf -i 1-999999999 -n 1)" | tee -a "$GITHUB_OUTPUT"
+
   shard:
+    needs: seed
     runs-on: ubuntu-24.04
     strategy:
       fail-fast: false
@@ -32,27 +44,5 @@ jobs:
           init-shell: none
       - run: npm run test:full -- --shard ${{ matrix.shard }}/${{ strategy.job-total }}
         timeout-minutes: 300
-      - uses: actions/upload-artifact@v7
-        if: always()
-        with:
-          # A rerun of failed jobs adds results and replaces none.
-          name: shard-${{ matrix.shard }}-attempt-${{ github.run_attempt }}
-          path: test-results
-
-  record:
-    needs: shard
-    if: ${{ !cancelled() }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    container: node:20-bookworm
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - run: git config --system --add safe.directory '*'
-      - uses: actions/download-artifact@v7
-        with:
-          pattern: shard-*
-          path: test-results
-          merge-multiple: true
-      - run: npm run test:full -- --status
+        env:
+          TEST_SEED: ${{ needs.seed.outputs.first }}

@@ -19,8 +19,8 @@ export const timeoutOf = (id) => Math.round(240 + 4 * costOf(id).seconds)
 
 /** Takes the costs of `results`, and drops the units that no longer exist. */
 export function updateCosts(units, results) {
-  for (const { id, seconds, cpuSeconds } of results)
-    COSTS[id] = isSmall(id) && seconds < LISTED_SECONDS_MIN ? undefined : [Math.ceil(seconds), Math.ceil(cpuSeconds)]
+  for (const { unit, seconds, cpuSeconds } of results)
+    COSTS[unit.id] = isSmall(unit.id) && seconds < LISTED_SECONDS_MIN ? undefined : [Math.ceil(seconds), Math.ceil(cpuSeconds)]
   const rows = units.filter(({ id }) => COSTS[id] !== undefined).map(({ id }) => `  ${JSON.stringify(id)}: [${COSTS[id].join(', ')}]`)
   writeFileSync(FILE, `{\n${rows.sort().join(',\n')}\n}\n`)
 }

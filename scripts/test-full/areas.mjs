@@ -17,12 +17,11 @@ const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 /** The Node.js that .github/workflows/release.yml embeds in the packages. */
 const RELEASE_NODE = '24.21.0'
 
-/** A mutant's unit has its own row of the tables as its `definition`. The newer V8 runs the same events in less time. */
-const SIMULATOR = { directory: 'test/sim', unread: /\.test\.ts$|\.md$|\/mutants\/.*(-mutants\.ts|\.json)$/, version: RELEASE_NODE }
-const SOAK = { id: 'soak', directory: 'test/soak', share: Number.POSITIVE_INFINITY }
+const SOAK = { id: 'soak', share: Number.POSITIVE_INFINITY }
 
+/** The newer V8 runs the same events in less time. */
 const simulations = (list) => async (seed) =>
-  (await import('../../dist/test/sim/units.js'))[list](seed).map(({ name, ...unit }) => ({ id: name, ...unit, ...SIMULATOR }))
+  (await import('../../dist/test/sim/units.js'))[list](seed).map(({ name, ...unit }) => ({ id: name, ...unit, version: RELEASE_NODE }))
 
 const files = (area, settings) => () =>
   SOURCES.filter((source) => areaOf(source) === area).map((source) => ({ ...fileUnit(source), ...settings }))

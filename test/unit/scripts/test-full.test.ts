@@ -1,24 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// The full tier's record, on a fixture tree with three test files and a command.
+// The full tier's runner, on a fixture tree with three test files and a command.
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { RunnerTree } from './runner-tree.ts'
 
-const failsOn = (name: string) => `test('${name}', () => { if (process.env.FAILS === '${name}') throw new Error() })`
-const TESTS = { 'unit/a': `'./helper.ts'\n${failsOn('a')}`, 'unit/b': `'../../../docs/b.md'\n${failsOn('b')}`, 'unit/c': failsOn('c') }
+const failsOn = (name: string) => `test('${name}', () => { if (process.env.FAILS) throw new Error('with ' + process.env.TEST_SEED) })`
+const PASSING = "test('passes', () => {})"
+const TESTS = { 'unit/a': PASSING, 'unit/b': failsOn('b'), 'unit/c': PASSING }
 const FILES = {
-  '.gitignore': 'test-results/\ndist/',
-  'docs/b.md': '',
-  'test/unit/helper.ts': "'test/unit/fixtures/'",
-  'test/seeds/main.cjs': 'process.exitCode = Number(process.argv[2] === process.env.FAILS)',
+  'test/seeds/main.cjs': "console.log('from ' + process.argv[2]); process.exitCode = process.env.FAILS",
   'scripts/test-full/areas.mjs': `
     import { fileUnit, SOURCES } from '../run-tests/tiers.mjs'
     export const FULL_AREAS = {
       files: { units: () => SOURCES.map((source) => fileUnit(source)) },
-      seeds: { units: (seed) => [{ id: 'seeds', directory: 'test/seeds', argv: ['test/seeds/main.cjs', String(seed)] }] },
+      seeds: { units: (seed) => [{ id: 'seeds/all', argv: ['test/seeds/main.cjs', String(seed)] }] },
     }`,
 }
 
@@ -26,62 +23,81 @@ function createTree(context: TestContext, tests: Readonly<Record<string, string>
   const tree = new RunnerTree(tests)
   context.after(() => tree.remove())
   for (const [name, text] of Object.entries(FILES)) tree.put(name, text)
-  execFileSync('git', ['init', '-q'], { cwd: tree.root, env: { PATH: process.env['PATH'] } })
-  return { tree, run: (words: string, added = {}) => tree.run('test-full', words.split(' '), added) }
+  const run = (words: string, added = {}) => tree.run('test-full', words.split(' '), added)
+  /** Runs each repeat command of an output. */
+  const repeat = (stdout: string, added = {}) =>
+    [...stdout.matchAll(/^repeat: TEST_SEED=(\d+) npm run test:full -- (.+)$/gm)].map(([, seed, words = '']) =>
+      run(words, { ...added, TEST_SEED: seed }),
+    )
+  return { tree, run, repeat }
 }
 
-const NEEDS_GIT = { skip: spawnSync('git', ['--version']).status !== 0 && 'git is not installed' }
+const seedIn = (stdout: string) => /^== first seed (\d+):/.exec(stdout)?.[1]
 
-test('a resumed run repeats only the units whose inputs have changed', NEEDS_GIT, (context) => {
-  const { tree, run } = createTree(context)
-  run('seeds')
-  assert.deepEqual(run('--resume').ran.sort(), ['a', 'b', 'c'])
-  const dependents = {
-    'docs/b.md': ['b'],
-    'docs/other.md': [],
-    'test/unit/fixtures/new.py': ['a'],
-    'src/main.ts': ['a', 'b', 'c', 'seeds'],
-  }
-  for (const [file, expected] of Object.entries(dependents)) {
-    tree.put(file, 'changed')
-    const { code, ran } = run('--resume')
-    assert.deepEqual([code, ran.sort()], [0, expected], file)
-  }
+test('every run prints another first seed, unless TEST_SEED gives one', (context) => {
+  const { run } = createTree(context)
+  const outputs = [run('seeds'), run('seeds'), run('seeds', { TEST_SEED: '7' })].map(({ stdout }) => stdout)
+  const [first, second, given] = outputs.map(seedIn)
+  assert.notEqual(first, second)
+  assert.equal(given, '7')
+  for (const stdout of outputs) assert.match(stdout, new RegExp(`from ${seedIn(stdout)}\\b`))
 })
 
-test('a failure outlasts a retry and another seed, but not a fix', NEEDS_GIT, (context) => {
-  const { tree, run } = createTree(context)
-  run('files', { FAILS: 'b' })
-  run('seeds', { FAILS: '7', TEST_SEED: '7' })
-  const retried = run('files seeds')
-  assert.deepEqual([retried.code, retried.ran.length, retried.failed], [1, 4, []])
-  assert.match(retried.stdout, /failed at \S+ test\/unit\/b.*failed at \S+ seeds \(node \S+ 7\)\n2 passed, 2 failed\n$/s)
-  tree.putTest('unit/b', failsOn('fixed'))
-  assert.equal(run('files --resume').lastLine, '3 passed, 0 failed')
+test('a run ends with a command for each failure, which repeats only that unit with the same seed', (context) => {
+  const { run, repeat } = createTree(context)
+  const { code, stdout } = run('files seeds', { FAILS: '1' })
+  assert.equal(code, 1)
+  assert.match(stdout, /(\nfailed: .+\nrepeat: .+){2}\n2 passed, 2 failed\n$/)
+  const repeated = repeat(stdout, { FAILS: '1' })
+  assert.deepEqual(repeated.flatMap(({ ran }) => ran).sort(), ['all', 'b'])
+  for (const again of repeated) assert.match(again.stdout, new RegExp(`(from|with) ${seedIn(stdout)}\\b.*0 passed, 1 failed`, 's'))
 })
 
-test('a failure that another file caused ends with a fix of that file', NEEDS_GIT, (context) => {
+test('a failure that another file caused is repeated together with that file', (context) => {
   const pollutes = "test('pollutes', () => { if (Math.polluted) throw new Error(); Math.polluted = true })"
-  const { tree, run } = createTree(context, { 'unit/a': pollutes, 'unit/b': pollutes })
-  const { ran, failed } = run('files')
-  assert.deepEqual(failed, ran.slice(1))
-  tree.putTest(`unit/${ran[0]}`, failsOn('fixed'))
-  assert.equal(run('files --resume').lastLine, '2 passed, 0 failed')
+  const { run, repeat } = createTree(context, { 'unit/a': pollutes, 'unit/b': pollutes })
+  const { ran, stdout } = run('files')
+  assert.deepEqual(
+    repeat(stdout).map((again) => [again.ran, again.failed]),
+    [[ran, ran.slice(1)]],
+  )
 })
 
-test('the records of shards from two checkouts merge into a complete one, which gives the costs', NEEDS_GIT, (context) => {
-  const [first, second] = [createTree(context), createTree(context)]
-  assert.deepEqual(first.run('--shard 1/2').ran.sort(), ['b', 'seeds'])
-  assert.equal(second.run('--shard 2/2').code, 0)
-  assert.match(first.run('--status').stdout, /files: 1 of 3 passed, 0 failed, 2 not run.*2 passed, 2 failed/s)
-  cpSync(path.join(second.tree.root, 'test-results'), path.join(first.tree.root, 'test-results'), { recursive: true })
-  const status = first.run('--status --update-costs')
-  assert.deepEqual([status.code, status.ran], [0, []])
-  assert.match(readFileSync(path.join(first.tree.root, 'test/costs.json'), 'utf8'), /"seeds": \[[1-9]\d*, [1-9]\d*\]/)
+test('an area whose programs cannot be installed fails with all its units, and the others run', (context) => {
+  const { tree, run } = createTree(context)
+  tree.put(
+    'scripts/test-full/programs.mjs',
+    `export const onNode = (_, env) => ({ env })
+     export function install({ units }) { if (units().length > 1) throw new Error('no mirror') }`,
+  )
+  const { code, stdout } = run('files seeds')
+  assert.equal(code, 1)
+  assert.match(stdout, /files could not run: no mirror.*test:full -- files\n1 passed, 3 failed\n$/s)
 })
 
-test('an edit of an input during a run stops it, and wrong arguments are refused', NEEDS_GIT, (context) => {
-  const { run } = createTree(context, { 'unit/a': "test('edits', () => require('node:fs').writeFileSync('docs/b.md', 'edited'))" })
-  assert.match(run('files').stdout, /docs\/b.md changed during the run/)
+test('shards run every unit once', (context) => {
+  const { run } = createTree(context)
+  assert.deepEqual(
+    [run('--shard 1/2').ran.sort(), run('--shard 2/2').ran.sort()],
+    [
+      ['all', 'b'],
+      ['a', 'c'],
+    ],
+  )
+})
+
+test('--update-costs takes the units that have passed, keeps the others, and drops those that are gone', (context) => {
+  const { tree, run } = createTree(context)
+  tree.put('test/costs.json', JSON.stringify({ 'seeds/all': [999, 999], 'test/unit/a.test.ts': [5, 6], gone: [1, 1] }))
+  const costsAfter = (added: object) => {
+    run('seeds --update-costs', added)
+    return JSON.parse(readFileSync(path.join(tree.root, 'test/costs.json'), 'utf8'))
+  }
+  assert.deepEqual(costsAfter({ FAILS: '1' }), { 'seeds/all': [999, 999], 'test/unit/a.test.ts': [5, 6] })
+  assert.ok(costsAfter({})['seeds/all'][0] < 999)
+})
+
+test('wrong arguments are refused', (context) => {
+  const { run } = createTree(context)
   for (const words of ['--shard 0/2', '--shard 3/2', '--unknown', 'nothing']) assert.equal(run(words).code, 2, words)
 })
