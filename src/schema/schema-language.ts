@@ -40,8 +40,6 @@ export interface NormalForm {
 export interface ParsedSchema {
   /** A mistake that other registries tolerate, so that an import must too. */
   readonly defect?: string | undefined
-  /** A feature for which release 0.2.0 cannot compile the schema, although this release can. */
-  readonly addedFeature: string | undefined
   /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. Throws LimitExceeded. */
   obstacleFor(later: ParsedSchema, budget: WorkBudget, rules: ComparisonRules): string | undefined
   /** The binary form in base64, if the language has one. */

@@ -40,12 +40,10 @@ class AvroSchema implements CompiledSchema {
 class ParsedAvro implements ParsedSchema {
   readonly #type: AvroType
   readonly defect: string | undefined
-  readonly addedFeature: string | undefined
 
-  constructor(type: AvroType, parser: AvroParser) {
+  constructor(type: AvroType, defect: string | undefined) {
     this.#type = type
-    this.defect = parser.findDefect()
-    this.addedFeature = parser.findInvalidDefault('first') && "a default that does not match its union's first branch"
+    this.defect = defect
   }
 
   obstacleFor(later: ParsedSchema, budget: WorkBudget): string | undefined {
@@ -62,7 +60,7 @@ function* read(text: string, used: readonly UsedSchema[], parser: AvroParser): C
 
 function* parse(text: string, used: readonly UsedSchema[]): Compilation<ParsedSchema> {
   const parser = new AvroParser()
-  return new ParsedAvro(yield* read(text, used, parser), parser)
+  return new ParsedAvro(yield* read(text, used, parser), parser.findDefect())
 }
 
 function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {

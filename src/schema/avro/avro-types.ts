@@ -76,14 +76,13 @@ export class AvroParser {
 
   /** A mistake in the schema parsed last that does not affect the encoding. */
   findDefect(): string | undefined {
-    return this.#defect ?? this.findInvalidDefault('any')
+    return this.#defect ?? this.#findInvalidDefault()
   }
 
-  /** `branches`: those of a union that its default may match. */
-  findInvalidDefault(branches: DefaultCheck['branches']): string | undefined {
-    const check = { budget: new WorkBudget(), branches }
+  #findInvalidDefault(): string | undefined {
+    const budget = new WorkBudget()
     try {
-      const wrong = this.#defaults.find(({ field, value }) => !isValueOf(field.type, value, check))
+      const wrong = this.#defaults.find(({ field, value }) => !isValueOf(field.type, value, budget))
       return wrong && invalid(`default of field ${wrong.field.name}`, wrong.value).message
     } catch (error) {
       if (error instanceof LimitExceeded) return `a default: ${error.message}`
@@ -209,14 +208,9 @@ function fitsBits(value: Value, bits: number): boolean {
   return integer !== undefined && BigInt.asIntN(bits, integer) === integer
 }
 
-interface DefaultCheck {
-  readonly budget: WorkBudget
-  readonly branches: 'any' | 'first'
-}
-
 /** The defaults of omitted fields are not expanded, which would take exponential time. */
-function isValueOf(type: AvroType, value: Value, check: DefaultCheck): boolean {
-  check.budget.spend(5 + (isJsonNumber(value) ? costOf(value) : isValueObject(value) ? 10 * Object.keys(value).length : 0))
+function isValueOf(type: AvroType, value: Value, budget: WorkBudget): boolean {
+  budget.spend(5 + (isJsonNumber(value) ? costOf(value) : isValueObject(value) ? 10 * Object.keys(value).length : 0))
   switch (type.kind) {
     case 'null':
       return value === null
@@ -236,16 +230,16 @@ function isValueOf(type: AvroType, value: Value, check: DefaultCheck): boolean {
     case 'enum':
       return type.symbols.has(value)
     case 'array':
-      return Array.isArray(value) && value.every((item) => isValueOf(type.items, item, check))
+      return Array.isArray(value) && value.every((item) => isValueOf(type.items, item, budget))
     case 'map':
-      return isValueObject(value) && Object.values(value).every((item) => isValueOf(type.items, item, check))
+      return isValueObject(value) && Object.values(value).every((item) => isValueOf(type.items, item, budget))
     case 'union':
-      return (check.branches === 'any' ? type.branches : type.branches.slice(0, 1)).some((branch) => isValueOf(branch, value, check))
+      return type.branches.some((branch) => isValueOf(branch, value, budget))
     case 'record': {
       let missing = type.fieldsWithoutDefault
       for (const [name, member] of isValueObject(value) ? Object.entries(value) : []) {
         const field = type.fields.get(name)
-        if (field !== undefined && !isValueOf(field.type, member, check)) return false
+        if (field !== undefined && !isValueOf(field.type, member, budget)) return false
         if (field?.hasDefault === false) missing--
       }
       return missing === 0 && (value !== null || type.fields.size === 0)

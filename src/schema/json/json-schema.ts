@@ -43,12 +43,10 @@ class JsonSchema implements CompiledSchema {
 class ParsedJsonSchema implements ParsedSchema {
   readonly #root: Located
   readonly defect: string | undefined
-  readonly addedFeature: string | undefined
 
-  constructor(root: Located, defect: string | undefined, isBoolean: boolean) {
+  constructor(root: Located, defect: string | undefined) {
     this.#root = root
     this.defect = defect
-    this.addedFeature = isBoolean ? 'a boolean as its root' : undefined
   }
 
   obstacleFor(later: ParsedSchema, budget: WorkBudget, { isLenient = false }: ComparisonRules): string | undefined {
@@ -77,7 +75,7 @@ function* read(text: string, used: readonly UsedSchema[]): Compilation<Located> 
 function* parse(text: string, used: readonly UsedSchema[]): Compilation<ParsedSchema> {
   const root = yield* read(text, used)
   const dangling = yield* root.index.findDangling(root.resource)
-  return new ParsedJsonSchema(root, dangling && `can't resolve reference ${dangling}`, !text.includes('{'))
+  return new ParsedJsonSchema(root, dangling && `can't resolve reference ${dangling}`)
 }
 
 function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {

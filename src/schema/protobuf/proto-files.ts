@@ -9,13 +9,6 @@ import { parseProto } from './proto-parser.ts'
 /** The name that Confluent's registry gives to a file that was registered as text. */
 const FILE_NAME = 'default'
 
-/** The standard files that release 0.2.0 has too. */
-const ORIGINAL_FILE = /^google\/protobuf\/(any|duration|empty|field_mask|struct|timestamp|wrappers)\.proto$/
-
-/** The first import of a linked file that release 0.2.0 cannot resolve. */
-export const addedImportOf = ({ dependency }: FileDescriptor, used: readonly UsedSchema[]): string | undefined =>
-  dependency.find((name) => !ORIGINAL_FILE.test(name) && !used.some((other) => other.name === name))
-
 export class ProtoFiles {
   /** FileDescriptorProto. */
   readonly #codec: Type

@@ -23,7 +23,7 @@ import { MessageDecoder } from './message-decoder.ts'
 import { MessageReader } from './message-reader.ts'
 import type { MessageShape } from './message-shape.ts'
 import { normalFormOf } from './normal-form.ts'
-import { addedImportOf, ProtoFiles } from './proto-files.ts'
+import { ProtoFiles } from './proto-files.ts'
 import { plainTokens } from './proto-tokens.ts'
 
 /** Message names that an error lists. */
@@ -113,14 +113,11 @@ class ParsedProtobuf implements ParsedSchema {
   readonly #files: ProtoFiles
   readonly #text: string
   readonly #file: LinkedFile
-  readonly addedFeature: string | undefined
 
-  constructor(files: ProtoFiles, text: string, used: readonly UsedSchema[], file: LinkedFile) {
+  constructor(files: ProtoFiles, text: string, file: LinkedFile) {
     this.#files = files
     this.#text = text
     this.#file = file
-    const added = addedImportOf(file.descriptor, used)
-    this.addedFeature = added && `the built-in import '${added}'`
   }
 
   obstacleFor(later: ParsedSchema, budget: WorkBudget, rules: ComparisonRules): string | undefined {
@@ -162,7 +159,7 @@ export const PROTOBUF: SchemaLanguage = {
   loadParser: async () => {
     const files = await ProtoFiles.load()
     return function* (text, used) {
-      return new ParsedProtobuf(files, text, used, yield* link(files, text, used))
+      return new ParsedProtobuf(files, text, yield* link(files, text, used))
     }
   },
   canonicalForm: (text) => (isDescriptor(text) ? text : plainTokens(text)),

@@ -53,24 +53,13 @@ export interface KeyedChange {
 
 export const HOLDS_TABLE = 'connector-holds'
 
-const openTable = (tables: ClusterTables): VersionedTable<HoldEntry> => tables.versionedTable(HOLDS_TABLE, readHoldEntry)
-
-/** For a tenant that is not running. */
-export async function storedConnectorHolds(tables: ClusterTables): Promise<readonly Pick<HeldChange, 'id' | 'effects'>[]> {
-  const table = openTable(tables)
-  await table.watch(() => undefined)
-  return [...table.entries].flatMap(([key, { changes }]) =>
-    changes.map(({ id, filters }) => ({ id, effects: [backlogLoss(key, filters)] })),
-  )
-}
-
 export class ConnectorHolds {
   readonly #deps: HoldDeps
   readonly #table: VersionedTable<HoldEntry>
 
   constructor(deps: HoldDeps) {
     this.#deps = deps
-    this.#table = openTable(deps.tables)
+    this.#table = deps.tables.versionedTable(HOLDS_TABLE, readHoldEntry)
   }
 
   watch(listener: () => void): Promise<void> {
