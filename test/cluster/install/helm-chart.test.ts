@@ -11,7 +11,7 @@ import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
 import type { Job } from 'kubernetes-types/batch/v1.js'
 import { parseAllDocuments, parse as parseYaml } from 'yaml'
 import { type Manifest, manifestsIn, ofKind, ROOT, typeErrors, workloadsOf } from '../../unit/deploy/manifests.ts'
-import { RELEASE_0_2_0 } from '../released/commits.ts'
+import { PREVIOUS_RELEASE } from '../released/commits.ts'
 import { temporaryDirectory } from '../server-process.ts'
 import { CHART, helm, render, withoutHelm } from './helm.ts'
 import { example } from './kubernetes/helm-release.ts'
@@ -237,10 +237,10 @@ suite('the Helm chart', { skip: withoutHelm }, () => {
 
 test('deploy/kubernetes can be applied over the manifests of the last release', () => {
   for (const directory of ['deploy/kubernetes', 'deploy/kubernetes/split']) {
-    const released = git('ls-tree', '--name-only', RELEASE_0_2_0, `${directory}/`)
+    const released = git('ls-tree', '--name-only', PREVIOUS_RELEASE, `${directory}/`)
       .split('\n')
       .filter((file) => file.endsWith('.yaml') && !file.endsWith('kustomization.yaml'))
-      .flatMap((file) => parseAllDocuments(git('show', `${RELEASE_0_2_0}:${file}`)).map((document) => document.toJS() as Manifest))
+      .flatMap((file) => parseAllDocuments(git('show', `${PREVIOUS_RELEASE}:${file}`)).map((document) => document.toJS() as Manifest))
     const current = immutableFields(manifestsIn(directory))
     // The selector of a disruption budget can change.
     for (const [name, fields] of immutableFields(released))

@@ -24,15 +24,13 @@ async function untilHealthy({ api }: HelmRelease, budget: string, count: number)
 const untilRefused = ({ api }: HelmRelease, command: string, cause: RegExp): Promise<void> =>
   eventually(() => assert.rejects(api.shell(`${command} --dry-run=server`), cause), { intervalMs: 1000 })
 
-test('a 0.2.0 release with nodes, engines and brokers', OPTIONS, async (context) => {
+test('the previous release with nodes, engines and brokers', OPTIONS, async (context) => {
   const release = await HelmRelease.open(context)
   if (release === undefined) return context.skip(NO_HOSTS)
   const { api, kubelet } = release
   const released = await release.released()
   await release.change(`helm install robustmq ${released} --set engines.replicas=2,brokers.replicas=2`)
   const claims = await release.claims()
-
-  await context.test("runs its own hook from today's image", () => release.upgrade('service.annotations.a=b', released))
 
   await context.test('upgrades in place, one pod at a time', async () => {
     await release.change(example('Upgrades and restarts').split('\n')[0] ?? '')
@@ -121,7 +119,7 @@ test('a default release', OPTIONS, async (context) => {
   })
 })
 
-test('rendered templates are applied over those of 0.2.0, and drop no undrained engine', OPTIONS, async (context) => {
+test('rendered templates are applied over those of the previous release, and drop no undrained engine', OPTIONS, async (context) => {
   const release = await HelmRelease.open(context)
   if (release === undefined) return context.skip(NO_HOSTS)
   await release.apply('engines.replicas=2', await release.released())
@@ -138,7 +136,7 @@ test('rendered templates are applied over those of 0.2.0, and drop no undrained 
   release.assertStoppedSingly([])
 })
 
-test('the plain manifests are applied over those of 0.2.0, and do not undo a scale-up', OPTIONS, async (context) => {
+test('the plain manifests are applied over those of the previous release, and do not undo a scale-up', OPTIONS, async (context) => {
   const release = await HelmRelease.open(context)
   if (release === undefined) return context.skip(NO_HOSTS)
   await release.change(`kubectl apply -k ${await release.released('deploy/kubernetes/split')}`)

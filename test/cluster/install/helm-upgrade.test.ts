@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster that the chart and program of 0.2.0 installed is upgraded under load.
+// A cluster that the chart and program of the previous release installed is upgraded under load.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withoutKubernetes } from './kubernetes/control-plane.ts'
@@ -7,7 +7,9 @@ import { HelmRelease, NO_HOSTS, podNames } from './kubernetes/helm-release.ts'
 import { RELEASED_TAG } from './kubernetes/pod-runtime.ts'
 import { StoredMessages } from './stored-messages.ts'
 
-test('a 0.2.0 release keeps its messages through an upgrade, and gives up its engine', { skip: withoutKubernetes }, async (context) => {
+test('the previous release keeps its messages through an upgrade, and gives up its engine', {
+  skip: withoutKubernetes,
+}, async (context) => {
   const pods = [...podNames('robustmq', 3), 'robustmq-engine-1']
   const release = await HelmRelease.open(context, pods)
   if (release === undefined) return context.skip(NO_HOSTS)

@@ -41,9 +41,6 @@ async function roll(names) {
 }
 
 runMain(async () => {
-  // kubectl apply leaves this budget of the 0.2.0 chart behind, and a pod with two budgets cannot be evicted.
-  if (wanted.layout === 'combined')
-    await callApi('DELETE', `/apis/policy/v1/namespaces/${wanted.namespace}/poddisruptionbudgets/${engineSet}`).catch(tolerate(404))
   await Promise.all(BUDGETS.map(roll))
   if (wanted.resume === 'true') for (const set of await dataSets()) await setUpdateStrategy(set, 'RollingUpdate')
   console.log('all pods are up to date')

@@ -36,12 +36,6 @@ rules:
       - {{ $name }}-engine-{{ add1 . }}
       {{- end }}
   {{- end }}
-  {{- if eq .Values.layout "combined" }}
-  - apiGroups: [policy]
-    resources: [poddisruptionbudgets]
-    verbs: [delete]
-    resourceNames: [{{ $name }}-engine]
-  {{- end }}
   # Only the volumes of engines that are scaled away can be deleted. The schema allows 256, so the list is never empty, which would mean all.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

@@ -9,7 +9,7 @@ import type { Container, Pod } from 'kubernetes-types/core/v1.js'
 import type { ClusterStatus } from '../../../../src/cli/cluster/cluster-inspector.ts'
 import { ROOT } from '../../../unit/deploy/manifests.ts'
 import { eventually } from '../../eventually.ts'
-import { RELEASE_0_2_0 } from '../../released/commits.ts'
+import { PREVIOUS_RELEASE } from '../../released/commits.ts'
 import { type TestScope, temporaryDirectory } from '../../server-process.ts'
 import { CHART } from '../helm.ts'
 import { NamedHosts } from '../named-hosts.ts'
@@ -59,9 +59,9 @@ export class HelmRelease {
     this.kubelet = new Kubelet(this.api, this.runtime, runsNodes)
   }
 
-  /** Unpacks `deploy` of release 0.2.0, and returns where this path of it is. */
+  /** Unpacks `deploy` of the previous release, and returns where this path of it is. */
   async released(path = CHART): Promise<string> {
-    await this.api.shell(`git archive ${RELEASE_0_2_0} deploy | tar -x -C ${this.directory}`)
+    await this.api.shell(`git archive ${PREVIOUS_RELEASE} deploy | tar -x -C ${this.directory}`)
     return `${this.directory}/${path}`
   }
 

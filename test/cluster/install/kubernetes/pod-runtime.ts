@@ -12,7 +12,7 @@ import type { TokenRequest } from 'kubernetes-types/authentication/v1.js'
 import type { ConfigMap, Container, Pod, Volume } from 'kubernetes-types/core/v1.js'
 import { ROOT } from '../../../unit/deploy/manifests.ts'
 import { containerEnvironment } from '../../../unit/deploy/pod-environment.ts'
-import { RELEASE_0_2_0 } from '../../released/commits.ts'
+import { PREVIOUS_RELEASE } from '../../released/commits.ts'
 import { buildReleased } from '../../released/program.ts'
 import type { TestScope } from '../../server-process.ts'
 import { CHART } from '../helm.ts'
@@ -20,7 +20,7 @@ import { IMAGE_ENTRYPOINT, IMAGE_ENVIRONMENT } from '../image-environment.ts'
 import type { NamedHosts } from '../named-hosts.ts'
 import { API_HOST, CORE, type ControlPlane, NAMESPACE } from './control-plane.ts'
 
-/** The image with this tag has the program of release 0.2.0. */
+/** The image with this tag has the program of the previous release. */
 export const RELEASED_TAG = 'released'
 export const ZONE_LABEL = 'topology.kubernetes.io/zone'
 export const MACHINE_IP = '10.213.0.252'
@@ -105,9 +105,8 @@ export class PodRuntime {
         KUBERNETES_SERVICE_PORT: String(API_PORT),
         SERVICE_ACCOUNT_DIRECTORY: cwd,
         ...Object.fromEntries(variables.map(([key, value]) => [key, relocate(value)])),
-        ...(isReleased && { ROBUSTMQ_CONFIG: undefined }),
       }
-      const words = isReleased ? ['node', buildReleased(RELEASE_0_2_0).executable, '--config', 'config.toml'] : command.map(relocate)
+      const words = isReleased ? command.with(1, buildReleased(PREVIOUS_RELEASE).executable) : command.map(relocate)
       return spawn('ip', [...prefix.slice(1), ...words], { cwd, env })
     }
     return { ip, prefix, run, probe: (container) => probe(prefix, container), release: () => void this.#occupied.delete(host) }
