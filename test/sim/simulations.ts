@@ -53,7 +53,7 @@ export const SIMULATIONS = {
   },
   restores: { share: 5, load: async () => seedRunner((await operated()).RestoreSimulation) },
   handovers: { share: 12, load: async () => seedRunner((await operated()).HandoverSimulation) },
-  operations: { share: 3, load: async () => seedRunner((await operated()).OperationSimulation) },
+  operations: { share: 3, load: async () => seedRunner((await operated()).MixedOperationSimulation) },
   'kafka-operations': { share: 12, load: async () => seedRunner((await operated()).KafkaOperationSimulation) },
   'group-operations': { share: 12, load: async () => seedRunner((await operated()).GroupOperationSimulation) },
   'external-operations': { share: 12, load: async () => seedRunner((await operated()).ExternalOperationSimulation) },

@@ -12,7 +12,7 @@ export async function runArchives(given: ClusterArguments): Promise<number> {
   const { count, hash, brief, tailLines } = given
   const totals = { events: 0, records: 0, reads: 0 }
   const reached: Reached = new Map()
-  for (const run of runsOf(given)) {
+  for (const run of runsOf(given, ArchiveSimulation.scenarios)) {
     const { seed } = run
     try {
       const result = await new ArchiveSimulation(run).run()

@@ -6,11 +6,14 @@ import { compareReplicas } from '../cluster/broker/replica-checker.ts'
 import { ClusterFaults } from '../cluster/cluster-faults.ts'
 import { FinalChecks } from '../final-checks.ts'
 import type { LogCollector } from '../port/logger.ts'
+import { scenarioIn } from '../scenario.ts'
+import type { SeedOptions } from '../seed-runner.ts'
 import { ClientPool } from '../workload/client-pool.ts'
 import { World } from '../world/world.ts'
 import { ArchiveCluster } from './archive-cluster.ts'
 import { type ArchiveConfiguration, drawArchiveConfiguration, isUnderPressure } from './archive-configuration.ts'
 import { ArchiveFaults } from './archive-faults.ts'
+import { ARCHIVE_SCENARIOS, type ArchiveScenario } from './archive-scenarios.ts'
 import { Calls } from './calls.ts'
 import { FinalPhase } from './final-phase.ts'
 import { Ledger } from './ledger.ts'
@@ -28,16 +31,20 @@ export interface ArchiveResult {
 }
 
 export class ArchiveSimulation {
+  static readonly scenarios = Object.keys(ARCHIVE_SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   readonly configuration: ArchiveConfiguration
+  readonly #scenario: ArchiveScenario | undefined
   readonly #cluster: ArchiveCluster
   readonly #calls: Calls
   readonly #ledger: Ledger
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, scenario, recording = false }: SeedOptions) {
     this.world = new World({ seed, recording })
-    this.configuration = drawArchiveConfiguration(this.world.random.stream('archive configuration'))
+    this.#scenario = scenarioIn<ArchiveScenario>(ARCHIVE_SCENARIOS, scenario)
+    const drawn = drawArchiveConfiguration(this.world.random.stream('archive configuration'))
+    this.configuration = this.#scenario?.configure(drawn) ?? drawn
     this.#cluster = new ArchiveCluster(this.world, this.configuration)
     this.log = this.#cluster.log
     this.#calls = new Calls(this.#cluster)
@@ -50,11 +57,14 @@ export class ArchiveSimulation {
     const cluster = this.#cluster
     await cluster.allServe()
     const sessions = configuration.hasSessions ? this.#createSessions() : undefined
-    new Workload(cluster, this.#calls, this.#ledger, world.random.stream('workload'))
     cluster.disturb()
     const ofNodes = new ClusterFaults(cluster.nodes, world.random.stream('faults'), configuration.cluster.faults)
     const ofArchives = new ArchiveFaults(cluster, world.random.stream('archive faults'))
-    await world.runFor(configuration.durationMs)
+    const runWorkload = async (): Promise<void> => {
+      new Workload(cluster, this.#calls, this.#ledger, world.random.stream('workload'))
+      await world.runFor(configuration.durationMs)
+    }
+    await (this.#scenario?.play?.({ cluster, calls: this.#calls, ledger: this.#ledger, runWorkload }) ?? runWorkload())
     for (const part of [ofNodes, ofArchives, this.#calls]) part.stop()
     cluster.heal()
     sessions?.clientPool.settle()

@@ -23,6 +23,8 @@ export interface ExternalFaultRates {
   readonly zombieRatio: number
   /** The probability that a new object cannot be read for several epochs, which delays a pack's confirmation or live delivery. */
   readonly slowReadRatio: number
+  /** The range of the time that each upload takes in addition. */
+  readonly uploadMs?: { readonly min: number; readonly max: number }
   /** How the stores fail for a minute; undefined if they do not. */
   readonly longOutage: 'refuses' | 'hangs' | undefined
 }
@@ -49,8 +51,9 @@ const DURATION_MS = { standalone: 20_000, cluster: 12_000 } as const
 export function drawExternalConfiguration(
   random: SimRandom,
   adapt: (drawn: BrokerConfiguration) => BrokerConfiguration,
+  mayUseKafka: boolean,
 ): ExternalConfiguration {
-  const kafka = random.stream('clients').chance(KAFKA_RATIO) ? drawKafkaConfiguration(random.stream('kafka')) : undefined
+  const kafka = mayUseKafka && random.stream('clients').chance(KAFKA_RATIO) ? drawKafkaConfiguration(random.stream('kafka')) : undefined
   const drawn = adapt(drawNodes(kafka?.cluster ?? drawWorkloadCluster(random.stream('cluster')), random.stream('nodes')))
   const root = rootOf(drawn.workload)
   const durationMs = drawn.voters === 1 ? DURATION_MS.standalone : DURATION_MS.cluster
@@ -84,6 +87,12 @@ export function drawExternalConfiguration(
     },
   }
 }
+
+export const withEpoch = ({ cluster, ...drawn }: ExternalConfiguration, epochMs: number): ExternalConfiguration => ({
+  ...drawn,
+  epochMs,
+  cluster: { ...cluster, settings: withSettings(cluster.settings, [`engine.intake_epoch=${epochMs}ms`]) },
+})
 
 export function withExternalPlan(drawn: ExternalConfiguration, plan: OperationPlan | undefined, random: SimRandom): ExternalConfiguration {
   if (plan === undefined) return drawn

@@ -53,7 +53,9 @@ export class ExternalFaults implements ExtraFaults {
       // A standalone node delivers its own uploads from memory.
       if (call === 'put' && (!isIntake || configuration.cluster.voters > 1)) this.#maySlowReads(name)
       const waitMs = call === 'read' ? (this.#readableAtMs.get(name) ?? 0) - world.nowMs : 0
-      return Math.max(waitMs, 0) + onCall(call, incarnation, name)
+      const { uploadMs } = configuration.externalFaults
+      const isSlowUpload = call === 'put' && isIntake && uploadMs !== undefined && this.#ofArchives !== undefined
+      return Math.max(waitMs, isSlowUpload ? this.#random.range(uploadMs.min, uploadMs.max) : 0) + onCall(call, incarnation, name)
     }
     const { longOutage } = configuration.externalFaults
     if (longOutage === undefined) return

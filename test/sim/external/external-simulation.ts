@@ -21,6 +21,7 @@ import { KafkaWorkload } from '../kafka/kafka-workload.ts'
 import type { OperatedWorkload } from '../operation/operation.ts'
 import { type OperatedOptions, type OperationPlan, Operator } from '../operation/operator.ts'
 import type { LogCollector } from '../port/logger.ts'
+import { scenarioIn } from '../scenario.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import { ClientPool } from '../workload/client-pool.ts'
 import { topicOf } from '../workload/message-source.ts'
@@ -29,6 +30,7 @@ import { createOfflineSubscriber, externalTopicsOf, LOCAL_TOPIC, LocalClient } f
 import { DiskChecker } from './disk-checker.ts'
 import { drawExternalConfiguration, type ExternalConfiguration, withExternalPlan } from './external-configuration.ts'
 import { ExternalFaults } from './external-faults.ts'
+import { EXTERNAL_SCENARIOS, type ExternalScenario } from './external-scenarios.ts'
 import { IntakeChecker } from './intake-checker.ts'
 
 /** Longer than a stall of the network or a read from a healthy store. */
@@ -37,6 +39,7 @@ const QUIET_MS = 2_500
 const WARM_UP_MS = 1_500
 
 export class ExternalSimulation {
+  static readonly scenarios = Object.keys(EXTERNAL_SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   readonly configuration: ExternalConfiguration
@@ -47,13 +50,15 @@ export class ExternalSimulation {
   readonly #disks: DiskChecker | undefined
   readonly #run: WorkloadRun
 
-  constructor({ seed, recording = false, plan, ...options }: OperatedOptions) {
+  constructor({ seed, scenario, recording = false, plan, ...options }: OperatedOptions, fix = scenarioIn<ExternalScenario>(EXTERNAL_SCENARIOS, scenario)) {
     const world = new World({ seed, recording })
     this.world = world
-    const installed = drawExternalConfiguration(world.random.stream('external configuration'), (drawn) =>
-      withInstallation(drawn, world.random, options),
+    const installed = drawExternalConfiguration(
+      world.random.stream('external configuration'),
+      (drawn) => withInstallation(drawn, world.random, options),
+      fix === undefined,
     )
-    this.configuration = withExternalPlan(installed, plan, world.random.stream('external plan'))
+    this.configuration = withExternalPlan(fix?.(installed) ?? installed, plan, world.random.stream('external plan'))
     this.#plan = plan
     const cluster = new ArchiveCluster(world, this.configuration)
     this.#cluster = cluster

@@ -22,6 +22,8 @@ export type Failure = 'crash' | 'timeout' | 'release'
 export interface GroupConfiguration extends KafkaConfiguration {
   readonly attemptsMax: number
   readonly failure: Failure
+  /** The rounds of jobs before the faults. */
+  readonly calmRounds: number
   /** The brokers from which a share consumer fetches at once. */
   readonly brokersPerConsumer: number
   /** The messages that one message group gets at once. From 155 on, the queue parks the group. */
@@ -60,6 +62,7 @@ export function drawGroupConfiguration(random: SimRandom): GroupConfiguration {
       adjust: (config) => withRocketmq(cluster.adjust?.(config) ?? config),
     },
     durationMs: 8_000,
+    calmRounds: 1,
     attemptsMax: random.pick([1, 2, 2, 3, 5]),
     failure: random.pick(['crash', 'crash', 'timeout', 'release'] as const),
     brokersPerConsumer: random.pick([1, 2]),

@@ -12,11 +12,13 @@ import { type OperatedOptions, Operator } from '../operation/operator.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
+import { scenarioIn } from '../scenario.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
 import { drawGroupConfiguration, type GroupConfiguration, withGroupPlan } from './group-configuration.ts'
 import type { GroupContext } from './group-ledger.ts'
+import { GROUP_SCENARIOS } from './group-scenarios.ts'
 import { GroupWorkload } from './group-workload.ts'
 
 /** Covers the longest lease, which is that of a push consumer whose telemetry stream has failed, several times. */
@@ -24,6 +26,7 @@ const WAIT_MS_MAX = { calm: 40_000, afterFaults: 200_000 } as const
 const POLL_MS = 100
 
 export class GroupSimulation {
+  static readonly scenarios = Object.keys(GROUP_SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   readonly configuration: GroupConfiguration
@@ -33,9 +36,10 @@ export class GroupSimulation {
   readonly #workload: GroupWorkload
   readonly #operator: Operator | undefined
 
-  constructor({ seed, recording = false, plan, ...options }: OperatedOptions) {
+  constructor({ seed, scenario, recording = false, plan, ...options }: OperatedOptions) {
     const world = new World({ seed, recording })
-    const drawn = drawGroupConfiguration(world.random.stream('group configuration'))
+    const plain = drawGroupConfiguration(world.random.stream('group configuration'))
+    const drawn = scenarioIn(GROUP_SCENARIOS, scenario)?.(plain) ?? plain
     const configuration = withGroupPlan({ ...drawn, cluster: withInstallation(drawn.cluster, world.random, options) }, plan)
     this.world = world
     this.log = new LogCollector(world)
@@ -64,8 +68,10 @@ export class GroupSimulation {
     await run.finish('the groups are set up', workload.prepare(this.#operator?.admin))
     await this.cluster.age()
     const consumers = workload.consume().catch((error: unknown) => this.world.fail(error))
-    await run.finish('the first jobs are stored', workload.calmRound())
-    await this.#drain(workload, WAIT_MS_MAX.calm)
+    for (let round = 0; round < this.configuration.calmRounds; round++) {
+      await run.finish('the first jobs are stored', workload.calmRound())
+      await this.#drain(workload, WAIT_MS_MAX.calm)
+    }
     await run.underFaults(workload, this.configuration.durationMs, () => this.#disturb(), this.#operator)
     await this.#drain(workload, WAIT_MS_MAX.afterFaults)
     if (this.configuration.burst > 0) await this.#crashWhileParked(workload)

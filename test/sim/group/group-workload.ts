@@ -127,7 +127,7 @@ export class GroupWorkload implements OperatedWorkload {
     this.#isConsuming = false
   }
 
-  /** Adds partitions, and sends a batch to each partition and message group. Each topic gets one poison job. */
+  /** Adds the missing partitions, and sends a batch to each partition and message group. Each topic gets one poison job. */
   async calmRound(): Promise<void> {
     const { random } = this.#context
     const batchOf = (hasPoison: boolean): readonly JobKind[] => {
@@ -135,7 +135,7 @@ export class GroupWorkload implements OperatedWorkload {
       const poisonAt = random.pick([0, random.range(0, length - 1)])
       return Array.from({ length }, (_, at) => ({ isCalm: true, isPoison: hasPoison && at === poisonAt }))
     }
-    await this.#addPartitions(CALM_PARTITIONS - 1)
+    if (this.#partitionCount < CALM_PARTITIONS) await this.#addPartitions(CALM_PARTITIONS - this.#partitionCount)
     const [partition, messageGroup] = [random.range(0, this.#partitionCount - 1), random.pick(MESSAGE_GROUPS)]
     await Promise.all([
       ...Array.from({ length: this.#partitionCount }, (_, index) =>

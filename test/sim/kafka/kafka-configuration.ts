@@ -24,6 +24,8 @@ export interface KafkaConfiguration {
   readonly duplicateRatio: number
   /** The probability that an application crashes or pauses before a step of a transaction. */
   readonly applicationFaultRatio: number
+  /** No broker crashes and no partition is disturbed, except by the cluster's own faults. */
+  readonly sparesNodes?: boolean
   /** Packs leave out aborted batches, so offsets may have gaps. */
   readonly readsPacks?: boolean
   /** The input topic has shared partitions, and other such topics are trimmed and deleted beside it. */

@@ -149,6 +149,7 @@ export class KafkaRun {
 
   /** Crashes a broker, and with it some coordinators, or disturbs a partition. */
   #disturb(): void {
+    if (this.#context.configuration.sparesNodes === true) return
     const random = this.#random
     const brokers = this.#context.cluster.servers()
     const partitions = this.#engines().flatMap((one) =>

@@ -6,20 +6,24 @@ import { type OperatedOptions, Operator, withPlan } from '../operation/operator.
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
+import { scenarioIn } from '../scenario.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import { World } from '../world/world.ts'
 import { drawKafkaConfiguration, type KafkaConfiguration, withSharedPartitions } from './kafka-configuration.ts'
 import { KafkaLedger } from './kafka-ledger.ts'
 import { KafkaRun } from './kafka-run.ts'
+import { KAFKA_SCENARIOS } from './kafka-scenarios.ts'
 
 export class KafkaSimulation extends KafkaRun {
+  static readonly scenarios = Object.keys(KAFKA_SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   readonly configuration: KafkaConfiguration
 
-  constructor({ seed, recording = false, plan, ...options }: OperatedOptions, hasSharedPartitions = false) {
+  constructor({ seed, scenario, recording = false, plan, ...options }: OperatedOptions, hasSharedPartitions = false) {
     const world = new World({ seed, recording })
-    const drawn = drawKafkaConfiguration(world.random.stream('kafka configuration'))
+    const plain = drawKafkaConfiguration(world.random.stream('kafka configuration'))
+    const drawn = scenarioIn(KAFKA_SCENARIOS, scenario)?.(plain) ?? plain
     const installed = { ...drawn, cluster: withPlan(withInstallation(drawn.cluster, world.random, options), plan) }
     const configuration = hasSharedPartitions ? withSharedPartitions(installed) : installed
     const log = new LogCollector(world)

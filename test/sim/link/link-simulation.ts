@@ -77,6 +77,7 @@ export class LinkSimulation {
   readonly #ledger: CopyLedger
   readonly #operator: Operator | undefined
   readonly #hasRate: boolean
+  readonly #editsRule: boolean
   #publisher: ClientConnection | undefined
   #isConnected = false
 
@@ -92,6 +93,7 @@ export class LinkSimulation {
     this.#random = random
     this.#dialler = { network, endpoints: [], choosePort: () => this.#cluster.portFor('edge') + WS_PORT_OFFSET }
     this.#hasRate = hasRate
+    this.#editsRule = plan?.editsRule ?? random.stream('rule').chance(0.3)
     this.#ledger = new CopyLedger(() => world.nowMs)
     const configuration: BrokerConfiguration = {
       ...drawn,
@@ -147,7 +149,7 @@ export class LinkSimulation {
     await this.#run.finish('the connectors are created', createConnectors(admin, this.#hasRate))
     await this.#untilCopying()
     void this.#observeRule()
-    if (this.#random.chance(0.7)) return await this.#publishUnderFaults(DURATION_MS / 2)
+    if (!this.#editsRule) return await this.#publishUnderFaults(DURATION_MS / 2)
     await change('pause')
     await this.world.runFor(2 * ROUND_MS)
     await this.#publishUnderFaults(DURATION_MS / 2)

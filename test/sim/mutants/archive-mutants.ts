@@ -5,18 +5,20 @@ import type { Mutant } from './mutant.ts'
 /** The number of seeds within which each mutant must be detected. */
 const SEEDS_MAX = 200
 
-type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'expected'>
+type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'scenario' | 'expected'>
 
 const INJECTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-takes-packs-without-a-fence',
+    scenario: 'leaders are isolated',
     file: 'src/engine/log/archived/archive-table.js',
     from: 'from !== end || to <= end',
     to: 'false',
-    expected: ['packs', 'objects', 'time'],
+    expected: ['packs', 'objects', 'time', 'lost'],
   },
   {
     name: 'archive-is-not-awaited-by-retention',
+    scenario: 'retention is due',
     file: 'src/engine/log/maintenance/retention.js',
     from: ', this.#machine.unarchivedFrom)',
     to: ')',
@@ -24,6 +26,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
+    scenario: 'the disk fills up',
     file: 'src/engine/log/maintenance/log-purger.js',
     from: ', this.#machine.unarchivedFrom)',
     to: ')',
@@ -31,6 +34,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-copies-go-without-a-mark',
+    scenario: 'after its last eviction',
     file: 'src/engine/log/maintenance/run-removal.js',
     from: 'operations.unshift(this.#machine.archive.markEvicted(end))',
     to: 'void 0',
@@ -38,6 +42,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-mark-of-thinning-is-not-stored',
+    scenario: 'after its last eviction',
     file: 'src/engine/log/archived/archive-table.js',
     from: 'this.#thinnedTo = thinnedTo;',
     to: '',
@@ -45,6 +50,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-mark-is-not-set-by-filling',
+    scenario: 'a replica moves',
     file: 'src/engine/log/replica/backfill.js',
     from: 'this.#store.writer.add([this.#machine.archive.markEvicted(own.from)], 0);',
     to: '',
@@ -52,6 +58,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-table-is-left-out-of-snapshots',
+    scenario: 'from a snapshot',
     file: 'src/engine/log/archived/archive-table.js',
     from: "content === 'tables' ? this.range : this.keys.all",
     to: 'undefined',
@@ -59,6 +66,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-swept-before-the-series-has-passed',
+    scenario: 'responses to puts',
     file: 'src/engine/archive/write/sweeper.js',
     from: 'if (!isPassed)',
     to: 'if (false)',
@@ -66,6 +74,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-of-a-log-on-other-nodes-is-swept',
+    scenario: 'a replica moves',
     file: 'src/engine/archive/write/sweeper.js',
     from: 'if (isGone(log))',
     to: 'if (isGone(log) || this.#context.logs.get(log) === undefined)',
@@ -73,6 +82,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-never-listed',
+    scenario: 'puts fail',
     file: 'src/engine/archive/write/sweeper.js',
     from: 'if (clock.monotonic() < state.dueMs)',
     to: 'if (true)',
@@ -80,6 +90,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-pack-is-proposed-although-its-put-has-failed',
+    scenario: 'puts fail',
     file: 'src/engine/archive/write/packer.js',
     from: 'store.put(name, parts, options)',
     to: 'store.put(name, parts, options).catch(() => {})',
@@ -87,6 +98,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-and-disk-both-give-a-record',
+    scenario: 'puts fail',
     file: 'src/engine/archive/merge-records.js',
     from: 'done = Math.max(done, position);',
     to: '',
@@ -94,6 +106,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-time-forgets-the-span-of-chunks',
+    scenario: 'dense appends',
     file: 'src/engine/archive/read/archived-searches.js',
     from: 'timeMs - CHUNK_SPAN_MS_MAX',
     to: 'timeMs',
@@ -101,6 +114,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-time-skips-unwritten-records',
+    scenario: 'from a snapshot',
     file: 'src/engine/archive/read/archived-searches.js',
     from: 'chunk?.base ?? unwritten',
     to: 'chunk?.base ?? to',
@@ -108,6 +122,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-shows-removed-topics',
+    scenario: 'topics are removed',
     file: 'src/engine/log/archived/archive-table.js',
     from: 'this.#hidden.set(topic, before);',
     to: '',

@@ -22,6 +22,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-epoch-is-retired-before-it-is-sealed',
+    scenario: 'every upload takes',
     file: SWEEPER,
     from: 'epoch < sealedBefore &&',
     to: 'epoch <= sealedBefore &&',
@@ -36,6 +37,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-epoch-is-unpinned-before-packs-are-confirmed',
+    scenario: 'slow to read',
     file: CLOSER,
     from: 'const to = releasableTo(stripe.machine);',
     to: 'const to = Math.max(0, ...stripe.machine.archive.series.map(({ progress }) => progress.end));',
@@ -43,6 +45,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-epoch-is-unpinned-without-closing',
+    scenario: 'uploads return after',
     file: CLOSER,
     from: 'intake.closedBefore(owner) <= pin.epoch',
     to: 'false',
@@ -57,6 +60,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-pointer-of-a-closed-epoch-is-accepted',
+    scenario: 'uploads return after',
     file: PIN_GATE,
     from: "return 'late';",
     to: "return 'admitted';",
@@ -64,6 +68,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-sealed-epoch-is-pinned',
+    scenario: 'uploads return after',
     file: 'src/engine/external/intake-epochs.js',
     from: ' || pin.epoch < sealedBefore(counter)',
     to: '',
@@ -71,6 +76,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-late-put-is-never-swept',
+    scenario: 'puts land late',
     file: SWEEPER,
     from: 'await this.#sweep(archive.name, pending);',
     to: 'await this.#sweep(archive.name, pending); for (let epoch = 0; epoch < pending.sealedBefore; epoch++) if (!pending.pinned.has(epoch)) (this[archive.name] ??= new Set()).add(epoch);',
@@ -79,6 +85,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-pointer-is-appended-although-its-put-has-failed',
+    scenario: 'puts land late',
     file: 'src/engine/external/upload.js',
     from: '[bytes], options);',
     to: '[bytes], options).catch(() => {});',
@@ -86,6 +93,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-batches-are-appended-in-the-order-of-uploads',
+    scenario: 'every upload takes',
     file: INTAKE,
     from: 'entry.ready = withPointers;',
     to: 'entry.ready = withPointers; const own = this.#queues.get(key); if (own?.includes(entry)) own.unshift(...own.splice(own.indexOf(entry), 1));',
@@ -93,6 +101,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-extent-is-not-held',
+    scenario: 'slow to read',
     file: 'src/messaging/consumer/consumer.js',
     from: 'return liveEnd;',
     to: 'return end;',
@@ -107,6 +116,7 @@ const INJECTED: readonly ExternalMutant[] = [
   },
   {
     name: 'external-outage-refuses-local-topics',
+    scenario: 'the stores go down',
     file: INTAKE,
     from: 'const writer = this.#writerOf(description);',
     to: 'const writer = this.#writerOf(description); if (this.failures().length > 0) return deferCallback(done, BUSY);',

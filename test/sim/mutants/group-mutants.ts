@@ -13,6 +13,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'groups-last-attempts-share-a-response',
+    scenario: 'one broker',
     rule: 'G2',
     file: 'src/protocol/kafka/share/share-fetcher.js',
     from: 'round.partitionCount > 1',
@@ -21,6 +22,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'groups-last-attempts-come-from-two-brokers',
+    scenario: 'two brokers',
     rule: 'G2',
     file: 'src/protocol/kafka/share/last-attempts.js',
     from: 'node === nodes.self || !value',
@@ -53,6 +55,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'groups-push-consumer-prefetches-last-attempts',
+    scenario: 'one broker',
     rule: 'G2',
     file: 'src/protocol/rocketmq/group/last-attempt.js',
     from: 'return this.#held !== undefined &&',
@@ -69,4 +72,4 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
 ]
 
-export const GROUP_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'groups', seedsMax: 40 }))
+export const GROUP_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'groups', seedsMax: 200 }))

@@ -2,7 +2,7 @@
 // The ways in which a naive change of storage reorders or loses messages.
 import type { Mutant } from './mutant.ts'
 
-const COMMON = { hunt: 'handovers', rule: 'Q18', seedsMax: 200, expected: [' got client-n', 'replay of'] } as const
+const COMMON = { hunt: 'handovers', scenario: 'busy topics', rule: 'Q18', seedsMax: 200, expected: [' got client-n', 'replay of'] } as const
 
 export const HANDOVER_MUTANTS: readonly Mutant[] = [
   {

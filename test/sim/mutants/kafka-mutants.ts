@@ -13,6 +13,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'kafka-log-accepts-a-batch-after-its-marker',
+    scenario: 'classic transactions',
     rule: 'K4',
     file: 'src/engine/log/transaction/transaction-writer.js',
     from: 'check({ producer, producerEpoch, transaction }) {',
@@ -45,6 +46,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'kafka-offset-fetch-ignores-staged-offsets',
+    scenario: 'members are evicted',
     rule: 'K5',
     file: 'src/protocol/kafka/group/service/offset-services.js',
     from: 'requested.requiresStable ?',
@@ -53,6 +55,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'kafka-zombie-stages-offsets-in-an-old-generation',
+    scenario: 'members are evicted',
     rule: 'K4',
     file: 'src/protocol/kafka/transaction/service/txn-offset-commit.js',
     from: 'members.checkCommit(request, nowMs)',
@@ -69,4 +72,4 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
 ]
 
-export const KAFKA_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'kafka', seedsMax: 60 }))
+export const KAFKA_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'kafka', seedsMax: 200 }))

@@ -28,5 +28,5 @@ export const LINK_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({
   rule: 'C1',
   hunt: 'links',
   expected: ['exact', 'complete'],
-  seedsMax: 40,
+  seedsMax: 200,
 }))

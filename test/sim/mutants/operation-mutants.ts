@@ -11,29 +11,31 @@ const withoutRepair = (repair: string): Replacement => ({
   to: `const ${repair} = { isNeeded: () => false }, removed = {`,
 })
 
-const REPAIRS: readonly (readonly [repair: string, expected: readonly string[]])[] = [
+const REPAIRS: readonly (readonly [repair: string, expected: readonly string[], scenario?: string])[] = [
   ['SKIP_PRODUCER_IDS', ['producer id']],
-  ['SKIP_SESSION_EPOCHS', [' got client-n', 'copy n of']],
-  ['SKIP_DELAYED_IDS', LOST_MESSAGE],
-  ['RETIRE_PACKET_IDS', LOST_MESSAGE],
-  ['CLAMP_CURSORS', ['cursor']],
-  ['DISTRUST_LINK_CHECKPOINTS', ['exact', 'complete']],
-  ['REPLAY_RETAINED_MESSAGES', ['retained value']],
-  ['COUNT_REBUILD', ['lost']],
+  ['SKIP_SESSION_EPOCHS', [' got client-n', 'copy n of'], 'during the QoS 2 exchanges'],
+  ['SKIP_DELAYED_IDS', LOST_MESSAGE, 'seconds ahead'],
+  ['RETIRE_PACKET_IDS', LOST_MESSAGE, 'first connections'],
+  ['CLAMP_CURSORS', ['cursor'], 'checkpoints of a link'],
+  ['DISTRUST_LINK_CHECKPOINTS', ['exact', 'complete'], 'checkpoints of a link'],
+  ['REPLAY_RETAINED_MESSAGES', ['retained value'], 'seconds ahead'],
+  ['COUNT_REBUILD', ['lost'], 'queue logs differ'],
   ['KEEP_RECORD_IDS', ['exact', 'duplicate']],
   ['BEGIN_LEADER_EPOCH', ['leader epoch']],
 ]
 
 export const OPERATION_MUTANTS: readonly Mutant[] = [
-  ...REPAIRS.map(([repair, expected]) => ({
+  ...REPAIRS.map(([repair, expected, scenario]) => ({
     ...COMMON,
     ...withoutRepair(repair),
     name: `restore-does-not-${repair.toLowerCase().replaceAll('_', '-')}`,
     expected,
+    ...(scenario !== undefined && { scenario }),
   })),
   {
     ...COMMON,
     name: 'restore-leaves-packet-ids-to-the-first-connection',
+    scenario: 'first connections',
     file: 'roles/restore/repair/packet-ids.js',
     from: 'await retireInLogs(target, logs);',
     to: ';',
@@ -50,6 +52,7 @@ export const OPERATION_MUTANTS: readonly Mutant[] = [
   {
     ...COMMON,
     name: 'edited-filter-starts-new-logs-at-their-end',
+    scenario: 'a paused rule',
     rule: 'C1',
     hunt: 'operations',
     file: 'src/connector/run/hold/edited-progress.js',

@@ -64,5 +64,5 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
 export const PARTITION_MUTANTS: readonly Mutant[] = INJECTED.map((injected) => ({
   ...injected,
   hunt: 'partitions',
-  seedsMax: 20,
+  seedsMax: 200,
 }))

@@ -2,21 +2,22 @@
 // Bugs in continuous backup.
 import type { Mutant } from './mutant.ts'
 
-const COMMON = { hunt: 'points', rule: 'O1', seedsMax: 60 } as const
+const COMMON = { hunt: 'points', rule: 'O1', seedsMax: 200 } as const
 
 export const POINT_MUTANTS: readonly Mutant[] = [
   {
     ...COMMON,
     name: 'point-skips-the-barrier',
+    scenario: 'logs are cut',
     file: 'src/backup/continuous/point-cuts.js',
     from: 'captureOnce(barrier, capture,',
     to: 'captureOnce(NO_BARRIER, capture,',
     expected: ['duplicate'],
-    seedsMax: 300,
   },
   {
     ...COMMON,
     name: 'point-manifest-precedes-its-entries',
+    scenario: 'points expire',
     file: 'src/backup/continuous/entry-upload.js',
     from: 'await uploads.add(upload, () =>',
     to: 'upload.catch(() => {}); await uploads.add(Promise.resolve(), () =>',
@@ -25,6 +26,7 @@ export const POINT_MUTANTS: readonly Mutant[] = [
   {
     ...COMMON,
     name: 'point-pruning-deletes-a-needed-base',
+    scenario: 'points expire',
     file: 'src/backup/continuous/pruning.js',
     from: 'needsFrom.bases), (name) => !bases.has(baseOf(name)?.id))',
     to: 'needsFrom.bases))',
@@ -33,6 +35,7 @@ export const POINT_MUTANTS: readonly Mutant[] = [
   {
     ...COMMON,
     name: 'point-loses-its-intake-objects',
+    scenario: 'external topic is deleted',
     file: 'src/engine/archive/intake/intake-sweeper.js',
     from: 'Math.min(sealedBefore(counter), neededFrom)',
     to: 'sealedBefore(counter)',
@@ -41,10 +44,10 @@ export const POINT_MUTANTS: readonly Mutant[] = [
   {
     ...COMMON,
     name: 'point-loses-its-packs',
+    scenario: 'external topic is deleted',
     file: 'src/engine/archive/write/sweeper.js',
     from: 'orphans.length > 0 ? await this.#deps.points.confirmKept() : undefined',
     to: 'undefined',
     expected: ['archived object'],
-    seedsMax: 300,
   },
 ]

@@ -53,6 +53,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'queue-resends-applied-operations',
+    scenario: 'connections between nodes break',
     rule: 'U2',
     file: 'src/engine/queue/client/log-session.js',
     from: 'this.#outbox.onApplied(event.applied, event.results);',
@@ -101,6 +102,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'queue-full-disk-blocks-consumers',
+    scenario: 'on full disks',
     rule: 'U8',
     file: 'src/engine/queue/leader/queue-leader.js',
     from: 'this.#dispatcher.receive(client, request);',
@@ -117,6 +119,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
   {
     name: 'queue-expires-messages-of-reattaching-consumers',
+    scenario: 'connections between nodes break',
     rule: 'U9',
     file: 'src/engine/queue/core/grace.js',
     from: 'return nowMs < this.untilMs && attempt === 0',
@@ -125,4 +128,4 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
 ]
 
-export const QUEUE_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'queues', seedsMax: 40 }))
+export const QUEUE_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'queues', seedsMax: 200 }))

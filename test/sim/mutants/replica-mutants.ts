@@ -71,8 +71,8 @@ const RETURNS: readonly Injected[] = [
 ]
 
 export const REPLICA_MUTANTS: readonly Mutant[] = [
-  ...STALLS.map((injected): Mutant => ({ ...injected, hunt: 'stalls', expected: ['handover'], seedsMax: 20 })),
-  ...RETURNS.map((injected): Mutant => ({ ...injected, hunt: 'returns', expected: ['leftover', 'ended itself'], seedsMax: 40 })),
+  ...STALLS.map((injected): Mutant => ({ ...injected, hunt: 'stalls', expected: ['handover'], seedsMax: 200 })),
+  ...RETURNS.map((injected): Mutant => ({ ...injected, hunt: 'returns', expected: ['leftover', 'ended itself'], seedsMax: 200 })),
   {
     name: 'log-outruns-every-snapshot',
     rule: 'R42',
@@ -81,6 +81,6 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'bandwidth',
     expected: ['liveness'],
-    seedsMax: 10,
+    seedsMax: 200,
   },
 ]

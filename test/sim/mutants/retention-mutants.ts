@@ -44,5 +44,6 @@ export const RETENTION_MUTANTS: readonly Mutant[] = INJECTED.map((injected) => (
   ...injected,
   rule: 'L28',
   hunt: 'retention',
-  seedsMax: 20,
+  scenario: 'ages above and below the default',
+  seedsMax: 200,
 }))

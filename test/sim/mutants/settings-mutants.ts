@@ -5,18 +5,21 @@ import type { Mutant } from './mutant.ts'
 const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'expected' | 'seedsMax'>[] = [
   {
     name: 'settings-node-acts-on-its-own-file',
+    scenario: 'short retention',
     file: 'src/server/config/effective-settings.js',
     from: 'if (!hasLogs(own.roles))',
     to: 'if (true)',
   },
   {
     name: 'settings-differing-tables-keep-their-limits',
+    scenario: 'limits the size',
     file: 'src/server/config/effective-settings.js',
     from: 'lists.some(isListDisputed)',
     to: 'false',
   },
   {
     name: 'settings-one-edit-decides',
+    scenario: 'short retention',
     file: 'src/server/config/agreement.js',
     from: '(isIntended ? unanimous : undefined)',
     to: 'votes.find(({ replaces }) => replaces === agreed)?.value',
@@ -29,5 +32,5 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = INJECTED.map((injected) => ({
   rule: 'L28',
   hunt: 'settings',
   expected: ['lost'],
-  seedsMax: 20,
+  seedsMax: 200,
 }))

@@ -12,8 +12,10 @@ import { GroupSimulation } from '../group/group-simulation.ts'
 import { KafkaSimulation } from '../kafka/kafka-simulation.ts'
 import { LinkSimulation } from '../link/link-simulation.ts'
 import { QueueSimulation } from '../queue/queue-simulation.ts'
+import { scenarioIn } from '../scenario.ts'
 import { SimRandom } from '../world/random.ts'
 import { SPREAD_MS } from './operation.ts'
+import { HANDOVER_SCENARIOS, OPERATION_SCENARIOS, type OperationScenario, RESTORE_SCENARIOS } from './operation-scenarios.ts'
 import { OPERATIONS } from './operations.ts'
 import { drawPlan, type OperatedOptions, type OperationPlan } from './operator.ts'
 
@@ -45,12 +47,13 @@ function withBusyWindows(drawn: BrokerConfiguration): BrokerConfiguration {
 
 export type Workload = readonly [name: string, create: (options: OperatedOptions) => HostRun]
 
-/** The seed chooses among these, so another one would change the meaning of every pinned seed. */
 export const WORKLOADS: readonly Workload[] = [
   ['mqtt', (options) => new BrokerSimulation({ ...options, adapt: () => drawMqttCluster(options) })],
   ['queues', (options) => new QueueSimulation(options)],
   ['links', (options) => new LinkSimulation(options)],
 ]
+
+const workloadOf = (seed: number): Workload => must(WORKLOADS[seed % WORKLOADS.length], 'the index is in range')
 
 /** A replica is dropped when it has moved to another node. */
 const REPORTED_PROBES = /^(aged|backup|operation|points|upgrade)\.|handover\.|^(stripe-split\.completed|replica\.dropped)$/
@@ -61,7 +64,8 @@ export class OperationSimulation implements InspectableRun {
   readonly configuration: OperationPlan & { readonly workload: string; readonly host: unknown }
   readonly #run: HostRun
 
-  constructor(options: OperatedOptions, [workload, create] = must(WORKLOADS[options.seed % WORKLOADS.length], 'the index is in range')) {
+  /** A scenario is the subclass's, and does not concern the workload's own simulation. */
+  constructor({ scenario: _, ...options }: OperatedOptions, [workload, create] = workloadOf(options.seed)) {
     const plan = options.plan ?? drawPlan(options.seed)
     this.#run = create({ ...options, plan })
     this.world = this.#run.world
@@ -82,21 +86,42 @@ export class OperationSimulation implements InspectableRun {
   }
 }
 
+/** The arguments of `OperationSimulation`: those of the scenario that the options name, or else `plan` with the seed's workload. */
+function planned(options: OperatedOptions, scenarios: Record<string, OperationScenario>, plan: OperationPlan): [OperatedOptions, Workload] {
+  const scenario = scenarioIn(scenarios, options.scenario)
+  const [workload, create] = WORKLOADS.find(([name]) => name === scenario?.workload) ?? workloadOf(options.seed)
+  return [{ ...options, plan: scenario === undefined ? plan : { ...scenario, tenant: plan.tenant } }, [workload, scenario?.create ?? create]]
+}
+
+/** One or two operations of any kind, under the workload's faults. */
+export class MixedOperationSimulation extends OperationSimulation {
+  static readonly scenarios = Object.keys(OPERATION_SCENARIOS)
+
+  constructor(options: OperatedOptions) {
+    super(...planned(options, OPERATION_SCENARIOS, drawPlan(options.seed)))
+  }
+}
+
 const BACKUPS = ['image', 'collected', 'survivor'] as const
 
 /** Only a restore, without random faults. Nine consecutive seeds give each workload each kind of backup. */
 export class RestoreSimulation extends OperationSimulation {
+  static readonly scenarios = Object.keys(RESTORE_SCENARIOS)
+
   constructor(options: OperatedOptions) {
     const backup = must(BACKUPS[Math.floor(options.seed / WORKLOADS.length) % BACKUPS.length], 'the index is in range')
-    super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['restore'], backup } })
+    super(...planned(options, RESTORE_SCENARIOS, { tenant: drawPlan(options.seed).tenant, operations: ['restore'], backup }))
   }
 }
 
 /** Only storage changes. The seeds take turns between one calm node, a calm cluster, and a cluster under faults. */
 export class HandoverSimulation extends OperationSimulation {
+  static readonly scenarios = Object.keys(HANDOVER_SCENARIOS)
+
   constructor(options: OperatedOptions) {
     const backup = (['image', 'survivor', undefined] as const)[Math.floor(options.seed / WORKLOADS.length) % 3]
-    super({ ...options, plan: { tenant: drawPlan(options.seed).tenant, operations: ['changeStorage'], ...(backup && { backup }) } })
+    const plan: OperationPlan = { tenant: drawPlan(options.seed).tenant, operations: ['changeStorage'], ...(backup && { backup }) }
+    super(...planned(options, HANDOVER_SCENARIOS, plan))
   }
 }
 

@@ -67,6 +67,22 @@ export interface OperatedWorkload {
   onRestore(point: RestorePoint): void
 }
 
+/** The timing of a restore. The seed draws what a plan does not fix. */
+export interface RestoreTiming {
+  /** Delayed messages stay in the metadata after they are published, until the backup is taken. */
+  readonly keepsDelayedMessages: boolean
+  /** A slow download widens the gap between the groups of a collected backup. */
+  readonly chunkPauseMs: number
+  /** Some metadata groups of a survivor lag too, and not only logs. */
+  readonly lagsInMetadata: boolean
+  /** For how long a survivor's lagging groups hear nothing, beyond the workload's `checkpointMs`. */
+  readonly lagMs: number
+  /** The time from the end of the backup to the loss of the cluster. */
+  readonly lossAfterMs: number
+  /** When the restored node is killed, after it has begun to serve on a slow disk. Undefined for never. */
+  readonly interruptsAfterMs: number | undefined
+}
+
 export interface OperationContext {
   readonly cluster: BrokerCluster
   readonly admin: AdminClient
@@ -75,6 +91,7 @@ export interface OperationContext {
   /** The kind of backup that the run asks for, if any. */
   readonly backup: RestorePoint['kind'] | undefined
   readonly points: PointSource | undefined
+  readonly restoreTiming: Partial<RestoreTiming> | undefined
   /** The restores so far. */
   readonly restores: (RestorePoint & { readonly atMs: number })[]
   /** Resolves once the faults have ended, and no earlier request is still on its way. */

@@ -9,7 +9,7 @@ import { calm } from '../cluster/network/conditions.ts'
 import type { SeedOptions } from '../seed-runner.ts'
 import { SimRandom } from '../world/random.ts'
 import { AdminClient } from './admin-client.ts'
-import type { OperatedWorkload, OperationContext, PointSource, RestorePoint } from './operation.ts'
+import type { OperatedWorkload, OperationContext, PointSource, RestorePoint, RestoreTiming } from './operation.ts'
 import { OPERATIONS, type OperationName } from './operations.ts'
 
 const WAIT_MS_MAX = 180_000
@@ -25,6 +25,11 @@ export interface OperationPlan {
   /** Asks for the smallest cluster that gives this kind of backup, and for no random faults. */
   readonly backup?: RestorePoint['kind']
   readonly points?: PointSource
+  readonly restore?: Partial<RestoreTiming>
+  /** The links' rule is paused throughout, and then edited. Otherwise the seed decides. */
+  readonly editsRule?: true
+  /** Has the last word on the cluster. */
+  adapt?(drawn: BrokerConfiguration): BrokerConfiguration
 }
 
 export interface OperatedOptions extends SeedOptions {
@@ -52,10 +57,11 @@ export function withPlan(drawn: BrokerConfiguration, plan: OperationPlan | undef
     'kafka.plain_without_tls=true',
   ])
   const base = plan.backup === undefined ? { ...drawn, faults, settings, moves: false } : calmCluster({ ...drawn, settings }, plan.backup)
-  return plan.operations.reduce<BrokerConfiguration>(
+  const adapted = plan.operations.reduce<BrokerConfiguration>(
     (configuration, name) => OPERATIONS[name].adapt?.(configuration) ?? configuration,
     plan.points?.adapt(base) ?? base,
   )
+  return plan.adapt?.(adapted) ?? adapted
 }
 
 /** Two stripes can differ in age. The clients' latency keeps some messages in flight at any moment. */
@@ -92,7 +98,8 @@ export class Operator {
     }
     this.admin = admin
     this.#plan = plan
-    this.#context = { cluster, admin, random, workload, untilCalm, backup: plan.backup, points: plan.points, restores: [] }
+    const { backup, points, restore: restoreTiming } = plan
+    this.#context = { cluster, admin, random, workload, untilCalm, backup, points, restoreTiming, restores: [] }
   }
 
   get wantsFaults(): boolean {

@@ -15,9 +15,10 @@ import { SimDisk } from '../port/disk.ts'
 import { SimHashing } from '../port/hashing.ts'
 import { SimKvStore } from '../port/kv.ts'
 import { Incarnation } from '../world/incarnation.ts'
+import type { SimRandom } from '../world/random.ts'
 import { callRoute } from './admin-client.ts'
 import { KafkaWitness, withKafka } from './kafka-witness.ts'
-import { type Backup, type Operation, type OperationContext, SPREAD_MS } from './operation.ts'
+import { type Backup, type Operation, type OperationContext, type RestoreTiming, SPREAD_MS } from './operation.ts'
 import { RestoreViolation } from './violation.ts'
 
 const RETRY_MS = 500
@@ -30,15 +31,16 @@ export const restore: Operation = {
   adapt: withKafka,
   run: async (context) => {
     const { cluster, admin, random, workload, points, restores } = context
+    const timing = { ...drawTiming(random.stream('timing')), ...context.restoreTiming }
     const kafka = new KafkaWitness(cluster)
     void kafka.createTopic()
     await admin.sleep(SPREAD_MS * (0.3 + random.fraction()))
     // A delayed message is otherwise in both the metadata and its log for only a few milliseconds.
-    const endFault = random.stream('delayed').chance(0.5) ? cluster.probe.force('broker.delayed.removal') : undefined
-    const taken = await (points?.untilDue(context) ?? takeBackup(context))
+    const endFault = timing.keepsDelayedMessages ? cluster.probe.force('broker.delayed.removal') : undefined
+    const taken = await (points?.untilDue(context) ?? takeBackup(context, timing))
     endFault?.()
     void kafka.observe()
-    await admin.sleep(random.pick([0, 0, 300, 3_000]))
+    await admin.sleep(timing.lossAfterMs)
     const backup = typeof taken === 'function' ? taken() : taken
     const node = cluster.restoreTo(await restoredData(context, backup))
     const { kind, fromMs, toMs } = backup
@@ -48,33 +50,43 @@ export const restore: Operation = {
     kafka.onRestore()
     workload.onRestore(backup)
     await admin.until(() => node.serving)
-    if (random.chance(0.5)) await interruptFirstConnections(context, node)
+    if (timing.interruptsAfterMs !== undefined) await interruptFirstConnections(context, node, timing.interruptsAfterMs)
     await admin.sleep(AFTERWARDS_MS)
     await kafka.verify()
   },
 }
 
-async function takeBackup(context: OperationContext): Promise<Backup> {
+const drawTiming = (random: SimRandom): RestoreTiming => ({
+  keepsDelayedMessages: random.chance(0.5),
+  chunkPauseMs: random.pick([0, 20, 100]),
+  lagsInMetadata: random.chance(0.25),
+  lagMs: random.range(RETRY_MS, LAG_MS_MAX),
+  lossAfterMs: random.pick([0, 0, 300, 3_000]),
+  interruptsAfterMs: random.chance(0.5) ? SLOW_START.msMax * random.fraction() : undefined,
+})
+
+async function takeBackup(context: OperationContext, timing: RestoreTiming): Promise<Backup> {
   const { cluster, admin, random } = context
   for (; ; await admin.sleep(RETRY_MS)) {
-    const backup = await download(context, await admin.anyNode('engine'), false)
+    const backup = await download(context, await admin.anyNode('engine'), false, timing.chunkPauseMs)
     // With more engines, a replica could leave the survivor.
     const maySurvive = backup?.kind === 'image' && cluster.withRole('engine').length === 3
-    const taken = maySurvive && (context.backup === 'survivor' || random.chance(0.6)) ? await downloadLagging(context, backup) : backup
+    const taken =
+      maySurvive && (context.backup === 'survivor' || random.chance(0.6)) ? await downloadLagging(context, backup, timing) : backup
     if (taken !== undefined && taken.kind === (context.backup ?? taken.kind)) return taken
   }
 }
 
 /** An image proves that its node had everything. The node then stops hearing from a peer, which leads every second Raft group. */
-async function downloadLagging(context: OperationContext, { node, fromMs }: Backup): Promise<Backup | undefined> {
+async function downloadLagging(context: OperationContext, { node, fromMs }: Backup, timing: RestoreTiming): Promise<Backup | undefined> {
   const { cluster, admin, random, workload } = context
   const others = cluster.withRole('engine').filter((other) => other !== node)
   const peer = random.pick(others)
   const third = others.find((other) => other !== peer) ?? node
-  const [parity, firstLagging] = [random.range(0, 1), random.chance(0.25) ? 0 : GROUP.log]
+  const [parity, firstLagging] = [random.range(0, 1), timing.lagsInMetadata ? 0 : GROUP.log]
   for (const { id } of node.program === undefined ? [] : sharedGroupsOf(node.program))
     cluster.transfer(id, id >= firstLagging && id % 2 === parity ? peer : third).catch(ignoreFailure)
-  const endMs = cluster.world.nowMs + (workload.checkpointMs ?? 0) + random.range(RETRY_MS, LAG_MS_MAX)
+  const endMs = cluster.world.nowMs + (workload.checkpointMs ?? 0) + timing.lagMs
   await admin.sleep(RETRY_MS)
   // The end of the fault phase repairs all links.
   const keepCut = (): void => {
@@ -82,15 +94,14 @@ async function downloadLagging(context: OperationContext, { node, fromMs }: Back
   }
   cluster.world.addChecker(keepCut)
   await admin.until(() => cluster.world.nowMs >= endMs)
-  const backup = node.serving ? await download(context, node, true) : undefined
+  const backup = node.serving ? await download(context, node, true, timing.chunkPauseMs) : undefined
   cluster.peers.restore(peer.id, node.id)
   return backup && { ...backup, fromMs }
 }
 
-/** A slow download widens the gap between the groups of a collected backup. Undefined if the backup fails. */
-async function download({ cluster: { world }, admin, random }: OperationContext, node: BrokerNode, isAsItIs: boolean) {
+/** Undefined if the backup fails. */
+async function download({ cluster: { world }, admin }: OperationContext, node: BrokerNode, isAsItIs: boolean, pauseMs: number) {
   const fromMs = world.nowMs
-  const pauseMs = random.pick([0, 20, 100])
   const attempt = await admin.on(node, async (): Promise<Backup> => {
     const reply = await callRoute<FileReply>(node, 'GET /backup', { query: { asItIs: String(isAsItIs) } })
     const capturedMs = world.nowMs
@@ -135,9 +146,9 @@ export async function restoredData(
 }
 
 /** No repair may depend on a client's first connection. A slow disk keeps many of those unfinished at once. */
-async function interruptFirstConnections({ admin, random }: OperationContext, node: BrokerNode): Promise<void> {
+async function interruptFirstConnections({ admin }: OperationContext, node: BrokerNode, afterMs: number): Promise<void> {
   node.slowDisk(SLOW_START.factor)
-  await admin.sleep(SLOW_START.msMax * random.fraction())
+  await admin.sleep(afterMs)
   node.kill()
   node.slowDisk(1)
   await admin.until(() => node.serving)

@@ -6,9 +6,11 @@ import { GroupSimulation } from '../group/group-simulation.ts'
 import { KafkaSimulation } from '../kafka/kafka-simulation.ts'
 import { OperationSimulation, WORKLOADS, type Workload } from '../operation/operation-simulation.ts'
 import type { OperationPlan } from '../operation/operator.ts'
+import { scenarioIn } from '../scenario.ts'
 import type { SeedOptions } from '../seed-runner.ts'
 import { SimRandom } from '../world/random.ts'
 import { drawPointConfiguration } from './point-configuration.ts'
+import { POINT_SCENARIOS, type PointScenario } from './point-scenarios.ts'
 import { Vault } from './vault.ts'
 
 const ALL_WORKLOADS: readonly Workload[] = [
@@ -23,16 +25,22 @@ const ROUNDS = ['image', 'collected', undefined, undefined, undefined] as const
 
 /** Six consecutive seeds are a round, in which each workload runs once. */
 export class PointSimulation extends OperationSimulation {
+  static readonly scenarios = Object.keys(POINT_SCENARIOS)
+
   constructor(options: SeedOptions) {
     const { seed } = options
     const random = new SimRandom(seed, 'points')
-    const workload = must(ALL_WORKLOADS[seed % ALL_WORKLOADS.length], 'the index is in range')
-    const backup = ROUNDS[Math.floor(seed / ALL_WORKLOADS.length) % ROUNDS.length]
-    const points = new Vault(drawPointConfiguration(random.stream('backup'), backup !== undefined))
-    const others = OTHER_OPERATIONS.filter((name) => random.chance(0.35) && (name !== 'drain' || backup !== 'image'))
+    const scenario = scenarioIn<PointScenario>(POINT_SCENARIOS, options.scenario)
+    const workload =
+      scenario?.workload ??
+      must(ALL_WORKLOADS[seed % ALL_WORKLOADS.length], 'the index is in range')
+    const backup = scenario?.backup ?? ROUNDS[Math.floor(seed / ALL_WORKLOADS.length) % ROUNDS.length]
+    const drawn = drawPointConfiguration(random.stream('backup'), backup !== undefined)
+    const points = new Vault(scenario?.configure(drawn) ?? drawn)
+    const others = scenario?.others ?? OTHER_OPERATIONS.filter((name) => random.chance(0.35) && (name !== 'drain' || backup !== 'image'))
     // A tenant has no external topics.
     const tenant = random.chance(0.3) && workload[0] !== 'external' ? 'acme' : undefined
-    const plan: OperationPlan = { tenant, operations: ['restore', ...others], points, ...(backup && { backup }) }
+    const plan: OperationPlan = { tenant, operations: ['restore', ...others], points, ...(backup && { backup }), ...(scenario?.adapt && { adapt: scenario.adapt }) }
     super({ ...options, plan }, workload)
     points.attach(this.cluster)
   }

@@ -28,8 +28,8 @@ export interface Installation {
 export const sleep = ({ world }: Installation, ms: number): Promise<void> =>
   new Promise((resolve) => world.schedule('client', undefined, ms, resolve))
 
-/** The node's settings, apart from its ports and directory. */
-export const drawSettings = (random: SimRandom): Readonly<Record<string, unknown>> => ({
+/** The node's settings, apart from its ports and directory. The bulk messages nearly reach a `sizeLimit` of 1 MiB. */
+export const drawSettings = (random: SimRandom, sizeLimit?: string): Readonly<Record<string, unknown>> => ({
   engine: {
     stripes: 1,
     default_storage: random.pick(['segment', 'rocksdb']),
@@ -38,7 +38,7 @@ export const drawSettings = (random: SimRandom): Readonly<Record<string, unknown
       check_interval: '1s',
       change_hold: '2s',
       max_age: random.pick(['7d', '7d', '2s']),
-      max_bytes: random.pick(['1GiB', '1MiB']),
+      max_bytes: sizeLimit ?? random.pick(['1GiB', '1MiB']),
     },
   },
   topic: ['plant/#', 'bulk/#'].map((filter) => ({ filter, max_age: '7d' })),

@@ -29,7 +29,7 @@ export class PreviewViolation extends SimFailure {
   }
 }
 
-interface Change {
+export interface Change {
   readonly route: string
   readonly request: AdminRequest
   readonly tenant?: string | undefined
@@ -66,11 +66,12 @@ export class PreviewRun {
     this.#states = [undefined, TENANT].map((tenant) => new TenantState(installation, tenant))
   }
 
-  async run(): Promise<void> {
+  /** Applies the given changes, or else drawn ones. */
+  async run(given?: readonly Change[]): Promise<void> {
     for (const state of this.#states) await state.createUsers()
     let before = await this.#refill()
-    for (let step = 0; step < STEPS; step++) {
-      const change = this.#draw()
+    for (let step = 0; step < (given?.length ?? STEPS); step++) {
+      const change = given?.[step] ?? this.#draw()
       const effects = [...(await this.#apply(change)), ...(await this.#decideHold(change.tenant))]
       await sleep(this.#installation, SETTLE_MS)
       let access = await this.#each((state) => state.probeAccess())

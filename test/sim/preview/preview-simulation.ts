@@ -21,9 +21,12 @@ import { withGrpc } from '../group/group-configuration.ts'
 import { type AdminRequest, callRoute } from '../operation/admin-client.ts'
 import type { LogCollector } from '../port/logger.ts'
 import { drawReplicaCluster, ReplicaCluster } from '../replica/replica-cluster.ts'
+import { scenarioIn } from '../scenario.ts'
+import type { SeedOptions } from '../seed-runner.ts'
 import { World } from '../world/world.ts'
 import { drawSettings, type Installation, type Reply } from './installation.ts'
-import { PreviewRun } from './preview-run.ts'
+import { type Change, PreviewRun } from './preview-run.ts'
+import { PREVIEW_SCENARIOS } from './preview-scenarios.ts'
 
 const PORTS = { mqtt: 1883, kafka: 9092, amqp: 5672 }
 const RUN_MS_MAX = 1_200_000
@@ -31,15 +34,18 @@ const DISK_BYTES = 1024 ** 4
 const STORAGE = { delayMs: 0.1, syncDelayMs: 0.5 }
 
 export class PreviewSimulation {
+  static readonly scenarios = Object.keys(PREVIEW_SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   /** The configuration file. */
   readonly configuration: Readonly<Record<string, unknown>>
+  readonly #changes: readonly Change[] | undefined
   readonly #cluster: ReplicaCluster
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, scenario, recording = false }: SeedOptions) {
     this.world = new World({ seed, recording })
-    this.configuration = drawSettings(this.world.random.stream('settings'))
+    this.#changes = scenarioIn<readonly Change[]>(PREVIEW_SCENARIOS, scenario)
+    this.configuration = drawSettings(this.world.random.stream('settings'), this.#changes && '1MiB')
     const drawn = drawReplicaCluster(this.world.random.stream('nodes'), 1)
     this.#cluster = new ReplicaCluster(this.world, {
       ...drawn,
@@ -73,7 +79,7 @@ export class PreviewSimulation {
     world.schedule('check', undefined, RUN_MS_MAX, () =>
       world.fail(new LivenessBroken(['the run does not end', ...run.history].join('\n  '))),
     )
-    await world.runUntil(run.run())
+    await world.runUntil(run.run(this.#changes))
     return run.reached
   }
 

@@ -12,6 +12,8 @@ export const AMQP_PORT_OFFSET = 30_000
 export const LATE_EXCHANGE = 'amq.direct'
 const KIB = 1024
 const FULL_DISK_MS = 5_000
+/** Free space on a disk of 4 GiB. Below 128 MiB, the logs accept no messages either. */
+export const FREE_BYTES = { publishersPause: 2048 * KIB * KIB, appendsPause: 112 * KIB * KIB } as const
 const FREE_MIN = { alarm: DISK_FREE_MIN_BYTES, small: 'auto', exhausted: 0 } as const
 
 export interface QueueConfiguration {
@@ -36,10 +38,12 @@ export interface QueueConfiguration {
   readonly hasLateRoute: boolean
   /** One consumer without a prefetch limit is the only one of 'expiring', and stays as long as it can. */
   readonly hasWatcher: boolean
+  /** At the end, a consumer must get its messages while all disks have only this much free space. Undefined if they do not fill up then. */
+  readonly drainsAtFreeBytes: number | undefined
 }
 
-export function drawQueueConfiguration(random: SimRandom): QueueConfiguration {
-  const disks = random.pick(['alarm', 'alarm', 'small', 'exhausted'] as const)
+export function drawQueueConfiguration(random: SimRandom, fixedDisks?: QueueConfiguration['disks']): QueueConfiguration {
+  const disks = fixedDisks ?? random.pick(['alarm', 'alarm', 'small', 'exhausted'] as const)
   return {
     cluster: drawCluster(random.stream('cluster'), disks),
     disks,
@@ -54,6 +58,7 @@ export function drawQueueConfiguration(random: SimRandom): QueueConfiguration {
     consumed: ['work', 'work', random.pick(['work', 'expiring', 'bounded', 'topic', 'dead'] as const)],
     hasLateRoute: random.chance(0.3),
     hasWatcher: random.chance(0.3),
+    drainsAtFreeBytes: disks === 'alarm' && random.chance(0.3) ? random.pick(Object.values(FREE_BYTES)) : undefined,
   }
 }
 

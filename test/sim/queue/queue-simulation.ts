@@ -17,12 +17,14 @@ import { type OperatedOptions, Operator, withPlan } from '../operation/operator.
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
+import { scenarioIn } from '../scenario.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
 import { DEVICE_TOPIC, QueueClients } from './queue-clients.ts'
 import { drawQueueConfiguration, type QueueConfiguration } from './queue-configuration.ts'
 import { QUEUES, QueueLedger, QueueViolation } from './queue-ledger.ts'
+import { QUEUE_SCENARIOS, type QueueScenario } from './queue-scenarios.ts'
 
 /** Long enough for a disk alarm to reach all nodes. */
 const ALARM_MS = 3_000
@@ -31,6 +33,7 @@ const MOVES = { count: 8, everyMs: 400 } as const
 const OWED_MS_MAX = 60_000
 
 export class QueueSimulation {
+  static readonly scenarios = Object.keys(QUEUE_SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   readonly configuration: QueueConfiguration
@@ -42,11 +45,12 @@ export class QueueSimulation {
   readonly #clients: QueueClients
   readonly #operator: Operator | undefined
 
-  constructor({ seed, recording = false, plan, ...options }: OperatedOptions) {
+  constructor({ seed, scenario, recording = false, plan, ...options }: OperatedOptions, fix = scenarioIn<QueueScenario>(QUEUE_SCENARIOS, scenario)) {
     const world = new World({ seed, recording })
     this.world = world
     this.log = new LogCollector(world)
-    const drawn = drawQueueConfiguration(world.random.stream('queue configuration'))
+    const plain = drawQueueConfiguration(world.random.stream('queue configuration'), fix && 'alarm')
+    const drawn = fix?.(plain) ?? plain
     this.configuration = { ...drawn, cluster: withPlan(withInstallation(drawn.cluster, world.random, options), plan) }
     const { cluster, deliveryLimit } = this.configuration
     const network = new SimNetwork(world, world.random.stream('network'), cluster.network)
@@ -88,7 +92,8 @@ export class QueueSimulation {
     await this.#untilIdle()
     if (this.configuration.ttlMs === 0 && this.#cluster.withRole('engine').length > 1) await this.#moveLeadersUnderWatcher()
     await this.#compareReplicas()
-    if (this.configuration.disks === 'alarm' && this.#random.chance(0.3)) await this.#drainOnFullDisks()
+    const { drainsAtFreeBytes } = this.configuration
+    if (drainsAtFreeBytes !== undefined) await this.#drainOnFullDisks(drainsAtFreeBytes)
     const deadlineMs = this.world.nowMs + OWED_MS_MAX
     await this.#drain()
     // Forwarded, expired and unconfirmed messages may still arrive.
@@ -134,8 +139,9 @@ export class QueueSimulation {
     }
   }
 
-  async #drainOnFullDisks(): Promise<void> {
-    for (const node of this.#cluster.nodes()) node.limitDisk(DISK_FREE_MIN_BYTES / 2)
+  async #drainOnFullDisks(freeBytes: number): Promise<void> {
+    const sizeBytes = DISK_FREE_MIN_BYTES / 2
+    for (const node of this.#cluster.nodes()) node.shareDisk(sizeBytes, sizeBytes - node.usedBytes() - freeBytes)
     await this.world.runFor(ALARM_MS)
     await this.#run.finish('a consumer continues on full disks', this.#clients.drain('stalled'))
     this.#probe.reached('queue.drained-on-full-disks')

@@ -4,15 +4,19 @@
 import type { Explanation } from '#contract/topic/explanation'
 import { ArchiveViolation } from '../archive/violation.ts'
 import type { LogCollector } from '../port/logger.ts'
+import { scenarioIn } from '../scenario.ts'
+import type { SeedOptions } from '../seed-runner.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
 import { HOLD_MS, Installation, type Layout } from './installation.ts'
 import { MessageModel, type Step } from './message-model.ts'
-import { AGE_MS_MAX, drawFile, KAFKA_TOPICS, MQTT_TOPICS, Operator } from './operator.ts'
+import { AGE_MS_MAX, drawFile, KAFKA_TOPICS, MQTT_TOPICS, type Operation, Operator } from './operator.ts'
+import { RETENTION_SCENARIOS, type RetentionScenario } from './retention-scenarios.ts'
 
 const TOPICS = [...MQTT_TOPICS, ...KAFKA_TOPICS]
 const OPERATIONS = 24
 const PAUSES_MS = [0, 1_500, 1_500, 3_000, 8_000]
+const SCENARIO_PAUSE_MS = 12_000
 const POLL_MS = 5_000
 /** The time for expired payloads to leave the archives. */
 const ERASURE_MS = 120_000
@@ -24,20 +28,24 @@ const layoutOf = (seed: number): Layout => ({
 })
 
 export class RetentionSimulation {
+  static readonly scenarios = Object.keys(RETENTION_SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   /** The layout, the first file and every operation. */
   readonly configuration: string[]
+  readonly #scenario: RetentionScenario | undefined
   readonly #random: SimRandom
   readonly #installation: Installation
   readonly #operator: Operator
   readonly #messages: MessageModel[] = []
   #heldIds: readonly string[] = []
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, scenario, recording = false }: SeedOptions) {
     this.world = new World({ seed, recording })
     this.#random = this.world.random.stream('retention')
-    this.#installation = new Installation(this.world, layoutOf(seed), drawFile(this.#random))
+    this.#scenario = scenarioIn<RetentionScenario>(RETENTION_SCENARIOS, scenario)
+    const layout = this.#scenario === undefined ? layoutOf(seed) : { voters: 1, brokers: 0 }
+    this.#installation = new Installation(this.world, layout, this.#scenario?.file ?? drawFile(this.#random))
     this.#operator = new Operator(this.#random, this.#installation)
     this.log = this.#installation.cluster.log
     this.configuration = [JSON.stringify([this.#installation.layout, this.#installation.file])]
@@ -47,14 +55,26 @@ export class RetentionSimulation {
   async run(): Promise<ReadonlyMap<string, number>> {
     await this.#installation.start()
     for (const name of KAFKA_TOPICS) await this.#installation.request('POST /kafka/topics', { body: { name, partitions: 1 } })
-    for (let count = 0; count < OPERATIONS; count++) {
-      for (const topic of TOPICS) if (this.#random.chance(0.6)) await this.#publish(topic)
-      await this.#checkAfter(this.#random.pick(PAUSES_MS))
-      await this.#operate()
-    }
+    await (this.#scenario === undefined ? this.#changeAtRandom() : this.#play(this.#scenario))
     for (let waitedMs = 0; waitedMs <= Math.max(HOLD_MS, AGE_MS_MAX); waitedMs += POLL_MS) await this.#checkAfter(POLL_MS)
     await this.#checkExpiry()
     return this.#installation.cluster.probe.counts()
+  }
+
+  async #changeAtRandom(): Promise<void> {
+    for (let count = 0; count < OPERATIONS; count++) {
+      for (const topic of TOPICS) if (this.#random.chance(0.6)) await this.#publish(topic)
+      await this.#checkAfter(this.#random.pick(PAUSES_MS))
+      await this.#operate(() => this.#operator.act())
+    }
+  }
+
+  async #play({ changes }: RetentionScenario): Promise<void> {
+    for (const change of changes) {
+      for (const topic of TOPICS) await this.#publish(topic)
+      await this.#checkAfter(SCENARIO_PAUSE_MS)
+      await this.#operate(() => change(this.#installation))
+    }
   }
 
   #reached(name: string): void {
@@ -73,9 +93,9 @@ export class RetentionSimulation {
     this.#reached(`${message.storage}.${message.model}`)
   }
 
-  async #operate(): Promise<void> {
+  async #operate(act: () => Promise<Operation>): Promise<void> {
     const startedMs = this.world.nowMs
-    const operation = await this.#operator.act()
+    const operation = await act()
     const heldIds = await this.#operator.heldIds()
     const newId = heldIds.find((id) => !this.#heldIds.includes(id))
     this.#heldIds = heldIds

@@ -11,8 +11,11 @@ import { Ledger } from '../archive/ledger.ts'
 import { ArchiveViolation } from '../archive/violation.ts'
 import { append } from '../archive/workload.ts'
 import { withSettings } from '../cluster/broker/broker-configuration.ts'
+import { fixedCluster } from '../cluster/broker/fixed-cluster.ts'
 import { ClusterFaults } from '../cluster/cluster-faults.ts'
 import type { LogCollector } from '../port/logger.ts'
+import { scenarioIn } from '../scenario.ts'
+import type { SeedOptions } from '../seed-runner.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
 
@@ -47,7 +50,14 @@ const MISTAKES = {
   'topic.replicas': (config: Config) => withTable(config, { replicas: 1 }),
 } satisfies Record<string, (config: Config) => Config>
 
+/** Three nodes without faults, which begin with equal files. */
+const SCENARIOS: Readonly<Record<string, keyof typeof MISTAKES>> = {
+  'one node restarts with a short retention': 'engine.retention.max_age',
+  'one node restarts with a table that limits the size': 'topic.max_bytes',
+}
+
 export class SettingsSimulation {
+  static readonly scenarios = Object.keys(SCENARIOS)
   readonly world: World
   readonly log: LogCollector
   readonly configuration: ArchiveConfiguration
@@ -60,13 +70,15 @@ export class SettingsSimulation {
   /** Which files the nodes read at their next start. */
   #files: 'equal' | 'one differs' | 'all short'
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, scenario, recording = false }: SeedOptions) {
     this.world = new World({ seed, recording })
     const random = this.world.random.stream('settings')
     this.#random = random
-    this.#mistake = random.pick(Object.keys(MISTAKES) as (keyof typeof MISTAKES)[])
-    this.#files = random.pick(['equal', 'one differs'] as const)
-    this.configuration = drawConfiguration(this.world.random.stream('settings configuration'), (config) => this.#fileOf(config))
+    const fixed = scenarioIn(SCENARIOS, scenario)
+    this.#mistake = fixed ?? random.pick(Object.keys(MISTAKES) as (keyof typeof MISTAKES)[])
+    this.#files = fixed === undefined ? random.pick(['equal', 'one differs'] as const) : 'equal'
+    const drawn = drawConfiguration(this.world.random.stream('settings configuration'), (config) => this.#fileOf(config))
+    this.configuration = fixed === undefined ? drawn : { ...drawn, cluster: fixedCluster(drawn.cluster, REPLICAS) }
     this.#oddNode = random.range(1, this.configuration.cluster.voters)
     this.#cluster = new ArchiveCluster(this.world, this.configuration)
     this.log = this.#cluster.log
