@@ -29,11 +29,12 @@ const KIB = 1024
 /** Covers packing, `keep_local` and a few rounds of retention. */
 const EVICTION_MS = 5_000
 const HELD_MS = 5_000
+const MOVE_MS_MAX = 20_000
 
 const topicsOf = (storage: PlacedTopic['storage'], names: readonly string[]): readonly PlacedTopic[] =>
   names.map((name) => ({ name, storage, model: 'shared' }))
 
-const hasRecords = ({ program }: BrokerNode): boolean => program !== undefined && machinesOf(program).some(({ end }) => end > 0)
+const replicasOn = ({ program }: BrokerNode) => (program === undefined ? [] : machinesOf(program))
 
 /** Engine clients on one log, whose archived records leave the disks after a second. The archive has no faults. */
 function fixed(drawn: ArchiveConfiguration, voters: number, names: readonly string[], faults?: FaultPeriods): ArchiveConfiguration {
@@ -77,17 +78,23 @@ async function restartAfterEviction({ cluster, calls, runWorkload }: ArchiveStag
   for (const node of cluster.nodes.nodes()) node.crash()
 }
 
-/** The source evicts its last records after the new replica's snapshot, so only the backfill can mark the gaps in that copy. */
-async function evictDuringMove({ cluster, calls, runWorkload }: ArchiveStage): Promise<void> {
-  const { world, nodes } = cluster
-  await runWorkload()
-  const host = must(nodes.nodes().find(hasRecords), 'three nodes have the log')
-  const spare = must(nodes.nodes().find((node) => !hasRecords(node)), 'one node does not have the log')
-  const draining = nodes.order({ action: 'drain', node: host.id })
-  if (await world.reaches(2 * EVICTION_MS, 1, () => hasRecords(spare))) spare.pause(EVICTION_MS)
+/** The source evicts records only after the new replica's snapshot, so only the backfill can mark the gaps in that copy. */
+async function evictDuringMove(stage: ArchiveStage): Promise<void> {
+  const { cluster, calls } = stage
+  const { world, nodes, backends } = cluster
+  await runInOutage(stage)
   calls.stop()
-  const isDrained = await world.runUntil(draining)
-  if (!isDrained) throw new LivenessBroken(`the node is not drained\n  ${nodes.describe()}`)
+  const hostsLog = (node: BrokerNode): boolean => replicasOn(node).some(({ end }) => end > 0)
+  const isBackfilling = (node: BrokerNode): boolean =>
+    replicasOn(node).some(({ tables }) => tables.replicaModes.own?.mode === 'backfilling')
+  const draining = nodes.order({ action: 'drain', node: must(nodes.nodes().find(hostsLog), 'three nodes have the log').id })
+  await world.reaches(MOVE_MS_MAX, 1, () => nodes.nodes().some(isBackfilling))
+  nodes
+    .nodes()
+    .find(isBackfilling)
+    ?.pause(2 * EVICTION_MS)
+  for (const backend of backends.values()) backend.heal()
+  if (!(await world.runUntil(draining))) throw new LivenessBroken(`the node is not drained\n  ${nodes.describe()}`)
 }
 
 /** A snapshot tells the replica what was evicted, before its writer has stored the unarchived records of that range. */
@@ -125,7 +132,9 @@ export const ARCHIVE_SCENARIOS = {
       ...fixed(drawn, 1, ['kept/0', 'kept/1', 'plain/0'], { crash: 3_000 }),
       // 'kept/1' stays on the disk too.
       tables: [
- { filter: 'kept/0', archive: 'first', keep_local: '1s' }, { filter: 'kept/#', archive: 'first' }],
+        { filter: 'kept/0', archive: 'first', keep_local: '1s' },
+        { filter: 'kept/#', archive: 'first' },
+      ],
       backend: { delayMs: 60, lossRatio: 0.3, lateRatio: 0.3, listLagMs: 0 },
       faults: { outagePeriodMs: undefined, deathRatio: 0.01, isolationRatio: 0 },
       appendMs: 40,

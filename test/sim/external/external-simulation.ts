@@ -50,7 +50,10 @@ export class ExternalSimulation {
   readonly #disks: DiskChecker | undefined
   readonly #run: WorkloadRun
 
-  constructor({ seed, scenario, recording = false, plan, ...options }: OperatedOptions, fix = scenarioIn<ExternalScenario>(EXTERNAL_SCENARIOS, scenario)) {
+  constructor(
+    { seed, scenario, recording = false, plan, ...options }: OperatedOptions,
+    fix = scenarioIn<ExternalScenario>(EXTERNAL_SCENARIOS, scenario),
+  ) {
     const world = new World({ seed, recording })
     this.world = world
     const installed = drawExternalConfiguration(

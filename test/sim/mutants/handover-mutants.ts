@@ -8,6 +8,7 @@ export const HANDOVER_MUTANTS: readonly Mutant[] = [
   {
     ...COMMON,
     name: 'handover-leaves-a-busy-topic-in-its-old-log',
+    scenario: 'single topics',
     file: 'src/messaging/producer/publisher.js',
     from: 'const successor = shard.retained;',
     to: 'const successor = log;',

@@ -10,18 +10,24 @@ const INDEPENDENT_TOPICS_MAX = 8
 
 export const changeStorage: Operation = {
   run: async (context) => {
-    const { cluster, admin, random } = context
+    const { cluster, admin, random, workload } = context
     new StepFaults(cluster, random, random.pick([0, 0.1, 0.3]), HANDOVER_STEP)
-    const changes = random.range(2, 5)
+    const changes = context.movesSingleTopics ? workload.topics.length : random.range(2, 5)
     for (let left = changes; left > 0; left--) {
       await admin.sleep(((2 * SPREAD_MS) / changes) * random.fraction())
-      await change(context, left < changes && random.chance(0.2))
+      if (context.movesSingleTopics) await separate(context, left - 1)
+      else await change(context, left < changes && random.chance(0.2))
     }
   },
   finish: async ({ cluster, admin }) => {
     await admin.untilHandedOver()
     cluster.probe.reached('operation.changeStorage.settled')
   },
+}
+
+async function separate({ admin, workload }: OperationContext, topic: number): Promise<void> {
+  const body = { order: 0, settings: { filter: workload.topics[topic], inherit: true, model: 'independent' } }
+  await admin.request('PUT /topic-settings/{name}', { params: { name: `topic-${topic}` }, body })
 }
 
 /** Two entries overlap, so that a change can move topics in both directions. */

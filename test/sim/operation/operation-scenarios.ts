@@ -57,14 +57,21 @@ export const RESTORE_SCENARIOS = {
 } satisfies Record<string, OperationScenario>
 
 export const HANDOVER_SCENARIOS = {
-  'busy topics change their storage': {
+  'busy topics change their storage on slow disks': {
     workload: 'mqtt',
     operations: ['changeStorage'],
     backup: 'survivor',
     adapt: (drawn) => ({
-      ...withClients({ clients: 3, workers: 0, topics: 16, actionMs: 50, messagesPerClient: 250, delayedRatio: 0 })(drawn),
-      machine: { ...drawn.machine, disk: { delayMs: 0.1, syncDelayMs: 15 } },
+      ...withClients({ clients: 3, workers: 0, topics: 2, actionMs: 50, messagesPerClient: 250, delayedRatio: 0 })(drawn),
+      machine: { ...drawn.machine, disk: { delayMs: 0.1, syncDelayMs: 80 } },
     }),
+  },
+  'single topics leave a stripe that stays busy': {
+    workload: 'mqtt',
+    operations: ['changeStorage'],
+    backup: 'survivor',
+    movesSingleTopics: true,
+    adapt: withClients({ workers: 0, topics: 8, usesSparkplug: false, retainRatio: 0, delayedRatio: 0, payloadBytesMax: 32 }),
   },
 } satisfies Record<string, OperationScenario>
 

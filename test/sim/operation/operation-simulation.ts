@@ -90,7 +90,10 @@ export class OperationSimulation implements InspectableRun {
 function planned(options: OperatedOptions, scenarios: Record<string, OperationScenario>, plan: OperationPlan): [OperatedOptions, Workload] {
   const scenario = scenarioIn(scenarios, options.scenario)
   const [workload, create] = WORKLOADS.find(([name]) => name === scenario?.workload) ?? workloadOf(options.seed)
-  return [{ ...options, plan: scenario === undefined ? plan : { ...scenario, tenant: plan.tenant } }, [workload, scenario?.create ?? create]]
+  return [
+    { ...options, plan: scenario === undefined ? plan : { ...scenario, tenant: plan.tenant } },
+    [workload, scenario?.create ?? create],
+  ]
 }
 
 /** One or two operations of any kind, under the workload's faults. */

@@ -92,6 +92,8 @@ export interface OperationContext {
   readonly backup: RestorePoint['kind'] | undefined
   readonly points: PointSource | undefined
   readonly restoreTiming: Partial<RestoreTiming> | undefined
+  /** Each storage change gives one topic a log of its own. */
+  readonly movesSingleTopics: boolean
   /** The restores so far. */
   readonly restores: (RestorePoint & { readonly atMs: number })[]
   /** Resolves once the faults have ended, and no earlier request is still on its way. */

@@ -26,6 +26,7 @@ export interface OperationPlan {
   readonly backup?: RestorePoint['kind']
   readonly points?: PointSource
   readonly restore?: Partial<RestoreTiming>
+  readonly movesSingleTopics?: true
   /** The links' rule is paused throughout, and then edited. Otherwise the seed decides. */
   readonly editsRule?: true
   /** Has the last word on the cluster. */
@@ -98,8 +99,8 @@ export class Operator {
     }
     this.admin = admin
     this.#plan = plan
-    const { backup, points, restore: restoreTiming } = plan
-    this.#context = { cluster, admin, random, workload, untilCalm, backup, points, restoreTiming, restores: [] }
+    const { backup, points, restore: restoreTiming, movesSingleTopics = false } = plan
+    this.#context = { cluster, admin, random, workload, untilCalm, backup, points, restoreTiming, movesSingleTopics, restores: [] }
   }
 
   get wantsFaults(): boolean {

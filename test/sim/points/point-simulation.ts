@@ -31,16 +31,20 @@ export class PointSimulation extends OperationSimulation {
     const { seed } = options
     const random = new SimRandom(seed, 'points')
     const scenario = scenarioIn<PointScenario>(POINT_SCENARIOS, options.scenario)
-    const workload =
-      scenario?.workload ??
-      must(ALL_WORKLOADS[seed % ALL_WORKLOADS.length], 'the index is in range')
+    const workload = scenario?.workload ?? must(ALL_WORKLOADS[seed % ALL_WORKLOADS.length], 'the index is in range')
     const backup = scenario?.backup ?? ROUNDS[Math.floor(seed / ALL_WORKLOADS.length) % ROUNDS.length]
     const drawn = drawPointConfiguration(random.stream('backup'), backup !== undefined)
     const points = new Vault(scenario?.configure(drawn) ?? drawn)
     const others = scenario?.others ?? OTHER_OPERATIONS.filter((name) => random.chance(0.35) && (name !== 'drain' || backup !== 'image'))
     // A tenant has no external topics.
     const tenant = random.chance(0.3) && workload[0] !== 'external' ? 'acme' : undefined
-    const plan: OperationPlan = { tenant, operations: ['restore', ...others], points, ...(backup && { backup }), ...(scenario?.adapt && { adapt: scenario.adapt }) }
+    const plan: OperationPlan = {
+      tenant,
+      operations: ['restore', ...others],
+      points,
+      ...(backup && { backup }),
+      ...(scenario?.adapt && { adapt: scenario.adapt }),
+    }
     super({ ...options, plan }, workload)
     points.attach(this.cluster)
   }

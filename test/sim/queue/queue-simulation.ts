@@ -45,7 +45,10 @@ export class QueueSimulation {
   readonly #clients: QueueClients
   readonly #operator: Operator | undefined
 
-  constructor({ seed, scenario, recording = false, plan, ...options }: OperatedOptions, fix = scenarioIn<QueueScenario>(QUEUE_SCENARIOS, scenario)) {
+  constructor(
+    { seed, scenario, recording = false, plan, ...options }: OperatedOptions,
+    fix = scenarioIn<QueueScenario>(QUEUE_SCENARIOS, scenario),
+  ) {
     const world = new World({ seed, recording })
     this.world = world
     this.log = new LogCollector(world)
