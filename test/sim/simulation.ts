@@ -11,6 +11,8 @@ import type { AdminNode } from './operation/admin-client.ts'
 import { LogCollector } from './port/logger.ts'
 import { SimNetwork } from './port/network.ts'
 import { SimProbe } from './port/probe.ts'
+import { scenarioIn } from './scenario.ts'
+import { SINGLE_PRESETS } from './single-presets.ts'
 import { type InstallationOptions, storeBefore, withInstallation } from './upgrade/installation.ts'
 import { UpgradeOperator, type UpgradeTarget } from './upgrade/upgrade-operator.ts'
 import { ClientPool } from './workload/client-pool.ts'
@@ -27,6 +29,7 @@ export type ComposeConfigured = (configuration: SimConfiguration, onRoutes: (rou
 
 export interface SimulationOptions extends InstallationOptions {
   readonly seed: number
+  readonly scenario?: string
   readonly compose: ComposeConfigured
   readonly recording?: boolean
   /** Whether to include shared subscriptions, which the reference broker does not support. */
@@ -59,11 +62,12 @@ export class Simulation {
   #routes: readonly ApiRoute[] = []
   #faults: FaultSchedule | undefined
 
-  constructor({ seed, compose, recording = false, shares = false, ...options }: SimulationOptions) {
+  constructor({ seed, scenario, compose, recording = false, shares = false, ...options }: SimulationOptions) {
     this.#shares = shares
     const world = new World({ seed, recording })
     this.world = world
-    this.configuration = withInstallation(drawConfiguration(world.random.stream('configuration')), world.random, options)
+    const drawn = drawConfiguration(world.random.stream('configuration'))
+    this.configuration = withInstallation(scenarioIn(SINGLE_PRESETS, scenario)?.(drawn) ?? drawn, world.random, options)
     this.log = new LogCollector(world)
     this.#network = new SimNetwork(world, world.random.stream('network'), this.configuration.network)
     this.#probe = new SimProbe(world.random.stream('probe'), this.configuration.probe)

@@ -8,6 +8,7 @@ import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
 import { type Run, runFlags, runsOf } from './scenario.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
+import { SINGLE_PRESETS } from './single-presets.ts'
 
 const PROGRESS_MS = 5_000
 
@@ -29,7 +30,7 @@ export async function runSingle(given: SingleArguments): Promise<number> {
   const totals: Totals = { events: 0, virtualMs: 0, deliveries: 0, probes: new Map() }
   const startedMs = Date.now()
   let reportedMs = startedMs
-  for (const run of runsOf(given)) {
+  for (const run of runsOf(given, Object.keys(SINGLE_PRESETS))) {
     const { seed } = run
     const result = await runSeed(run, compose, given)
     if (result === undefined) return 1

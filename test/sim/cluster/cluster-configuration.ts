@@ -15,6 +15,7 @@ export const FAULT_KINDS = [
   'stop',
   'pause',
   'partition',
+  'isolateLeader',
   'slowLink',
   'reset',
   'loss',

@@ -68,6 +68,7 @@ export class ClusterFaults {
       ['stop', (random) => this.#any(random)?.stop()],
       ['pause', (random) => this.#pause(random)],
       ['partition', (random) => this.#partition(random)],
+      ['isolateLeader', (random) => this.#isolateLeader(random)],
       ['slowLink', (random) => this.#slowLink(random)],
       ['reset', (random) => this.#reset(random)],
       ['syncFailure', (random) => this.#any(random)?.failNextSync()],
@@ -118,9 +119,22 @@ export class ClusterFaults {
         if (direction !== 'out') links.push([b, a])
       }
     }
+    this.#cut(links, random.delayMs(random.pick([CUT_MS_MEAN, 4 * CUT_MS_MEAN])))
+  }
+
+  /** Cuts the leader off for a few election timeouts, so that it returns with entries that a later leader replaces. */
+  #isolateLeader(random: SimRandom): void {
+    const leader = this.#cluster.leader()
+    if (leader === undefined) return
+    const others = this.#cluster.nodes().filter((node) => node !== leader)
+    const links = others.flatMap(({ id }) => [[leader.id, id] as const, [id, leader.id] as const])
+    this.#cut(links, (1 + 3 * random.fraction()) * this.#electionMs)
+  }
+
+  #cut(links: readonly (readonly [number, number])[], durationMs: number): void {
     this.#note(`cut ${links.map(([a, b]) => `${a}>${b}`).join(' ')}`)
     for (const [a, b] of links) this.#cluster.peers.cut(a, b)
-    this.#later(random.delayMs(random.pick([CUT_MS_MEAN, 4 * CUT_MS_MEAN])), () => {
+    this.#later(durationMs, () => {
       this.#note('restore')
       for (const [a, b] of links) this.#cluster.peers.restore(a, b)
     })

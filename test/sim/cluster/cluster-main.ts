@@ -3,7 +3,8 @@
 import { inspect } from 'node:util'
 import { explain, failureOf, kindOf, messageOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
-import { runFlags, runsOf, type SeedRange, selectScenarios } from '../scenario.ts'
+import { type Run, runFlags, runsOf, type SeedRange, scenarioIn, selectScenarios } from '../scenario.ts'
+import { CLUSTER_PRESETS } from './cluster-presets.ts'
 import { type ClusterOptions, type ClusterResult, ClusterSimulation } from './cluster-simulation.ts'
 import { kindsOf, minimized, type Reduction } from './minimize.ts'
 import { SCENARIOS } from './scenarios.ts'
@@ -48,16 +49,16 @@ export async function runClusters(given: ClusterArguments): Promise<number> {
   }
   const startedMs = Date.now()
   let reportedMs = startedMs
-  for (const { seed } of runsOf(given)) {
+  for (const run of runsOf(given, Object.keys(CLUSTER_PRESETS))) {
     const cpu = process.cpuUsage()
-    const result = await runSeed(seed, given)
+    const result = await runSeed(run, given)
     if (result === undefined) return 1
     if (result.voters === 3) {
       const { user, system } = process.cpuUsage(cpu)
       totals.threeCpuMs += (user + system) / 1000
       totals.threeVirtualMs += result.virtualMs
     }
-    if (given.hash) process.stdout.write(`cluster ${seed} hash ${result.hash}\n`)
+    if (given.hash) process.stdout.write(`cluster ${run.seed} hash ${result.hash}\n`)
     add(totals, result)
     if (Date.now() - reportedMs < PROGRESS_MS || given.hash) continue
     reportedMs = Date.now()
@@ -91,33 +92,35 @@ export async function runTopologies({ from, count, brief, scenario: named = '' }
 }
 
 /** Reports a failure and then returns undefined. */
-async function runSeed(seed: number, given: ClusterArguments): Promise<ClusterResult | undefined> {
-  const simulation = new ClusterSimulation({ seed })
+async function runSeed(run: Run, given: ClusterArguments): Promise<ClusterResult | undefined> {
+  const { seed } = run
+  const options = { seed, preset: scenarioIn(CLUSTER_PRESETS, run.scenario) }
+  const simulation = new ClusterSimulation(options)
   try {
     return await simulation.run()
   } catch (error) {
     if (given.brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
     else if (given.hash) process.stdout.write(`cluster ${seed} hash ${simulation.hash()} failed: ${messageOf(error)}\n`)
-    else await tell(given.minimize ? await smallest(seed, error) : { seed }, given.tailLines, error)
+    else await tell(run, given.minimize ? await smallest(options, error) : options, given.tailLines, error)
     return undefined
   }
 }
 
-const tell = (options: ClusterOptions, tailLines: number, error: unknown): Promise<void> =>
+const tell = (run: Run, options: ClusterOptions, tailLines: number, error: unknown): Promise<void> =>
   explain(error, {
     again: new ClusterSimulation({ ...options, recording: true }),
     name: `cluster ${options.seed}`,
-    repeat: `--cluster --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
+    repeat: `--cluster ${runFlags(run)}${options.without === undefined ? '' : ' --minimize'}`,
     tailLines,
     sameBy: kindOf,
   })
 
 /** The smallest run that fails in the same way. */
-async function smallest(seed: number, failure: unknown): Promise<ClusterOptions> {
-  const { faults, workload } = new ClusterSimulation({ seed }).configuration
+async function smallest(whole: ClusterOptions, failure: unknown): Promise<ClusterOptions> {
+  const { faults, workload } = new ClusterSimulation(whole).configuration
   const isSame = async (reduction: Reduction): Promise<boolean> =>
-    kindOf(await failureOf(new ClusterSimulation({ seed, ...reduction }))) === kindOf(failure)
-  return { seed, ...(await minimized(kindsOf(faults), workload.durationMs, isSame)) }
+    kindOf(await failureOf(new ClusterSimulation({ ...whole, ...reduction }))) === kindOf(failure)
+  return { ...whole, ...(await minimized(kindsOf(faults), workload.durationMs, isSame)) }
 }
 
 function add(totals: Totals, { events, virtualMs, calls, elections, membershipChanges, faults, probes }: ClusterResult): void {

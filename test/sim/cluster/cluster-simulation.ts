@@ -11,6 +11,7 @@ import { checkRegisters } from './checker/register-history.ts'
 import { Cluster } from './cluster.ts'
 import { type ClusterConfiguration, drawClusterConfiguration, type FaultKind } from './cluster-configuration.ts'
 import { ClusterFaults } from './cluster-faults.ts'
+import type { ClusterPreset } from './cluster-presets.ts'
 import { electionMsOf, LivenessBroken, waitUntil } from './liveness.ts'
 import { MembershipActor } from './membership-actor.ts'
 import type { Reduction } from './minimize.ts'
@@ -30,6 +31,8 @@ export interface ClusterOptions extends Partial<Reduction> {
   readonly topology?: Topology
   /** A scenario to run instead of random faults. */
   readonly scenario?: Scenario
+  /** Changes the drawn configuration. */
+  readonly preset?: ClusterPreset | undefined
 }
 
 export interface ClusterResult {
@@ -57,13 +60,13 @@ export class ClusterSimulation {
   #core: ReadonlySet<NodeId> | undefined
 
   constructor(options: ClusterOptions) {
-    const { seed, recording = false, without = new Set<FaultKind>(), topology, scenario } = options
+    const { seed, recording = false, without = new Set<FaultKind>(), topology, scenario, preset } = options
     this.#options = options
     this.world = new World({ seed, recording })
     const random = this.world.random.stream('cluster configuration')
     const drawn = drawClusterConfiguration(random)
     if (topology !== undefined) this.configuration = calmConfiguration(drawn, topology)
-    else this.configuration = scenario === undefined ? reduced(drawn, without) : scenarioConfiguration(drawn, scenario)
+    else this.configuration = scenario === undefined ? reduced(preset?.(drawn) ?? drawn, without) : scenarioConfiguration(drawn, scenario)
     this.log = new LogCollector(this.world)
     this.#probe = new SimProbe(this.world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     this.#cluster = new Cluster(this.world, this.configuration, this.log, this.#probe)

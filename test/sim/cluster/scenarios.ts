@@ -163,6 +163,34 @@ export const SCENARIOS: readonly Scenario[] = [
       await stage.served()
     },
   },
+  {
+    // Neither may serve a read, because the two are no quorum (R28).
+    name: 'a deposed leader and one follower resume, and have not heard of the new leader',
+    voters: 5,
+    identified: false,
+    play: async (stage) => {
+      const { cluster } = stage
+      for (let round = 0; round < 3; round++) {
+        const leader = must(cluster.leader(), 'a cluster that serves has a leader')
+        const [follower, ...majority] = cluster.nodes().filter((node) => node !== leader) as [RegisterNode, ...RegisterNode[]]
+        for (const node of [leader, follower]) {
+          node.pause(Number.POSITIVE_INFINITY)
+          for (const { id } of majority) {
+            cluster.peers.cut(node.id, id)
+            cluster.peers.cut(id, node.id)
+          }
+        }
+        stage.ask(majority.map(({ id }) => id))
+        await stage.served()
+        stage.ask([leader.id, follower.id])
+        for (const node of [leader, follower]) node.resume()
+        await stage.runFor(stage.electionMs)
+        cluster.heal()
+        stage.ask(cluster.nodes().map(({ id }) => id))
+        await stage.served()
+      }
+    },
+  },
 ]
 
 /** The nodes die in the middle of a write, and lose nothing else. */

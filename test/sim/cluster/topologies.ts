@@ -71,6 +71,18 @@ export const TOPOLOGIES: readonly Topology[] = [
     electionsMax: 4,
   },
   {
+    // The leader's window fills up, and its connection never breaks. It must send again once heartbeats are answered (R23).
+    name: 'a follower that can receive but not send',
+    voters: 3,
+    settings: { inflightMessagesMax: 2 },
+    apply: (cluster, leader) => {
+      const [other, third] = othersThan(cluster, leader)
+      cluster.peers.cut(other as NodeId, leader)
+      return [leader, third as NodeId]
+    },
+    electionsMax: 4,
+  },
+  {
     name: 'a leader with a slow disk',
     voters: 3,
     apply: (cluster, leader) => {
@@ -121,6 +133,20 @@ export const TOPOLOGIES: readonly Topology[] = [
     apply: (cluster, leader) => {
       const { peers } = cluster.configuration
       cluster.peers.conditions = { ...peers, snapshot: { ...peers.snapshot, repeatRatio: 1 } }
+      const [other, third] = othersThan(cluster, leader)
+      flap(cluster, other as NodeId, false)
+      return [leader, third as NodeId]
+    },
+    electionsMax: 4,
+  },
+  {
+    // A failed transfer must be repeated (R40).
+    name: 'a flapping follower whose snapshot transfers break',
+    voters: 3,
+    settings: SMALL_LOG,
+    apply: (cluster, leader) => {
+      const { peers } = cluster.configuration
+      cluster.peers.conditions = { ...peers, snapshot: { ...peers.snapshot, breakRatio: 0.3 } }
       const [other, third] = othersThan(cluster, leader)
       flap(cluster, other as NodeId, false)
       return [leader, third as NodeId]

@@ -70,10 +70,13 @@ export interface EngineSimConfiguration {
   /** Probability that a start finds a bit flipped in an index of the segment files, which must then be rebuilt (L27). */
   readonly indexDamageRatio: number
   readonly workload: EngineWorkload
+  /** Producers of packed records. */
+  readonly packers: number
 }
 
 const KIB = 1024
 const SLOW_SYNC_MS = 80
+const PACKED_RATIO = 0.15
 
 export function drawEngineConfiguration(random: SimRandom): EngineSimConfiguration {
   const faulty = random.chance(0.8)
@@ -94,6 +97,7 @@ export function drawEngineConfiguration(random: SimRandom): EngineSimConfigurati
     faults,
     indexDamageRatio: faulty ? random.stream('damage').pick([0, 0.3, 1]) : 0,
     workload,
+    packers: random.stream('packers').chance(PACKED_RATIO) ? 3 : 0,
   }
 }
 

@@ -4,6 +4,7 @@ import type { ClusterArguments } from '../cluster/cluster-main.ts'
 import { explain, kindOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
 import { runFlags, runsOf } from '../scenario.ts'
+import { ENGINE_PRESETS } from './engine-presets.ts'
 import { type EngineResult, EngineSimulation } from './engine-simulation.ts'
 
 /** Resolves with the exit code. */
@@ -12,7 +13,7 @@ export async function runEngines(given: Omit<ClusterArguments, 'minimize'>): Pro
   const totals = { events: 0, records: 0, reads: 0, tailBatches: 0, faults: 0, deaths: 0, virtualMs: 0 }
   const reached: Reached = new Map()
   const startedMs = Date.now()
-  for (const run of runsOf(given)) {
+  for (const run of runsOf(given, Object.keys(ENGINE_PRESETS))) {
     const { seed } = run
     const simulation = new EngineSimulation(run)
     let result: EngineResult

@@ -7,12 +7,14 @@ import type { LogId } from '#contract/client/engine-client'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
+import { type Run, scenarioIn } from '../scenario.ts'
 import { FaultSchedule } from '../workload/fault-schedule.ts'
 import { SimFailure, World } from '../world/world.ts'
 import type { LogChecker } from './checker/log-checker.ts'
 import { checkRead, wantedByFilters } from './checker/read-checker.ts'
 import { drawEngineConfiguration, type EngineSimConfiguration } from './engine-configuration.ts'
 import { EngineNode, type EngineProcess } from './engine-node.ts'
+import { ENGINE_PRESETS } from './engine-presets.ts'
 import { FakeMeta } from './fake-meta.ts'
 import type { EngineActor } from './workload/engine-actor.ts'
 import { FollowerActor } from './workload/follower-actor.ts'
@@ -29,9 +31,6 @@ const POLL_MS = 50
 /** The number of filtered reads of each log, besides the full read. */
 const WAYS_OF_READING = 2
 const WHOLE_READ_BYTES = 256 * 1024
-/** How often a seed adds producers of packed records, and how many. */
-const PACKED_EVERY = 7
-const PACKERS = 3
 /** An engine has no client connections. */
 const NO_NETWORK = { delayMs: 1, splitRatio: 0, stallRatio: 0, stallMsMax: 1, windowBytes: 65_536, halfOpenRatio: 0 }
 
@@ -58,14 +57,13 @@ export class EngineSimulation {
   readonly #plan: TopicPlan
   readonly #actors: EngineActor[] = []
   readonly #readers: ReaderActor[] = []
-  readonly #packers: number
   readonly #reached = new Map<string, number>()
 
-  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+  constructor({ seed, scenario, recording = false }: Run & { readonly recording?: boolean }) {
     const world = new World({ seed, recording })
     this.world = world
-    this.#packers = seed % PACKED_EVERY === 0 ? PACKERS : 0
-    this.configuration = drawEngineConfiguration(world.random.stream('engine configuration'))
+    const drawn = drawEngineConfiguration(world.random.stream('engine configuration'))
+    this.configuration = scenarioIn(ENGINE_PRESETS, scenario)?.(drawn) ?? drawn
     this.log = new LogCollector(world)
     this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     const network = new SimNetwork(world, world.random.stream('network'), NO_NETWORK)
@@ -111,7 +109,7 @@ export class EngineSimulation {
     for (let at = 1; at <= workload.producers; at++) this.#actors.push(new ProducerActor(dependencies, random.stream(`producer ${at}`), at))
     for (let at = 1; at <= workload.sequencers; at++)
       this.#actors.push(new SequenceActor(dependencies, random.stream(`sequencer ${at}`), 100 + at))
-    for (let at = 1; at <= this.#packers; at++) this.#actors.push(new PackedActor(dependencies, random.stream(`packer ${at}`), at))
+    for (let at = 1; at <= configuration.packers; at++) this.#actors.push(new PackedActor(dependencies, random.stream(`packer ${at}`), at))
     for (let at = 1; at <= workload.readers; at++)
       this.#readers.push(new ReaderActor(dependencies, random.stream(`reader ${at}`), workload.actionMs))
     this.#actors.push(...this.#readers, new FollowerActor(dependencies, random.stream('follower')))

@@ -19,6 +19,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/raft/member/membership-reconciler.js',
     from: "(group.follows(node, index) && modeOf(node) === 'full')",
     to: 'group.follows(node, index)',
+    scenario: 'replicas leave a drained node',
     expected: ['does not have all of its records'],
   },
   {
@@ -39,6 +40,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/append-lane.js',
     from: 'this.#attempt++;\n        this.#sentCount = 0;',
     to: 'this.#attempt++;\n        this.#sentCount = Math.max(0, this.#sentCount - 1);',
+    scenario: 'a node is paused: publishers',
     expected: ['pause'],
   },
   {
@@ -48,6 +50,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/log/append/numbered-appends.js',
     from: "if (place !== undefined)\n                return { kind: 'stored', place };",
     to: "if (place !== undefined)\n                return 'next';",
+    scenario: 'type rocksdb is rebuilt',
     expected: ['got client-n'],
   },
   {
@@ -239,6 +242,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/controller/placement/assigned-membership.js',
     from: '!membersOf(group.status().conf).includes(node)',
     to: 'true',
+    scenario: 'replicas leave a drained node',
     expected: ['does not have all of its records'],
   },
   {
@@ -248,6 +252,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/controller/placement/assignment.js',
     from: 'listed.filter((node) => !wanted.includes(node))',
     to: '[]',
+    scenario: 'replicas leave a drained node',
     expected: ['has deleted its replica'],
   },
   {
@@ -257,6 +262,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/controller/placement/placed-routes.js',
     from: 'joined === undefined ? founders',
     to: 'true ? founders',
+    scenario: 'replicas leave a drained node',
     expected: ['after voting in term'],
   },
   {

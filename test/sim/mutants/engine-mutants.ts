@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 /** The number of seeds within which each mutant must be detected. */
 const SEEDS_MAX = 200
 
-type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to' | 'expected'>
+type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to' | 'scenario' | 'expected'>
 
 const INJECTED: readonly EngineMutant[] = [
   {
@@ -14,6 +14,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/maintenance/retention.js',
     from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom);',
     to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.unarchivedFrom);',
+    scenario: 'records expire while',
     expected: ['retained'],
   },
   {
@@ -70,6 +71,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/state/producer-table.js',
     from: 'of producers.toSorted(',
     to: 'of [].toSorted(',
+    scenario: 'idempotent producers',
     expected: ['sequences'],
   },
   {
@@ -102,6 +104,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/raft/log/file/index/index-pages.js',
     from: ' && isPageValid(bytes, segment.base, offset)',
     to: '',
+    scenario: 'indexes of segments',
     expected: ['read'],
   },
   {
@@ -118,6 +121,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/retained-view.js',
     from: "const outcome = await this.#retain(writes);\n        if (outcome === 'abandoned')\n            return;",
     to: 'const outcome = await this.#retain(writes);',
+    scenario: 'the engine stops while',
     expected: ['retained'],
   },
   {
@@ -126,6 +130,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/maintenance/topic-retention.js',
     from: 'removeTopics([name], cleared)',
     to: 'removeTopics([name], this.#removal.bound)',
+    scenario: 'busy topics are removed',
     expected: ['engine log: log n: chunk n'],
   },
   {
@@ -158,6 +163,7 @@ const INJECTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-search.js',
     from: 'Math.max(found.from, this.#cache.pinnedFrom)',
     to: 'Infinity',
+    scenario: 'more topics than the cache holds',
     expected: ['lost'],
   },
   {

@@ -20,6 +20,7 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/routed-group.js',
     from: 'if (this.#inFlight > 0)',
     to: 'if (false)',
+    scenario: 'routes switch',
   },
   {
     ...COMMON,
@@ -44,6 +45,7 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/group-server.js',
     from: 'await local.readIndex()',
     to: 'undefined',
+    scenario: 'deposed leaders resume',
   },
   {
     ...COMMON,

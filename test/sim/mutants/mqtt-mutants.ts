@@ -10,7 +10,8 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'writes.push({ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) });',
     to: 'await this.#kv.write([{ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) }], { sync: true });',
     hunt: 'single',
-    expected: ['got client-n'],
+    scenario: 'dies while its store syncs',
+    expected: ['got client-n', 'a packet id in use', 'a repeated PUBLISH has DUP'],
     seedsMax: 300,
   },
   {
@@ -60,6 +61,7 @@ export const MQTT_MUTANTS: readonly Mutant[] = [
     from: 'const begin = startPositionIn(since, log);',
     to: 'if (!since.some((known) => known.log === log))\n                continue;\n            const begin = startPositionIn(since, log);',
     hunt: 'single',
+    scenario: 'while subscribers are offline',
     expected: ['without progress'],
     seedsMax: 300,
   },

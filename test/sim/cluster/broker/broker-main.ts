@@ -2,9 +2,10 @@
 // Runs seeds of the MQTT cluster simulation, and reports how to reproduce a failure.
 import { explain, failureOf, installationFlag, kindOf } from '../../failure.ts'
 import { addReached, type Reached, reachedLine } from '../../reached.ts'
-import { runFlags, runsOf } from '../../scenario.ts'
+import { type Run, runFlags, runsOf, scenarioIn } from '../../scenario.ts'
 import type { ClusterArguments } from '../cluster-main.ts'
 import { kindsOf, minimized, type Reduction } from '../minimize.ts'
+import { BROKER_PRESETS } from './broker-presets.ts'
 import { type BrokerOptions, type BrokerResult, BrokerSimulation } from './broker-simulation.ts'
 import type { BrokerScenario } from './scenario/scenario.ts'
 import { ScenarioSimulation } from './scenario/scenario-simulation.ts'
@@ -17,26 +18,25 @@ export interface BrokerArguments extends ClusterArguments {
 /** Resolves with the exit code. Runs that scale or split have no scenarios. */
 export async function runBrokerClusters(given: BrokerArguments, { scales = false, splits = false } = {}): Promise<number> {
   const { count, hash, minimize, brief, tailLines, drawsRoles } = given
-  const scripts = scales || splits ? [] : BROKER_SCENARIOS
+  const names = scales || splits ? [] : [...BROKER_SCENARIOS.map(({ name }) => name), ...Object.keys(BROKER_PRESETS)]
   const totals = { events: 0, published: 0, deliveries: 0, stored: 0, virtualMs: 0 }
   const reached: Reached = new Map()
   const startedMs = Date.now()
-  for (const { seed, scenario } of runsOf(
-    given,
-    scripts.map(({ name }) => name),
-  )) {
-    const script = scripts.find(({ name }) => name === scenario)
+  for (const run of runsOf(given, names)) {
+    const { seed } = run
+    const script = BROKER_SCENARIOS.find(({ name }) => name === run.scenario)
     if (script !== undefined) {
       if (await play(seed, script, brief, tailLines)) continue
       return 1
     }
-    const options = { seed, scales, splits, drawsRoles, drawsInstallation: given.drawsInstallation }
+    const adapt = scenarioIn(BROKER_PRESETS, run.scenario)
+    const options = adapt === undefined ? { seed, scales, splits, drawsRoles, drawsInstallation: given.drawsInstallation } : { seed, adapt }
     let result: BrokerResult
     try {
       result = await new BrokerSimulation(options).run()
     } catch (error) {
       if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
-      else await reportFailure(minimize ? await smallest(options, error) : options, tailLines, error)
+      else await reportFailure(run, minimize ? await smallest(options, error) : options, tailLines, error)
       return 1
     }
     if (hash) process.stdout.write(`brokers ${seed} hash ${result.hash}\n`)
@@ -85,11 +85,11 @@ async function smallest(whole: BrokerOptions, failure: unknown): Promise<BrokerO
 }
 
 /** Repeats the failed run and prints its trace. */
-const reportFailure = (options: BrokerOptions, tailLines: number, error: unknown): Promise<void> =>
+const reportFailure = (run: Run, options: BrokerOptions, tailLines: number, error: unknown): Promise<void> =>
   explain(error, {
     again: new BrokerSimulation({ ...options, recording: true }),
     name: `cluster of brokers ${options.seed}`,
-    repeat: `${options.scales === true ? '--scaling' : options.splits === true ? '--splits' : '--brokers'}${options.drawsRoles === true ? '' : ' --fixed-roles'}${installationFlag(options)} --seed ${options.seed}${options.without === undefined ? '' : ' --minimize'}`,
+    repeat: `${options.scales === true ? '--scaling' : options.splits === true ? '--splits' : '--brokers'}${options.drawsRoles === true ? '' : ' --fixed-roles'}${installationFlag(options)} ${runFlags(run)}${options.without === undefined ? '' : ' --minimize'}`,
     tailLines,
     sameBy: kindOf,
   })

@@ -124,7 +124,9 @@ export class RaftChecker {
     }
     for (const entry of write.entries) {
       this.#checkEntry(node, entry)
-      if (entry.kind === 'conf') this.#checkEstablished(node, entry)
+      if (entry.kind !== 'conf') continue
+      this.#checkEstablished(node, entry)
+      if (this.#leaders.get(entry.term) === node) this.#checkMembership(node, { commit: this.#commit, term: entry.term })
     }
   }
 
@@ -292,7 +294,7 @@ export class RaftChecker {
     return [...counts].sort((a, b) => b[1] - a[1])[0]?.[0] ?? 0
   }
 
-  #checkMembership(node: NodeId, { commit, term }: GroupStatus): void {
+  #checkMembership(node: NodeId, { commit, term }: Pick<GroupStatus, 'commit' | 'term'>): void {
     const open = this.#logs.get(node)?.confChangesAbove(Math.max(commit, this.#commit)) ?? 0
     if (open > 1)
       this.#broken('membership', `node ${node}, leader of term ${term}, has ${open} changes of the membership that are not committed`)

@@ -7,6 +7,7 @@ import { FEED_SCENARIOS } from './feed-scenarios.ts'
 import { LATE_SCENARIOS } from './late-scenarios.ts'
 import { LINK_SCENARIOS } from './link-scenarios.ts'
 import { LOG_SCENARIOS } from './log-scenarios.ts'
+import { META_SPLIT_SCENARIOS } from './meta-split-scenarios.ts'
 import { NODE_SCENARIOS } from './node-scenarios.ts'
 import { PAUSE_SCENARIOS } from './pause-scenarios.ts'
 import type { BrokerScenario } from './scenario.ts'
@@ -29,5 +30,6 @@ export const BROKER_SCENARIOS: readonly BrokerScenario[] = [
   ...FEED_SCENARIOS,
   ...CLOCK_SCENARIOS,
   ...STRIPE_SCENARIOS,
+  ...META_SPLIT_SCENARIOS,
   ...TENANT_SCENARIOS,
 ]

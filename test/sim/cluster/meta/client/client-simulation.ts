@@ -13,7 +13,7 @@ import { explain, failureOf, kindOf } from '../../../failure.ts'
 import { LogCollector } from '../../../port/logger.ts'
 import { SimNetwork } from '../../../port/network.ts'
 import { SimProbe } from '../../../port/probe.ts'
-import { runsOf } from '../../../scenario.ts'
+import { runFlags, runsOf, scenarioIn } from '../../../scenario.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import { World } from '../../../world/world.ts'
 import type { ClusterArguments } from '../../cluster-main.ts'
@@ -39,6 +39,15 @@ const STREAM_LOSS_MS = 4_500
 const WAIT_MS_MAX = 120_000
 const MACHINE = { kv: { delayMs: 0.5, syncDelayMs: 2 }, disk: { delayMs: 0.5, syncDelayMs: 2 } }
 
+const FAULTS = ['crash', 'pause', 'transfer', 'slowRequests', 'slowResponses', 'slowStore', 'cutOff', 'depose', 'deposeBriefly', 'heal'] as const
+type Fault = (typeof FAULTS)[number]
+
+/** The scenarios, each with the only faults that it has. */
+const FAULT_MIXES: Readonly<Record<string, readonly Fault[]>> = {
+  'routes switch while proposals are on a slow link': ['slowRequests', 'slowRequests', 'transfer'],
+  'deposed leaders resume': ['deposeBriefly', 'heal'],
+}
+
 interface GroupProgram extends Program {
   readonly host: RaftHost
   readonly workload: ClientWorkload
@@ -49,6 +58,7 @@ export class MetaClientSimulation {
   readonly log: LogCollector
   readonly configuration: Pick<MetaConfiguration, 'peers' | 'rpc'>
   readonly #random: SimRandom
+  readonly #faults: readonly Fault[]
   readonly #peers: PeerNetwork
   readonly #rpc: RpcNetwork
   readonly #nodes: readonly ClusterNode<GroupProgram>[]
@@ -58,7 +68,8 @@ export class MetaClientSimulation {
   #assignment: ReplicaStart | undefined
   #hasFaults = true
 
-  constructor(seed: number, recording = false) {
+  constructor(seed: number, recording = false, scenario?: string) {
+    this.#faults = scenarioIn(FAULT_MIXES, scenario) ?? FAULTS
     const world = new World({ seed, recording })
     const { peers, rpc } = drawMetaConfiguration(world.random.stream('configuration'))
     this.world = world
@@ -150,23 +161,33 @@ export class MetaClientSimulation {
       const leader = group?.leader ?? random.pick(FOUNDERS)
       const user = random.pick([MOVER, CLIENT])
       const others = [...FOUNDERS, MOVER].filter((id) => id !== leader)
-      random.pick<() => void>([
-        () => this.#node(leader).crash(),
-        () => this.#node(leader).pause(random.range(100, 3_000)),
-        () => void group?.transferLeadership(random.pick(others)).catch(ignoreFailure),
-        () => this.#peers.slow(user, leader, random.range(20, 400)),
-        () => this.#peers.slow(leader, user, random.range(20, 400)),
-        () => this.#node(random.pick([leader, MOVER])).slowStore(random.pick([1, 60])),
-        () => {
-          this.#peers.heal()
-          for (const other of others) this.#peers.cut(leader, other)
-          if (random.chance(0.5)) return
-          // The leader resumes without knowing that it was deposed, and announces its old term on new streams.
-          for (const other of others) this.#peers.cut(other, leader)
-          this.#node(leader).pause(STREAM_LOSS_MS)
+      const cutOff = (): void => {
+        this.#peers.heal()
+        for (const other of others) this.#peers.cut(leader, other)
+      }
+      // The leader resumes without knowing that it was deposed. It answers on old streams, or announces its old term on new ones.
+      const depose = (pauseMs: number): void => {
+        cutOff()
+        for (const other of others) this.#peers.cut(other, leader)
+        this.#node(leader).pause(pauseMs)
+      }
+      const faults: Record<Fault, () => void> = {
+        crash: () => this.#node(leader).crash(),
+        pause: () => this.#node(leader).pause(random.range(100, 3_000)),
+        transfer: () => void group?.transferLeadership(random.pick(others)).catch(ignoreFailure),
+        slowRequests: () => this.#peers.slow(user, leader, random.range(20, 400)),
+        slowResponses: () => this.#peers.slow(leader, user, random.range(20, 400)),
+        slowStore: () => this.#node(random.pick([leader, MOVER])).slowStore(random.pick([1, 60])),
+        cutOff,
+        depose: () => depose(STREAM_LOSS_MS),
+        deposeBriefly: () => {
+          depose(random.range(1_500, 3_000))
+          // The client does not hear of the next leader either.
+          for (const other of others) this.#peers.cut(other, CLIENT)
         },
-        () => this.#peers.heal(),
-      ])()
+        heal: () => this.#peers.heal(),
+      }
+      faults[random.pick(this.#faults)]()
       this.#scheduleFault()
     })
   }
@@ -216,12 +237,13 @@ export class MetaClientSimulation {
 /** Resolves with the exit code of the command. */
 export async function runMetaClients(given: ClusterArguments): Promise<number> {
   const { count, brief, tailLines } = given
-  for (const { seed } of runsOf(given)) {
-    const failure = await failureOf(new MetaClientSimulation(seed))
+  for (const run of runsOf(given, Object.keys(FAULT_MIXES))) {
+    const { seed, scenario } = run
+    const failure = await failureOf(new MetaClientSimulation(seed, false, scenario))
     if (failure === undefined) continue
-    const scenario = { name: `meta clients ${seed}`, repeat: `--meta-clients --seed ${seed}`, tailLines, sameBy: kindOf }
+    const context = { name: `meta clients ${seed}`, repeat: `--meta-clients ${runFlags(run)}`, tailLines, sameBy: kindOf }
     if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}\n`)
-    else await explain(failure, { ...scenario, again: new MetaClientSimulation(seed, true) })
+    else await explain(failure, { ...context, again: new MetaClientSimulation(seed, true, scenario) })
     return 1
   }
   process.stdout.write(`all ${count} runs of meta clients passed\n`)
