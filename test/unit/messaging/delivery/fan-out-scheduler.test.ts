@@ -284,7 +284,7 @@ test('QoS 0 messages follow through the stored log until a fan-out has shown who
   const { store, lagTracker, endTurns } = setUp()
   for (const payload of ['a', 'b']) store.store(DURABLE, batchOf('crowd', [payload]))
   store.store(IN_MEMORY, batchOf('crowd', ['c'], 0))
-  assert.deepEqual([lagTracker.mayBeOvertaken(DURABLE), lagTracker.mayBeOvertaken(IN_MEMORY)], [true, false])
+  assert.deepEqual([lagTracker.mayBeOvertaken(DURABLE, false), lagTracker.mayBeOvertaken(IN_MEMORY, false)], [true, false])
   endTurns()
   assert.equal(lagTracker.any, false)
 })
