@@ -28,21 +28,11 @@ it('a leader that is isolated during an upload abandons its pack, and nothing is
 
 it('MQTT clients lose nothing on archived topics', () => seeds.pass(create, { where: ({ configuration }) => configuration.hasSessions }))
 
-it('4082: a search by time that ends inside a chunk does not skip the rest of that chunk', async () => {
-  await new ArchiveSimulation({ seed: 4082 }).run()
-})
-
-it('2060: a late open takes over a session with a pending will, and the connection whose will it drops is accepted', async () => {
-  await new ArchiveSimulation({ seed: 2060 }).run()
-})
-
 it('a leader writes packs early when a follower runs low on disk space', () =>
   seeds.each((seed) => new SmallFollower(seed, Number.POSITIVE_INFINITY).outgrowDisk()))
 
-it('a follower whose disk filled during an archive outage restarts and reclaims its space', async () => {
-  // The small node leads the log at first, so the next leader must hold publishers from its first moment.
-  await new SmallFollower(8).restartInOutage()
-})
+it('a follower whose disk filled during an archive outage restarts and reclaims its space', () =>
+  seeds.each((seed) => new SmallFollower(seed).restartInOutage()))
 
 it('a follower whose lag exceeds its free space starts, frees space and catches up', () =>
   seeds.each((seed) => new SmallFollower(seed).comeBackBehind()))

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Three nodes, the last with half the disk space, which only archiving can free. Covers a backend outage, a restart on a nearly full disk,
 // and catching up after downtime.
+
 import { must } from '#base/assert'
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { withSettings } from '../cluster/broker/broker-configuration.ts'
 import type { SimRandom } from '../world/random.ts'
@@ -45,6 +47,8 @@ export class SmallFollower {
   restartInOutage(): Promise<void> {
     return this.#play(async () => {
       const backend = must(this.#cluster.backends.get('first'), 'the topic has an archive')
+      // The next leader must then hold publishers from its first moment.
+      await this.#letSmallNodeLead()
       backend.state = 'down'
       await this.#world.runFor(OUTAGE_MS)
       await this.#restart()
@@ -84,6 +88,15 @@ export class SmallFollower {
       (program?.engine.defaultTenant.extent(log).end ?? 0) < this.#ledger.recordsOf(log).length
     const nodes = this.#cluster.nodes.nodes().filter((node) => this.#ledger.logs.some((log) => isBehind(node, log)))
     return nodes.map(({ id }) => `node ${id}`)
+  }
+
+  async #letSmallNodeLead(): Promise<void> {
+    const { nodes } = this.#cluster
+    const { id, program } = must(nodes.nodes().at(-1), 'there are nodes')
+    const { engine, host } = must(program, 'all nodes serve')
+    const group = GROUP.log + engine.defaultTenant.logOf('segment', TOPIC)
+    void nodes.order({ action: 'transfer', node: id, group })
+    await this.#cluster.until('the small node leads', () => (host.replicas.get(group)?.isLeader === true ? [] : ['another one does']))
   }
 
   async #restart(): Promise<void> {

@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fresh seeds of the engine simulation. FOUND lists regression seeds with their bugs.
+// Fresh seeds of the engine simulation.
 import { it } from 'node:test'
 import { FreshSeeds } from '../fresh-seeds.ts'
 import { EngineSimulation } from './engine-simulation.ts'
 
 const seeds = new FreshSeeds(import.meta.url)
-
-const FOUND: readonly (readonly [seed: number, what: string])[] = [
-  [50_094, 'a disk fault that has fired ends the process, even if another is cancelled'],
-  [112_150_839, 'emptying the log of a deleted topic spares the retained values that meta lacks'],
-]
 
 const run = async (seed: number): Promise<void> => {
   await new EngineSimulation({ seed }).run()
@@ -17,7 +12,5 @@ const run = async (seed: number): Promise<void> => {
 
 // Every seventh seed has producers of packed records.
 it('T14: acknowledged records, packed or not, are stored once and in order, and all readers agree', () => seeds.each(run, 14))
-
-for (const [seed, what] of FOUND) it(`engine ${seed}: ${what}`, () => run(seed))
 
 it('T5: an engine gives the same hash when it is run again', () => seeds.repeat((seed) => new EngineSimulation({ seed })))

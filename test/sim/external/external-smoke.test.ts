@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fresh seeds of nodes with external topics.
-import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { FreshSeeds, isSmallCluster } from '../fresh-seeds.ts'
 import { ExternalSimulation } from './external-simulation.ts'
@@ -29,9 +28,3 @@ it('a local topic goes on while the stores are down for a minute', () =>
   }))
 
 it('a run with external topics has the same trace when it is run again', () => seeds.repeat(create, { where: isSingleNode }))
-
-it("a subscriber of '#' resumes during the outage with external messages in flight, which do not hold back local ones", () =>
-  assert.doesNotReject(create(12326391).run()))
-
-it("a new subscription's retained message does not overtake a postponed one of its topic", () =>
-  assert.doesNotReject(create(607974042).run()))

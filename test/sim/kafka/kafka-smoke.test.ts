@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { FreshSeeds, isSmallCluster } from '../fresh-seeds.ts'
 import { KafkaSimulation, SharedKafkaSimulation } from './kafka-simulation.ts'
@@ -33,6 +32,3 @@ for (const [layout, where] of Object.entries({ 'one node': isSingleNode, 'a clus
 }
 
 it('a seed with Kafka clients gives the same run twice', () => seeds.repeat(create))
-
-it('a stopping broker answers ListOffsets for every partition', () =>
-  assert.doesNotReject(new SharedKafkaSimulation({ seed: 607974015 }).run()))

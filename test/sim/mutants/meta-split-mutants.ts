@@ -2,7 +2,13 @@
 // Injected bugs in the splits of data and offset groups: the ways in which a naive split loses data.
 import type { Mutant } from './mutant.ts'
 
-const COMMON = { hunt: 'brokers', scenario: 'the data group of one node is split', rule: 'T13', expected: ['got', 'deliver', 'session', 'server to'], seedsMax: 40 } as const
+const COMMON = {
+  hunt: 'brokers',
+  scenario: 'the data group of one node is split',
+  rule: 'T13',
+  expected: ['got', 'deliver', 'session', 'server to'],
+  seedsMax: 40,
+} as const
 
 export const META_SPLIT_MUTANTS: readonly Mutant[] = [
   {

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { FreshSeeds } from '../fresh-seeds.ts'
 import { PartitionSimulation } from './partition-simulation.ts'
@@ -11,7 +10,3 @@ for (const voters of [1, 3, 4])
     seeds.reach((seed) => new PartitionSimulation({ seed }), ['raft.log.move'], {
       where: ({ configuration }) => configuration.cluster.voters === voters,
     }))
-
-it('a node restarts after its replica was dropped and created again, still empty', async () => {
-  await assert.doesNotReject(new PartitionSimulation({ seed: 525391332 }).run())
-})

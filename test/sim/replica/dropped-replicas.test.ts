@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { isDeletionMarker } from '../../../src/meta/service/group/group-slot.ts'
 import { survivorsOf } from '../../unit/garbage.ts'
 import { machinesOf } from '../archive/archive-cluster.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import { SimDisk } from '../port/disk.ts'
 import { World } from '../world/world.ts'
 import { drawReplicaCluster, ReplicaCluster } from './replica-cluster.ts'
 
@@ -47,19 +49,16 @@ it('the replicas that a node has dropped are garbage-collected', async () => {
   assert.deepEqual(await survivorsOf(replicas), [])
 })
 
-it('a replica whose deletion waits for the disk acknowledges nothing when its log takes the node back', async () => {
-  const { world, cluster, node, other } = await startCluster()
-  const { nodes, run, probe } = cluster
-  let isDeleting = false
+/** Drains a node, and takes it back while `stallDeletion` holds up the deletion of one of its replicas. */
+async function returnDuringDeletion(stallDeletion: (started: Awaited<ReturnType<typeof startCluster>>) => () => boolean): Promise<void> {
+  const started = await startCluster()
+  const { world, cluster, node, other } = started
+  const { nodes, run } = cluster
   await run.finish('the other node returns', nodes.order({ action: 'drain', node: other.id, isUndone: true }))
-  probe.watch((name) => {
-    if (name !== 'raft.replica.muted' || world.eventIncarnation !== node.incarnation || isDeleting) return
-    isDeleting = true
-    node.stallDisk({ scope: 'store', syncMs: undefined }, SETTLE_MS)
-  })
-  void nodes.order({ action: 'drain', node: node.id })
-  await run.until('the node begins to delete a replica', () => isDeleting)
+  const isDeleting = stallDeletion(started)
 
+  void nodes.order({ action: 'drain', node: node.id })
+  await run.until('the node begins to delete a replica', isDeleting)
   await run.finish('the node returns', nodes.order({ action: 'drain', node: node.id, isUndone: true }))
   await run.finish('it gets all replicas back', nodes.order({ action: 'drain', node: other.id }))
   await world.runFor(2 * SETTLE_MS)
@@ -67,4 +66,29 @@ it('a replica whose deletion waits for the disk acknowledges nothing when its lo
   assert.equal(watchReplicas(node).size, 16)
   await cluster.produceToAll([node])
   await cluster.verify()
-})
+}
+
+it('a replica whose deletion waits for the disk acknowledges nothing when its log takes the node back', () =>
+  returnDuringDeletion(({ world, cluster, node }) => {
+    let isDeleting = false
+    cluster.probe.watch((name) => {
+      if (name !== 'raft.replica.muted' || world.eventIncarnation !== node.incarnation || isDeleting) return
+      isDeleting = true
+      node.stallDisk({ scope: 'store', syncMs: undefined }, SETTLE_MS)
+    })
+    return () => isDeleting
+  }))
+
+it('a replica whose deletion marker waits for the disk acknowledges nothing when its meta group takes the node back', (t) =>
+  returnDuringDeletion(({ world, node }) => {
+    let isDeleting = false
+    const { open } = SimDisk.prototype
+    t.mock.method(SimDisk.prototype, 'open', function (this: SimDisk, ...all: Parameters<typeof open>) {
+      if (!isDeletionMarker(all[0]) || world.eventIncarnation !== node.incarnation) return open.apply(this, all)
+      isDeleting = true
+      return new Promise<void>((resolve) => world.schedule('fault', node.incarnation, 2 * SETTLE_MS, resolve)).then(() =>
+        open.apply(this, all),
+      )
+    })
+    return () => isDeleting
+  }))

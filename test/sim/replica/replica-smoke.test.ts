@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { FreshSeeds } from '../fresh-seeds.ts'
 import { BandwidthSimulation } from './bandwidth-simulation.ts'
@@ -23,12 +22,6 @@ it('replicas of every kind leave and return while nodes die, and no state outliv
     (seed) => new ReturnSimulation({ seed }),
     ['stripe', 'partition', 'queue log', 'meta group'].map((kind) => `returned ${kind}`),
   ))
-
-it('a node deletes a replica that moved away while it was down', () =>
-  assert.doesNotReject(new ReturnSimulation({ seed: 607974071 }).run()))
-
-it('a meta group takes a node back while its hung disk delays the deletion of the earlier replica', () =>
-  assert.doesNotReject(new ReturnSimulation({ seed: 244823267 }).run()))
 
 it('a node behind a slow line catches up under load while unready, and all backlogs drain after an overload', () =>
   seeds.reach((seed) => new BandwidthSimulation({ seed }), ['bandwidth.far-behind']))

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { FreshSeeds } from '../fresh-seeds.ts'
 import { RetentionSimulation } from './retention-simulation.ts'
@@ -16,6 +15,3 @@ it('under changing settings, no message goes earlier than explained, and none st
   seeds.pass(create, { count: 2, where: (run) => isSingleNode(run) && !hasTenant(run) }))
 
 it("the same holds for a tenant's messages", () => seeds.pass(create, { where: (run) => isSingleNode(run) && hasTenant(run) }))
-
-it('withdrawing a held move to a short-lived archive keeps the earlier messages', () =>
-  assert.doesNotReject(new RetentionSimulation({ seed: 156_453_568 }).run()))

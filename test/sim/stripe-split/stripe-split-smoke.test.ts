@@ -9,7 +9,3 @@ const seeds = new FreshSeeds(import.meta.url)
 for (const kind of ['standalone', 'brokers', 'roles', 'queues', 'external'])
   it(`stripes are split in a run of kind ${kind}`, () =>
     seeds.reach((seed) => new StripeSplitSimulation({ seed }), ['stripe-split.routed'], { where: (run) => run.kind === kind }))
-
-it('a node whose slow disk outlasts the faults serves the final readers afterwards', async () => {
-  await new StripeSplitSimulation({ seed: 607_974_075 }).run()
-})

@@ -11,6 +11,10 @@ import { FakeLogStore, type FakePorts, fakePorts, Outcomes, RecordingMachine, se
 
 /** Frames arrive one turn after they were sent, unless the link is cut. */
 export class Wire {
+  /** How often each frame arrives. */
+  copies = 1
+  /** Snapshots whose receiver has not answered yet. */
+  openSnapshots = 0
   readonly #handlers = new Map<NodeId, TransportHandler>()
   readonly #cut = new Set<string>()
 
@@ -20,12 +24,13 @@ export class Wire {
         this.#handlers.set(node, handler)
       },
       send: (to, _traffic, frame) => {
-        setImmediate(() => this.#deliver(node, to, asOneBuffer(frame)))
+        for (let left = this.copies; left > 0; left--) setImmediate(() => this.#deliver(node, to, asOneBuffer(frame)))
       },
       sendSnapshot: async (to, header, chunks) => {
         const handler = this.#handlers.get(to)
         if (handler === undefined || this.#cut.has(`${node} ${to}`)) throw new Error('unreachable')
-        await handler.onSnapshot(node, header, chunks)
+        this.openSnapshots++
+        await handler.onSnapshot(node, header, chunks).finally(() => this.openSnapshots--)
       },
       setPeers: () => {},
       stop: async () => {
@@ -72,6 +77,11 @@ export interface Member extends FakePorts {
 export class RaftCluster {
   readonly wire = new Wire()
   readonly members = new Map<NodeId, Member>()
+  readonly #founders: readonly NodeId[]
+
+  constructor(founders: readonly NodeId[] = [1, 2, 3]) {
+    this.#founders = founders
+  }
 
   /** Starts a member, which then waits for the others. */
   add(id: NodeId, kept: Partial<Pick<Member, 'store' | 'disk' | 'machine'>> = {}): Member {
@@ -94,7 +104,7 @@ export class RaftCluster {
     const memory = { noteBulk: (bytes: number) => void bulkBytes.push(bytes) }
     const ports = { ...fake.ports, disk, random, clock, memory }
     const host = new RaftHost(ports, { durable: store }, { nodeId: id, trailingBytes: 0 }, this.wire.transport(id))
-    const group = host.createGroup({ id: 1, machine, store: 'durable', voters: [1, 2, 3] })
+    const group = host.createGroup({ id: 1, machine, store: 'durable', voters: this.#founders })
     const starting = host.start()
     starting.catch(() => {})
     const compact = (): Promise<void> => (group as GroupDriver).compact()

@@ -260,3 +260,50 @@ test('a snapshot that fails validation is not installed, and the next one is', a
   await allApplied(cluster, 'a')
   assert.deepEqual([received, machine.events.filter((event) => event.startsWith('installed')).length, back.crashes], [2, 1, []])
 })
+
+test('a forwarded command that the transport duplicates is applied once, and answered once', async () => {
+  const { cluster, leader, followers } = await startCluster()
+  cluster.wire.copies = 2
+  propose(followers[0], 'a')
+  await cluster.until(() => notified(followers[0]).length > 0)
+  propose(leader, 'b')
+  await cluster.until(() => leader.machine.commands.includes('b'))
+  assert.deepEqual([leader.machine.commands, notified(followers[0])], [['a', 'b'], ['a committed: A']])
+})
+
+test('a snapshot is answered only when it is installed, so no other is offered meanwhile (R41)', async () => {
+  const { cluster, leader, followers } = await startCluster()
+  const down = cluster.kill(followers[0].id)
+  propose(leader, 'a')
+  await allApplied(cluster, 'a')
+  await leader.compact()
+  const machine = new RecordingMachine()
+  const install = machine.install.bind(machine)
+  const waiting: (() => void)[] = []
+  machine.install = (snapshot) => new Promise<void>((resolve) => waiting.push(resolve)).then(() => install(snapshot))
+  cluster.add(down.id, { store: down.store.next(), disk: down.disk, machine })
+  await cluster.until(() => waiting.length > 0)
+
+  propose(leader, 'b')
+  await cluster.until(() => leader.machine.commands.includes('b'))
+  assert.equal(cluster.wire.openSnapshots, 1)
+
+  waiting[0]?.()
+  await allApplied(cluster, 'a', 'b')
+})
+
+test('a voter that was alone ticks again when a member is added, and so reaches one that starts later', async () => {
+  const cluster = new RaftCluster([1])
+  cluster.add(1)
+  const leader = await cluster.leader()
+  propose(leader, 'a')
+  let ticks = 0
+  await cluster.until(() => ++ticks > 50)
+  let isAdded = false
+  void leader.group.changeMembers([{ kind: 'addLearner', node: 2 }]).then(() => {
+    isAdded = true
+  })
+  await cluster.until(() => isAdded && ++ticks > 100)
+  cluster.add(2)
+  await allApplied(cluster, 'a')
+})

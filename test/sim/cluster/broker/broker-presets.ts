@@ -20,7 +20,15 @@ function withFaults(drawn: BrokerConfiguration, faults: FaultPeriods, durationMs
     faults,
     rpc: calmRpc(drawn.rpc),
     machine: { kv: { ...machine.kv, syncDelayMs: 2 }, disk: { ...machine.disk, syncDelayMs: 2 } },
-    workload: { ...workload, clients: 4, workers: 0, burstMax: 5, messagesPerClient, actionMs: (3 * durationMs) / messagesPerClient, durationMs },
+    workload: {
+      ...workload,
+      clients: 4,
+      workers: 0,
+      burstMax: 5,
+      messagesPerClient,
+      actionMs: (3 * durationMs) / messagesPerClient,
+      durationMs,
+    },
     settings: withSettings(drawn.settings, ['engine.default_model=shared', 'engine.default_replicas=3', 'engine.stripes=2']),
   }
 }

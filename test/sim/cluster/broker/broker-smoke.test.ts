@@ -17,7 +17,3 @@ it('an engine joins, a node is replaced and a disk reaches its limit under fault
   ))
 
 it('T5: a cluster of brokers gives the same hash when it is run again', () => seeds.repeat(create))
-
-it("scaling 401021: a broker's failure to end a shared subscription's record does not block subscribers on other nodes", async () => {
-  await new BrokerSimulation({ seed: 401_021, scales: true }).run()
-})

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TopicRow } from '#base/config/topic-table'
-import { ArchivePlan } from '../../../../src/engine/archive/archive-plan.ts'
+import { TopicResolver } from '#contract/topic/topic-resolver'
+import { ArchivePlan, RELEASED } from '../../../../src/engine/archive/archive-plan.ts'
 import type { Selection } from '../../../../src/engine/log/archived/selection.ts'
 import { resolverOf } from '../../contract/topic/resolvers.ts'
 
@@ -27,4 +28,13 @@ test('packs are kept for the longest current retention of any topic that they ma
   assert.equal(longest([PLANT, { filter: '#', maxAge: 900 }]), 100)
   assert.equal(longest([{ ...PLANT, filter: 'plant/7/#' }]), NEVER, 'nothing is said of the other topics any more')
   assert.equal(longest([], 50), 50)
+})
+
+test('local copies stay while a move to a short-lived archive is held, because an undo would not bring its packs back', () => {
+  const archives = [{ name: 'cold', maxAge: 100 }]
+  const before = resolverOf([], { maxAge: 900 }, archives).policy
+  const moved = resolverOf([{ filter: 'plant/#', archive: 'cold', keepLocal: 10 }], { maxAge: 900 }, archives)
+  const removed = (topics: TopicResolver) => [10, RELEASED].map((ageMs) => new ArchivePlan(topics).removedAt('plant/1', ageMs, false))
+  assert.deepEqual(removed(new TopicResolver(moved.policy, [{ id: 'move', policy: before }])), ['none', 'none'])
+  assert.deepEqual(removed(moved), ['archived', 'archived'])
 })

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { TopicDeletionTable } from '../../../../src/engine/log/state/topic-deletion-table.ts'
+import { StripeMachine } from '../../../../src/engine/log/stripe-machine.ts'
 import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { recordsOf, STORED_LOGS } from '../engine-node.ts'
 import { JsonFormat } from '../packed-samples.ts'
@@ -123,6 +124,27 @@ test('timestamp lookup works in packs, among local records, and in the gap that 
     found.push(await one.during(one.engine.defaultTenant.positionAt(SEGMENT, timeMs)))
   assert.deepEqual(found, [0, 0, 10, 20, 30, 40, 50, 60])
   assert.equal(await one.during(one.engine.defaultTenant.partitions.endOfMatching(SEGMENT, 'plant/2')), 40)
+})
+
+test('a timestamp lookup that ends inside a chunk does not skip the rest of the chunk', async () => {
+  const one = await ArchivingNode.start([PLANT, { ...PLANT, filter: 'line/2', archive: 'warm' }])
+  await one.write(SEGMENT, ['plant/1'], 30)
+  await one.pass(5 * SECOND)
+  const beganMs = one.node.clock.nowMs
+  // No timer fires between these batches, so they share a chunk.
+  for (const offsetMs of [0, 1, 2]) {
+    one.node.clock.nowMs = beganMs + offsetMs
+    await one.node.write(SEGMENT, [{ topic: 'office/1' }])
+  }
+  await one.pass(5 * SECOND)
+  // Evicts records beyond the chunk, so that the lookup must consult the packs.
+  await one.write(SEGMENT, ['line/2'], 30)
+  await one.pass(80 * SECOND)
+  const { machine } = one.engine.machines().find(({ id }) => id === SEGMENT) ?? assert.fail()
+  assert.ok(machine instanceof StripeMachine)
+  // A replica that has not evicted them yet finds the second batch in its tail.
+  const inTail = 31
+  assert.equal(await one.during(one.archives.searches.positionAt(machine, beganMs + 1, '+/1', inTail)), inTail)
 })
 
 test('timestamp lookup for a local topic does not need the archive of another topic', async () => {

@@ -488,3 +488,24 @@ describe('retention', () => {
 /** How many keys the store has of a log. */
 const storedKeys = (node: EngineNode, log: LogId): number =>
   ['m', 'p', 'r', 's', 't'].reduce((sum, kind) => sum + node.kv.count(log, kind), 0)
+
+for (const storage of STORED)
+  test(`emptying the log of a deleted topic spares a retained value that meta lacks (${storage})`, async () => {
+    const { node, log } = await withLog(storage)
+    const engine = node.engine.defaultTenant
+    // The sequence keeps the log itself from being deleted.
+    await node.write(log, [{ topic: 'a', qos: 2, sequence: 1 }])
+    node.meta.hold()
+    node.append(log, batchOf([{ ...sample('a', 'retained'), retain: true }]))
+    await node.group(log).commit()
+    await node.flush()
+
+    const removed = engine.removeTopic(storage, 'a')
+    for (let round = 0; round < 5; round++) {
+      await node.flush()
+      for (const group of node.groups.values()) await group.commit()
+    }
+    await removed
+
+    assert.deepEqual([engine.extent(log), node.crashes], [{ first: 1, end: 2 }, []])
+  })

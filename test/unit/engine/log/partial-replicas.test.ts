@@ -8,6 +8,7 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
 import { batchOf } from '../engine-node.ts'
 import { fill, order, runUntilDone } from './replica-moves.ts'
+import { standaloneStripe } from './standalone-stripe.ts'
 import { GROUP, type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
 
 async function write(cluster: StripeCluster, from: number, count: number): Promise<void> {
@@ -208,3 +209,14 @@ for (const mode of ['full', 'partial'])
     await cluster.until(() => fourth.stripe.machine.end === 200, 'the fourth has caught up')
     assert.equal(snapshots.mock.callCount(), 1)
   })
+
+test('a broker node refuses to read the records that a snapshot has skipped, and does not report them as lost', async () => {
+  const cluster = new StripeCluster('rocksdb', 1)
+  for (const id of [1, 2, 3]) cluster.begin(id)
+  await write(cluster, 1, 3)
+  const { machine } = standaloneStripe({ storage: 'rocksdb', node: 4, keepsRecords: false })
+  await machine.open()
+  await machine.install(await (await cluster.led()).stripe.machine.snapshot(4))
+
+  await assert.rejects(machine.catchUp.read({ from: 0, filters: ['#'], bytesMax: 10_000 }), { code: ERROR_CODES.notReady })
+})

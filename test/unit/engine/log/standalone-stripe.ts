@@ -31,6 +31,8 @@ export interface StandaloneStripeOptions {
   /** Set for a replica in a cluster. */
   readonly node?: number
   readonly tableTypes?: StripeDeps['tableTypes']
+  /** False for a broker node, which has only the tail. */
+  readonly keepsRecords?: boolean
   readonly pins?: EpochPins
 }
 
@@ -78,7 +80,7 @@ export function standaloneStripe({ storage, ...options }: StandaloneStripeOption
     entryCache: new EntryCache(1 << 20),
     unpacker,
     backlog: { bytesMax: 1 << 24, lingerMs: 20 },
-    keepsRecords: true,
+    keepsRecords: options.keepsRecords ?? true,
     node: options.node,
     tableTypes: options.tableTypes ?? TABLE_TYPES,
     reserve: undefined,

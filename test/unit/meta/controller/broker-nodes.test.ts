@@ -22,7 +22,10 @@ class Stored {
       get entries() {
         return known
       },
-      add: async (name, entry) => !entries.has(name) && entries.set(name, entry) !== undefined,
+      add: async (name, entry) => {
+        assert.equal(known, entries, 'a node chooses an id only when it knows the table')
+        return !entries.has(name) && entries.set(name, entry) !== undefined
+      },
       put: async (name, entry) => void entries.set(name, entry),
       remove: async (name) => entries.delete(name),
       refresh: async () => undefined,

@@ -37,7 +37,9 @@ export const META_SPLIT_SCENARIOS: readonly BrokerScenario[] = [
       await world.runUntil(splits.request({ kind: 'data', to: GROUPS, force: true }))
       for (let round = 0; round < 5 * SESSIONS; round++) await reconnectOne()
       const isDone = async (): Promise<boolean> =>
-        (await world.runUntil(splits.status())).some(({ kind, groups, split }) => kind === 'data' && groups === GROUPS && split?.state === 'done')
+        (await world.runUntil(splits.status())).some(
+          ({ kind, groups, split }) => kind === 'data' && groups === GROUPS && split?.state === 'done',
+        )
       for (const endMs = world.nowMs + SPLIT_MS_MAX; !(await isDone()); await reconnectOne())
         if (world.nowMs > endMs) throw new ScenarioFailure('the split has not finished')
 

@@ -39,7 +39,18 @@ const STREAM_LOSS_MS = 4_500
 const WAIT_MS_MAX = 120_000
 const MACHINE = { kv: { delayMs: 0.5, syncDelayMs: 2 }, disk: { delayMs: 0.5, syncDelayMs: 2 } }
 
-const FAULTS = ['crash', 'pause', 'transfer', 'slowRequests', 'slowResponses', 'slowStore', 'cutOff', 'depose', 'deposeBriefly', 'heal'] as const
+const FAULTS = [
+  'crash',
+  'pause',
+  'transfer',
+  'slowRequests',
+  'slowResponses',
+  'slowStore',
+  'cutOff',
+  'depose',
+  'deposeBriefly',
+  'heal',
+] as const
 type Fault = (typeof FAULTS)[number]
 
 /** The scenarios, each with the only faults that it has. */

@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
+import { StripeMachine } from '../../../../../src/engine/log/stripe-machine.ts'
 import { depth } from '../../../../depth.ts'
 import { batchOf, EngineNode, recordsOf, type SeenRecord, STORED_LOGS, settled } from '../../engine-node.ts'
 
@@ -274,3 +277,24 @@ for (const { storage, log: LOG } of STORED_LOGS) {
     })
   })
 }
+
+for (const call of ['read', 'fetch'] as const)
+  test(`a ${call} that fails while entries of the log are released is repeated`, async (t) => {
+    const log = STORED_LOGS[1].log
+    const before = await EngineNode.start({ tailBytes: 0 })
+    await before.write(log, [{ topic: 'a', payload: 'kept' }])
+    await before.flush()
+    const node = await before.restart()
+    const { machine } = node.engine.machines().find(({ id }) => id === log) ?? assert.fail()
+    assert.ok(machine instanceof StripeMachine)
+    const missOnce = async (): Promise<never> => {
+      t.mock.restoreAll()
+      machine.releaseBefore(1)
+      throw new PlatformError(ERROR_CODES.dataDamaged, 'the entries are gone')
+    }
+    for (const method of ['read', 'readPieces'] as const) t.mock.method(node.group(log), method, missOnce)
+
+    const records = call === 'read' ? await node.readAll(log, ['#']) : recordsOf(await node.engine.defaultTenant.fetch(log, [0]))
+
+    assert.deepEqual([records, machine.neededFrom], [[{ position: 0, topic: 'a', payload: 'kept' }], 1])
+  })

@@ -451,3 +451,67 @@ test('a node that has registered again after a fence keeps its in-flight message
   await until(() => [1, 2].every((position) => sorted([local, holder]).includes(position)))
   assert.deepEqual(sorted([local, holder]), [0, 1, 2])
 })
+
+test('messages in transit are requeued when the owner notices the end of a stream only after its node has rejoined', async (t) => {
+  const cluster = await ShareCluster.start(2)
+  t.after(() => cluster.stop())
+  const [owner, member] = [cluster.node(1), new TestMember(1)]
+  await owner.shares.pin(SHARED)
+  await cluster.node(2).join(NAME, member)
+  const group = owner.own.named(NAME) ?? assert.fail()
+  await until(() => group.connectedCount === 1)
+  const notice = cluster.dropStreams(2)
+  cluster.publish(3)
+  await until(() => group.progress()[0]?.open.length === 3)
+  const before = group.memberOf(member.uid)
+  notice(2)
+  await until(() => group.memberOf(member.uid) !== before)
+
+  notice(1)
+
+  cluster.publish(1)
+  await until(() => member.got.includes(3))
+  assert.deepEqual(sorted([member]), range(4))
+})
+
+test('a new owner fences the members of a silent node, which then cannot save messages that went to others', async (t) => {
+  const cluster = await ShareCluster.start(2)
+  t.after(() => cluster.stop())
+  const uid = await cluster.storeMember('silent', NAME)
+  const epoch = await cluster.epochOf('silent')
+  await cluster.node(1).join(NAME, new TestMember(uid, { epoch, qos: 2, persistent: true }))
+  const fencedBySave = () => cluster.meta.service.defaultTenant.saveCursors([{ uid, epoch, cursors: [] }])
+  assert.deepEqual(await fencedBySave(), [])
+  cluster.kill(1)
+  cluster.fence(1)
+
+  await cluster.node(2).join(NAME, new TestMember(1_000, { qos: 2 }))
+
+  assert.deepEqual(await fencedBySave(), [uid])
+})
+
+test('a QoS 2 message that a returning remote member has not saved goes to another member', async (t) => {
+  const cluster = await ShareCluster.start(2)
+  t.after(() => cluster.stop())
+  const [owner, remote] = [cluster.node(1), cluster.node(2)]
+  const [other, member] = [new TestMember(1, { qos: 2 }), new TestMember(2, { qos: 2, persistent: true })]
+  other.hasRoom = member.autoAck = false
+  await owner.join(NAME, other)
+  const local = (await owner.join(NAME, member)) as ClusterGroup
+  cluster.publish(2, 2)
+  await until(() => member.got.length === 2)
+  local.hold(member.uid, member.holds(local.number))
+  local.markOffline(member.uid, 2)
+  owner.shares.left(member.uid, member.clientId, new Set([local]))
+  other.hasRoom = true
+
+  const returned = new TestMember(member.uid, { epoch: 2, qos: 2, persistent: true, windowMax: 1 })
+  const group = (await remote.shares.pin(SHARED)) ?? assert.fail()
+  returned.restore(group.number, [{ log: LOG, position: 0, qos: 2 }])
+  group.addMember(returned, returned.target)
+  await until(() => owner.own.named(NAME)?.connectedCount === 2)
+
+  cluster.publish(1, 2)
+  await until(() => other.got.includes(2))
+  assert.deepEqual(sorted([other]), [1, 2])
+})

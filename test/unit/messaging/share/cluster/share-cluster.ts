@@ -206,6 +206,15 @@ export class ShareCluster {
     for (const wire of this.#wires) if ([one, other].includes(wire.from) && [one, other].includes(wire.to)) wire.break(unreachable(wire.to))
   }
 
+  /** Silently breaks the streams of a node. Returns a function by which either end notices that. */
+  dropStreams(id: number): (noticing: number) => void {
+    const dropped = this.#wires.filter(({ from, to, isEnded }) => !isEnded && (from === id || to === id))
+    for (const wire of dropped) wire.isEnded = true
+    return (noticing) => {
+      for (const { from, to, listener } of dropped) if (from === noticing) listener?.onEnd(unreachable(to))
+    }
+  }
+
   clientOf(from: number): RpcClient {
     const handler = (to: number, call: string): RpcService | undefined => this.services.get(to)?.get(call.split('/')[0] as string)
     return {
@@ -268,6 +277,8 @@ export class ShareNode {
   hasLateLog = false
   /** The number of upcoming cursor saves that fail. */
   failingSaves = 0
+  /** A starting node has no incarnation yet. */
+  isRegistered = true
 
   constructor(cluster: ShareCluster, id: number, changes: Partial<ShareSettings>) {
     this.id = id
@@ -321,10 +332,13 @@ export class ShareNode {
     const registered = new Map<string, RpcService>()
     cluster.services.set(id, registered)
     const server: RpcServer = { register: (name, service) => void registered.set(name, service) }
+    const incarnation = (): BrokerIdentity => must(this.isRegistered ? this.identity : undefined, 'the node has registered')
     const liveness = {
       hasMetadata: true,
       isIsolated: false,
-      incarnation: this.identity,
+      get incarnation() {
+        return incarnation()
+      },
       renew: async () => this.identity,
       isFenced: ({ node, bootEpoch }: BrokerIdentity) => cluster.fenced.has(node) && bootEpoch === 1,
       watch: ({ fenced }: { fenced(): void }) => void cluster.fencedListeners.push(fenced),
