@@ -102,7 +102,7 @@ test('a node is migrated although it is killed at every step, and so is its earl
   await inTenant('PUT', '/topic-settings/short', { settings: SHORT })
   await inTenant('POST', '/kafka/topics', { name: 'ticks', partitions: 1 })
   await (await KAFKA.connect(node, loginOf('acme+eve'))).publish('ticks', 'of acme')
-  await node.api.ask('PUT', '/tenants/acme/suspension')
+  await node.api.ask('PUT', '/tenants/acme/suspend')
   await node.api.set('csv', { type: 'http', filter: 'cells', url: sink.url, body: '${payload}', headers: { 'content-type': 'text/csv' } })
   await node.api.set('each', EACH)
   await node.api.set('timed', TIMED)
@@ -120,7 +120,7 @@ test('a node is migrated although it is killed at every step, and so is its earl
     assert.deepEqual([await outputs(), await register('a', 'b', 'c')], ["'=", 409])
     const { settings: ofTenant } = (await node.api.ask('GET', '/tenants/acme')) as { settings: object }
     assert.deepEqual(ofTenant, { stored_bytes: 2 ** 30, on_full: 'drop-oldest', exact_max_bytes: false, count_all_bytes: false })
-    await node.api.ask('DELETE', '/tenants/acme/suspension')
+    await node.api.ask('DELETE', '/tenants/acme/suspend')
     await eventually(async () => assert.deepEqual(await valuesIn('ticks', 'acme+eve'), ['of acme']))
     await untilRetentionHasRun(node)
     assert.deepEqual([await valuesIn('ticks'), await valuesIn('ticks', 'acme+eve')], [['tick'], ['of acme']])
