@@ -23,7 +23,7 @@ import type { SharedFilter } from './share-filter.ts'
 import { ShareGroup, type ShareServices } from './share-group.ts'
 import { createSharePolicy, type SharePolicyName } from './share-policy.ts'
 import type { ShareRegistry } from './share-registry.ts'
-import { heldOf, progressOf, readStoredShares, type StoredMember, type StoredShare, unheld } from './stored-shares.ts'
+import { heldByMembers, progressOf, readStoredShares, type StoredMember, type StoredShare, unheld } from './stored-shares.ts'
 
 export interface ShareSettings {
   readonly sharedPolicy: SharePolicyName
@@ -464,10 +464,8 @@ export class ShareGroups implements ShareRegistry {
     this.pinExisting(group)
     if (!isNew) this.#parking.track(group)
     const offline = members.filter(({ uid }) => !elsewhere.uids.has(uid))
-    for (const member of offline) {
-      group.markOffline(member.uid, member.qos, member.epoch)
-      group.hold(member.uid, heldOf(member, session.uid))
-    }
+    for (const member of offline) group.markOffline(member.uid, member.qos, member.epoch)
+    for (const [uid, records] of heldByMembers(offline, session.uid, elsewhere.held)) group.hold(uid, records)
     // A member's node may die before it rejoins, and the group must not be deleted as empty then.
     for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.markOffline(uid, qos, elsewhere.epochs.get(uid))
     const progress = this.progressOf(shared, cursors)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the stored state of shared subscriptions from the meta service. A group's cursors are saved before its members', so they cover
 // every record that a member holds or has finished. An open record that no member holds belonged to a client that is gone.
-import type { LogDescription, LogId, Position } from '#contract/client/engine-client'
+import type { LogDescription, LogId } from '#contract/client/engine-client'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { ShareProgress } from '#contract/client/share-client'
 import { type BrokerIdentity, type Cursor, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'
@@ -68,10 +68,33 @@ function collect({ session, subscriptions, cursors }: StoredSession, members: Ma
 }
 
 /** A member's in-flight records of the group whose record uid is `share`. */
-export const heldOf = ({ cursors }: StoredMember, share: number): readonly HeldRecord[] =>
+const inFlightOf = ({ cursors }: StoredMember, share: number): readonly HeldRecord[] =>
   cursors.flatMap(({ log, inFlight }) =>
     inFlight.filter((entry) => entry.share === share).map(({ position, qos }): HeldRecord => ({ log, position, qos })),
   )
+
+/**
+ * The in-flight records of each member, by uid. A session still lists a QoS 1 record that went to another member while it was offline.
+ * Each record therefore gets one holder, or requeueing it for the former would repeat it beside the latter's QoS 2 delivery.
+ */
+export function heldByMembers(
+  members: readonly StoredMember[],
+  share: number,
+  elsewhere: readonly HeldRecord[],
+): ReadonlyMap<number, readonly HeldRecord[]> {
+  const listed = members.map((member) => [member.uid, inFlightOf(member, share)] as const)
+  const atQos2 = listed.flatMap(([, records]) => records.filter(({ qos }) => qos === 2))
+  const claimed = new Set([...elsewhere, ...atQos2].map(keyOf))
+  const held = new Map<number, readonly HeldRecord[]>()
+  for (const [uid, records] of listed) {
+    const kept = records.filter((record) => record.qos === 2 || !claimed.has(keyOf(record)))
+    for (const record of kept) claimed.add(keyOf(record))
+    held.set(uid, kept)
+  }
+  return held
+}
+
+const keyOf = ({ log, position }: HeldRecord): string => `${log} ${position}`
 
 /**
  * A group's saved progress. A log missing from its cursors is newer than the save and is read from the start. So is one of `rehashed`,
@@ -95,9 +118,8 @@ export function progressOf(
 
 /** Dispatched records that no remaining member holds. None was sent at QoS 2, or its session would have saved it. */
 export function unheld(progress: readonly ShareProgress[], held: readonly HeldRecord[]): readonly HeldRecord[] {
-  const positions = new Map<LogId, Set<Position>>()
-  for (const { log, position } of held) positions.set(log, (positions.get(log) ?? new Set()).add(position))
-  return progress.flatMap(({ log, open }) =>
-    open.filter((position) => !positions.get(log)?.has(position)).map((position): HeldRecord => ({ log, position, qos: 1 })),
-  )
+  const claimed = new Set(held.map(keyOf))
+  return progress
+    .flatMap(({ log, open }) => open.map((position): HeldRecord => ({ log, position, qos: 1 })))
+    .filter((record) => !claimed.has(keyOf(record)))
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StoredSession } from '#contract/client/meta-client'
 import { type Cursor, type InFlight, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'
-import { heldOf, progressOf, readStoredShares, unheld } from '../../../../src/messaging/share/stored-shares.ts'
+import { heldByMembers, progressOf, readStoredShares, unheld } from '../../../../src/messaging/share/stored-shares.ts'
 
 const entry = (position: number, share?: number, qos: 1 | 2 = 1): InFlight => ({
   position,
@@ -25,6 +25,7 @@ const session = (tenant: string, clientId: string, uid: number): Session => ({
   disconnectedAtMs: 0,
   will: undefined,
 })
+const member = (uid: number, ...cursors: readonly Cursor[]) => ({ uid, epoch: 1, owner: undefined, clientId: `m${uid}`, qos: 2, cursors })
 const subscription = (filter: string, qos: number) => ({ filter, qos, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
 
 test('groups are loaded page by page from both group records and member sessions', async () => {
@@ -60,17 +61,23 @@ test('groups are loaded page by page from both group records and member sessions
 })
 
 test('a member recovers its in-flight messages of the group in every log', () => {
-  const member = {
-    uid: 1,
-    epoch: 1,
-    owner: undefined,
-    clientId: 'm',
-    qos: 2,
-    cursors: [cursor(0, 9, entry(3, 10), entry(4), entry(5, 11)), cursor(2, 4, entry(1, 10, 2))],
-  }
-  assert.deepEqual(heldOf(member, 10), [
+  const members = [member(1, cursor(0, 9, entry(3, 10), entry(4), entry(5, 11)), cursor(2, 4, entry(1, 10, 2)))]
+  assert.deepEqual(heldByMembers(members, 10, []).get(1), [
     { log: 0, position: 3, qos: 1 },
     { log: 2, position: 1, qos: 2 },
+  ])
+})
+
+test('a message that several sessions list has one holder, which is the one that has it at QoS 2 or on a live node', () => {
+  const members = [
+    member(1, cursor(0, 9, entry(1, 10), entry(2, 10), entry(3, 10))),
+    member(2, cursor(0, 9, entry(1, 10, 2), entry(2, 10)), cursor(1, 9, entry(3, 10))),
+  ]
+  const held = heldByMembers(members, 10, [{ log: 0, position: 3, qos: 1 }])
+  assert.deepEqual(held.get(1), [{ log: 0, position: 2, qos: 1 }])
+  assert.deepEqual(held.get(2), [
+    { log: 0, position: 1, qos: 2 },
+    { log: 1, position: 3, qos: 1 },
   ])
 })
 
