@@ -20,7 +20,8 @@ class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> imp
   listen(listener: WireListener): void {
     this.listener = listener
     this.call.on('data', (message: Buffer) => this.listener?.onMessage(message))
-    this.call.once('end', () => this.takeListener()?.onEnd())
+    // When its connection is lost, a server's call emits 'end' too, and 'cancelled' only later in the same turn.
+    this.call.once('end', () => setImmediate(() => this.takeListener()?.onEnd()))
   }
 
   write(message: Gathered, written: () => void): boolean {

@@ -53,10 +53,12 @@ it('a snapshot resumes over a line that never carries the whole of it', async (c
   assert.ok(line.breaks >= 3)
 })
 
-it('a snapshot goes by gRPC where a dedicated socket is refused', async (context) => {
+it('a snapshot goes by gRPC where a dedicated socket is refused, and resumes there too', async (context) => {
   refuseSockets(context)
-  const { two, arrivesWhole } = await setUp(context)
+  const { one, two, arrivesWhole } = await setUp(context)
+  const line = await breakAfter(context, one, two, 3.9 * MIB)
   assert.ok(await arrivesWhole())
+  assert.ok(line.breaks >= 1)
   assert.equal(two.counts.get(SOCKET_STREAMS), undefined)
 })
 
