@@ -202,7 +202,7 @@ function localArchives(
   }
 }
 
-/** The other nodes that store data. Before placement this node replicates every group, and older nodes cannot export theirs. */
+/** The other nodes that store data. Before placement this node replicates every group. */
 function peersOf({ clock }: Ports, cluster: BackupCluster | undefined): ReadonlyMap<number, RemoteGroupSource> {
   if (cluster?.groupRoutes.isPlaced !== true) return new Map()
   return new Map(

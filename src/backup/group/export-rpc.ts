@@ -3,8 +3,8 @@
 // pages form a stream in the backup format, so truncation and corruption are detected.
 //
 //   leaders := nothing -> JSON of LedGroups          open  := tables only u8 | count u16 | group u32 * -> id
-//   read    := id -> page, empty at the end          close := id -> nothing
 //   readAt  := offset u64 | bytes at most u32 | id -> bytes, empty at the end. Can be repeated
+//   close   := id -> nothing
 //   hold    := held -> group u32 *                   openHeld := held -> id          release := cut -> nothing
 //   held    := length u8 | cut | group u32 *
 //   openEntries := (group u32 | previous index u64 | its term u64 | last index u64 | its term u64)* -> id
@@ -40,8 +40,8 @@ const RETRY_MS = 250
 const READ_TARGET_MS = 1_000
 const READ_BYTES_MIN = 16 * 1024
 const READ_AT_HEADER_BYTES = 12
-/** Begins the ids of a host that serves `readAt`. Those of 0.2.0 are hexadecimal. */
-const RESUMABLE = 'r'
+/** Release 0.4.0 calls `readAt` only for ids that begin with this. */
+const ID_PREFIX = 'r'
 const EMPTY = Buffer.alloc(0)
 
 export class ExportService implements Component {
@@ -61,7 +61,6 @@ export class ExportService implements Component {
       ['openHeld', async (request) => this.#open(this.#runningSource().heldRecords(...decodeHeld(request)))],
       ['openEntries', async (request) => this.#open(this.#runningSource().entriesAfter(decodeRanges(request)))],
       ['release', (cut) => source.release(cut.toString()).then(() => EMPTY)],
-      ['read', async (id) => await this.#exportOf(id).read()],
       ['readAt', (request) => this.#readAt(request)],
       ['close', (id) => this.#close(id.toString())],
     ])
@@ -86,7 +85,7 @@ export class ExportService implements Component {
     if (this.#exports.size >= EXPORTS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the node already serves ${EXPORTS_MAX} backups and snapshots`)
     const pages = paged(encodeRecords(records))
-    const id = RESUMABLE + this.#ports.random.bytes(8).toString('hex')
+    const id = ID_PREFIX + this.#ports.random.bytes(8).toString('hex')
     this.#exports.set(id, new OpenExport(this.#ports.clock, pages, () => void this.#close(id)))
     return Buffer.from(id)
   }
@@ -149,8 +148,7 @@ export class RemoteGroupSource implements GroupSource {
   async *#pages(method: 'open' | 'openHeld' | 'openEntries', request: Buffer): AsyncGenerator<Buffer, void> {
     const id = await this.#call(method, request, QUERY_MS)
     try {
-      if (id.toString().startsWith(RESUMABLE)) return yield* this.#resumablePages(id)
-      for (let page = await this.#call('read', id, READ_MS); page.length > 0; page = await this.#call('read', id, READ_MS)) yield page
+      yield* this.#resumablePages(id)
     } finally {
       // An export that cannot be closed expires.
       await this.#call('close', id, QUERY_MS).catch((error: unknown) => {

@@ -19,15 +19,15 @@ export class OpenExport {
     this.#timeout = new ProgressTimeout(clock, IDLE_MS_MAX, onIdle)
   }
 
-  /** The bytes from `offset` to the end of their page, or without it the next page. Empty at the end. */
-  async read(offset?: number): Promise<Buffer> {
+  /** The bytes from `offset` to the end of their page. Empty at the end. */
+  async read(offset: number): Promise<Buffer> {
     this.#timeout.progressed()
     this.#page = this.#page.then(async (page) => {
       const end = page.start + page.bytes.length
-      return (offset ?? end) === end ? { start: end, bytes: (await this.#pages.next()).value ?? EMPTY } : page
+      return offset === end ? { start: end, bytes: (await this.#pages.next()).value ?? EMPTY } : page
     })
     const { start, bytes } = await this.#page
-    const at = (offset ?? start) - start
+    const at = offset - start
     if (at < 0 || at > bytes.length) throw new PlatformError(ERROR_CODES.invalid, 'a group export was read out of order')
     return bytes.subarray(at)
   }

@@ -40,7 +40,7 @@ export async function callWithEffects(
       return { kind: 'failed', problem: 'nothing was changed', isUsage: false, code: ERROR_CODES.conflict.name }
     }
   } else if (command.shows === 'nothing' || command.shows === 'erasure') {
-    // Such a route may have no reply to carry the effects. An older node refuses the dry run, and the change reports any other failure.
+    // Such a route may have no reply to carry the effects. If the dry run fails, the change itself reports the failure.
     const preview = await callAdmin(shell, target, command, { ...dryRun, idleTimeoutMs: WARNING_MS_MAX })
     if (preview.kind === 'done') expected = effectsIn(preview.reply)
   }

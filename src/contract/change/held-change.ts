@@ -17,7 +17,7 @@ export interface HeldChange {
 /** A node never edits the operator's file, so for a change made there it returns the lines to put back, and the hold continues. */
 export type UndoOutcome = { readonly kind: 'restored' } | { readonly kind: 'edit-file'; readonly lines: string }
 
-/** A component that holds changes. It stores each hold with its own state, where release 0.2.0 ignores it. */
+/** A component that holds changes. It stores each hold with its own state. */
 export interface ChangeHolder {
   /** From this node's cache. */
   heldChanges(): readonly HeldChange[]

@@ -105,7 +105,6 @@ export interface MetaAdminClient {
   assignments(): Promise<readonly GroupAssignment[]>
   /** The moves in progress, sorted by group. */
   moves(): Promise<readonly ReplicaMove[]>
-  /** Release 0.2.0 rejects this call. */
   upgrade(): Promise<UpgradeSummary>
   /** Applies one change to all `nodes` at once. Leader only. Resolves when committed and in effect. */
   changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void>

@@ -23,7 +23,7 @@ interface LogReport {
   readonly end: number
   readonly bytes: number
   readonly indexBytes: number
-  readonly indexFileBytes?: number
+  readonly indexFileBytes: number
   readonly topics: number
   readonly sequences: number
   readonly damaged: readonly { readonly from: number; readonly to: number }[]
@@ -54,15 +54,10 @@ const LOG = z
     firstOffset: z.number().int(),
     endOffset: z.number().int(),
     bytes: z.number().int(),
-    indexBytes: z
-      .number()
-      .int()
-      .optional()
-      .describe('Approximate disk space of the index, which `bytes` leaves out. Absent on older nodes.'),
+    indexBytes: z.number().int().describe('Approximate disk space of the index, which `bytes` leaves out.'),
     indexFileBytes: z
       .number()
       .int()
-      .optional()
       .describe('The part of `indexBytes` that is in index files. The rest is in RocksDB, and no size limit counts it.'),
     topics: z.number().int(),
     unreleased: z.number().int().describe('QoS 2 messages whose packet id is not released yet.'),
@@ -161,8 +156,7 @@ const toResponse = (node: number, report: LogReport): z.input<typeof LOG> => ({
   firstOffset: report.start,
   endOffset: report.end,
   bytes: report.bytes,
-  // Older nodes send a figure of another meaning, without `indexFileBytes`.
-  indexBytes: report.indexFileBytes === undefined ? undefined : report.indexBytes,
+  indexBytes: report.indexBytes,
   indexFileBytes: report.indexFileBytes,
   topics: report.topics,
   unreleased: report.sequences,

@@ -34,7 +34,7 @@ export interface FoundSequences {
   readonly log: LogId
   readonly publisher: number
   readonly sequences: readonly number[]
-  /** The records' positions, if a restore has retired one of the sequences. Release 0.2.0 does not send this. */
+  /** The records' positions, if a restore has retired one of the sequences. */
   readonly positions?: readonly number[]
 }
 

@@ -129,8 +129,8 @@ async function withExternalPayloads(machine: StripeMachine, name: string, size: 
 
 export interface TopicPresence {
   readonly isStored: boolean
-  /** Whether the log has unreleased publisher sequences. Releases before 0.4.0 do not send this. */
-  readonly hasSequences?: boolean
+  /** Whether the log has unreleased publisher sequences. */
+  readonly hasSequences: boolean
 }
 
 /** Undefined if the topic is neither in the dictionary nor covered by an archive. A fully archived topic has left the dictionary. */

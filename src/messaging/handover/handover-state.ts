@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A tenant's placement plan, its handover in progress and the boundaries of earlier ones, in a table that release 0.2.0 ignores. Every
-// transition is one compare-and-set of the whole state.
+// A tenant's placement plan, its handover in progress and the boundaries of earlier ones. Every transition is one
+// compare-and-set of the whole state.
 import { arrayOf, isCount, isString, objectOf, optional } from '#base/text/json-shape'
 import type { ConfirmedExtent, HandoverBoundaries, LogId, Position } from '#contract/client/engine-client'
 import type { Boundary, SealedLogs } from '#contract/client/handover-client'

@@ -25,8 +25,6 @@ class Host {
   isDown = false
   /** Larger replies are lost. */
   replyBytesMax = Number.POSITIVE_INFINITY
-  /** Hides from the reader that the host can repeat a read. */
-  isOld = false
   produced = 0
   openExports = 0
   /** Part of every key, as a stand-in for the content. */
@@ -122,11 +120,9 @@ async function startCluster(barrier?: Barrier) {
     await new ExportService({ clock: hostClock, random: new SimRandom(1) }, { register: (_, one) => services.push(one) }, host).start()
     const unary = async (_: number, call: string, request: Buffer): Promise<Buffer> => {
       if (host.isDown) throw new PlatformError(ERROR_CODES.unreachable, 'connection refused')
-      const isOpening = call.endsWith('/open')
-      const sent = host.isOld && /read$|close$/.test(call) ? Buffer.from(`r${request}`) : request
-      const reply = await must(services[0]?.unary.get(call.replace(/.*\//, '')), 'the method exists')(sent, { nodeId: 1, bootEpoch: 1 })
+      const reply = await must(services[0]?.unary.get(call.replace(/.*\//, '')), 'the method exists')(request, { nodeId: 1, bootEpoch: 1 })
       if (reply.length > host.replyBytesMax) throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the connection broke')
-      return host.isOld && isOpening ? reply.subarray(1) : reply
+      return reply
     }
     peers.set(host.node, new RemoteGroupSource({ unary }, new SkippingClock(), host.node))
   }
@@ -205,10 +201,9 @@ test('a host that is cut off within a group fails the backup, and later releases
   assert.equal(first.openExports, 0)
 })
 
-test('a read whose reply is lost is repeated with a smaller size, and a host of 0.2.0 is read page by page', async () => {
-  const { collect, meta, first } = await startCluster()
+test('a read whose reply is lost is repeated with a smaller size', async () => {
+  const { collect, first } = await startCluster()
   first.replyBytesMax = 100_000
-  meta.isOld = true
   assert.deepEqual(await collect(), ['2@2', '3@2', '1@1', '4@3', '5@3'])
 })
 
