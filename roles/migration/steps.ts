@@ -11,6 +11,7 @@ import type { Archives } from '#contract/client/pack-store'
 import { type ConfigFacts, keptKafkaAges, TopicSettings } from '#messaging'
 import type { MetaService, StoredSettings } from '#meta'
 import { loadKafkaTopics } from '#protocol'
+import { machineTimeZone } from '#search'
 
 export interface MigrationDeps {
   readonly meta: Pick<MetaService, 'versions' | 'compatibility' | 'openSettings' | 'interruptStart'>
@@ -57,7 +58,7 @@ const loggerOf = ({ logger }: Ports, tenant: string | undefined): Ports['logger'
   tenant === undefined ? logger : logger.scope(`tenant ${tenant}`)
 
 function keepConnectorResults({ ports, forEachTenant }: StepContext): Promise<void> {
-  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions()
+  const timeZone = machineTimeZone()
   return forEachTenant((settings, tenant) => migrateConnectors(settings, { timeZone, logger: loggerOf(ports, tenant) }))
 }
 

@@ -39,7 +39,7 @@ export const CORE = [
   'cluster/released/version-floor',
   'cluster/released/rollback',
   'cluster/released/upgrade-history',
-  'cluster/released/migration',
+  'cluster/released/migrated-installation',
   'cluster/nodes/rolling-upgrade',
   'cluster/nodes/all-protocols-failover',
   'cluster/disk/durability',

@@ -335,7 +335,7 @@ export const EFFECTS_ALLOWED: readonly string[] = [
   'src/runtime/',
   'src/server/grpc/',
   'src/console/',
-  // Uses Date and Intl only with an explicit time, zone and locale, except to name the machine's zone in advice.
+  // Uses Date and Intl only with an explicit time, zone and locale, except to name the machine's zone in the migration.
   'src/search/function/time-zone.ts',
   // Calls zlib synchronously, which is deterministic. The search thread runs it too, and has no ports.
   'src/schema/format/sparkplug-compression.ts',

@@ -11,7 +11,6 @@ import type { Logger } from '#base/port/logger'
 import { isJsonObject } from '#base/text/json'
 import type { KvAction, KvClient, KvItem } from '#contract/client/kv-client'
 import type { TenantMeta } from '#contract/client/tenant-meta'
-import { isTimeZone } from '#search'
 import { PROGRESS_PREFIX } from '../run/progress-store.ts'
 import { ENTRY_PREFIX, entryOf, HOLD_PREFIX, HOLDS_HEAD, lacksFlag, needsMigration, type Row, rowOf, tableOf } from './stored-rows.ts'
 import { changesOf, type TableChange, withChanges } from './table-changes.ts'
@@ -35,8 +34,7 @@ const MESSAGES: Readonly<Record<TableChange['cause'], string>> = {
 
 /** Must resolve before the tenant's connectors start on this node. Rejects only as calls of the store do, and can then be repeated. */
 export async function migrateConnectors({ kv }: Pick<TenantMeta, 'kv'>, { timeZone, logger }: MigrationOptions): Promise<void> {
-  // A machine whose zone is unknown runs in UTC.
-  const deps = { kv, logger, timeZone: timeZone && isTimeZone(timeZone) ? timeZone : 'UTC' }
+  const deps = { kv, logger, timeZone }
   for (const item of await itemsAt(kv, HOLD_PREFIX)) await migrateHold(deps, item)
   for (const item of await itemsAt(kv, ENTRY_PREFIX)) await migrateEntry(deps, item)
 }

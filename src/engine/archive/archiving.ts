@@ -138,16 +138,9 @@ export class Archiving {
     }
     const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, isListed)
     const { cleanupOf, policyOf, removedLogs } = deps
-    const { wholePacksBeforeMs } = options
-    const state = {
-      cleanupOf,
-      policyOf,
-      wholePacksBeforeMs,
-      plan: () => this.#plan,
-      owner: () => owner.get(),
-      isStopping: () => this.#isStopping,
-    }
-    const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...state }
+    const rules = { cleanupOf, policyOf, wholePacksBeforeMs: options.wholePacksBeforeMs }
+    const state = { plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
+    const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...rules, ...state }
     this.#context = context
     this.reads = new ArchivedReads(context, deps.unpacker)
     this.searches = new ArchivedSearches(context, this.reads)

@@ -63,7 +63,7 @@ export function isTimeZone(name: string): boolean {
   }
 }
 
-/** Only for advice to operators: no result may depend on it. A machine whose zone is unknown runs in UTC. */
+/** Only for migrating connectors: no result may depend on it. A machine whose zone is unknown runs in UTC. */
 export function machineTimeZone(): string {
   const { timeZone = 'UTC' } = new Intl.DateTimeFormat().resolvedOptions()
   return isTimeZone(timeZone) ? timeZone : 'UTC'

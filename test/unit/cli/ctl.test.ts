@@ -37,7 +37,7 @@ describe('ctl cluster status', () => {
     cluster.down.add(3)
     const { isDone, out } = await run(cluster, 'status')
     assert.ok(isDone)
-    assert.match(out, /^3 nodes, 2 groups, cluster version 10\n/)
+    assert.match(out, /^3 nodes, 2 groups, cluster version 12\n/)
     assert.match(out, /\n1 +h1:1 +up +1 +2 +0 +2 +0\n/)
     assert.match(out, /\n2 +h2:1 +up +1 +2 +0 +0 +6\n/)
     assert.match(out, /\n3 +h3:1 +down +- +0 +1 +0 +-\n/)

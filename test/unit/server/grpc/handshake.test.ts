@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Peer authentication: the node handshake, secrets and certificates (M4, R35).
-
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -43,11 +42,11 @@ describe('node handshake', () => {
   })
 
   it('a connected node is cut off in both directions when the cluster version passes its program', async (context) => {
-    const [one, two] = await pair(context, { programVersion: 11 }, { programVersion: 10 })
+    const [one, two] = await pair(context, { programVersion: VERSION_FLOOR + 1 }, { programVersion: VERSION_FLOOR })
     one.send(2, 'before')
     two.send(1, 'before')
     await Promise.all([one, two].map((node) => node.until(() => node.frames.length > 0)))
-    one.known.clusterVersion = 11
+    one.known.clusterVersion = VERSION_FLOOR + 1
     two.send(1, 'after')
     for (const node of [one, two]) await node.until(() => node.reasons().some((reason) => /version .*node 2/.test(reason)))
     one.unreachable.length = 0

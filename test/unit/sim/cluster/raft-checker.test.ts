@@ -153,8 +153,7 @@ describe('the invariants of a group', () => {
     checker.status(1, 1, status('leader', 2, 1))
     write(1, [entry(2, 2, 'a', 'conf')])
     checker.status(1, 1, status('leader', 2, 1, 2))
-    write(1, [entry(3, 2, 'b', 'conf')])
-    breaks('membership', () => checker.status(1, 2, status('leader', 2, 1, 3)))
+    breaks('membership', () => write(1, [entry(3, 2, 'b', 'conf')]))
   })
 
   it('a leader changes the membership only after it has committed an entry of its term (R33)', () => {

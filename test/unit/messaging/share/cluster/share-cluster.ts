@@ -288,21 +288,7 @@ export class ShareNode {
     const store: ShareClient & { logs(): readonly []; logsOf(): readonly [] } = {
       logs: () => [],
       logsOf: () => [],
-      openShare: async (filter, sink, progress) => {
-        const source = {
-          log: LOG,
-          catchUp: log,
-          get end() {
-            return log.end
-          },
-        }
-        return this.table.open(
-          filter,
-          sink,
-          this.hasLateLog ? [source, { ...source, log: LATE_LOG, end: log.end, isDedicated: true }] : [source],
-          progress,
-        )
-      },
+      openShare: async (filter, sink, progress) => this.table.open(filter, sink, this.#sourcesOf(log), progress),
     }
     this.saver = new CursorSaver(
       {
@@ -351,6 +337,17 @@ export class ShareNode {
       { liveness, server, client: cluster.clientOf(id), others },
       cluster.counterStart,
     )
+  }
+
+  #sourcesOf(log: ShareCluster['log']) {
+    const source = {
+      log: LOG,
+      catchUp: log,
+      get end() {
+        return log.end
+      },
+    }
+    return this.hasLateLog ? [source, { ...source, log: LATE_LOG, isDedicated: true }] : [source]
   }
 
   async join(name: string, member: TestMember): Promise<JoinedGroup> {

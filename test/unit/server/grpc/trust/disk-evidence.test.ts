@@ -77,22 +77,22 @@ describe('evidence about disks', () => {
     const { evidence: _, ...released } = hello(await restart(two), one)
     await assert.rejects(
       one.registry.admit({ ...released, programVersion: 0 }, true),
-      /node 2 runs a release before 0\.2\.0.*upgrade all nodes to 0\.2\.0 first/,
+      /node 2 runs a release before 0\.4\.0.*upgrade all nodes to 0\.4\.0 and finalize/,
     )
-    await assert.rejects(one.registry.admit({ ...released, isOperator: true }, true), /from a release before 0\.2\.0/)
+    await assert.rejects(one.registry.admit({ ...released, isOperator: true }, true), /from a release before 0\.4\.0/)
     assert.deepEqual(one.file.get(2), before)
   })
 
   it('a node below the cluster version is refused, also after a restart, but a command of its release is not', async () => {
     const [one, two] = await members()
-    await one.file.rememberClusterVersion(10)
+    await one.file.rememberClusterVersion(12)
     await call(two, one)
-    await one.file.rememberClusterVersion(11)
+    await one.file.rememberClusterVersion(13)
     const restarted = await restart(one)
     const previous = hello(two, restarted)
-    await assert.rejects(restarted.registry.admit(previous, true), /runs at version 11, and the program of node 2 knows 10/)
+    await assert.rejects(restarted.registry.admit(previous, true), /runs at version 13, and the program of node 2 knows 12/)
     await restarted.registry.admit({ ...previous, programVersion: 0, isOperator: true }, true)
-    await restarted.registry.admit({ ...previous, programVersion: 11 }, true)
+    await restarted.registry.admit({ ...previous, programVersion: 13 }, true)
   })
 
   it('a node with an empty disk stops, but not on evidence from a node without data', async () => {
