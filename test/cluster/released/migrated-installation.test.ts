@@ -25,7 +25,7 @@ import { executableOf } from './history/releases.ts'
 const ZONE = 'Asia/Kolkata'
 const SPARKPLUG_TOPIC = 'spBv1.0/g/NDATA/n'
 const EACH = { type: 'republish', filter: 'lists', topic: 'elements', each: 'payload', payload: '<${payload}>' }
-const TIMED = { type: 'republish', filter: 'times', topic: 'late', where: 'int(timestamp(payload.at)) == 1700000000' }
+const TIMED = { type: 'republish', filter: 'times', topic: 'late', where: 'timestamp(payload.at) == timestamp(1700000000)' }
 const SHORT = { filter: 'ticks', max_age: '1s' }
 
 const loginOf = (username: string) => ({ username, password: `password of ${username}` })
@@ -54,7 +54,10 @@ async function startSink(context: TestContext) {
 const payloadsOf = async ({ api }: Pick<DriverNode, 'api'>, topic: string, query?: string): Promise<readonly string[]> =>
   (await readStored(api as ConnectorApi, topic, query)).map(({ payload }) => payload)
 
-/** Retention runs for all logs at once, so it has spared what is left after an MQTT message with the same `max_age` has expired. */
+/**
+ * Retention runs for all logs at once, so it has spared what is left after an MQTT message with the same `max_age` has expired. In a
+ * cluster that takes up to a minute, until the leader marks the message as applied to the retained messages.
+ */
 async function untilRetentionHasRun(node: DriverNode): Promise<void> {
   await publish(node, 'root', 'expiring', 'message')
   await until(async () => (await payloadsOf(node, 'expiring')).length === 0, { intervalMs: 200 })
@@ -84,7 +87,7 @@ test('a node is migrated although it is killed at every step, and so is its earl
   let round = 0
   /** The outputs of the three connectors for one input each. */
   const outputs = async () => {
-    const [cell, list, time] = [`=${++round}`, `[${round}]`, `{"at":"2023-11-15T03:43:20","round":${round}}`]
+    const [cell, list, time] = [`=${++round}`, `[${round}]`, `{"at":"2023-11-15T03:43:20.000","round":${round}}`]
     for (const [topic, payload] of Object.entries({ cells: cell, lists: list, times: time })) await publish(node, 'root', topic, payload)
     await eventually(async () => assert.equal((await payloadsOf(node, 'elements')).at(-1), `<${round}>`))
     await eventually(async () => assert.equal((await payloadsOf(node, 'late')).at(-1), time))
@@ -110,7 +113,7 @@ test('a node is migrated although it is killed at every step, and so is its earl
   const [view] = await valuesIn('devices')
   const taken = await ServerProcess.run(['ctl', 'backup', backup], executableOf('0.2.0'), {
     ROBUSTMQ_URL: `127.0.0.1:${node.process.httpPort}`,
-    ROBUSTMQ_TOKEN: node.token,
+    ROBUSTMQ_TOKEN: node.token.replace('Bearer ', ''),
   })
   assert.equal(await taken.exited, 0, taken.stderr)
   await node.process.kill()
@@ -146,9 +149,8 @@ test('a node is migrated although it is killed at every step, and so is its earl
 
   await context.test('a max_age applies once the settings that kept the age are deleted, also after a restart', async () => {
     await node.api.ask('DELETE', '/topic-settings/kafka-age.ticks')
-    await ctl(node.process.httpPort, 'changes', 'list', '--json').then(async (listed) => {
-      for (const { id } of JSON.parse(listed).data) await node.api.ask('POST', `/changes/${id}/confirm`)
-    })
+    const { data: held } = (await node.api.ask('GET', '/changes')) as { data: { id: string }[] }
+    for (const { id } of held) await node.api.ask('POST', `/changes/${id}/confirm`)
     await node.process.kill()
     node = await start()
     await eventually(() => assert.rejects(valuesIn('ticks'), /error 1$/))
@@ -237,8 +239,7 @@ test('in a rolling upgrade, the nodes of the previous release switch too, and st
   }
   await createAcl(await at(1))
   await KAFKA.createTopic(await at(1), 'ticks')
-  const produce = async (node: number) => (await KAFKA.connect(await at(node), loginOf('root'))).publish('ticks', 'tick')
-  await eventually(() => Promise.any(cluster.nodes.map(produce)))
+  await eventually(async () => (await KAFKA.connect(await at(1), loginOf('root'))).publish('ticks', 'tick'))
   await (await at(1)).api.set('each', EACH)
   await publishEverywhere()
   await Promise.all(cluster.nodes.map((node) => cluster.process(node).kill()))
@@ -254,7 +255,7 @@ test('in a rolling upgrade, the nodes of the previous release switch too, and st
     await eventually(async () => assert.match(JSON.stringify(await (await at(2)).api.ask('GET', '/handovers')), /"state":"ordered"/))
     await publishEverywhere()
     await publish(await at(3), 'root', 'lists', `[${round}]`)
-    await untilRetentionHasRun(await at(1))
+    if (round === 2) await untilRetentionHasRun(await at(1))
     for (const node of await Promise.all(cluster.nodes.map(at))) {
       await eventually(() => assert.rejects(publish(node, 'bob', 'orders', 'refused'), MQTT.denial))
       await eventually(async () => assert.deepEqual(await payloadsOf(node, 'elements'), ['<0>', '<1>', '<2>'].slice(0, round + 1)))

@@ -58,7 +58,8 @@ export const OPEN: ClusterProtection = { secret: '', tls: undefined }
 /** Until the test ends, nodes refuse every dedicated socket, so that streams fall back to gRPC as behind an HTTP/2 proxy. */
 export function refuseSockets({ mock }: TestContext): void {
   // A mock of a mock would outlive the test.
-  if (PeerAuthenticator.prototype.redeem.mock === undefined) mock.method(PeerAuthenticator.prototype, 'redeem', () => undefined)
+  if (Reflect.get(PeerAuthenticator.prototype.redeem, 'mock') === undefined)
+    mock.method(PeerAuthenticator.prototype, 'redeem', () => undefined)
 }
 
 export const SOCKET_STREAMS = 'robustmq_grpc_socket_streams_total'
