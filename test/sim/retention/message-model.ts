@@ -96,13 +96,13 @@ export class MessageModel {
     this.#guarantees = this.#guarantees.filter((guarantee) => {
       guarantee.hold ??= { untilMs: startedMs + HOLD_MS, id: newId, namedMs: [] }
       const { hold } = guarantee
+      const isConfirmed = operation?.confirmed !== undefined && (hold.id ?? operation.confirmed) === operation.confirmed
       // An undo can replace the hold by one of its own.
       if (newId !== undefined && hold.id !== undefined && !heldIds.includes(hold.id)) hold.id = newId
       hold.namedMs.push(...namedMs)
       // A named age below the explained one concerns other messages, unless a hold keeps these for longer.
       const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting || (guarantee.isLocal && ageMs === localMs))
       guarantee.ageMs = Math.min(guarantee.ageMs, ...applying.map((ageMs) => Math.max(ageMs, saidMs)))
-      const isConfirmed = operation?.confirmed !== undefined && (hold.id ?? operation.confirmed) === operation.confirmed
       return !isConfirmed && nowMs < hold.untilMs && !(isLasting && saidMs >= guarantee.ageMs)
     })
     if (isLasting) this.#guarantees.push({ ageMs: saidMs, isLocal: this.archives.size === 0 })
