@@ -136,16 +136,23 @@ export class TopicResolver {
     return log === 'independent' && this.resolve(topic).isArchivedIn(log) ? this.sharedLimit('maxBytes') : this.size(topic, log)
   }
 
-  /** The age at which a topic's archived messages expire. `formerArchive` counts if the topic has no archive any more. */
+  /**
+   * The age at which a topic's archived messages expire. `formerArchive` counts if the topic has no archive any more. Its packs then last
+   * at least as long as its local copies, because a record that was packed once is not packed again when the topic gets another archive.
+   */
   archivedAge(topic: string, formerArchive?: string): Limit {
-    const fallback = formerArchive !== undefined && this.resolve(topic).own('archive') === undefined ? formerArchive : undefined
-    return this.#limit(topic, (settings) => settings.archivedAge(fallback))
+    if (this.resolve(topic).own('archive') !== undefined) return this.#limit(topic, (settings) => settings.archivedAge())
+    const localAge = this.#limit(topic, (settings) => settings.age('shared'))
+    return higher(
+      this.#limit(topic, (settings) => settings.archivedAge(formerArchive)),
+      localAge,
+    )
   }
 
   /** No lower than `archivedAge` of any topic under the filters. For when they have too many regions to ask about each. */
   archivedAgeBound(filters: readonly string[], formerArchive: string): number {
-    if (filters.length === 0) return this.#limit(undefined, (settings) => settings.archivedAge(formerArchive)).value
-    let bound = 0
+    let bound = this.#limit(undefined, (settings) => settings.defaultLimit('maxAge')).value
+    if (filters.length === 0) return Math.max(bound, this.#limit(undefined, (settings) => settings.archivedAge(formerArchive)).value)
     for (const policy of this.#policies) {
       const { rows } = policy.inputs
       const candidates = [...filters.map((filter) => policy.resolve(filter)), ...rows.map((row) => new ResolvedTopic(policy, [row]))]
@@ -188,7 +195,7 @@ export class TopicResolver {
     return [...new Set(this.#policies.flatMap(({ inputs }) => inputs.rows.flatMap((row) => row[key] || [])))]
   }
 
-  /** Every finite result of `archivedAge`. */
+  /** Every finite result of `archivedAge`, except for a longer default age. */
   archivedAges(): readonly number[] {
     const ofArchives = this.#policies.flatMap(({ inputs }) => inputs.archives.flatMap(({ maxAge }) => maxAge || []))
     return [...new Set([...this.valuesOf('maxAge'), ...ofArchives])]
@@ -196,7 +203,8 @@ export class TopicResolver {
 
   /** What `archivedAge` depends on, as JSON that is equal on nodes with equal settings. */
   archivedAgeInputs(): unknown {
-    return this.#policies.map(({ inputs: { rows, archives } }) => [
+    return this.#policies.map(({ inputs: { rows, archives, defaults } }) => [
+      defaults.maxAge,
       rows.map(({ filter, inherit, maxAge, storage, archive }) => [filter, inherit, maxAge, storage, archive]),
       archives.map(({ name, maxAge = 0 }) => `${name} ${maxAge}`).sort(),
     ])

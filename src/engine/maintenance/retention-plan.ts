@@ -227,7 +227,7 @@ function topicAgesOf(resolver: TopicResolver): TopicAges {
     defaultMs,
     hasLongLived: [...resolver.valuesOf('maxAge'), ...defaults].some((ageMs) => ageMs > defaultMs),
     allMs: [...new Set([...resolver.archivedAges(), ...resolver.valuesOf('keepLocal'), ...defaults])].sort((a, b) => b - a),
-    basis: JSON.stringify([resolver.archivedAgeInputs(), defaults, defaultMs]),
+    basis: JSON.stringify([resolver.archivedAgeInputs(), defaultMs]),
     ageMs: (topic) => resolver.age(topic, 'shared').value,
     areLongLived: ({ all, exact, wildcards }) =>
       !all && resolver.regionsWithin([...exact, ...wildcards])?.every((region) => resolver.isLongLived(region)) === true,

@@ -213,6 +213,14 @@ export class SeriesReconciler {
     return count
   }
 
+  /** How long a partition that has left its archive keeps its local copies, which its packs must not precede (see `archivedAge`). */
+  #copiesAgeMs({ log }: StripeMachine): number {
+    const { logs, plan, policyOf } = this.#context
+    const [policy, topic] = [policyOf(log), logs.describe(log)?.topic]
+    if (policy === undefined || topic === undefined || plan().topics.resolve(topic).own('archive') !== undefined) return 0
+    return policy.maxAgeMs || Number.POSITIVE_INFINITY
+  }
+
   async #expire(stripe: Stripe, series: Series): Promise<void> {
     const { kv, clock, probe } = this.#context
     const { machine } = stripe
@@ -222,9 +230,11 @@ export class SeriesReconciler {
     const ageMs = cached?.plan === plan ? cached.ageMs : plan.longestAgeMs(series.selection, series.archive)
     // The archives of a partition's series can have different limits.
     const isOldest = this.#context.policyOf(machine.log) === undefined || oldestWithPacks(machine) === series
-    const isExpired = ({ to, newestMs }: Pack): boolean =>
-      to <= machine.tables.trim.position ||
-      (isOldest && expiresByAge(this.#context, machine.log) && newestMs < ageCutoff(clock, expiryTime(clock), ageMs))
+    const copiesAgeMs = this.#copiesAgeMs(machine)
+    const isOld = ({ to, newestMs }: Pack): boolean =>
+      newestMs < ageCutoff(clock, expiryTime(clock), to > machine.start ? Math.max(ageMs, copiesAgeMs) : ageMs)
+    const isExpired = (pack: Pack): boolean =>
+      pack.to <= machine.tables.trim.position || (isOldest && expiresByAge(this.#context, machine.log) && isOld(pack))
     const isKept = (pack: Pack): boolean => !isExpired(pack) && this.#excessOf(machine, series, [pack]) === 0
     if (cached?.plan === plan && cached.revision === revision && isKept(cached.oldest)) return
     const list = new PackList(kv, machine)
