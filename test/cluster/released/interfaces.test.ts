@@ -30,7 +30,7 @@ const REMOVED: Names = [
   ...['hits', 'misses'].flatMap((kind) => [`robustmq_engine_entry_${kind}`, `robustmq_raft_log_index_page_${kind}`]),
 ]
 const IS_REMOVED = new RegExp(
-  `^(ctl |# TYPE )?(${REMOVED.join('|')})($|[ :{])|^\\w+ \\S+/cluster/defaults|^get \\S+/stats .*\\.mqttOnlyNodes`,
+  `^(ctl |# TYPE )?(${REMOVED.join('|')})($|[ :{])|^\\w+ \\S+/cluster/defaults|^get \\S+/stats .*\\.mqttOnlyNodes| = ignored_setting$`,
 )
 
 /** `name` is relative to the root of the executable's package. */

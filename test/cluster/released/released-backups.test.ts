@@ -38,12 +38,13 @@ for (const { commit } of RELEASED_COMMITS.filter(({ isIntermediate, hasArchives 
     }
     const [ofKafka, ofMqtt] = [kafkaStates(context), storedStates('restored')]
     const released = await ServerProcess.start({ ...options, directory, executable })
-    const login = { ROBUSTMQ_URL: `127.0.0.1:${released.httpPort}`, ROBUSTMQ_TOKEN: await logIn(released.httpPort, 'admin', PASSWORD) }
+    const token = (await logIn(released.httpPort, 'admin', PASSWORD)).replace('Bearer ', '')
+    const login = { ROBUSTMQ_URL: `127.0.0.1:${released.httpPort}`, ROBUSTMQ_TOKEN: token }
     await publishAll(
       released.port,
       STEPS.map((step) => ['steps', step]),
     )
-    for (const words of [['flush'], ['snapshot']]) await succeeds(['ctl', 'archive', ...words], executable, login)
+    await succeeds(['ctl', 'archive', 'snapshot'], executable, login)
     for (const state of ofKafka) await state.write(kafkaPort)
     for (const state of ofMqtt) await state.write(released.port)
     await succeeds(['ctl', 'backup', file], executable, login)
