@@ -92,3 +92,33 @@ it('a replica whose deletion marker waits for the disk acknowledges nothing when
     })
     return () => isDeleting
   }))
+
+it('a deletion marker whose removal a kill has left unsynced does not return with a power loss and delete the next replica', async (t) => {
+  const { world, cluster, node, other } = await startCluster()
+  const { nodes, run } = cluster
+  const { remove, crash } = SimDisk.prototype
+  let isKilled = false
+  t.mock.method(SimDisk.prototype, 'remove', async function (this: SimDisk, path: string) {
+    const isFatal = isDeletionMarker(path) && world.eventIncarnation === node.incarnation && !isKilled
+    await remove.call(this, path)
+    // A later deletion would sync the directory.
+    const isLast = !node.paths.some(isDeletionMarker) && [GROUP.data, GROUP.offset].every((id) => !node.program?.host.replicas.has(id))
+    if (!isFatal || !isLast) return
+    isKilled = true
+    world.schedule('fault', undefined, 0, () => node.kill())
+    await new Promise(() => {})
+  })
+  let markers: readonly string[] | undefined
+  t.mock.method(SimDisk.prototype, 'crash', function (this: SimDisk, ...[random, _, options]: Parameters<typeof crash>) {
+    const disk = crash.call(this, random, 'none', options)
+    markers = disk.paths().filter(isDeletionMarker)
+    return disk
+  })
+  await run.finish('the other node returns', nodes.order({ action: 'drain', node: other.id, isUndone: true }))
+  void nodes.order({ action: 'drain', node: node.id })
+  await run.until('the node has restarted', () => isKilled && node.incarnation.number > 1 && nodes.isServing)
+
+  node.crash()
+  await run.until('the node serves', () => markers !== undefined && nodes.isServing)
+  assert.deepEqual(markers, [])
+})

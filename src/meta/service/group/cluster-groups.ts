@@ -63,6 +63,8 @@ export class ClusterGroups implements Component {
 
   /** Resolves when a read barrier has passed in every group; there is no timeout. */
   async start(): Promise<void> {
+    // A killed process may have removed a deletion marker without a sync. A power loss would bring it back, to delete the next replica.
+    await this.#ports.disk.syncDirectory('')
     for (const slot of this.#slots.values()) await slot.start()
     this.#tick()
     this.#ticks.start()
