@@ -12,7 +12,7 @@ const NEVER = Number.POSITIVE_INFINITY
 const PLANT = { filter: 'plant/#', archive: 'cold', maxAge: 100 }
 
 const planOf = (tables: readonly TopicRow[], maxAgeMs = NEVER): ArchivePlan =>
-  new ArchivePlan(resolverOf(tables, {}, [{ name: 'cold', maxAge: maxAgeMs }]))
+  new ArchivePlan(resolverOf(tables, { maxAge: 20 }, [{ name: 'cold', maxAge: maxAgeMs }]))
 const selectionOf = (tables: readonly TopicRow[]): Selection => planOf(tables).selections(undefined).get('cold') as Selection
 
 test('a policy for unrelated topics does not change a selection, but one that shadows some of its topics does', () => {
@@ -28,6 +28,7 @@ test('packs are kept for the longest current retention of any topic that they ma
   assert.equal(longest([PLANT, { filter: '#', maxAge: 900 }]), 100)
   assert.equal(longest([{ ...PLANT, filter: 'plant/7/#' }]), NEVER, 'nothing is said of the other topics any more')
   assert.equal(longest([], 50), 50)
+  assert.equal(longest([], 10), 20, 'local copies last as long as the default age')
 })
 
 test('local copies stay while a move to a short-lived archive is held, because an undo would not bring its packs back', () => {

@@ -79,7 +79,7 @@ test('local copies stay while a move to a short-lived archive is held, so an und
   assert.equal(one.archives.report()[0]?.records, 60, 'archiving goes on during the hold')
   one.setTopics([], before)
   await one.pass(60 * SECOND)
-  assert.deepEqual(one.cold.packs, [], 'the archive applies its age after the undo')
+  assert.equal(one.archives.report()[0]?.records, 60, 'the packs last as long as the local copies')
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
 })
 

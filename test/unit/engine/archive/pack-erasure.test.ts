@@ -66,9 +66,13 @@ test('each topic leaves at its own age beside one that never expires, and a rest
   assert.deepEqual(await storedAfter(BOUND_MS), [0, 0, 0])
 })
 
+const ONE_HAS_LEFT = resolverOf([{ ...PLANT, filter: 'plant/2', maxAge: 9000 * SECOND }], { maxAge: 10 * SECOND }, [
+  { name: 'cold', maxAge: 40 * SECOND },
+])
+
 test("a topic that has left an archive leaves its shared packs at the archive's age", async () => {
   const one = await packed(['plant/1', 'plant/2'])
-  one.archives.setTopics(resolverOf([{ ...PLANT, filter: 'plant/2', maxAge: 9000 * SECOND }], {}, [{ name: 'cold', maxAge: 40 * SECOND }]))
+  one.archives.setTopics(ONE_HAS_LEFT)
   await one.pass(40 * SECOND + BOUND_MS)
   assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [0, 20])
 })
@@ -79,7 +83,7 @@ test('in an upgraded installation, that spares the packs from before the migrati
   await one.write(SEGMENT, ['plant/1', 'plant/2'], 5)
   await one.pass(20 * SECOND)
   assert.equal(storedOf(one, 'plant/1'), 25)
-  one.archives.setTopics(resolverOf([{ ...PLANT, filter: 'plant/2', maxAge: 9000 * SECOND }], {}, [{ name: 'cold', maxAge: 40 * SECOND }]))
+  one.archives.setTopics(ONE_HAS_LEFT)
   await one.pass(40 * SECOND + BOUND_MS)
   assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [20, 25])
 })
