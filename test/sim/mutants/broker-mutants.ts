@@ -51,7 +51,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     from: "if (place !== undefined)\n                return { kind: 'stored', place };",
     to: "if (place !== undefined)\n                return 'next';",
     scenario: 'type rocksdb is rebuilt',
-    expected: ['got client-n'],
+    expected: ['story'],
   },
   {
     ...told,

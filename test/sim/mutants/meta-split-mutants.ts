@@ -24,6 +24,7 @@ export const META_SPLIT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/machine/split/split.js',
     from: 'if (epoch > decodeCount(',
     to: 'if (false && epoch > decodeCount(',
+    scenario: 'the data group of three nodes is split',
   },
   {
     ...COMMON,

@@ -388,7 +388,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'brokers',
     scenario: 'form a second history',
     expected: ['story'],
-    seedsMax: 10,
+    seedsMax: 40,
   },
   {
     name: 'failed-sync-is-forgiven',

@@ -9,17 +9,18 @@ const SPLIT_MS_MAX = 60_000
 const SESSIONS = 8
 const GROUPS = 4
 const ALL = [{ filter: 't/#', qos: 2 }] as const
+/** In a cluster, a log refuses the QoS 2 messages of a publisher whose epoch has gone back. */
+const PUBLISHING = { topics: ['t/0', 't/1'], qos: [2], everyMs: 500 } as const
 
-export const META_SPLIT_SCENARIOS: readonly BrokerScenario[] = [
-  {
-    name: 'the data group of one node is split while clients reconnect, and the node restarts',
+export const META_SPLIT_SCENARIOS: readonly BrokerScenario[] = Object.entries({ 'one node': 1, 'three nodes': 3 }).map(
+  ([layout, nodes]) => ({
+    name: `the data group of ${layout} is split while clients reconnect, and a node restarts`,
     settings: ['engine.default_model=shared'],
-    nodes: 1,
+    nodes,
     play: async (stage) => {
       const { cluster, random, world } = stage
       const node = must(cluster.nodes()[0], 'the scenario has a node')
-      const clients = Array.from({ length: SESSIONS }, (_, at) => stage.client(`client ${at}`, { subscriptions: ALL }))
-      stage.client('source', { topics: ['t/0', 't/1'], qos: [2], everyMs: 300 })
+      const clients = Array.from({ length: SESSIONS }, (_, at) => stage.client(`client ${at}`, { subscriptions: ALL, ...PUBLISHING }))
       const reconnectOne = async (): Promise<void> => {
         const client = random.pick(clients)
         if (client.isReady) client.move()
@@ -51,5 +52,5 @@ export const META_SPLIT_SCENARIOS: readonly BrokerScenario[] = [
       await stage.ready()
       await stage.runFor(1_000)
     },
-  },
-]
+  }),
+)
