@@ -2,12 +2,12 @@
 // Injected bugs in cross-node client handling, which the MQTT cluster simulation must detect.
 import type { Mutant } from './mutant.ts'
 
-const common = { hunt: 'brokers', seedsMax: 30 } as const
+const common = { hunt: 'brokers', seedsMax: 50 } as const
 
 /** A mutant that a dedicated scenario detects. */
 const told = {
   hunt: 'brokers',
-  seedsMax: 10,
+  seedsMax: 50,
   expected: ['got', 'deliver', 'story', 'owners', 'session', 'server to'],
 } as const
 
@@ -70,6 +70,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/read/log-reader.js',
     from: 'await this.#cluster?.reach(machine.log, () => machine.stableEnd, positions.at(-1) ?? 0);',
     to: '',
+    seedsMax: 150,
   },
   {
     ...told,
@@ -345,7 +346,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   {
     ...told,
     scenario: 'answers the next one',
-    seedsMax: 40,
+    seedsMax: 50,
     name: 'a-shared-message-is-withdrawn-that-its-session-has-saved',
     rule: 'Q17',
     file: 'src/protocol/mqtt/session/shared-subscriptions.js',

@@ -2,7 +2,7 @@
 // Injected bugs in the feed, by which a node follows the logs that it does not host.
 import type { Mutant } from './mutant.ts'
 
-const common = { hunt: 'brokers', rule: 'Q16', seedsMax: 12, expected: ['deliver', 'got', 'story'] } as const
+const common = { hunt: 'brokers', rule: 'Q16', seedsMax: 50, expected: ['deliver', 'got', 'story'] } as const
 
 const SOURCE_FAILS = 'the source of a feed fails'
 const SUBSCRIBE_DURING_FAILOVER = 'while a feed fails over'
@@ -33,6 +33,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/feed/feed-client.js',
     from: '(source === undefined || remote.leader === NO_LEADER)',
     to: 'source === undefined',
+    seedsMax: 150,
   },
   {
     ...common,

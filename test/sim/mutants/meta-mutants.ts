@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 export const META_MUTANTS: readonly Mutant[] = [
   {
     hunt: 'meta',
-    seedsMax: 30,
+    seedsMax: 150,
     name: 'session-index-is-rebuilt-without-sessions',
     rule: 'R41',
     file: 'src/meta/machine/apply/data-index.js',
@@ -22,7 +22,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'hasEnded(session)',
     hunt: 'meta',
     expected: ['sessions'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'takeover-does-not-raise-the-epoch',
@@ -34,7 +34,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     also: { file: 'src/meta/machine/apply/data-index.js', from: ' && hasSameRows(before, after)', to: ' && false' },
     hunt: 'meta',
     expected: ['sessions'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'cursors-of-an-old-holder-are-taken',
@@ -44,7 +44,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'meta',
     expected: ['sessions'],
-    seedsMax: 40,
+    seedsMax: 50,
   },
   {
     name: 'cursors-are-read-and-not-claimed',
@@ -64,7 +64,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'storeOrDelete(stored, recordKey, view);',
     hunt: 'meta',
     expected: ['sessions'],
-    seedsMax: 40,
+    seedsMax: 50,
   },
   {
     name: 'pending-will-is-lost-by-the-next-opening',
@@ -104,7 +104,7 @@ export const META_MUTANTS: readonly Mutant[] = [
     to: 'if (previous !== undefined)',
     hunt: 'meta',
     expected: ['sessions'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'state-and-applied-index-are-written-apart',

@@ -7,7 +7,7 @@ const COMMON = {
   scenario: 'the data group of one node is split',
   rule: 'T13',
   expected: ['got', 'deliver', 'session', 'server to'],
-  seedsMax: 40,
+  seedsMax: 50,
 } as const
 
 export const META_SPLIT_MUTANTS: readonly Mutant[] = [

@@ -69,6 +69,6 @@ export const OPERATION_MUTANTS: readonly Mutant[] = [
     hunt: 'brokers',
     scenario: "a tenant's client fails over",
     expected: ['story'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
 ]

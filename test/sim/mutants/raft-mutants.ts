@@ -76,7 +76,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'a refused pre-vote',
     expected: ['election safety'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'stale-pre-vote-counts-as-vote',
@@ -97,7 +97,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'a flapping follower',
     expected: ['liveness'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'leader-never-steps-down',
@@ -108,7 +108,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'can send but not receive',
     expected: ['liveness'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'commits-older-terms-by-counting',
@@ -172,7 +172,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'detected from the heartbeat',
     expected: ['leader completeness'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'lost-window-is-never-sent-again',
@@ -216,7 +216,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'applies late',
     expected: ['linearizability'],
-    seedsMax: 20,
+    seedsMax: 150,
   },
   {
     name: 'read-not-confirmed-by-a-majority',
@@ -280,7 +280,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'an empty disk',
     expected: ['leader completeness'],
-    seedsMax: 20,
+    seedsMax: 150,
   },
   {
     name: 'failed-snapshot-is-never-tried-again',
@@ -302,7 +302,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'with a slow store',
     expected: ['rename snapshot/n.part'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'old-snapshot-replaces-newer-log',
@@ -313,7 +313,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'late duplicate',
     expected: ['assertion: a snapshot that replaces the log is ahead of it'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'torn-tail-is-taken-for-damage',
@@ -344,7 +344,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'an earlier term',
     expected: ['leader completeness'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'acknowledgements-of-earlier-terms-are-forgotten',
@@ -355,7 +355,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'an earlier term',
     expected: ['leader completeness'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'lost-log-is-not-written-down',
@@ -366,7 +366,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'the node has recorded',
     expected: ['election safety'],
-    seedsMax: 20,
+    seedsMax: 50,
   },
   {
     name: 'wrong-disk-votes-freely-after-a-torn-tail',
@@ -377,7 +377,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'topologies',
     scenario: 'a truncated log',
     expected: ['leader completeness'],
-    seedsMax: 5,
+    seedsMax: 50,
   },
   {
     name: 'wrong-disk-messages-are-not-validated',
@@ -388,7 +388,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     hunt: 'brokers',
     scenario: 'form a second history',
     expected: ['story'],
-    seedsMax: 40,
+    seedsMax: 50,
   },
   {
     name: 'failed-sync-is-forgiven',

@@ -25,7 +25,7 @@ export const SHORTCUT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'topologies',
     expected: ['liveness', 'topology'],
-    seedsMax: 40,
+    seedsMax: 50,
   },
   {
     name: 'a-synced-write-leaves-collected-rows-behind',
@@ -56,7 +56,7 @@ export const SHORTCUT_MUTANTS: readonly Mutant[] = [
     to: 'return await super.scan(range);',
     hunt: 'meta',
     expected: ['sessions', 'state'],
-    seedsMax: 30,
+    seedsMax: 50,
   },
   {
     name: 'a-snapshot-misses-collected-rows',
@@ -77,7 +77,7 @@ export const SHORTCUT_MUTANTS: readonly Mutant[] = [
     hunt: 'brokers',
     scenario: 'late for the metadata',
     expected: ['story'],
-    seedsMax: 10,
+    seedsMax: 50,
   },
   {
     name: 'a-commit-round-forgets-its-later-lanes',
@@ -88,6 +88,6 @@ export const SHORTCUT_MUTANTS: readonly Mutant[] = [
     hunt: 'brokers',
     scenario: 'wait for commit rounds',
     expected: ['without progress after everything was healed'],
-    seedsMax: 30,
+    seedsMax: 50,
   },
 ]

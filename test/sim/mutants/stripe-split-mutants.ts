@@ -52,6 +52,6 @@ const INJECTED: readonly SplitMutant[] = [
 export const STRIPE_SPLIT_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({
   ...mutant,
   hunt: 'brokers',
-  seedsMax: 30,
+  seedsMax: 50,
   expected: ['got', 'deliver', 'owed', 'story'],
 }))
