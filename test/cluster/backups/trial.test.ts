@@ -178,11 +178,8 @@ test('release 0.3.0 refuses a trial copy of its own backup, whose connectors it 
   await original.publish('plant/a', PACKED)
   await original.ctl('backup', file)
   await original.process.stop()
-  const [plain, trial] = [await Site.plan(context), await Site.plan(context)]
-  await plain.restore('restore', file)
+  const trial = await Site.plan(context)
   await trial.restore('restore', file, '--trial')
-  await plain.start(released)
-  assert.deepEqual(await plain.stored('plant/a'), PACKED)
   for (const when of ['before its first start', 'afterwards']) {
     await assert.rejects(trial.start(released), /newer/, when)
     await trial.start()

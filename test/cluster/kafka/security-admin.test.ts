@@ -14,7 +14,7 @@ import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from '../../../src/protocol/kafka/s
 import { ALTER_USER_SCRAM_CREDENTIALS, DESCRIBE_USER_SCRAM_CREDENTIALS } from '../../../src/protocol/kafka/security/scram-services.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { eventually, until } from '../eventually.ts'
-import { RELEASE_0_2_0 } from '../released/commits.ts'
+import { PREVIOUS_RELEASE } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import { startKafkaCluster } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
@@ -53,10 +53,12 @@ function credential(name: string, mechanism: number, iterations = 4096) {
 const errorsOf = (results: readonly { readonly error: number }[]): number[] => results.map(({ error }) => error)
 
 test('users, ACLs and quotas through the Kafka protocol', async (context) => {
-  const { executable } = buildReleased(RELEASE_0_2_0)
-  const newSettings: string[] = []
-  const { cluster, bootstrap, kafkaPortOf } = await startKafkaCluster(context, { executable, config, settingsOf: () => newSettings })
-  newSettings.push('kafka.cluster_admins=admin')
+  const { executable } = buildReleased(PREVIOUS_RELEASE)
+  const { cluster, bootstrap, kafkaPortOf } = await startKafkaCluster(context, {
+    executable,
+    config,
+    settingsOf: () => ['kafka.cluster_admins=admin'],
+  })
   const brokers = bootstrap.split(',')
   const restart = async (node: number): Promise<void> => {
     await cluster.process(node).stop()
