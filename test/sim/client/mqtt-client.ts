@@ -92,7 +92,7 @@ export class MqttClient {
   #needsCleanStart = false
   /** Until this time, an unanswered CONNECT may still create a persistent session, even after a later CONNECT to another node. */
   #lateConnectUntilMs = 0
-  /** The same for an unanswered clean start, which replaces the session that it finds. */
+  /** Until this time, an unanswered CONNECT with Clean Start may still replace the session. */
   #lateCleanStartUntilMs = 0
   #will: Will | undefined
   #deathsSeen = 0
