@@ -155,7 +155,7 @@ export function composeMember(
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster, view.process?.commit)
-  const restored = new RestoredCluster(clock, service.restoration, config, leads)
+  const restored = new RestoredCluster(clock, service.restoration)
   const time = [restored, ...composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))]
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
   const upgrade = composeUpgrade(ports, config, view, service, nodes, leads)

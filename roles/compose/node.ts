@@ -104,7 +104,7 @@ function composeStandalone(
   const ports = { ...basePorts, clock }
   const meta = composeMeta(ports, config, host)
   const time = new ClockCheckpoints(clock, meta.tables, () => true, config.engine.qos0BatchTime > 0)
-  const restored = new RestoredCluster(clock, meta.restoration, config, () => true)
+  const restored = new RestoredCluster(clock, meta.restoration)
   const backupState = new BackupState(clock, meta.tables)
   const tenants = new TenantTable(clock, meta.tables)
   const facts = configFacts(view, () => true)

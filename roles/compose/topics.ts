@@ -107,7 +107,7 @@ export function composeTopics(
     routes: [
       () => topicSettingsRoutes(editor, estimator),
       () => handoverRoutes(handovers),
-      () => explainRoute({ settings, changes, factsOf, lifetimesOf, views: () => broker.shared.messaging.views.all() }),
+      () => explainRoute({ settings, factsOf, lifetimesOf, views: () => broker.shared.messaging.views.all() }),
       () => changeRoutes(changes),
     ],
   }

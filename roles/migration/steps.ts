@@ -66,7 +66,7 @@ async function keepKafkaAges({ ports, config, meta, facts, archives, adoptions, 
   if (adoptions.entries.has(KAFKA_AGES_STEP)) return
   await forEachTenant(async ({ tables, topicSettings }, tenant) => {
     const own = tenant === undefined ? config : tenantConfig(config, tenant)
-    const topics = await loadKafkaTopics(tables, ports.clock, own)
+    const topics = await loadKafkaTopics(tables, own)
     if (topics.length === 0) return
     const settings = new TopicSettings(own, {
       ...facts,

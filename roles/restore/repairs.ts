@@ -92,7 +92,7 @@ const HOLD_EXPIRY: Repair = {
   apply: ({ kv }, { takenAtMs }) => beginExpiryHold(kv, GROUP.metadata, takenAtMs),
 }
 
-/** Restarts the held changes, and marks a trial copy. */
+/** Records the origin of the data, and marks a trial copy. */
 const RECORD_RESTORE: Repair = {
   isNeeded: ({ history }, purpose) => history !== undefined || purpose === 'trial',
   apply: ({ kv, purpose }, { history, takenAtMs }) =>

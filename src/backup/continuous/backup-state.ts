@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state of continuous backup, as one row of the root group. It names the manifest that the next one continues, so a new writer needs
 // no listing, and a deposed one fails its compare-and-set (D-3700).
-import { hasExpired } from '#base/clock-correction'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { formatDuration } from '#base/config/text/duration'
-import { type Clock, expiryTime } from '#base/port/clock'
+import type { Clock } from '#base/port/clock'
 import { isCount, objectOf } from '#base/text/json-shape'
-import type { ChangeHolder, HeldChange, UndoOutcome } from '#contract/change/held-change'
+import { type ChangeHolder, type HeldChange, NO_DEADLINE_MS, type UndoOutcome } from '#contract/change/held-change'
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { KeptPoints, RecoveryPoints } from '#contract/client/kept-points'
 import type { StoredObject } from '#contract/client/pack-store'
@@ -91,14 +90,14 @@ export class BackupState implements Component, RecoveryPoints, ChangeHolder {
   }
 
   /** Turns backups on, or stores changed settings. A shorter `keep` is held. */
-  configure({ archive, keep: keepMs }: Config['backup'], holdMs: number): Promise<void> {
+  configure({ archive, keep: keepMs }: Config['backup']): Promise<void> {
     const nowMs = Math.floor(this.#clock.realtime())
     return this.#commit((row) => {
       if (row === undefined)
         return { archive, keepMs, sinceMs: nowMs, head: { number: 0, nextObject: 0 }, kept: { first: 0, intakeFrom: 0 } }
       const active = this.#activeHold(row)
-      const isHeld = keepMs < row.keepMs && holdMs > 0
-      const held = isHeld ? { keepMs: Math.max(row.keepMs, active?.keepMs ?? 0), changedMs: nowMs, untilMs: nowMs + holdMs } : active
+      const isHeld = keepMs < row.keepMs
+      const held = isHeld ? { keepMs: Math.max(row.keepMs, active?.keepMs ?? 0), changedMs: nowMs, untilMs: NO_DEADLINE_MS } : active
       const isNew = row.isEnded === true || row.archive !== archive
       const fresh = isNew && { sinceMs: nowMs, isEnded: undefined, beganMs: undefined, newest: undefined, oldestMs: undefined }
       return { ...row, ...fresh, archive, keepMs, held: held !== undefined && held.keepMs > keepMs ? held : undefined }
@@ -111,8 +110,7 @@ export class BackupState implements Component, RecoveryPoints, ChangeHolder {
     if (row === undefined || held === undefined) return []
     const [before, after] = [formatDuration(held.keepMs), formatDuration(row.keepMs)]
     const effects = [{ kind: 'data-loss', message: `the recovery points older than ${after} are deleted` }] as const
-    const { changedMs, untilMs } = held
-    return [{ id: HOLD_ID, summary: `backup.keep was lowered from ${before} to ${after}`, changedMs, untilMs, effects }]
+    return [{ id: HOLD_ID, summary: `backup.keep was lowered from ${before} to ${after}`, changedMs: held.changedMs, effects }]
   }
 
   async confirmChange(id: string): Promise<boolean> {
@@ -127,8 +125,7 @@ export class BackupState implements Component, RecoveryPoints, ChangeHolder {
   }
 
   #activeHold(row: BackupRow | undefined): BackupRow['held'] {
-    const held = row?.isEnded ? undefined : row?.held
-    return held === undefined || hasExpired(this.#clock, expiryTime(this.#clock), held.untilMs) ? undefined : held
+    return row?.isEnded ? undefined : row?.held
   }
 
   async #commit(change: (row: BackupRow | undefined) => BackupRow | undefined): Promise<void> {

@@ -290,11 +290,11 @@ export class ContinuousBackup implements Component {
   async #openWriter(): Promise<PointWriter> {
     const { logger } = this.#ports
     const { state, archives, owner, mayDelete } = this.#source
-    const { backup, engine } = this.#config
+    const { backup } = this.#config
     const { name, store, isEncrypted } = this.#archive()
     if (!state.isCurrent(backup)) {
       const isNew = state.kept === undefined || state.row?.archive !== name
-      await state.configure(backup, engine.retention.changeHold)
+      await state.configure(backup)
       if (isNew) logger.log('info', LATE_ERASURE, { archive: name, keep: formatDuration(backup.keep) })
       if (isNew && isEncrypted !== true) logger.log('warn', UNENCRYPTED, { archive: name })
     }

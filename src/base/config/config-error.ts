@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Configuration errors and their formatting.
+
 import { isUrl, MASK, maskUrl } from '../secret/mask.ts'
+import { removalOf } from './removed-keys.ts'
 
 /** Where a value comes from. */
 export type Source =
@@ -53,6 +55,8 @@ export function formatSource(source: Source): string {
 export function formatConfigError({ path, value, expected, nearest, source }: ConfigError): string {
   const location = `${formatSource(source)}: ${path}`
   if (expected !== undefined) return `${location}${value === undefined ? ' is missing' : ` = ${value}`}: expected ${expected}`
+  const removal = removalOf(path)
+  if (removal !== undefined) return `${location}: ${removal}`
   return nearest === undefined ? `${location}: there is no such key` : `${location}: there is no such key, did you mean ${nearest}?`
 }
 

@@ -13,6 +13,7 @@ import { readJoinToken } from './join-token.ts'
 import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
 import { LISTENER_SECTIONS } from './listener.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
+import { removalOf } from './removed-keys.ts'
 import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
 import type { RuntimeValues } from './runtime-keys.ts'
 import { isSame } from './same-value.ts'
@@ -216,7 +217,8 @@ class Loader {
   }
 
   readRuntime({ version, values }: RuntimeValues): void {
-    for (const [path, text] of Object.entries(values)) this.#setText(path, text, { kind: 'runtime', version })
+    for (const [path, text] of Object.entries(values))
+      if (removalOf(path) === undefined) this.#setText(path, text, { kind: 'runtime', version })
   }
 
   /** `referenced`: variables that hold secrets, and so may begin with ROBUSTMQ_ without naming a key. */

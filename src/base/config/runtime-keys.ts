@@ -2,6 +2,7 @@
 // Decides which keys accept cluster-wide runtime overrides. Node-specific keys do not, nor do secrets, because overrides are kept in a
 // history.
 
+import { removalOf } from './removed-keys.ts'
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 import { nearest } from './text/nearest.ts'
 import { canonicalName } from './text/normalize.ts'
@@ -69,6 +70,8 @@ export const needsRestart = (path: string): boolean => KEYS.get(path)?.needsRest
 /** Resolves a name to its canonical path, or explains why it cannot be overridden. */
 export function findRuntimeKey(name: string): { readonly path: string } | { readonly problem: string } {
   const path = PATHS_BY_SPELLING.get(canonicalName(name))
+  const removal = removalOf(name)
+  if (removal !== undefined) return { problem: removal }
   if (path === undefined) {
     const suggestion = nearest(name, PATHS)
     return { problem: suggestion === undefined ? 'there is no such key' : `there is no such key, did you mean ${suggestion}?` }

@@ -5,7 +5,6 @@ import type { Coalescer } from '../async/coalescing.ts'
 import type { IdleFastPath } from '../async/idle-fast-path.ts'
 import { type Correction, correctedDeadline } from '../clock-correction.ts'
 import type { Hold } from '../clock-hold.ts'
-import type { RestartedHolds } from '../restarted-holds.ts'
 
 export interface Timer {
   /** Does nothing if the timer has fired. */
@@ -39,8 +38,6 @@ export interface ExpiryClock {
   hold(): Hold | undefined
   /** The corrections that `expiryTime` has followed, oldest first. */
   readonly corrections?: readonly Correction[]
-  /** Undefined unless the cluster was restored. */
-  readonly restartedHolds?: RestartedHolds | undefined
 }
 
 /**

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that lists the subscriptions of connected and offline sessions.
 import * as z from 'zod'
-import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import type { ClientSubscription, SubscriptionDirectory, SubscriptionPageCursor } from '#contract/client/directory/subscription-directory'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, tenantRoute } from '#contract/http/route'
 import { parseShared } from '#messaging'
 
 const SUBSCRIPTION = z
@@ -19,7 +18,7 @@ const SUBSCRIPTION = z
     identifier: z.number().int().optional(),
     exclusive: z.boolean(),
     replay: z.boolean().describe('It reads the stored history before new messages.'),
-    suspendedUntil: TIME.optional().describe('The ACL denies it. It keeps its backlog until then, and ends unless it is allowed again.'),
+    isSuspended: z.boolean().optional().describe('The ACL denies it. It keeps its backlog until it is allowed again, or ends.'),
   })
   .meta({ id: 'Subscription' })
 
@@ -81,5 +80,5 @@ const shownOf = ({ clientId, node, subscription }: ClientSubscription): z.input<
   identifier: subscription.identifier || undefined,
   exclusive: subscription.exclusive === true,
   replay: subscription.replay === true,
-  suspendedUntil: subscription.suspendedUntilMs === undefined ? undefined : formatRfc3339(subscription.suspendedUntilMs),
+  isSuspended: subscription.isSuspended,
 })

@@ -178,10 +178,10 @@ export class AccessPreviews {
     return this.between(before, { ...before, stored: { ...before.stored, ...change } })
   }
 
-  async #ofSubscriptions({ engine, mqtt }: Config, before: SecuritySettings, after: SecuritySettings): Promise<readonly Effect[]> {
+  async #ofSubscriptions({ mqtt }: Config, before: SecuritySettings, after: SecuritySettings): Promise<readonly Effect[]> {
     const { clock, meta, security } = this.#deps
     if (!mayDenySubscriptions(before, after)) return []
-    const scan = subscriptionEffects({ clock, meta, claims: security.claims, holdMs: engine.retention.changeHold }, before, after)
+    const scan = subscriptionEffects({ clock, meta, claims: security.claims }, before, after)
     const effects = (await bestEffort(clock, 2 * ESTIMATE_MS_MAX.change, scan)) ?? [UNCHECKED_SESSIONS]
     const hasMemorySessions = mqtt.sessionStorage === 'memory' || mqtt.session.some(({ storage }) => storage === 'memory')
     return hasMemorySessions ? [...effects, UNCHECKED_MEMORY_SESSIONS] : effects

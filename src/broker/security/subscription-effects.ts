@@ -4,7 +4,6 @@ import { LoopShare } from '#base/async/loop-share'
 import { isSame } from '#base/config/same-value'
 import type { RuleRow } from '#base/config/security-table'
 import type { Clock } from '#base/port/clock'
-import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '#contract/change/effect'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import { canSuspend } from '#contract/record/backlog-start'
@@ -19,8 +18,7 @@ const SESSIONS_MAX = 5_000
 
 export const UNCHECKED_SESSIONS: Effect = {
   kind: 'backlog-loss',
-  message:
-    'not all persistent sessions were checked; a subscription that is denied now ends with its backlog, unless it is allowed again in time',
+  message: 'not all persistent sessions were checked; a subscription that is denied now gets its backlog only if it is allowed again',
 }
 
 /** Each broker keeps its own, so they are not in the scan. */
@@ -33,8 +31,6 @@ export interface SubscriptionScanDeps {
   readonly clock: Clock
   readonly claims: TenantClaims
   readonly meta: Pick<MetaClient, 'subscribers'>
-  /** How long a denied subscription stays suspended; 0 if it ends at once. */
-  readonly holdMs: number
 }
 
 /** Whether the change could deny any subscription. */
@@ -61,7 +57,7 @@ export async function subscriptionEffects(
   before: SecuritySettings,
   after: SecuritySettings,
 ): Promise<readonly Effect[]> {
-  const { clock, claims, meta, holdMs } = deps
+  const { clock, claims, meta } = deps
   const was = await AccessPolicy.inTurns(clock, withoutConnectionConditions(before), claims)
   const is = await AccessPolicy.inTurns(clock, withoutConnectionConditions(after, before), claims)
   const share = new LoopShare(clock)
@@ -71,16 +67,16 @@ export async function subscriptionEffects(
     const page = (await meta.subscribers(last, PAGE)).filter(({ session }) => session.tenant === TENANT)
     await share.each(page, (stored) => {
       const denied = deniedSubscriptions(stored, was, is)
-      const ended = denied.find((one) => holdMs === 0 || !canSuspend(stored.session, one))
+      const ended = denied.find((one) => !canSuspend(stored.session, one))
       const shown = ended ?? denied[0]
       if (shown !== undefined)
         losses[ended ? 'ended' : 'suspended'].push(`the subscription of '${stored.session.clientId}' to '${shown.filter}'`)
     })
     const next = page.at(-1)?.session
-    if (next === undefined) return describeLosses(losses, formatRfc3339(clock.realtime() + holdMs))
+    if (next === undefined) return describeLosses(losses)
     last = next
   }
-  return [...describeLosses(losses, formatRfc3339(clock.realtime() + holdMs)), UNCHECKED_SESSIONS]
+  return [...describeLosses(losses), UNCHECKED_SESSIONS]
 }
 
 function deniedSubscriptions({ session, subscriptions }: StoredSession, was: AccessPolicy, is: AccessPolicy): readonly Subscription[] {
@@ -108,16 +104,12 @@ function withoutConnectionConditions(settings: SecuritySettings, before?: Securi
   return { ...settings, acl }
 }
 
-function describeLosses({ suspended, ended }: Record<'suspended' | 'ended', readonly string[]>, heldUntil: string): readonly Effect[] {
+function describeLosses({ suspended, ended }: Record<'suspended' | 'ended', readonly string[]>): readonly Effect[] {
   const subjectOf = ([first, ...others]: readonly string[]): string =>
     `${first}${others.length === 0 ? '' : `, like those of ${others.length} more persistent sessions,`} is denied`
-  const held = { kind: 'backlog-loss', heldUntil } as const
+  const kind = 'backlog-loss' as const
   return [
-    ...(suspended.length > 0
-      ? [{ ...held, message: `${subjectOf(suspended)}; it ends with its backlog, unless it is allowed again in time` }]
-      : []),
-    ...(ended.length > 0
-      ? [{ kind: held.kind, message: `${subjectOf(ended)}; it ends with its backlog when its client next connects` }]
-      : []),
+    ...(suspended.length > 0 ? [{ kind, message: `${subjectOf(suspended)}; it gets its backlog only if it is allowed again` }] : []),
+    ...(ended.length > 0 ? [{ kind, message: `${subjectOf(ended)}; it ends with its backlog when its client next connects` }] : []),
   ]
 }

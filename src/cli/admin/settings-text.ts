@@ -21,7 +21,7 @@ export interface ExplanationReply {
 export interface ChangeReply {
   readonly id: string
   readonly summary: string
-  readonly heldUntil: string
+  readonly changedAt: string
   readonly effects: readonly Effect[]
 }
 
@@ -44,9 +44,9 @@ function lifetimeText({ limit, ms, isEstimate }: NonNullable<ExplanationReply['l
     : `The limit '${name}' is reached, and deletes messages after about ${duration}.\n`
 }
 
-export function changeText({ id, summary, heldUntil, effects }: ChangeReply): string {
-  const lines = effects.map(({ heldUntil: _, ...effect }) => `  then: ${effectText(effect)}\n`)
-  return `${printable(id)}  ${printable(summary)}\n  held until ${cellText(heldUntil, 'time', 0)}\n${lines.join('')}`
+export function changeText({ id, summary, changedAt, effects }: ChangeReply): string {
+  const lines = effects.map(({ isHeld: _, ...effect }) => `  if confirmed: ${effectText(effect)}\n`)
+  return `${printable(id)}  ${printable(summary)}\n  held since ${cellText(changedAt, 'time', 0)}\n${lines.join('')}`
 }
 
 function tableText(titles: readonly string[], rows: readonly (readonly string[])[]): string {

@@ -8,14 +8,14 @@ export const effectsText = (effects: readonly Effect[]): string => effects.map((
 
 export const dryRunText = (effects: readonly Effect[]): string => `${effectsText(effects)}dry run: nothing was changed\n`
 
-export function effectText({ message, estimate: { topics, messages, bytes } = {}, heldUntil }: Effect): string {
+export function effectText({ message, estimate: { topics, messages, bytes } = {}, isHeld }: Effect): string {
   const amounts = [
     countText(topics, 'topic'),
     countText(messages, 'message'),
     bytes === undefined ? [] : cellText(bytes, 'bytes', 0),
   ].flat()
   const about = amounts.length === 0 ? '' : ` (about ${amounts.join(', ')})`
-  const hold = heldUntil === undefined ? '' : `; held until ${cellText(heldUntil, 'time', 0)}, see robustmq ctl changes`
+  const hold = isHeld ? '; held until you confirm it, see robustmq ctl changes' : ''
   return printable(message) + about + hold
 }
 

@@ -32,7 +32,7 @@ export function settingEffects(name: string, before: ConnectorTable, after: Conn
   if (remote !== '' && after['unsubscribe'] !== false) {
     const message =
       before['type'] === LINK.type
-        ? `the hub gives up the backlog of ${remote} for the link '${name}', after its own engine.retention.change_hold`
+        ? `the hub gives up the backlog of ${remote} for the link '${name}', once its operator confirms that`
         : `the remote broker no longer keeps ${remote} for the connector '${name}'`
     effects.push({ kind: 'backlog-loss', message })
   }

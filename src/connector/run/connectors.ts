@@ -127,7 +127,6 @@ export class Connectors implements Component {
   #file: ReturnType<typeof fileConnectors>
   #known: ReadonlyMap<string, KnownConnector> = new Map()
   #fileSelections: ReadonlyMap<string, Selection> = new Map()
-  #holdMs: number
   #cluster = ''
   /** Undefined unless this cluster has taken over from another. */
   #identity: string | undefined
@@ -149,13 +148,11 @@ export class Connectors implements Component {
     this.entries = openConnectorEntries(host.tables)
     this.progress = new ProgressStore(host.kv)
     this.births = new BirthCoverage(ports.clock, host.tables)
-    this.#holdMs = config.engine.retention.changeHold
     this.holds = new ConnectorHolds({
       ports: { ...ports, logger: this.#logger },
       tables: host.tables,
       store: host.store,
       progress: this.progress,
-      holdMs: () => this.#holdMs,
       file: () => this.#fileSelections,
       isKnown: (name) => this.#known.has(name),
       ...this.#ownership(),
@@ -201,7 +198,6 @@ export class Connectors implements Component {
 
   reload(config: Config): void {
     this.#file = fileConnectors(config)
-    this.#holdMs = config.engine.retention.changeHold
     this.#changed()
   }
 

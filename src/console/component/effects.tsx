@@ -3,7 +3,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { type Effects, sentence } from '../api/admin-api.ts'
 import type { Effect } from '../api/types.ts'
-import { formatBytes, formatCount, formatTime } from './format.ts'
+import { formatBytes, formatCount } from './format.ts'
 
 const MILD_KINDS: readonly Effect['kind'][] = ['no-effect', 'order-changes', 'notice']
 
@@ -12,10 +12,10 @@ export function EffectList({ effects }: { readonly effects: Effects }) {
   if (effects.length === 0) return null
   return (
     <ul class="concerns effects" aria-label="Effects">
-      {effects.map(({ kind, message, estimate, heldUntil }) => (
-        <li key={message} class={MILD_KINDS.includes(kind) || heldUntil !== undefined ? 'warn' : 'bad'}>
+      {effects.map(({ kind, message, estimate, isHeld }) => (
+        <li key={message} class={MILD_KINDS.includes(kind) || isHeld ? 'warn' : 'bad'}>
           {sentence(message + estimateText(estimate))}
-          {heldUntil !== undefined && ` This waits until ${formatTime(heldUntil)}, and can be undone under Held changes.`}
+          {isHeld && ' This waits for your confirmation, and can be undone under Held changes.'}
         </li>
       ))}
     </ul>

@@ -28,6 +28,6 @@ export interface Effect {
   readonly message: string
   /** About how much is affected. Never exact, and absent if unknown. */
   readonly estimate?: { readonly topics?: number; readonly messages?: number; readonly bytes?: number }
-  /** Set for a side effect, which waits until this RFC 3339 time. Other effects act at once. */
-  readonly heldUntil?: string
+  /** Set for a side effect, which waits until an operator confirms it. Other effects act at once. */
+  readonly isHeld?: boolean
 }

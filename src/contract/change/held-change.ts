@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Changes whose side effects wait for `engine.retention.change_hold`, so that an operator can undo them.
+// Changes whose side effects wait until an operator confirms or undoes them.
 import type { Effect } from './effect.ts'
+
+/** The deadline in every stored hold. Only 0.4.0 reads it, which would otherwise end the hold in a mixed cluster or after a rollback. */
+export const NO_DEADLINE_MS = Date.UTC(9999, 0)
 
 export interface HeldChange {
   /** Unique within a tenant, and safe in a path. Starts with a word that is specific to the holder: 'topics-3'. */
   readonly id: string
   /** What was changed: "the link 'hub' lost a route". */
   readonly summary: string
-  /** Both in ms since 1970. The hold ends by `expiryTime`. */
+  /** In ms since 1970. */
   readonly changedMs: number
-  readonly untilMs: number
-  /** What happens when the hold ends. */
+  /** What happens when the change is confirmed. */
   readonly effects: readonly Effect[]
 }
 

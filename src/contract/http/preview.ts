@@ -21,7 +21,7 @@ const EFFECT = z
       .object({ topics: AMOUNT, messages: AMOUNT, bytes: AMOUNT })
       .optional()
       .describe('About how much is affected. Absent if unknown.'),
-    heldUntil: z.string().meta({ format: 'date-time' }).optional().describe('The effect waits until then. Other effects act at once.'),
+    isHeld: z.boolean().optional().describe('The effect waits until it is confirmed. Other effects act at once.'),
   })
   .meta({ id: 'Effect' })
 

@@ -3,8 +3,8 @@
 import type { Cursor, Session, Subscription } from './session.ts'
 
 /** The position that a subscription has reached according to its session's cursor. Undefined if the cursor does not say. */
-export function positionOf({ filter, replay, suspendedUntilMs }: Subscription, cursor: Cursor | undefined): number | undefined {
-  if (suspendedUntilMs !== undefined) return undefined
+export function positionOf({ filter, replay, isSuspended }: Subscription, cursor: Cursor | undefined): number | undefined {
+  if (isSuspended) return undefined
   return replay === true ? cursor?.replays?.find((one) => one.filter === filter)?.next : cursor?.next
 }
 

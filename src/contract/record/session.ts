@@ -114,8 +114,8 @@ export interface Subscription {
   readonly retainedAfter?: string
   /** The session holds the filter exclusively; absent otherwise. */
   readonly exclusive?: boolean
-  /** Set while the ACL denies the subscription: when it ends, in ms since 1970. Its backlog starts at `since`, whatever the cursors say. */
-  readonly suspendedUntilMs?: number
+  /** Set while the ACL denies the subscription. Its backlog starts at `since`, whatever the cursors say. */
+  readonly isSuspended?: true
 }
 
 /** A session's progress in one log. */

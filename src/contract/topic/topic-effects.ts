@@ -43,15 +43,15 @@ export interface Finding extends Pick<TopicEffect, 'kind' | 'loss'> {
   readonly text: string
 }
 
-/** What happens at once when `policy` replaces that of `before`. With `isHeld`, that leaves out the side effects. */
+/** What happens at once when `policy` replaces that of `before`. That leaves out the side effects, which are held. */
 export function immediateEffects(
   before: TopicResolver,
   policy: TopicPolicy,
-  { isHeld, isCluster }: { readonly isHeld: boolean; readonly isCluster: boolean },
+  isCluster: boolean,
   partitioned: readonly PartitionedTopic[],
 ): readonly TopicEffect[] {
   const previous = { id: PENDING, policy: before.policy }
-  const after = new TopicResolver(policy, isHeld ? [...before.holds, previous] : before.holds)
+  const after = new TopicResolver(policy, [...before.holds, previous])
   const regions = new TopicResolver(policy, [previous]).regionsWithin(changedFilters(before.policy, policy))
   if (regions === undefined) return [{ kind: 'data-loss', message: TOO_MANY, filters: [] }]
   const edited = new Set(policy.inputs.rows.filter((row) => !isSame(row, before.policy.versionOf(row))))

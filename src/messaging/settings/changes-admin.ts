@@ -11,7 +11,7 @@ import { type HeldChanges, notHeld } from './held-changes.ts'
 const TENANT = z.string().describe("Set for another tenant's change, which only operators of the cluster see. Its id is TENANT+ID.")
 
 const CHANGE = z
-  .object({ id: z.string(), tenant: TENANT.optional(), summary: z.string(), changedAt: TIME, heldUntil: TIME, effects: EFFECTS })
+  .object({ id: z.string(), tenant: TENANT.optional(), summary: z.string(), changedAt: TIME, effects: EFFECTS })
   .meta({ id: 'HeldChange' })
 
 const UNDONE = z.object({
@@ -50,7 +50,7 @@ export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
         preview: async ({ params: { id }, caller, isDryRun }) => {
           const { change, estimator } = await find(id, caller)
           const effects = await estimator.describe(change.effects, isDryRun)
-          return effects.map(({ heldUntil: _, ...effect }) => effect)
+          return effects.map(({ isHeld: _, ...effect }) => effect)
         },
       },
       async ({ params: { id }, caller }) => {
@@ -93,10 +93,9 @@ async function listChanges(changes: HeldChanges, caller: Caller): Promise<z.inpu
   return [...own, ...others.map((change) => ({ ...toResponse(change), tenant: change.tenant }))]
 }
 
-const toResponse = ({ id, summary, changedMs, untilMs, effects }: HeldChange): z.input<typeof CHANGE> => ({
+const toResponse = ({ id, summary, changedMs, effects }: HeldChange): z.input<typeof CHANGE> => ({
   id,
   summary,
   changedAt: formatRfc3339(changedMs),
-  heldUntil: formatRfc3339(untilMs),
-  effects: effects.map(({ kind, message, estimate, heldUntil }) => ({ kind, message, estimate, heldUntil })),
+  effects: effects.map(({ kind, message, estimate, isHeld }) => ({ kind, message, estimate, isHeld })),
 })

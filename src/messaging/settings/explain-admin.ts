@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that shows which settings and limits apply to a topic.
 import * as z from 'zod'
-import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
-import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, tenantRoute } from '#contract/http/route'
 import { explainTopic, explainView, REMOVALS, type TopicFacts } from '#contract/topic/explanation'
 import { decidingLifetime, type ScopedLifetime, type SizeScope, sizeScopesOf } from '#contract/topic/lifetime'
 import type { View } from '../view/view-registry.ts'
-import type { HeldChanges } from './held-changes.ts'
 import type { TopicSettings } from './topic-settings.ts'
 
 const SETTING = z.object({ name: z.string(), value: z.string(), source: z.string().describe('The setting that the value comes from.') })
@@ -20,7 +18,6 @@ const LIMIT = SETTING.extend({
     ),
   amount: z.number().optional().describe('The value in milliseconds, bytes or messages. Absent if unlimited.'),
   heldBy: z.string().optional().describe('The limit applies only while this change is held.'),
-  heldUntil: TIME.optional(),
 })
 
 const EXPLANATION = z
@@ -50,14 +47,13 @@ const EXPLANATION = z
 
 export interface ExplainDeps {
   readonly settings: TopicSettings
-  readonly changes: HeldChanges
   readonly views: () => readonly View[]
   readonly factsOf: (topic: string) => TopicFacts
   /** Undefined if a log does not answer in time, or cannot tell. */
   readonly lifetimesOf: (topic: string, facts: TopicFacts, scopes: readonly SizeScope[]) => Promise<readonly ScopedLifetime[] | undefined>
 }
 
-export const explainRoute = ({ settings, changes, views, factsOf, lifetimesOf }: ExplainDeps): ApiRoute =>
+export const explainRoute = ({ settings, views, factsOf, lifetimesOf }: ExplainDeps): ApiRoute =>
   tenantRoute(
     {
       method: 'get',
@@ -73,8 +69,7 @@ export const explainRoute = ({ settings, changes, views, factsOf, lifetimesOf }:
       const filter = facts.partitions === undefined ? views().find(({ name }) => name === topic)?.filter : undefined
       const explanation =
         filter === undefined ? explainTopic(settings.resolver, topic, facts) : explainView(settings.resolver, filter, facts)
-      const ends = new Map<string | undefined, string>(changes.list().map(({ id, untilMs }) => [id, formatRfc3339(untilMs)]))
-      const limits = explanation.limits.map((limit) => ({ ...limit, heldUntil: ends.get(limit.heldBy) }))
+      const limits = [...explanation.limits]
       const lifetime = decidingLifetime(
         limits,
         (await lifetimesOf(filter ?? topic, filter ? { ...facts, isForcedDurable: true } : facts, sizeScopesOf(limits))) ?? [],

@@ -6,7 +6,6 @@ import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
-import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ChangeHolder, HeldChange } from '#contract/change/held-change'
 import type { LossEstimator } from './loss-estimator.ts'
 
@@ -67,12 +66,18 @@ export class HeldChanges implements Component {
     throw notHeld(id)
   }
 
+  async rollbackRisks(): Promise<readonly string[]> {
+    const ids = [...this.list(), ...this.listOfTenants()].map(({ id }) => id)
+    const held = summarize(ids)
+    return held === undefined ? [] : [`0.4.0 may confirm held changes by itself, a day after they were made: ${held}`]
+  }
+
   reportAlarms(alarms: Alarms): void {
     const changes = [...this.list(), ...this.listOfTenants()]
-    const problem = summarize(changes.map(({ id, summary, untilMs }) => `${summary} (${id}, until ${formatRfc3339(untilMs)})`))
-    alarms.report('held_change', problem && `messages will be lost when a hold ends: ${problem}. See robustmq ctl changes`)
+    const problem = summarize(changes.map(({ id, summary }) => `${summary} (${id})`))
+    alarms.report('held_change', problem && `messages are kept until you confirm or undo a change: ${problem}. See robustmq ctl changes`)
   }
 }
 
 export const notHeld = (id: string): PlatformError =>
-  new PlatformError(ERROR_CODES.notFound, `there is no held change '${id}'; its hold may have ended`)
+  new PlatformError(ERROR_CODES.notFound, `there is no held change '${id}'; it may have been confirmed or undone`)

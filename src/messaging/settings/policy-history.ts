@@ -18,6 +18,7 @@ export interface Hold<Version = SettingsVersion> {
   readonly before: Version
   readonly after: Version
   readonly changedMs: number
+  /** See `NO_DEADLINE_MS`. */
   readonly untilMs: number
 }
 

@@ -124,7 +124,7 @@ export class TopicEditor {
     const problem = row && (conflictIn(row, policy) ?? this.#validate?.(row, policy))
     if (problem !== undefined) throw refused(name, problem)
     const effects = settings.effectsOf(before, after)
-    if (settings.holds.length >= HOLDS_MAX && effects.some(({ heldUntil }) => heldUntil !== undefined))
+    if (settings.holds.length >= HOLDS_MAX && effects.some(({ isHeld }) => isHeld))
       throw new PlatformError(ERROR_CODES.quotaExceeded, `${HOLDS_MAX} changes are held already; confirm some with robustmq ctl changes`)
     const previous = settings.policyOf(before)
     const forced = isForced ? (row ?? previous.inputs.rows.find((one) => one.name === name))?.filter : undefined

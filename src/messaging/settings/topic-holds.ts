@@ -37,7 +37,7 @@ export class TopicHolds implements ChangeHolder {
     return this.#settings.holds.flatMap((hold) => {
       const change = this.#described.get(hold) ?? this.#describe(hold)
       this.#described.set(hold, change)
-      return change.effects.length > 0 ? { ...change, untilMs: this.#settings.endOf(hold) } : []
+      return change.effects.length > 0 ? change : []
     })
   }
 
@@ -76,7 +76,7 @@ export class TopicHolds implements ChangeHolder {
   }
 
   #describe(hold: Hold): HeldChange {
-    const { id, changedMs, untilMs } = hold
+    const { id, changedMs } = hold
     const parts = changedEntries(hold).map(
       ({ name, before, after }) => `the topic settings '${name}' were ${!before ? 'created' : after ? 'changed' : 'deleted'}`,
     )
@@ -84,7 +84,7 @@ export class TopicHolds implements ChangeHolder {
     if (!isSame(was, is)) parts.unshift("the tenant's storage quota was changed")
     if (!isSame(before, after)) parts.unshift('the configuration was changed')
     const summary = parts.slice(0, NAMES_SHOWN).join(', ') + (parts.length > NAMES_SHOWN ? `, and ${parts.length - NAMES_SHOWN} more` : '')
-    return { id, summary, changedMs, untilMs, effects: this.#settings.sideEffectsOf(hold) }
+    return { id, summary, changedMs, effects: this.#settings.sideEffectsOf(hold) }
   }
 }
 

@@ -5,18 +5,16 @@
 // change and its record, regardless of the origin of the change or of crashes. Recording then decides whether a hold is needed (D-2703).
 
 import { CoalescedCall } from '#base/async/coalesced-call'
-import { hasExpired } from '#base/clock-correction'
 import type { Component } from '#base/component'
 import { formatConfigError } from '#base/config/config-error'
 import { isSame } from '#base/config/same-value'
 import type { Config } from '#base/config/schema'
 import { readTopicTable } from '#base/config/topic-table'
 import { ignoreFailure } from '#base/error'
-import { expiryTime, type Timer } from '#base/port/clock'
+import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import { endOfHold } from '#base/restarted-holds'
-import { formatRfc3339 } from '#base/text/rfc3339'
+import { NO_DEADLINE_MS } from '#contract/change/held-change'
 import type { Archives } from '#contract/client/pack-store'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
@@ -140,28 +138,22 @@ export class TopicSettings implements Component {
   /** What the step from one version to another would do now. */
   effectsOf(before: SettingsVersion, after: SettingsVersion): readonly TopicEffect[] {
     const [previous, policy] = [this.policyOf(before), this.policyOf(after)]
-    const { engine, metaAddrs } = this.#config
+    const isCluster = this.#config.metaAddrs.length > 0
     const holds = this.holds.map((hold) => this.#heldPolicyOf(hold))
-    const options = { isHeld: engine.retention.changeHold > 0, isCluster: metaAddrs.length > 0 }
-    const heldUntil = formatRfc3339(this.#deps.ports.clock.realtime() + engine.retention.changeHold)
     const partitioned = this.#deps.partitionedTopics()
-    const held = options.isHeld ? sideEffects({ id: PENDING, policy: previous }, policy, partitioned) : []
+    const held = sideEffects({ id: PENDING, policy: previous }, policy, partitioned)
     const movesSparkplug = this.#deps.meta.compatibility.has('sparkplugInSharedStripes')
-    const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, { ...options, movesSparkplug }))
+    const placementsOf = (one: TopicPolicy): Placements => new Placements(planOf(one, { isCluster, movesSparkplug }))
     const ofViews = moveEffects(this.#deps.views(), placementsOf(previous), placementsOf(policy))
     return [
-      ...held.map((effect) => ({ ...effect, heldUntil })),
-      ...immediateEffects(new TopicResolver(previous, holds), policy, options, partitioned),
+      ...held.map((effect) => ({ ...effect, isHeld: true })),
+      ...immediateEffects(new TopicResolver(previous, holds), policy, isCluster, partitioned),
       ...orderEffects(previous, policy, placementsOf, this.#deps.stripes() === 1),
       ...ofViews.map((effect) => ({ ...effect, filters: [] })),
     ]
   }
 
-  endOf({ untilMs, changedMs }: Hold): number {
-    return endOfHold(this.#deps.ports.clock, untilMs, changedMs)
-  }
-
-  /** What happens when a hold ends. */
+  /** What happens when a hold is confirmed. */
   sideEffectsOf(hold: Hold): readonly TopicEffect[] {
     return sideEffects(this.#heldPolicyOf(hold), this.policyOf(this.version), this.#deps.partitionedTopics())
   }
@@ -196,11 +188,6 @@ export class TopicSettings implements Component {
   #inputsOf(config: Config): PolicyInputs {
     const quota = this.#deps.quota()
     return { ...inputsOf(config, this.#deps.archives?.all(), this.#deps.isSet), ...(quota && { quota }) }
-  }
-
-  #hasEnded(hold: Hold): boolean {
-    const { clock } = this.#deps.ports
-    return hasExpired(clock, expiryTime(clock), this.endOf(hold))
   }
 
   #heldPolicyOf({ id, before, after }: Pick<Hold, 'id' | 'before' | 'after'>): HeldPolicy {
@@ -253,9 +240,9 @@ export class TopicSettings implements Component {
     const { clock } = this.#deps.ports
     const applied = this.#history.state?.applied
     const hasNewEntries = applied !== undefined && !isSame(applied.entries, this.#entries)
-    const isDue = this.#mayRecordFile || hasNewEntries || this.holds.some((hold) => this.#hasEnded(hold))
+    const isDue = this.#mayRecordFile || hasNewEntries
     if (isDue) void this.record().catch(ignoreFailure)
-    if (isDue || this.#isFileUnrecorded || this.holds.length > 0) this.#timer = clock.after(CHECK_MS, () => this.#check())
+    if (isDue || this.#isFileUnrecorded) this.#timer = clock.after(CHECK_MS, () => this.#check())
   }
 
   async #record(): Promise<void> {
@@ -272,7 +259,7 @@ export class TopicSettings implements Component {
       const effects = isReload ? this.#effectsOfReload(state?.applied, applied) : []
       if (next !== state && !(await history.replace(state, next))) continue
       if (applied.file === this.#file) this.#recordedFile = applied.file
-      for (const { message, heldUntil } of effects) this.#logger.log('warn', message, heldUntil === undefined ? {} : { heldUntil })
+      for (const { message, isHeld } of effects) this.#logger.log('warn', message, isHeld ? { isHeld } : {})
       return
     }
   }
@@ -285,24 +272,21 @@ export class TopicSettings implements Component {
     )
   }
 
-  /** Adds a hold if the step to `applied` has side effects, and drops those that have ended or keep nothing any more. */
+  /** Adds a hold if the step to `applied` has side effects, and drops those that keep nothing any more. */
   #advance(state: HistoryState, applied: SettingsVersion): HistoryState {
     const { clock } = this.#deps.ports
-    const running = state.holds.filter((hold) => !this.#hasEnded(hold))
-    if (this.#history.idOf(applied) === this.#history.idOf(state.applied))
-      return running.length === state.holds.length ? state : { ...state, holds: running }
+    if (this.#history.idOf(applied) === this.#history.idOf(state.applied)) return state
     const policy = this.policyOf(applied)
-    const holds = running.filter((hold) => isHoldNeeded(this.#heldPolicyOf(hold), policy))
+    const holds = state.holds.filter((hold) => isHoldNeeded(this.#heldPolicyOf(hold), policy))
     const formerOneCopy = withFormerOneCopy(state.formerOneCopy ?? [], this.policyOf(state.applied), policy)
     const next = { ...state, applied, formerOneCopy }
     const changedMs = Math.floor(clock.realtime())
-    const untilMs = changedMs + this.#config.engine.retention.changeHold
-    const hold = { id: `topics-${state.count + 1}`, before: state.applied, after: applied, changedMs, untilMs }
-    if (untilMs === changedMs || !isHoldNeeded(this.#heldPolicyOf(hold), policy)) return { ...next, holds }
+    const hold = { id: `topics-${state.count + 1}`, before: state.applied, after: applied, changedMs, untilMs: NO_DEADLINE_MS }
+    if (!isHoldNeeded(this.#heldPolicyOf(hold), policy)) return { ...next, holds }
     const newest = holds.length < SEPARATE_HOLDS_MAX ? undefined : holds.at(-1)
     if (newest === undefined || isHoldNeeded(this.#heldPolicyOf(hold), policy, [this.#heldPolicyOf({ ...newest, after: applied })]))
       return { ...next, holds: [...holds, hold], count: state.count + 1 }
-    return { ...next, holds: holds.with(-1, { ...newest, after: applied, untilMs: Math.max(untilMs, newest.untilMs) }) }
+    return { ...next, holds: holds.with(-1, { ...newest, after: applied, untilMs: NO_DEADLINE_MS }) }
   }
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of an MQTT session, its will message and its subscriptions.
 
+import { NO_DEADLINE_MS } from '#contract/change/held-change'
 import { pendingWillsOf, willQueueOf } from '#contract/record/pending-wills'
 import { internPositions } from '#contract/record/positions'
 import type {
@@ -201,16 +202,16 @@ export function encodeSubscription(subscription: Subscription): Buffer {
     (subscription.exclusive ? EXCLUSIVE : 0) |
     (subscription.retainedAfter === undefined ? 0 : RETAINED_PENDING) |
     (subscription.replay ? REPLAY : 0)
-  const { suspendedUntilMs } = subscription
+  const { isSuspended } = subscription
   const plainVersion = subscription.replay ? SUBSCRIPTION_REPLAY_VERSION : SUBSCRIPTION_VERSION
-  const writer = new FieldWriter(suspendedUntilMs === undefined ? plainVersion : SUBSCRIPTION_SUSPENDED_VERSION)
+  const writer = new FieldWriter(isSuspended ? SUBSCRIPTION_SUSPENDED_VERSION : plainVersion)
     .text(subscription.filter)
     .uint8(subscription.qos)
     .uint8(flags)
   writer.uint32(subscription.identifier).uint16(subscription.since.length)
   for (const { log, position } of subscription.since) writer.uint32(log).uint64(position)
   if (subscription.retainedAfter !== undefined) writer.text(subscription.retainedAfter)
-  if (suspendedUntilMs !== undefined) writer.uint64(suspendedUntilMs)
+  if (isSuspended) writer.uint64(NO_DEADLINE_MS)
   return writer.take()
 }
 
@@ -226,7 +227,8 @@ export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscr
   for (let left = reader.uint16(); left > 0; left--) positions.push({ log: reader.uint32(), position: reader.uint64() })
   const since = before === undefined ? positions : internPositions(before.since, positions)
   const retained = (flags & RETAINED_PENDING) === 0 ? undefined : { retainedAfter: reader.text() }
-  const suspension = version === SUBSCRIPTION_SUSPENDED_VERSION ? { suspendedUntilMs: reader.uint64() } : undefined
+  const suspension = version === SUBSCRIPTION_SUSPENDED_VERSION ? ({ isSuspended: true } as const) : undefined
+  if (suspension !== undefined) reader.uint64()
   reader.end()
   const noLocal = (flags & NO_LOCAL) !== 0
   const subscription = { filter, qos, noLocal, retainAsPublished: (flags & RETAIN_AS_PUBLISHED) !== 0, identifier, since }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // The row that every restore leaves in the root group. Releases before 0.4.0 never open its table.
-import type { RestartedHolds } from '#base/restarted-holds'
 import { arrayOf, isCount, isString, objectOf } from '#base/text/json-shape'
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { Restoration } from '#contract/client/restoration'
@@ -10,14 +9,15 @@ export interface RestorationRow {
   readonly takenAtMs: number
   readonly origins: readonly string[]
   readonly isTrial?: true | undefined
-  readonly holds: RestartedHolds
+  /** 0.4.0 ignores a row without it. */
+  readonly holds: { readonly fromMs: number }
 }
 
 export const RESTORATION_TABLE = 'restoration'
 export const RESTORATION_ROW = 'last'
 const READ_MS_MAX = 5_000
 
-const isRow = objectOf({ takenAtMs: isCount, origins: arrayOf(isString), holds: objectOf({ fromMs: isCount }) })
+const isRow = objectOf({ takenAtMs: isCount, origins: arrayOf(isString) })
 
 export const readRestoration = (value: unknown): RestorationRow | undefined => (isRow(value) ? (value as RestorationRow) : undefined)
 

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a restore leaves to the running cluster: its held changes start again, and a trial copy stays one until an operator ends the trial.
+// What a restore leaves to the running cluster: a trial copy stays one until an operator ends the trial.
 import type { Alarms } from '#base/alarms'
-import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
-import type { Config } from '#base/config/schema'
-import { ignoreFailure } from '#base/error'
 import type { Kv } from '#base/port/kv'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { notOnTrial } from '#contract/client/restoration'
@@ -12,7 +9,6 @@ import { RestoredTable } from '../meta-snapshot.ts'
 import type { ClusterClock } from './clock/cluster-clock.ts'
 import { RESTORATION_ROW, RESTORATION_TABLE, type RestorationRow, type RestorationTable, readRestoration } from './restoration-table.ts'
 
-const ROUND_MS = 1_000
 const ORIGINS_MAX = 16
 
 /** Starts before the clock's checkpoints. */
@@ -20,17 +16,11 @@ export class RestoredCluster implements Component {
   readonly name = 'restoration'
   readonly #clock: ClusterClock
   readonly #table: RestorationTable
-  readonly #rounds: PeriodicTask
-  #holdMs: number
   #stopWatching: (() => void) | undefined
 
-  /** `isWriter` is true on the metadata leader. */
-  constructor(clock: ClusterClock, table: RestorationTable, { engine }: Config, isWriter: () => boolean) {
+  constructor(clock: ClusterClock, table: RestorationTable) {
     this.#clock = clock
     this.#table = table
-    this.#holdMs = engine.retention.changeHold
-    const isDue = (): boolean => isWriter() && clock.isAgreed
-    this.#rounds = new PeriodicTask(clock, ROUND_MS, () => this.#startHolds().catch(ignoreFailure), isDue)
   }
 
   async start(): Promise<void> {
@@ -40,11 +30,6 @@ export class RestoredCluster implements Component {
 
   async stop(): Promise<void> {
     this.#stopWatching?.()
-    this.#rounds.stop()
-  }
-
-  reload({ engine }: Config): void {
-    this.#holdMs = engine.retention.changeHold
   }
 
   warnings(): readonly string[] {
@@ -59,19 +44,8 @@ export class RestoredCluster implements Component {
     alarms.report('trial', this.warnings()[0])
   }
 
-  /** The holds of a trial copy start when the trial ends. */
   #apply(): void {
-    const { row, isTrial } = this.#table
-    this.#clock.isTrial = isTrial
-    this.#clock.restartedHolds = row?.holds
-    if (row === undefined || row.holds.period !== undefined || isTrial) this.#rounds.stop()
-    else if (!this.#rounds.isRunning) this.#rounds.start()
-  }
-
-  #startHolds(): Promise<void> {
-    const startedMs = Math.floor(this.#clock.realtime())
-    const period = { startedMs, untilMs: startedMs + this.#holdMs }
-    return this.#table.update((row) => (row.holds.period === undefined ? { ...row, holds: { ...row.holds, period } } : row))
+    this.#clock.isTrial = this.#table.isTrial
   }
 }
 
@@ -81,16 +55,15 @@ export interface RestoredData extends Pick<RestorationRow, 'takenAtMs'> {
   readonly isTrial: boolean
 }
 
-/** Replaces the row of an earlier restore in the restored store. Holds that it had restarted, and that were still running, restart again. */
+/** Replaces the row of an earlier restore in the restored store. */
 export async function recordRestore(kv: Kv, root: number, { takenAtMs, origin, isTrial }: RestoredData): Promise<void> {
   const table = new RestoredTable(root, RESTORATION_TABLE)
   const before = readRestoration(await table.read(kv, RESTORATION_ROW))
-  const wasRunning = before !== undefined && takenAtMs < (before.holds.period?.untilMs ?? Number.POSITIVE_INFINITY)
   const row: RestorationRow = {
     takenAtMs,
     origins: [...(before?.origins ?? []), ...(origin === undefined ? [] : [origin])].slice(-ORIGINS_MAX),
     ...(isTrial && { isTrial }),
-    holds: { fromMs: wasRunning ? before.holds.fromMs : takenAtMs },
+    holds: { fromMs: takenAtMs },
   }
   await kv.write([table.pairWith(RESTORATION_ROW, row)], { sync: false })
 }

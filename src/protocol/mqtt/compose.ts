@@ -203,11 +203,10 @@ function createFrontend(services: BrokerServices, context: MqttContext): Fronten
   }
 }
 
-const settingsOf = ({ mqtt, mqttOfflineMessage, engine }: Config): MqttSettings => ({
+const settingsOf = ({ mqtt, mqttOfflineMessage }: Config): MqttSettings => ({
   ...mqtt,
   maxPacketSize: Math.min(mqtt.maxPacketSize, PACKET_SIZE_MAX),
   storeQos0: mqttOfflineMessage.storeQos0,
-  changeHold: engine.retention.changeHold,
   offline: {
     maxAge: mqttOfflineMessage.maxAge,
     maxMessages: mqttOfflineMessage.maxMessages === 0 ? Number.POSITIVE_INFINITY : mqttOfflineMessage.maxMessages,

@@ -26,8 +26,6 @@ export const PROTOCOL_NAME = 'mqtt'
 /** The `[mqtt]` settings, plus derived ones and those of related sections. */
 export type MqttSettings = Config['mqtt'] & {
   readonly storeQos0: boolean
-  /** How long a denied subscription stays suspended. */
-  readonly changeHold: number
   readonly sessionExpiryMaxSeconds: ExpirySeconds
   /** Limits on the backlog of offline sessions. Topic settings may add their own. */
   readonly offline: OfflineLimit

@@ -55,19 +55,6 @@ function limit(path: string, isVoter: AgreedKey['isVoter']): LimitKey {
   return { kind: 'limit', path, isVoter, default: toNumber(key.default), read, toSetting, format: (value) => key.format(toSetting(value)) }
 }
 
-/** A hold of 0 keeps the least, so it votes as 1. */
-function changeHold(): LimitKey {
-  const key = limit('engine.retention.change_hold', isEngine)
-  const toSetting = (value: number): number => value - 1
-  return {
-    ...key,
-    default: key.default + 1,
-    read: (config) => key.read(config) + 1,
-    toSetting,
-    format: (value) => key.format(toSetting(value)),
-  }
-}
-
 /** What identifies an archive and limits its contents. Paths, endpoints and credentials may differ between nodes. */
 export function archiveTerms(row: ArchiveRow) {
   const { name, type, bucket, prefix, table, maxAge, deleteAfter } = { ...ARCHIVE_DEFAULTS, ...row }
@@ -99,7 +86,6 @@ export const TENANTS: ListKey = {
 export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('engine.retention.max_age', isEngine),
   limit('engine.retention.max_bytes', isEngine),
-  changeHold(),
   limit('engine.default_replicas', isEngine),
   limit('engine.default_copies', isEngine),
   limit('audit.max_age', isEngine),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Held changes start again after a restore, which would otherwise repeat the loss that it is meant to undo.
+// Held changes last until they are confirmed or undone, also across a restore.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { stringify } from 'smol-toml'
@@ -12,12 +12,11 @@ import { directoryArchive, numbered, Site } from './site.ts'
 const OPTIONS = { timeout: 600_000 }
 const MESSAGES = numbered('kept')
 const MINUTE_MS = 60_000
-/** Beyond the hold and the default retention of the test. */
-const LATER = { clockOffsetMs: 60 * MINUTE_MS }
+/** Beyond a day, and the default retention of the test. */
+const LATER = { clockOffsetMs: 48 * 60 * MINUTE_MS }
 
 interface Change {
   readonly id: string
-  readonly heldUntil: string
 }
 
 const changesOf = (site: Site): Promise<readonly Change[]> => site.list<Change>('/changes')
@@ -49,7 +48,7 @@ test('the changes that were held at the time of a backup', OPTIONS, async (conte
   const file = `${temporaryDirectory(context)}/node.backup`
   const config = stringify({
     meta: { clock_jump_hold: '0s' },
-    engine: { retention: { max_age: '30m', change_hold: '10m' } },
+    engine: { retention: { max_age: '30m' } },
     archive: [directoryArchive('vault', temporaryDirectory(context))],
     backup: { archive: 'vault' },
     topic: [{ filter: 'long/#', max_age: '365d' }],
@@ -57,7 +56,7 @@ test('the changes that were held at the time of a backup', OPTIONS, async (conte
   const original = await Site.start(context, config)
   const transform = { type: 'republish', topic: 'out/${topic}' }
   await original.ctl('topic-settings', 'update', 'billing', 'filter=billing/#', 'max_age=365d')
-  await original.ctl('kafka-topics', 'create', 'orders', `retention.ms=${24 * 60 * MINUTE_MS}`, '--partitions', '1')
+  await original.ctl('kafka-topics', 'create', 'orders', `retention.ms=${240 * 60 * MINUTE_MS}`, '--partitions', '1')
   await original.setConnector('copy', { ...transform, filter: 'long/input' })
   await original.api.until('copy', ({ state }) => state === 'running')
   await original.api.ask('POST', '/connectors/copy/pause')
@@ -81,26 +80,9 @@ test('the changes that were held at the time of a backup', OPTIONS, async (conte
     await context.test(`can be undone after a later restore of ${input}`, async (step) => {
       const site = await Site.plan(step, config)
       await site.restore('restore', ...words)
-      const startMs = Date.now() + LATER.clockOffsetMs
       await site.start(LATER)
       await eventually(async () => assert.deepEqual(await site.stored('control/a'), []))
-      const changes = await eventually(async () => {
-        const all = await changesOf(site)
-        const latestMs = Date.now() + LATER.clockOffsetMs
-        const beginnings = all.map(({ heldUntil }) => Date.parse(heldUntil) - 10 * MINUTE_MS)
-        assert.ok(
-          beginnings.every((atMs) => atMs >= startMs && atMs <= latestMs),
-          JSON.stringify(all),
-        )
-        return all
-      })
-      assert.deepEqual(changes.map(({ id }) => id).sort(), ids)
-      await site.process.stop()
-      await site.start(LATER)
-      assert.deepEqual(
-        (await changesOf(site)).map(({ heldUntil }) => heldUntil),
-        changes.map(({ heldUntil }) => heldUntil),
-      )
+      assert.deepEqual((await changesOf(site)).map(({ id }) => id).sort(), ids)
       for (const id of ids) await site.api.ask('POST', `/changes/${id}/undo`)
       await site.api.ask('POST', '/connectors/copy/resume')
       assert.deepEqual([await site.stored('billing/a'), await site.consume('orders')], [MESSAGES, MESSAGES])
@@ -108,12 +90,15 @@ test('the changes that were held at the time of a backup', OPTIONS, async (conte
       assert.deepEqual(await backlogAfterDenial(site), [...MESSAGES, 'new'])
     })
 
-  await context.test('have acted on the original by then', async () => {
+  await context.test('act on the original only once they are confirmed', async () => {
     await original.start(LATER)
+    await eventually(async () => assert.deepEqual(await original.stored('control/a'), []))
+    assert.deepEqual([await original.stored('billing/a'), await original.consume('orders')], [MESSAGES, MESSAGES])
+    for (const id of ids) await original.api.ask('POST', `/changes/${id}/confirm`)
     await eventually(async () =>
       assert.deepEqual([await changesOf(original), await original.stored('billing/a'), await original.consume('orders')], [[], [], []]),
     )
-    assert.deepEqual(await backlogAfterDenial(original), ['new'])
+    assert.deepEqual(await backlogAfterDenial(original), [...MESSAGES, 'new'])
   })
 })
 

@@ -16,7 +16,6 @@ test('deleted queues, tenants, archived topics and external topics', { timeout: 
   const [lake, vault] = [temporaryDirectory(context), temporaryDirectory(context)]
   const configOf = (keep: string): string =>
     stringify({
-      engine: { retention: { change_hold: '0s' } },
       archive: [directoryArchive('lake', lake), directoryArchive('vault', vault)],
       backup: { archive: 'vault', interval: '1s', keep },
       topic: [

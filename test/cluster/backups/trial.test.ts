@@ -49,7 +49,6 @@ test('a trial copy', OPTIONS, async (context) => {
   const file = `${temporaryDirectory(context)}/node.backup`
   const configOf = (backup: object, topics: readonly object[] = []): string =>
     stringify({
-      engine: { retention: { change_hold: '0s' } },
       archive: [directoryArchive('lake', lake), directoryArchive('vault', vault)],
       backup: { archive: 'vault', ...backup },
       topic: [

@@ -30,7 +30,7 @@ test('an edit', async (context) => {
   const setLink = (settings: object = {}) => edge.api.set('cloud', { type: 'link', ...linkTo(hub.wsPort, settings) })
   const dryRun = async (method: string, name: string, body?: object) => {
     const { effects } = (await edge.api.ask(method, `/connectors/${name}?dryRun=true`, body)) as { effects: Effect[] }
-    return effects.map(({ kind, estimate, heldUntil }) => [kind, estimate?.messages, heldUntil !== undefined])
+    return effects.map(({ kind, estimate, isHeld = false }) => [kind, estimate?.messages, isHeld])
   }
   const pause = async (name: string): Promise<void> => {
     await edge.api.ask('POST', `/connectors/${name}/pause`)
@@ -88,7 +88,7 @@ test('an edit', async (context) => {
     await arrives(edge, 'out/#', Object.fromEntries([...inputs('a'), ...inputs('b')].map(([topic]) => [`out/${topic}`, ['x']])))
   })
 
-  await context.test('counts the backlog as lost when it is confirmed, or when the hold ends', async () => {
+  await context.test('counts the backlog as lost when it is confirmed', async () => {
     await pause('rule')
     await edge.publish(['a/1', 'y'], ['b/1', 'y'], ['b/2', 'y'])
     await edge.api.set('rule', ruleOf('b/#'))
@@ -96,7 +96,7 @@ test('an edit', async (context) => {
     await edge.api.ask('POST', '/connectors/rule/resume')
     await settle(edge, 'confirm')
     await edge.api.until('rule', ({ lost }) => lost === 1)
-    await edge.process.reload('engine.retention.change_hold = "1s"')
+    await settle(edge, 'confirm')
     await edge.api.until('rule', ({ lost }) => lost === 3)
     await until(() => edge.process.stderr.includes('has given up the backlog'))
   })

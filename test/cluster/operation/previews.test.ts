@@ -137,7 +137,7 @@ test('runtime overrides: the engines and brokers describe them for a meta-only n
   assert.equal(await change({ 'engine.retention.max_age': '30d' }), '')
   await api.ask('PATCH', '/config', { values: { 'engine.retention.max_age': '30d' } })
   await eventually(async () =>
-    assert.match(JSON.stringify(await api.ask('POST', '/config/rollback?dryRun=true', { version: 0 })), /from 30d to 7d[^}]*heldUntil/),
+    assert.match(JSON.stringify(await api.ask('POST', '/config/rollback?dryRun=true', { version: 0 })), /from 30d to 7d[^}]*isHeld/),
   )
 })
 

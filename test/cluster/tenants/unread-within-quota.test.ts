@@ -68,7 +68,7 @@ test('unread messages outlast the default limit, a suspension, a restart and a h
 
   await api.ask('PUT', '/tenants/acme/suspend')
   const reply = await api.ask('PATCH', '/tenants/acme', { settings: { keep_unread: false } })
-  assert.match(JSON.stringify(reply), /unread messages falls from 50MiB to 1MiB[^}]*heldUntil/)
+  assert.match(JSON.stringify(reply), /unread messages falls from 50MiB to 1MiB[^}]*isHeld/)
   await cluster.process(2).kill()
   await (await cluster.spawnJoiner(2, 1, ['roles=engine'])).untilReady()
   await api.ask('DELETE', '/tenants/acme/suspend')

@@ -9,7 +9,7 @@ export const PASSWORD = 'correct horse'
 /** A superuser whom no change touches. */
 export const OBSERVER = 'observer'
 export const TENANT = 'acme'
-/** Longer than a hold, than the longest age that is meant to pass, and than a round of retention after both. */
+/** Longer than the longest age that is meant to pass, and a round of retention after it. */
 export const SETTLE_MS = 8_000
 
 export interface Reply<Body> {
@@ -36,7 +36,6 @@ export const drawSettings = (random: SimRandom, sizeLimit?: string): Readonly<Re
     segment_bytes: '1MiB',
     retention: {
       check_interval: '1s',
-      change_hold: '2s',
       max_age: random.pick(['7d', '7d', '2s']),
       max_bytes: sizeLimit ?? random.pick(['1GiB', '1MiB']),
     },

@@ -14,7 +14,7 @@ const HARMLESS_KEYS_PER_STEP = 4
 /** The routes with the most code behind their previews. */
 const FREQUENT_ROUTES = ['PUT /topic-settings/{name}', 'PUT /rules/{name}', 'PUT /amqp/policies/{name}', 'POST /splits']
 /** Their steps set them back, because later steps rely on them. */
-const RUN_KEYS = ['engine.retention.change_hold', 'security.login_attempts_max', 'kafka.auto_create_topics']
+const RUN_KEYS = ['security.login_attempts_max', 'kafka.auto_create_topics']
 /** A message that concerns all topics, a whole key, a tenant or a virtual host. */
 const GENERAL = /'#'|\bchanges from\b|tables change|\b(all|other) topics\b|^(the )?tenant|vhost '\/' (is|and)/
 
@@ -149,9 +149,12 @@ export class PreviewRun {
 
   async #decideHold(tenant: string | undefined): Promise<readonly Effect[]> {
     const { body } = await this.#installation.request<{ data?: readonly { id: string }[] }>('GET /changes', {}, tenant)
-    const id = body?.data?.[0]?.id
-    if (id === undefined || this.#random.chance(0.5)) return []
-    return await this.#apply({ route: `POST /changes/{id}/${this.#random.pick(['confirm', 'undo'])}`, request: { params: { id } }, tenant })
+    const effects: Effect[] = []
+    for (const { id } of body?.data ?? []) {
+      const decide = (verb: string) => this.#apply({ route: `POST /changes/{id}/${verb}`, request: { params: { id } }, tenant })
+      effects.push(...(await decide(this.#random.pick(['confirm', 'confirm', 'undo']))))
+    }
+    return effects
   }
 
   /** Returns whether anything was lost. */

@@ -19,7 +19,6 @@ import type { Incarnation } from '../world/incarnation.ts'
 import type { World } from '../world/world.ts'
 
 export const ARCHIVES = ['cold', 'deep'] as const
-export const HOLD_MS = 25_000
 
 const NEVER = Number.POSITIVE_INFINITY
 const PACKING = {
@@ -164,7 +163,7 @@ export class Installation {
 
   #configOf(config: Config): Config {
     const { topic, archive, engine } = must(parseFile(this.#file), 'the file is valid')
-    const retention = { ...config.engine.retention, maxAge: engine.retention.maxAge, changeHold: HOLD_MS, checkInterval: 1_000 }
+    const retention = { ...config.engine.retention, maxAge: engine.retention.maxAge, checkInterval: 1_000 }
     const meta = { ...config.meta, heartbeatInterval: 200 }
     return { ...config, topic, archive, meta, engine: { ...config.engine, retention } }
   }

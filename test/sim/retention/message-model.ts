@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // How long one message must and may live, from what `topics explain` has said and what the operator has done. It has none of the
-// resolver's rules: an age that was once explained stays guaranteed until a request names a lower one, or a whole hold has passed.
+// resolver's rules: an age that was once explained stays guaranteed until a request names a lower one, or confirms its held change.
 import { must } from '#base/assert'
 import { matches } from '#base/topic-filter'
 import type { ExplainedLimit, Explanation } from '#contract/topic/explanation'
-import { HOLD_MS } from './installation.ts'
 import { KAFKA_TOPICS, type Operation } from './operator.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -16,13 +15,12 @@ interface Guarantee {
   /** It was given before the message was seen in an archive, and so concerns the copy in the log. */
   readonly isLocal: boolean
   /** Set by the change that took the age away. Without an id, confirming any change ends the hold. */
-  hold?: { readonly untilMs: number; id: string | undefined; readonly namedMs: number[] }
+  hold?: { id: string | undefined; readonly namedMs: number[] }
 }
 
 /** What has happened since the last observation. */
 export interface Step {
   readonly operation?: Operation
-  readonly startedMs: number
   /** The held changes, and the one that the operation added. */
   readonly heldIds: readonly string[]
   readonly newId?: string | undefined
@@ -71,7 +69,7 @@ export class MessageModel {
     const hasMoved = archived.length > 0 && !hasOwnArchive(explanation)
     const isUnclear = hasMoved && lines.includes(age) && step.heldIds.length > 0
     const isLasting = !isUnclear && lines.every(({ heldBy }) => heldBy === undefined)
-    this.#advance({ saidMs, localMs: amountOf(age) }, isLasting, isUnclear ? { ...step, newId: undefined } : step, nowMs)
+    this.#advance({ saidMs, localMs: amountOf(age) }, isLasting, isUnclear ? { ...step, newId: undefined } : step)
     this.#guaranteedMs = Math.max(saidMs, ...this.#guarantees.map(({ ageMs }) => ageMs))
     if (this.storage === 'memory' && step.operation?.kind === 'restart') this.mayBeGone = true
     this.passTime(nowMs)
@@ -86,15 +84,10 @@ export class MessageModel {
     return `${this.payload} of '${this.topic}' (sent at ${Math.round(this.sentMs)} ms; ${place}; ${JSON.stringify(this.#guarantees)})`
   }
 
-  #advance(
-    { saidMs, localMs }: { saidMs: number; localMs: number },
-    isLasting: boolean,
-    { operation, startedMs, heldIds, newId }: Step,
-    nowMs: number,
-  ): void {
+  #advance({ saidMs, localMs }: { saidMs: number; localMs: number }, isLasting: boolean, { operation, heldIds, newId }: Step): void {
     const namedMs = (operation?.named ?? []).flatMap(({ filter, ageMs }) => (matches(filter, this.topic) ? ageMs || saidMs : []))
     this.#guarantees = this.#guarantees.filter((guarantee) => {
-      guarantee.hold ??= { untilMs: startedMs + HOLD_MS, id: newId, namedMs: [] }
+      guarantee.hold ??= { id: newId, namedMs: [] }
       const { hold } = guarantee
       const isConfirmed = operation?.confirmed !== undefined && (hold.id ?? operation.confirmed) === operation.confirmed
       // An undo can replace the hold by one of its own.
@@ -103,7 +96,7 @@ export class MessageModel {
       // A named age below the explained one concerns other messages, unless a hold keeps these for longer.
       const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting || (guarantee.isLocal && ageMs === localMs))
       guarantee.ageMs = Math.min(guarantee.ageMs, ...applying.map((ageMs) => Math.max(ageMs, saidMs)))
-      return !isConfirmed && nowMs < hold.untilMs && !(isLasting && saidMs >= guarantee.ageMs)
+      return !isConfirmed && !(isLasting && saidMs >= guarantee.ageMs)
     })
     if (isLasting) this.#guarantees.push({ ageMs: saidMs, isLocal: this.archives.size === 0 })
   }

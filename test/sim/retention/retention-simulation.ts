@@ -8,7 +8,7 @@ import { scenarioIn } from '../scenario.ts'
 import type { SeedOptions } from '../seed-runner.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
-import { HOLD_MS, Installation, type Layout } from './installation.ts'
+import { Installation, type Layout } from './installation.ts'
 import { MessageModel, type Step } from './message-model.ts'
 import { AGE_MS_MAX, drawFile, KAFKA_TOPICS, MQTT_TOPICS, type Operation, Operator } from './operator.ts'
 import { RETENTION_SCENARIOS, type RetentionScenario } from './retention-scenarios.ts'
@@ -56,7 +56,9 @@ export class RetentionSimulation {
     await this.#installation.start()
     for (const name of KAFKA_TOPICS) await this.#installation.request('POST /kafka/topics', { body: { name, partitions: 1 } })
     await (this.#scenario === undefined ? this.#changeAtRandom() : this.#play(this.#scenario))
-    for (let waitedMs = 0; waitedMs <= Math.max(HOLD_MS, AGE_MS_MAX); waitedMs += POLL_MS) await this.#checkAfter(POLL_MS)
+    for (let waitedMs = 0; waitedMs <= AGE_MS_MAX; waitedMs += POLL_MS) await this.#checkAfter(POLL_MS)
+    for (let [change] = await this.#operator.heldChanges(); change !== undefined; [change] = await this.#operator.heldChanges())
+      await this.#operate(this.#operator.confirm.bind(this.#operator, change))
     await this.#checkExpiry()
     return this.#installation.cluster.probe.counts()
   }
@@ -104,7 +106,7 @@ export class RetentionSimulation {
     if (operation.kind === 'unrelated update' && newId !== undefined) throw new ArchiveViolation('lost', 'an update has dropped other keys')
     // The old limits applied until some time during the operation.
     for (const message of this.#messages) message.passTime(this.world.nowMs)
-    await this.#observe({ operation, startedMs, heldIds, newId })
+    await this.#observe({ operation, heldIds, newId })
   }
 
   async #observe(step: Step): Promise<ReadonlyMap<string, Explanation>> {
@@ -123,11 +125,10 @@ export class RetentionSimulation {
 
   /** Resolves with the payloads that can be read. */
   async #checkAfter(pauseMs: number): Promise<ReadonlySet<string>> {
-    const startedMs = this.world.nowMs
     await this.world.runFor(pauseMs)
     const readable = await this.#installation.readAll()
     this.#heldIds = await this.#operator.heldIds()
-    const explanations = await this.#observe({ startedMs, heldIds: this.#heldIds })
+    const explanations = await this.#observe({ heldIds: this.#heldIds })
     const lost = this.#messages.find(({ payload, mayBeGone }) => !mayBeGone && !readable.has(payload))
     if (lost === undefined) return readable
     const ages = explanations.get(lost.topic)?.limits.filter(({ name }) => name.startsWith('age'))

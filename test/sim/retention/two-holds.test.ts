@@ -27,7 +27,7 @@ it('a message that depends on two held changes stays until the operator confirms
   const message = new MessageModel('events', 'old', world.nowMs, await explain())
   await nodes.produce('events', 'old')
   const observe = async (step: { readonly newId?: string; readonly operation?: Operation } = {}) =>
-    message.observe(await explain(), { ...step, startedMs: world.nowMs, heldIds: await operator.heldIds() }, world.nowMs)
+    message.observe(await explain(), { ...step, heldIds: await operator.heldIds() }, world.nowMs)
   const stateAfter = async (delayMs: number) => {
     await world.runFor(delayMs)
     await observe()

@@ -12,7 +12,7 @@ function sentUnder(ageMs: number) {
   const message = new MessageModel('a/1', 'payload', 0, explained({ age: ageMs }))
   const observe = (nowMs: number, explanation: Explanation, step: Partial<Step> = {}): boolean => {
     message.passTime(nowMs)
-    message.observe(explanation, { startedMs: nowMs, heldIds: [], ...step }, nowMs)
+    message.observe(explanation, { heldIds: [], ...step }, nowMs)
     return message.mayBeGone
   }
   observe(0, explained({ age: ageMs }))

@@ -30,7 +30,7 @@ export const BACKUP = section('Continuous backup of the whole cluster. Set it on
     min: '1s',
     max: '36500d',
     reload: true,
-    risk: whenLowered('data-loss', 'older recovery points are deleted once engine.retention.change_hold has passed'),
+    risk: whenLowered('data-loss', 'older recovery points are deleted once the change is confirmed'),
     text: 'How long recovery points are kept. The newest is never deleted.',
   }),
 })

@@ -25,7 +25,7 @@ export const CONNECTORS = tables(
       text: 'The remaining keys depend on the type: robustmq ctl connectors types --output json.',
     }),
   },
-  { reload: true, risk: whenLosing('backlog-loss', 'a removed or changed connector may lose its backlog when its hold ends') },
+  { reload: true, risk: whenLosing('backlog-loss', 'a removed or changed connector may lose its backlog once the change is confirmed') },
 )
 
 export const LINKS = tables(
@@ -37,5 +37,5 @@ export const LINKS = tables(
       text: 'The remaining keys are those of the connector type "link".',
     }),
   },
-  { reload: true, risk: whenLosing('backlog-loss', 'a removed or changed link may lose its backlog when its hold ends') },
+  { reload: true, risk: whenLosing('backlog-loss', 'a removed or changed link may lose its backlog once the change is confirmed') },
 )

@@ -2,12 +2,9 @@
 // Holds the edits that remove filters from connectors and sites (D-2671). This table says which filters are held, and is written when
 // the edit is made. Their offsets stay in the progress record, which only the connector's owner writes.
 
-import { ageOf } from '#base/clock-correction'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { expiryTime } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
-import { endOfHold } from '#base/restarted-holds'
 import type { Effect } from '#contract/change/effect'
 import type { HeldChange } from '#contract/change/held-change'
 import { AUDIT_FILTER } from '#contract/client/audit'
@@ -24,6 +21,10 @@ const ATTEMPTS_MAX = 8
 const SYNC_MS_MAX = 5_000
 /** For one connector or site. Each held filter has its offsets in the progress record. */
 const HELD_FILTERS_MAX = 256
+const heldLoss = (key: string, filters: readonly string[], backlog?: number): Effect => ({
+  ...backlogLoss(key, filters, backlog),
+  isHeld: true,
+})
 const NOTHING: Selection = Object.freeze({ filters: [] })
 
 export interface HoldDeps {
@@ -31,7 +32,6 @@ export interface HoldDeps {
   readonly tables: ClusterTables
   readonly store: CountOptions['store']
   readonly progress: ProgressStore
-  readonly holdMs: () => number
   /** The connectors that this node's file defines. */
   readonly file: () => ReadonlyMap<string, Selection>
   readonly isKnown: (name: string) => boolean
@@ -84,8 +84,7 @@ export class ConnectorHolds {
 
   describe({ key, change }: KeyedChange): HeldChange {
     const { id, changedMs, filters, backlog } = change
-    const untilMs = this.#endOf(change)
-    return { id, summary: summaryOf(key, change), changedMs, untilMs, effects: [backlogLoss(key, filters, backlog, untilMs)] }
+    return { id, summary: summaryOf(key, change), changedMs, effects: [heldLoss(key, filters, backlog)] }
   }
 
   find(id: string): KeyedChange | undefined {
@@ -110,14 +109,13 @@ export class ConnectorHolds {
   }
 
   async effectsOfEdit(key: string, edit: Edit): Promise<readonly Effect[]> {
-    const change = await this.#changeOf(key, edit)
+    const known = this.#table.entries.get(key)?.changes.map(({ id }) => id) ?? []
+    const change = (await this.#changesAfter(key, edit)).find(({ id }) => !known.includes(id))
     return this.effectsOfRemoving(key, change?.filters ?? [], change?.backlog)
   }
 
   effectsOfRemoving(key: string, filters: readonly string[], backlog?: number): readonly Effect[] {
-    const holdMs = this.#deps.holdMs()
-    const untilMs = holdMs === 0 ? undefined : this.#deps.ports.clock.realtime() + holdMs
-    return filters.length === 0 ? [] : [backlogLoss(key, filters, backlog, untilMs)]
+    return filters.length === 0 ? [] : [heldLoss(key, filters, backlog)]
   }
 
   async effectsOfDeletion(key: string, current: readonly string[]): Promise<readonly Effect[]> {
@@ -141,7 +139,7 @@ export class ConnectorHolds {
       const changes = entry?.changes.filter(({ id }) => id !== change.id) ?? []
       return entry && { ...entry, changes }
     })
-    if (hasEnded) this.#deps.ports.logger.log('warn', `a hold has ended: ${summaryOf(key, change)}`, { backlog: change.backlog })
+    if (hasEnded) this.#deps.ports.logger.log('warn', `a held change was confirmed: ${summaryOf(key, change)}`, { backlog: change.backlog })
   }
 
   /** Ends all holds of a deleted connector or site. */
@@ -150,9 +148,8 @@ export class ConnectorHolds {
     await this.#update(key, async () => undefined)
   }
 
-  /** Records the edits of this node's file, and ends the holds that are due. */
+  /** Records the edits of this node's file. */
   async reconcile(): Promise<void> {
-    for (const held of this.changes) if (this.#endOf(held.change) <= expiryTime(this.#deps.ports.clock)) await this.end(held)
     const recorded = [...this.#table.entries].flatMap(([key, { fileOf }]) => (fileOf === undefined ? [] : key))
     const names = new Set([...this.#deps.file().keys(), ...recorded])
     await Promise.all(Array.from(names, (name) => this.#followFile(name, false)))
@@ -186,9 +183,13 @@ export class ConnectorHolds {
       .filter(({ filters }) => filters.length > 0)
     if (added === undefined) return changes
     changes.push(added)
-    // A file or an edge cannot be refused, so the oldest holds end early. The owner counts their backlog.
-    while (changes.length > 1 && changes.flatMap(({ filters }) => filters).length > HELD_FILTERS_MAX) changes.shift()
-    return changes
+    // A removed table has no later edit that could be refused instead.
+    if (changes.length === 1 || edit.origin === 'removal' || changes.flatMap(({ filters }) => filters).length <= HELD_FILTERS_MAX)
+      return changes
+    throw new PlatformError(
+      ERROR_CODES.quotaExceeded,
+      `more than ${HELD_FILTERS_MAX} removed filters of '${key}' would be held; confirm some with robustmq ctl changes`,
+    )
   }
 
   /** An edit that corrects a held one does not hold the mistyped filter in turn, unless that has a backlog. */
@@ -225,11 +226,5 @@ export class ConnectorHolds {
   async #cursors(key: string, filters: readonly string[]): Promise<readonly Cursor[]> {
     const saved = (await this.#deps.progress.readStale(key))?.progress
     return saved === undefined ? [] : allCursorsOf(saved).filter(({ filter }) => isCovered(filter, filters))
-  }
-
-  #endOf({ changedMs }: FilterChange): number {
-    const { clock } = this.#deps.ports
-    const nowMs = Math.floor(expiryTime(clock))
-    return endOfHold(clock, nowMs - ageOf(clock, nowMs, changedMs) + this.#deps.holdMs(), changedMs)
   }
 }

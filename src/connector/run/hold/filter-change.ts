@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // An edit that removed filters from a connector or site, as it is stored and as operators see it.
 import * as z from 'zod'
-import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '#contract/change/effect'
 import { type ConnectorTable, filtersOf } from '../../definition/definition.ts'
 import { LINK } from '../../link/link-type.ts'
@@ -55,11 +54,10 @@ const subjectOf = (key: string): string =>
 export const summaryOf = (key: string, { origin, filters }: FilterChange): string =>
   `${subjectOf(key)} ${origin === 'removal' ? 'was removed from the configuration file' : `no longer reads ${filters.join(', ')}`}`
 
-export const backlogLoss = (key: string, filters: readonly string[], backlog?: number, untilMs?: number): Effect => ({
+export const backlogLoss = (key: string, filters: readonly string[], backlog?: number): Effect => ({
   kind: 'backlog-loss',
   message: `the backlog of ${filters.join(', ')} is no longer kept for ${subjectOf(key)}`,
   ...(backlog !== undefined && { estimate: { messages: backlog } }),
-  ...(untilMs !== undefined && { heldUntil: formatRfc3339(untilMs) }),
 })
 
 /** What undoes a change that was made in a file, as TOML. */

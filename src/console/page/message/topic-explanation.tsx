@@ -4,7 +4,7 @@ import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { TopicExplanation } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Failure } from '../../component/failure.tsx'
-import { formatDuration, formatTime } from '../../component/format.ts'
+import { formatDuration } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { linkTo } from '../route.ts'
 
@@ -27,9 +27,9 @@ const LIMIT_COLUMNS: readonly Column<Limit>[] = [
   {
     title: 'Source',
     kind: 'text',
-    render: ({ source, heldUntil }) => (
+    render: ({ source, heldBy }) => (
       <>
-        {source} {heldUntil !== undefined && <a href={linkTo(['changes'])}>held until {formatTime(heldUntil)}</a>}
+        {source} {heldBy !== undefined && <a href={linkTo(['changes'])}>held until confirmed</a>}
       </>
     ),
   },

@@ -7,7 +7,7 @@ import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { EffectList } from '../../component/effects.tsx'
 import { Failure } from '../../component/failure.tsx'
-import { formatTime, formatUntil } from '../../component/format.ts'
+import { formatTime } from '../../component/format.ts'
 import { Outcome, Title } from '../../component/title.tsx'
 import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
@@ -33,7 +33,7 @@ interface ChangePanelProps extends Pick<PageProps, 'api' | 'role'> {
   readonly actions: ActionRunner
 }
 
-function ChangePanel({ api, role, change: { id, summary, changedAt, heldUntil, effects }, actions }: ChangePanelProps) {
+function ChangePanel({ api, role, change: { id, summary, changedAt, effects }, actions }: ChangePanelProps) {
   const [lines, setLines] = useState<string>()
   const path = `/changes/${segmentOf(id)}`
   const undo = async (): Promise<void> => {
@@ -48,10 +48,8 @@ function ChangePanel({ api, role, change: { id, summary, changedAt, heldUntil, e
       <p>
         {sentence(summary)} <span class="muted">{formatTime(changedAt)}</span>
       </p>
-      <p>
-        The hold ends in {formatUntil(heldUntil)}, on {formatTime(heldUntil)}. Then:
-      </p>
-      <EffectList effects={effects.map(({ heldUntil: _, ...effect }) => effect)} />
+      <p>If you confirm it:</p>
+      <EffectList effects={effects.map(({ isHeld: _, ...effect }) => effect)} />
       {lines !== undefined && <pre class="payload">{lines}</pre>}
       {hasRole(role, 'operator') && (
         <div class="choices">

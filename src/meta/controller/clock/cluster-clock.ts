@@ -6,7 +6,6 @@
 import type { Correction } from '#base/clock-correction'
 import type { Hold } from '#base/clock-hold'
 import type { Clock, ExpiryClock, Timer } from '#base/port/clock'
-import type { RestartedHolds } from '#base/restarted-holds'
 import { type Checkpoint, type Jump, TrustedTime } from './trusted-time.ts'
 
 /** The tolerated clock skew. No stored state depends on closer agreement. */
@@ -24,7 +23,6 @@ export class ClusterClock implements Clock, ExpiryClock {
   readonly coalescer: Clock['coalescer']
   readonly poller: Clock['poller']
   readonly expiry: ExpiryClock = this
-  restartedHolds: RestartedHolds | undefined
   readonly #machine: Clock
   readonly #isStandalone: boolean
   readonly #trusted: TrustedTime

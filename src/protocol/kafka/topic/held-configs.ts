@@ -17,7 +17,7 @@ const describeHolds = (topics: readonly ConfiguredTopic[], configEffects: Config
     if (held === undefined || effects.length === 0) return []
     const removed = Object.entries(held.settings).map((pair) => pair.join('='))
     const summary = `the Kafka topic '${name}' lost ${removed.join(', ')}`
-    return { id: holdIdOf(name), summary, changedMs: held.changedMs, untilMs: held.untilMs, effects }
+    return { id: holdIdOf(name), summary, changedMs: held.changedMs, effects }
   })
 
 export class HeldConfigs implements ChangeHolder {

@@ -202,8 +202,8 @@ export class TopicChanges {
       rate?.chargeMutation(written.partitionCount - (before?.partitionCount ?? 0))
       this.#logger.log('info', done, { topic: name, partitions: written.partitionCount })
       // Kafka's responses have no place for a warning. A loss that the client asked for needs none.
-      for (const { kind, message, heldUntil } of this.#host.effectsOf(name, before, written))
-        if (heldUntil !== undefined) this.#logger.log('warn', message, { heldUntil })
+      for (const { kind, message, isHeld } of this.#host.effectsOf(name, before, written))
+        if (isHeld) this.#logger.log('warn', message, { isHeld })
         else if (kind !== 'data-loss') this.#logger.log(kind === 'notice' ? 'info' : 'warn', message)
     }
     return outcome

@@ -15,7 +15,6 @@ import type { KafkaContext } from '../context.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { OrphanLogs } from './orphan-logs.ts'
 import { type ConfigEffect, ConfigEffects } from './setting/config-effects.ts'
-import { activeHold } from './setting/config-hold.ts'
 import {
   type ConfigHold,
   type ConfiguredTopic,
@@ -38,7 +37,6 @@ export interface KnownTopic extends KafkaTopic {
   readonly replicas: number | undefined
   readonly factorRevision?: number | undefined
   readonly settings: TopicOverrides
-  /** As stored, so it may have ended. */
   readonly held?: ConfigHold | undefined
 }
 
@@ -185,13 +183,11 @@ export class Topics implements KafkaTopics, Component {
 
   /** All topics but the views. */
   partitioned(): readonly PartitionedTopic[] {
-    return this.all().flatMap((topic) =>
-      topic.filter === undefined ? partitionedTopicOf(this.#current(topic), this.#context.config()) : [],
-    )
+    return this.all().flatMap((topic) => (topic.filter === undefined ? partitionedTopicOf(topic, this.#context.config()) : []))
   }
 
   withHolds(): readonly ConfiguredTopic[] {
-    return Array.from(this.#held.values(), (topic) => this.#current(topic)).filter(({ held }) => held !== undefined)
+    return [...this.#held.values()]
   }
 
   get effects(): ConfigEffects {
@@ -201,7 +197,7 @@ export class Topics implements KafkaTopics, Component {
 
   /** `before` is undefined for a new topic. */
   effectsOf(name: string, before: TopicEntry | KnownTopic | undefined, after: TopicEntry): readonly ConfigEffect[] {
-    return this.effects.ofChange(before && this.#current({ ...before, name }), this.#current({ ...after, name }))
+    return this.effects.ofChange(before && { ...before, name }, { ...after, name })
   }
 
   /** The defaults that a topic has in place of the broker's: `retention.ms`, if a `max_age` stands in for it. */
@@ -273,17 +269,9 @@ export class Topics implements KafkaTopics, Component {
   #retentionOf(id: string): PartitionRetentionPolicy | undefined {
     const topic = this.#byId.get(id)
     if (topic === undefined) return undefined
-    const current = this.#current(topic)
-    const policy = this.#retentions.get(id) ?? retentionOf(current, this.#context.config(), this.#resolver)
-    // A hold ends without a change that would clear the cache.
-    if (current.held === undefined) this.#retentions.set(id, policy)
+    const policy = this.#retentions.get(id) ?? retentionOf(topic, this.#context.config(), this.#resolver)
+    this.#retentions.set(id, policy)
     return policy
-  }
-
-  /** Drops a hold that has ended, and extends one that a restore has started again. */
-  #current(topic: ConfiguredTopic): ConfiguredTopic {
-    const held = activeHold(this.#context.ports.clock, topic.held)
-    return held === topic.held ? topic : { ...topic, held }
   }
 
   #refresh(names: Iterable<string>): void {

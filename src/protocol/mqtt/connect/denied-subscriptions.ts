@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies the current ACL to the stored subscriptions of a session that resumes. A denied subscription of a session on disk is suspended
-// for `engine.retention.change_hold`, and gets its backlog if the ACL allows it again by then. Any other denied subscription ends (D-3500).
+// and gets its backlog when the ACL allows it again. Any other denied subscription ends (D-3500).
 //
 // A session has one cursor per log, which its other subscriptions move on. A suspended subscription therefore keeps its own positions in
 // `since`. To reinstate it, the others get the cursors as their `since`, and then the cursors move back. A crash between these writes
@@ -15,7 +15,6 @@ import type { Cursor, Session, Subscription } from '#contract/record/session'
 import { isShared, startPositionIn } from '#messaging'
 import type { MqttContext } from '../context.ts'
 import { COMMIT_FILTERS_MAX } from '../session/stored-subscription.ts'
-import { isSuspensionOver } from '../subscribe/reauthorize.ts'
 import { releaseExclusive } from '../subscribe/unsubscribe.ts'
 
 export interface ReviewedSubscriptions {
@@ -25,23 +24,20 @@ export interface ReviewedSubscriptions {
 }
 
 export async function reviewSubscriptions(context: MqttContext, stored: StoredSession, access: Access): Promise<ReviewedSubscriptions> {
-  const { session, subscriptions, cursors } = stored
-  const groups: Record<'allowed' | 'reinstated' | 'denied' | 'suspended' | 'expired', Subscription[]> = {
+  const { subscriptions, cursors } = stored
+  const groups: Record<'allowed' | 'reinstated' | 'denied' | 'suspended', Subscription[]> = {
     allowed: [],
     reinstated: [],
     denied: [],
     suspended: [],
-    expired: [],
   }
   await context.changes.each(subscriptions, (one) => {
-    if (isSuspensionOver(context, one)) return groups.expired.push(one)
     const isAdmitted = access.admitSubscription(one.filter, one.qos, one.exclusive, one.replay)
-    if (one.suspendedUntilMs === undefined) return (isAdmitted ? groups.allowed : groups.denied).push(one)
+    if (!one.isSuspended) return (isAdmitted ? groups.allowed : groups.denied).push(one)
     return (isAdmitted ? groups.reinstated : groups.suspended).push(one)
   })
-  const { allowed, reinstated, denied, expired } = groups
+  const { allowed, reinstated, denied } = groups
   if (allowed.length === subscriptions.length) return { allowed, suspended: [], cursors }
-  await end(context, session, access, expired)
   const suspended = [...groups.suspended, ...(await withdraw(context, stored, access, denied))]
   return reinstated.length === 0
     ? { allowed, suspended, cursors }
@@ -55,17 +51,16 @@ async function withdraw(
   access: Access,
   denied: readonly Subscription[],
 ): Promise<readonly Subscription[]> {
-  const { config, clock, security, refusals } = context
+  const { security, refusals } = context
   security.metrics.denied.subscribe.add(denied.length)
-  const isKept = (subscription: Subscription): boolean => config.changeHold > 0 && canSuspend(session, subscription)
+  const isKept = (subscription: Subscription): boolean => canSuspend(session, subscription)
   await end(
     context,
     session,
     access,
     denied.filter((one) => !isKept(one)),
   )
-  const suspendedUntilMs = Math.floor(clock.realtime()) + config.changeHold
-  const suspended = denied.filter(isKept).map((one) => ({ ...one, since: backlogStartOf(one, cursors), suspendedUntilMs }))
+  const suspended = denied.filter(isKept).map((one): Subscription => ({ ...one, since: backlogStartOf(one, cursors), isSuspended: true }))
   if (suspended.length === 0) return suspended
   const { clientId, userName, address } = access.principal
   const details = { user: userName, count: suspended.length, first: suspended[0]?.filter }
@@ -112,7 +107,7 @@ async function reinstate(
     return { ...one, since: since.sort((a, b) => a.log - b.log) }
   }
   const kept = others.map((one) => (moved.length > 0 && usesCursors(one) ? fromCursors(one) : one))
-  const reinstated = suspended.map(({ suspendedUntilMs: _, ...subscription }) => subscription)
+  const reinstated = suspended.map(({ isSuspended: _, ...subscription }) => subscription)
   if (moved.length > 0) {
     await store(context, session, kept.filter(usesCursors))
     const changed = rewound.filter((cursor, at) => cursors[at] !== cursor)

@@ -2,16 +2,8 @@
 // Applies changes of users and ACL rules to connected clients. A client that loses a permission is disconnected, which stops delivery
 // at once. So is one that regains a suspended subscription. On reconnect, `reviewSubscriptions` brings its session up to date.
 
-import { hasExpired } from '#base/clock-correction'
-import { expiryTime } from '#base/port/clock'
-import { endOfHold } from '#base/restarted-holds'
-import type { Subscription } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
-import type { MqttContext } from '../context.ts'
 import type { SessionCore } from '../session/session-core.ts'
-
-export const isSuspensionOver = ({ clock }: MqttContext, { suspendedUntilMs }: Subscription): boolean =>
-  suspendedUntilMs !== undefined && hasExpired(clock, expiryTime(clock), endOfHold(clock, suspendedUntilMs))
 
 /** Disconnects the session unless the current users and ACL rules allow it. */
 export function reauthorizeSession(session: SessionCore): void {
@@ -46,11 +38,8 @@ function reauthorizeSubscriptions(session: SessionCore): void {
     )
 }
 
-function regainedFilter({ context, access, suspended }: SessionCore): string | undefined {
-  for (const subscription of suspended.values()) {
-    const { filter, qos, replay } = subscription
-    if (!isSuspensionOver(context, subscription) && access.admitSubscription(filter, qos, false, replay)) return filter
-  }
+function regainedFilter({ access, suspended }: SessionCore): string | undefined {
+  for (const { filter, qos, replay } of suspended.values()) if (access.admitSubscription(filter, qos, false, replay)) return filter
   return undefined
 }
 

@@ -6,7 +6,7 @@ import { ConnectorHolds, type HoldDeps } from '../../../../src/connector/run/hol
 import { createMetaNode } from '../../meta/meta-node.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 
-test('a table is held once no living node has it, and any node ends the hold', async () => {
+test('a table is held once no living node has it, and stays held until it is confirmed', async () => {
   const meta = await createMetaNode()
   const clock = new ManualClock()
   const dead = new Set<number>()
@@ -16,7 +16,6 @@ test('a table is held once no living node has it, and any node ends the hold', a
       ports: { clock, random: { stream: () => ({ bytes: () => Buffer.of(node) }) }, logger: { log() {} } },
       tables: meta.another(() => true, clock).tables,
       progress: { readStale: async () => undefined },
-      holdMs: () => 1000,
       file: () => file,
       isKnown: (name: string) => file.has(name),
       incarnation: () => ({ node, bootEpoch: 1 }),
@@ -43,6 +42,29 @@ test('a table is held once no living node has it, and any node ends the hold', a
   assert.deepEqual(await heldAfter(first, second, first), [])
   dead.add(2)
   assert.deepEqual(await heldAfter(first), [['removal', 'a/#']])
-  clock.advance(1000)
+  clock.advance(400 * 86_400_000)
+  assert.deepEqual(await heldAfter(first), [['removal', 'a/#']])
+  for (const held of first.holds.changes) await first.holds.end(held)
   assert.deepEqual([await heldAfter(first), first.holds.selections], [[], []])
+})
+
+test('an edit beyond the limit of held filters is refused, and ends no earlier hold', async () => {
+  const meta = await createMetaNode()
+  const clock = new ManualClock()
+  let count = 0
+  const holds = new ConnectorHolds({
+    ports: { clock, random: { stream: () => ({ bytes: () => Buffer.of(count++) }) }, logger: { log() {} } },
+    tables: meta.another(() => true, clock).tables,
+    progress: { readStale: async () => undefined },
+  } as unknown as HoldDeps)
+  await holds.watch(() => {})
+  const selection = (prefix: string) => ({ filters: Array.from({ length: 200 }, (_, at) => `${prefix}/${at}`) })
+  await holds.record('sink', { origin: 'api', before: selection('a'), after: selection('b') })
+  const edit = { origin: 'api', before: selection('b'), after: selection('c') } as const
+  await assert.rejects(holds.effectsOfEdit('sink', edit), /confirm some/)
+  await assert.rejects(holds.record('sink', edit), /confirm some/)
+  assert.deepEqual([holds.keeps('sink', 'a/0'), holds.keeps('sink', 'b/0')], [true, true])
+  for (const held of holds.changes) await holds.end(held)
+  await holds.record('sink', edit)
+  assert.deepEqual([holds.keeps('sink', 'a/0'), holds.keeps('sink', 'b/0')], [false, true])
 })

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
+import { must } from '#base/assert'
 import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -13,11 +14,13 @@ import type { Archive } from '#contract/client/pack-store'
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import { TopicEditor, TopicHolds, TopicSettings } from '#messaging'
 import { NodeHashing } from '#runtime'
+import { PolicyHistory } from '../../../../src/messaging/settings/policy-history.ts'
 import { KvTables } from '../../../../src/meta/service/kv/kv-table.ts'
 import { eventually } from '../../../cluster/eventually.ts'
 import { ManualClock } from '../../engine/engine-node.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
 
+const SILENT: Logger = { log() {}, scope: () => SILENT }
 const DAY = 86_400_000
 const PLANT = { filter: 'plant/#', archive: 'cold', max_age: '1825d' }
 const COLD = { name: 'cold', maxAgeMs: Number.POSITIVE_INFINITY } as Archive
@@ -153,20 +156,20 @@ describe('an update', () => {
 })
 
 describe('a side effect', () => {
-  it('is reported, and waits until its hold ends', async (context) => {
-    const { settings, set, days, clock, ids } = await setUp(context, configOf([PLANT]))
+  it('is reported, and waits however long nobody confirms it', async (context) => {
+    const { settings, holds, set, days, clock, ids } = await setUp(context, configOf([PLANT]))
     const { effects } = await set('plant', { filter: 'plant/#', schema: 'reading' })
     assert.deepEqual(
-      effects.map(({ message, heldUntil = '' }) => [message, Date.parse(heldUntil) - clock.realtime()]),
+      effects.map(({ message, isHeld }) => [message, isHeld]),
       [
-        ["topics 'plant/#': messages no longer go to the archive 'cold'", DAY],
-        ["topics 'plant/#': retention falls from 1825d to 7d, by engine.retention.max_age", DAY],
+        ["topics 'plant/#': messages no longer go to the archive 'cold'", true],
+        ["topics 'plant/#': retention falls from 1825d to 7d, by engine.retention.max_age", true],
       ],
     )
-    await clock.pass(DAY - 1)
+    await clock.pass(400 * DAY)
     await settings.record()
     assert.deepEqual([days('plant/1'), settings.resolver.archiveOf('plant/1')], [1825, 'cold'])
-    await clock.pass(1_000)
+    await holds.confirmChange('topics-1')
     await eventually(() => assert.deepEqual([days('plant/1'), settings.resolver.archiveOf('plant/1'), ids()], [7, undefined, []]))
   })
 
@@ -222,10 +225,18 @@ describe('a side effect', () => {
     await eventually(() => assert.deepEqual(next.ids(), []))
   })
 
-  it('acts at once without a hold time', async (context) => {
-    const { set, days } = await setUp(context, configOf([PLANT], { change_hold: '0s' }))
-    const { effects } = await set('plant', { filter: 'plant/#' })
-    assert.deepEqual([days('plant/1'), effects.map(({ heldUntil }) => heldUntil)], [7, [undefined, undefined]])
+  it('that 0.4.0 stored with a deadline outlasts it', async (context) => {
+    const { settings, kv, clock, set, startNode } = await setUp(context, configOf([PLANT]))
+    await set('plant', { filter: 'plant/#' })
+    await settings.stop()
+    const history = new PolicyHistory(new KvTables(kv, clock, SILENT), new NodeHashing(1))
+    await history.watch(() => {})
+    const state = must(history.state, 'the change is recorded')
+    assert.ok(await history.replace(state, { ...state, holds: state.holds.map((hold) => ({ ...hold, untilMs: hold.changedMs + DAY })) }))
+    await clock.pass(2 * DAY)
+    const next = await startNode(configOf([PLANT]))
+    await next.settings.record()
+    assert.deepEqual([next.days('plant/1'), next.ids()], [1825, ['topics-1']])
   })
 
   it('of each of many deletions waits in a few holds', async (context) => {

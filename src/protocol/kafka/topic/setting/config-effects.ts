@@ -2,7 +2,6 @@
 // Describes what a change of a Kafka topic's configs does to its messages.
 
 import type { Config } from '#base/config/schema'
-import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect, EffectKind } from '#contract/change/effect'
 import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
 import { describeSource, formatLimit, NO_LIMIT, type Unit } from '#contract/topic/limit'
@@ -20,7 +19,6 @@ export const withoutBasis = ({ keeps: _, ...effect }: ConfigEffect): Effect => e
 
 const about = ({ name }: ConfiguredTopic, kind: EffectKind, text: string): Effect => ({ kind, message: `Kafka topic '${name}': ${text}` })
 
-/** Takes topics whose `held` is still active. */
 export class ConfigEffects {
   readonly #config: Config
   readonly #resolver: TopicResolver
@@ -42,8 +40,7 @@ export class ConfigEffects {
     )
     if (before === undefined) return overruled
     const known = new Set(this.ofHold(before).map(({ message }) => message))
-    const heldUntil = formatRfc3339(after.held?.untilMs ?? 0)
-    const held = this.ofHold(after).flatMap((effect) => (known.has(effect.message) ? [] : { ...effect, heldUntil }))
+    const held = this.ofHold(after).flatMap((effect) => (known.has(effect.message) ? [] : { ...effect, isHeld: true }))
     return [...held, ...this.#losses(before, after), ...this.#ofFactor(before, after), ...overruled]
   }
 
@@ -51,7 +48,7 @@ export class ConfigEffects {
     return ignoredConfigs(topic.settings, this.#redundancyOf(topic).voters, this.#config)
   }
 
-  /** What happens when the topic's hold ends. */
+  /** What happens when the topic's hold is confirmed. */
   ofHold(topic: ConfiguredTopic): readonly ConfigEffect[] {
     return topic.held === undefined ? [] : this.#losses(topic, { ...topic, held: undefined })
   }

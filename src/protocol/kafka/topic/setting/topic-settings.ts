@@ -193,6 +193,7 @@ export function produceRulesOf(overrides: TopicOverrides, config: Config): Produ
 export interface ConfigHold {
   readonly settings: TopicOverrides
   readonly changedMs: number
+  /** See `NO_DEADLINE_MS`. */
   readonly untilMs: number
 }
 

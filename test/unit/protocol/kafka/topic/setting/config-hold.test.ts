@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Removed topic configs keep their messages for the duration of a hold.
+// Removed topic configs keep their messages until the removal is confirmed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '#base/port/clock'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { ConfigEffects } from '../../../../../../src/protocol/kafka/topic/setting/config-effects.ts'
-import { activeHold, withSettings } from '../../../../../../src/protocol/kafka/topic/setting/config-hold.ts'
+import { withSettings } from '../../../../../../src/protocol/kafka/topic/setting/config-hold.ts'
 import { retentionOf, type TopicOverrides } from '../../../../../../src/protocol/kafka/topic/setting/topic-settings.ts'
 import type { TopicEntry } from '../../../../../../src/protocol/kafka/topic/topic-index.ts'
 import { configOf } from '../topic-nodes.ts'
@@ -20,7 +20,7 @@ function topicWith(settings: TopicOverrides, config = configOf()) {
   let entry: TopicEntry = { id: '1', partitionCount: 1, settings }
   const clock = { realtime: () => nowMs } as Clock
   const resolver = TopicResolver.ofConfig(config)
-  const current = () => ({ ...entry, name: 't', held: activeHold(clock, entry.held) })
+  const current = () => ({ ...entry, name: 't' })
   return {
     pass(ms: number): void {
       nowMs += ms
@@ -29,7 +29,7 @@ function topicWith(settings: TopicOverrides, config = configOf()) {
     replace(next: TopicOverrides): readonly string[] {
       const before = current()
       entry = withSettings(entry, next, clock, config)
-      return new ConfigEffects(config, resolver).ofChange(before, current()).map(({ kind, heldUntil }) => (heldUntil ? 'held' : kind))
+      return new ConfigEffects(config, resolver).ofChange(before, current()).map(({ kind, isHeld }) => (isHeld ? 'held' : kind))
     },
   }
 }
@@ -41,10 +41,8 @@ for (const [settings, heldAgeMs] of [
   test(`a dropped ${Object.keys(settings).join()} is held once, however often the request is repeated`, () => {
     const topic = topicWith(settings)
     assert.deepEqual(topic.replace({ 'segment.ms': '5' }), ['held'])
-    topic.pass(23 * HOUR)
+    topic.pass(400 * DAY)
     assert.deepEqual([topic.replace({ 'segment.ms': '5' }), topic.policy().maxAgeMs], [[], heldAgeMs])
-    topic.pass(HOUR)
-    assert.equal(topic.policy().maxAgeMs, 7 * DAY)
   })
 
   test(`a purge acts at once while ${Object.keys(settings).join()} is held, and ends at once`, () => {
@@ -63,8 +61,4 @@ test('restating retention.ms does not release a dropped cleanup.policy', () => {
 test('a dropped compaction lag is held', () => {
   const topic = topicWith({ ...COMPACT, 'min.compaction.lag.ms': String(DAY) })
   assert.deepEqual([topic.replace(COMPACT), topic.policy().compaction?.lagMinMs], [['held'], DAY])
-})
-
-test('nothing is held with change_hold = 0', () => {
-  assert.deepEqual(topicWith(MONTH, configOf('engine.retention.change_hold=0s')).replace({}), ['data-loss'])
 })
