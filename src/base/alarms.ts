@@ -13,6 +13,8 @@ export interface AlarmKind {
   readonly clearMs: number
   /** The reporting component logs the transitions itself, with more detail. */
   readonly isLoggedByPart?: boolean
+  /** Replaces a message that names clients or topics in /health/ready, which needs no login. */
+  readonly publicMessage?: string
 }
 
 export const ALARM_KINDS = Object.freeze({
@@ -43,6 +45,12 @@ export const ALARM_KINDS = Object.freeze({
   archive_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   backup: { severity: 'warning', raiseMs: 3_000, clearMs: 0 },
   trial: { severity: 'warning', raiseMs: 0, clearMs: 0 },
+  refused_publish: {
+    severity: 'warning',
+    raiseMs: 0,
+    clearMs: 0,
+    publicMessage: 'MQTT 3 clients send refused messages; see robustmq ctl alarms',
+  },
   tenant_quota: { severity: 'warning', raiseMs: 3_000, clearMs: 3_000 },
 } as const satisfies Readonly<Record<string, AlarmKind>>)
 

@@ -388,7 +388,7 @@ export const SCHEMA = section('', {
       max: 1_000_000_000,
       reload: true,
       risk: whenLowered('data-loss', 'messages beyond it are not retained'),
-      text: 'Maximum number of retained messages. At the limit, a retained publish to a new topic is rejected (MQTT 5) or delivered without being retained (MQTT 3).',
+      text: 'Maximum number of retained messages. At the limit, a retained publish to a new topic is rejected, or at QoS 0 delivered without being retained.',
     }),
     retainedMaxBytes: size({
       default: '16GiB',

@@ -197,11 +197,11 @@ export class ClientScope implements Expiring {
   }
 
   /**
-   * At the tenant's quota, a retained message may only replace another. Resolves when `admit` knows whether the topic has one; undefined
+   * At a limit, a retained message may only replace another. Resolves when `admit` knows whether the topic has one; undefined
    * if there is nothing to wait for.
    */
-  prepareRetained(target: Shard): Promise<void> | undefined {
-    return this.#quota && this.#deps.retainedQuota.lookUp?.(target)
+  prepareRetained(target: Shard, payloadBytes: number): Promise<void> | undefined {
+    return this.#deps.retainedQuota.lookUp?.(target, payloadBytes)
   }
 
   /** Applies the tenant's quotas to a will message, which cannot be refused once it is due. Returns the reason for a refusal. */

@@ -193,8 +193,8 @@ export class Security {
   }
 
   /** Whether a 3.x client that publishes where it may not is disconnected. */
-  get disconnectsDenied(): boolean {
-    return this.#settings.deniedPublish === 'disconnect'
+  get deniedPublish(): SecuritySettings['deniedPublish'] {
+    return this.#settings.deniedPublish
   }
 
   /** Whether an MQTT client that may not publish its will message is admitted without it. */

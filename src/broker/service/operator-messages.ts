@@ -72,7 +72,7 @@ export class OperatorMessages implements MessageClient {
     const outgoing = this.#outgoing(message)
     const bytes = payload.length + outgoing.headers.length
     this.#scope.charge(1, payload.length, bytes)
-    const lookup = retain && payload.length > 0 ? this.#scope.prepareRetained(this.#scope.target(topic)) : undefined
+    const lookup = retain && payload.length > 0 ? this.#scope.prepareRetained(this.#scope.target(topic), payload.length) : undefined
     if (lookup !== undefined || this.#lastTurn !== undefined) await this.#takeTurn(lookup, WAITER_BYTES + topic.length + bytes)
     const outcome = await new Promise<AppendOutcome>((resolve) => {
       this.#scope.submit(outgoing, { published: (_tag, how) => resolve(how) }, 0)

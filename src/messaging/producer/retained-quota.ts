@@ -2,8 +2,8 @@
 // Enforces the limits on retained message count and bytes before a message is stored. Replacing a topic's retained message is allowed
 // even at these limits.
 //
-// Only topics retained through this process are known to have a message. Others are looked up after a refusal, so that the next
-// attempt succeeds. The publish path never waits for a read, which would reorder messages.
+// Only topics retained through this process are known to have a message. At a limit, a caller that can wait looks the others
+// up first. Otherwise they are looked up after a refusal, so that the next attempt succeeds.
 import type { Counter } from '#base/port/metrics'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
@@ -60,26 +60,21 @@ export class RetainedQuota {
       this.#holders.delete(shard)
       return true
     }
-    const { retainedMaxPayload, retainedMaxMessages, retainedMaxBytes } = this.#limits()
-    if (payloadBytes > retainedMaxPayload) return this.#refuse(this.#counters().payload)
+    if (payloadBytes > this.#limits().retainedMaxPayload) return this.#refuse(this.#counters().payload)
     if (this.#holders.has(shard)) return true
-    if (this.#isAtTenantQuota) {
-      this.#tenant?.refuse('retained')
-      return this.#refuse(this.#counters().messages, shard)
-    }
-    if (this.#meta.retainedCount() + this.#inFlight >= retainedMaxMessages) return this.#refuse(this.#counters().messages, shard)
-    if (this.#meta.retainedBytes() + this.#inFlightBytes + payloadBytes > retainedMaxBytes)
-      return this.#refuse(this.#counters().bytes, shard)
+    const limit = this.#limitReached(payloadBytes)
+    if (limit === 'tenant') this.#tenant?.refuse('retained')
+    if (limit !== undefined) return this.#refuse(this.#counters()[limit === 'bytes' ? 'bytes' : 'messages'], shard)
     this.#holders.add(shard)
     return true
   }
 
   /**
-   * Undefined unless `admits` would refuse the shard for the tenant's quota. Resolves once it is known whether the shard has a
+   * Undefined unless `admits` would refuse the shard as a new topic. Resolves once it is known whether the shard has a
    * message, or the read has failed.
    */
-  lookUp(shard: Shard): Promise<void> | undefined {
-    return this.#isAtTenantQuota && !this.#holders.has(shard) ? this.#lookUp(shard) : undefined
+  lookUp(shard: Shard, payloadBytes: number): Promise<void> | undefined {
+    return this.#holders.has(shard) || this.#limitReached(payloadBytes) === undefined ? undefined : this.#lookUp(shard)
   }
 
   /** Counts a retained message as in flight. */
@@ -99,9 +94,13 @@ export class RetainedQuota {
     else void refreshed.then(release)
   }
 
-  get #isAtTenantQuota(): boolean {
-    const limit = this.#tenant?.limitOf('retained')
-    return limit !== undefined && this.#meta.retainedCount() + this.#inFlight >= limit
+  /** The limit that a message on a new topic would exceed. */
+  #limitReached(payloadBytes: number): 'tenant' | 'messages' | 'bytes' | undefined {
+    const { retainedMaxMessages, retainedMaxBytes } = this.#limits()
+    const count = this.#meta.retainedCount() + this.#inFlight
+    if (count >= (this.#tenant?.limitOf('retained') ?? Number.POSITIVE_INFINITY)) return 'tenant'
+    if (count >= retainedMaxMessages) return 'messages'
+    return this.#meta.retainedBytes() + this.#inFlightBytes + payloadBytes > retainedMaxBytes ? 'bytes' : undefined
   }
 
   #refuse(counter: Counter, shard?: Shard): false {

@@ -28,6 +28,7 @@ import { missedTakeovers } from './presence/missed-takeovers.ts'
 import { OfflineSessions } from './presence/offline-sessions.ts'
 import { SessionRegistry } from './presence/session-registry.ts'
 import { WillPublisher } from './presence/will.ts'
+import { RefusedPublishers } from './publish/refused-publishers.ts'
 import { FeedScheduler } from './retained/feed-scheduler.ts'
 import { reportLeftBehind } from './session/dropped-messages.ts'
 import { reportSessionHolds } from './session/retention-holds.ts'
@@ -64,6 +65,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
       rewriter.setRules(config.mqtt.rewrite)
       autoSubscriber.setRules(config.mqtt.autoSubscribe)
     },
+    reportAlarms: (alarms) => context.refusedPublishers.reportAlarms(alarms),
     stop: async () => {
       // An expiring session waits for its delayed messages, which are retried until this call.
       await context.delayed.stop()
@@ -132,6 +134,7 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     sessionReader: new SessionReader(meta, memorySessions.holders, { self: nodes.self, store, clock }),
     allLogs: { has: (log) => store.describe(log) !== undefined },
     wills,
+    refusedPublishers: new RefusedPublishers(clock),
     rewriter: new TopicRewriter(topicLevelsMax, settings.rewrite),
     autoSubscriber: new AutoSubscriber(settings.autoSubscribe),
     readerLimits: { ...READER_LIMITS, packetSizeMax: settings.maxPacketSize, topicLevelsMax },

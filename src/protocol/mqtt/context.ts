@@ -17,6 +17,7 @@ import type { SessionReader } from './memory/session-reader.ts'
 import type { OfflineSessions } from './presence/offline-sessions.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
 import type { WillPublisher } from './presence/will.ts'
+import type { RefusedPublishers } from './publish/refused-publishers.ts'
 import type { FeedScheduler } from './retained/feed-scheduler.ts'
 import type { AutoSubscriber } from './topic/auto-subscribe.ts'
 import type { TopicRewriter } from './topic/rewrite.ts'
@@ -60,6 +61,7 @@ export interface MqttContext
   /** Every log that exists, durable or not. */
   readonly allLogs: LogSet
   readonly wills: WillPublisher
+  readonly refusedPublishers: RefusedPublishers
   readonly rewriter: TopicRewriter
   readonly autoSubscriber: AutoSubscriber
   readonly readerLimits: ReaderLimits

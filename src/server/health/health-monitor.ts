@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the node's health checks once a second, and reports active alarms as warnings of /health/ready.
-import type { Alarms } from '#base/alarms'
+import { ALARM_KINDS, type AlarmKind, type Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Clock, Timer } from '#base/port/clock'
 
@@ -31,7 +31,7 @@ export class HealthMonitor implements Component {
   }
 
   warnings(): readonly string[] {
-    return this.#alarms.raised.map(({ message }) => message)
+    return this.#alarms.raised.map(({ name, message }) => (ALARM_KINDS[name] as AlarmKind).publicMessage ?? message)
   }
 
   #arm(): void {

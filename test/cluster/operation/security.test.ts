@@ -50,8 +50,8 @@ async function connect(server: ServerProcess, clientId: string, fields: ConnectF
 const as = (userName: string, fields: ConnectFields = {}): ConnectFields => ({ userName, password: `${userName}'s own`, ...fields })
 
 suite('ACL rules', () => {
-  test('a denied publish is dropped, and the client is notified if its MQTT version allows', async (context) => {
-    const server = await start(context, rule('deny', 'publish', 'closed/#'))
+  test('denied_publish decides what an MQTT 3 client sees, and an MQTT 5 client always gets 0x87', async (context) => {
+    const server = await start(context, `[security]\ndenied_publish = "ignore"\n${rule('deny', 'publish', 'closed/#')}`)
     const watcher = await connect(server, 'watcher')
     await watcher.subscribe('#', 0)
     const [v5, v4] = [await connect(server, 'v5'), await connect(server, 'v4', { version: 4 })]

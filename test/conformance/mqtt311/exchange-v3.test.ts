@@ -133,13 +133,14 @@ suite('messages', () => {
     }
   })
 
-  test('MQTT-3.3.5-2 an unauthorized publish is acknowledged but not delivered', async () => {
+  test('MQTT-3.3.5-2 an unauthorized publish closes the connection, or is dropped at QoS 0', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe('closed/#', 1)
     await watcher.subscribe(topic, 1)
     const client = await broker.client()
-    for (const qos of [0, 1, 2] as const) assert.equal(await client.publish(`closed/${topic}`, 'refused', { qos }), 0)
+    for (const qos of [1, 2]) await assert.rejects((await broker.client()).publish(`closed/${topic}`, 'refused', { qos }), /was closed/)
+    await client.publish(`closed/${topic}`, 'refused')
     await client.publish(topic, 'end', { qos: 1 })
     assert.equal((await watcher.receiveUntil('end')).length, 1)
   })

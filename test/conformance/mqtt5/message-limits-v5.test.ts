@@ -110,8 +110,7 @@ test('at the retained quota, new topics are refused with 0x97, and existing ones
   assert.equal(await retain(`${base}/a`, 'larger than sixteen bytes'), 0x97)
 
   const version3 = await broker.client({ version: 4 })
-  assert.equal(await version3.publish(`${base}/e`, 'delivered too', { qos: 1, retain: true }), 0)
-  await subscriber.receiveUntil('delivered too')
+  await assert.rejects(version3.publish(`${base}/e`, 'refused', { qos: 1, retain: true }), /was closed/)
 
   const late = await broker.client()
   await late.subscribe(`${base}/#`)

@@ -20,7 +20,7 @@ export const PAYLOAD_SCHEMA = {
     choice({
       example: 'dead-letter',
       values: ON_INVALIDS,
-      text: 'Action on an invalid payload. "reject" (default) returns an error to MQTT 5 clients, "drop" discards silently, "disconnect" closes the connection, "dead-letter" publishes to $dlq/schema/NAME, and "count" delivers and counts it.',
+      text: 'Action on an invalid payload. "reject" (default) returns an error, or disconnects an MQTT 3 client, "drop" discards silently, "disconnect" closes the connection, "dead-letter" publishes to $dlq/schema/NAME, and "count" delivers and counts it.',
     }),
   ),
 }

@@ -189,11 +189,11 @@ export const SECURITY = section('Client authentication and authorization.', {
     text: 'Altering, trimming or deleting a Kafka topic needs a Kafka ACL or a rule on $kafka/manage/TOPIC. Otherwise the permissions to publish and subscribe suffice.',
   }),
   deniedPublish: choice({
-    default: 'ignore',
-    values: ['ignore', 'disconnect'],
+    default: 'refuse',
+    values: ['refuse', 'disconnect', 'ignore'],
     reload: true,
     risk: 'none',
-    text: 'Response to an unauthorized publish in MQTT 3, which has no error code for it: acknowledge and drop the message, or disconnect.',
+    text: 'Response to an unauthorized publish in MQTT 3, which has no error code for it: disconnect at QoS 1 and 2, disconnect at any QoS, or acknowledge and drop the message.',
   }),
   deniedWill: choice({
     default: 'reject',

@@ -37,6 +37,7 @@ const CAUSES: Readonly<Record<Alarm['name'], Cause | undefined>> = {
   backup: ['continuous backup', 'cluster', 'archives'],
   trial: undefined,
   blocked_readers: ['message logs', 'cluster', 'logs'],
+  refused_publish: ['clients', 'clients'],
   tenant_quota: ['tenants', 'tenants'],
 }
 

@@ -56,11 +56,8 @@ export function mustFollow(overdue: OverdueWill, session: SessionCore, publish: 
 
 /** Refuses a message as its unavailable topic would. Returns REASON.success, or the reason code to disconnect with. */
 export function refuseBeforeWill(session: SessionCore, publish: PublishView): number {
-  const { scope, link } = session
-  scope.logRefusal("a message is refused: its client's previous will message on that topic could not be stored yet")
+  session.scope.logRefusal("a message is refused: its client's previous will message on that topic could not be stored yet")
   // The unavailable log may have the first copy of a resent message, so a refusal could be untrue.
   if (publish.qos === 2 && publish.dup) return REASON.unspecifiedError
-  // An MQTT 3.x client is disconnected, and resends the message. Later ones must not be stored before it.
-  if (!link.hasReasonCodes && publish.qos > 0) link.pauseReading()
   return refusePublish(session, publish, REASON.quotaExceeded)
 }

@@ -7,6 +7,7 @@ import { InputCadence } from '#base/async/coalescing'
 import type { ListenerAdmission } from '#base/config/listener'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Timer } from '#base/port/clock'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
 import { resemblesTlsHandshake, UNEXPECTED_TLS } from '#base/unexpected-tls'
@@ -94,6 +95,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   #passiveAcks = 0
   #hold: PublishHold | undefined
   #pacer: ValidationPacer | undefined
+  #delayedClose: Timer | undefined
   /** A PUBLISH has been read, and waits before it is handled. */
   #holdsMessage = false
   #ended = false
@@ -514,6 +516,16 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     this.#channel.end(GRACE_MS, closeReasonOf(reasonCode))
   }
 
+  /** Until a delayed close, the client is served as usual, except for its messages above QoS 0. */
+  closeForRefusal(reasonCode: number, topic: string | undefined): void {
+    if (this.#ended || this.#delayedClose !== undefined) return
+    const { clock, changes, refusedPublishers } = this.#context
+    // An assigned client id never returns.
+    const delayMs = topic === undefined ? 0 : refusedPublishers.add(this.#clientId ?? hostOf(this.#channel.remote), topic)
+    if (delayMs === 0 || this.#isInputOver) this.disconnect(reasonCode)
+    else this.#delayedClose = clock.after(delayMs, () => changes.run(() => this.disconnect(reasonCode)))
+  }
+
   reject(): void {
     this.#refuseConnect(REASON.serverUnavailable)
   }
@@ -683,7 +695,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     const { isPaused, keptBytes } = this.#reader
     // A queued connection with no further packets is closed without opening its session.
     if (isPaused && (keptBytes > 0 || this.#holdsMessage || (!this.#closed && this.#waitsFor === undefined))) return
-    if (this.#closed || this.#session === undefined) this.#endQuietly()
+    if (this.#closed || this.#session === undefined || this.#delayedClose !== undefined) this.#endQuietly()
     else void this.#session.acknowledged().then(() => this.#endQuietly())
   }
 
@@ -727,6 +739,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     if (this.#session !== undefined) reportDisconnected(this.#session, this.#cause, this.#channel.remote)
     this.#authentication?.end()
     this.#overdueWill?.stop()
+    this.#delayedClose?.cancel()
     this.#reader.stop()
     this.#keepAlive.end()
     this.scope?.close()

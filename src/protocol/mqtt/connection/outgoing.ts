@@ -15,10 +15,8 @@ import {
   encodePublishHead,
   encodeSuback,
   encodeUnsuback,
-  isFailure,
   LARGE_PAYLOAD_BYTES_MIN,
   type OutgoingPublish,
-  PACKET,
   PACKET_SIZE_UNLIMITED,
   PacketWriter,
   type ProtocolVersion,
@@ -32,6 +30,7 @@ import { OutboundAliases } from './outbound-aliases.ts'
 interface ConnectionCallbacks {
   readonly scope: ClientScope | undefined
   disconnect(reasonCode: number): void
+  closeForRefusal(reasonCode: number, topic: string | undefined): void
   takenOver(): void
   /** Handles no more packets. */
   pauseReading(): void
@@ -301,15 +300,9 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     return writer.take()
   }
 
-  sendAck(type: number, packetId: number, reasonCode: number): boolean {
-    // MQTT 3.x has no negative acknowledgement. Disconnecting makes the client resend the message.
-    if (isFailure(reasonCode) && this.#version !== 5 && type <= PACKET.pubrec) {
-      this.#connection.disconnect(reasonCode)
-      return false
-    }
+  sendAck(type: number, packetId: number, reasonCode: number): void {
     this.#writer.ack(this.#version, type as AckType, packetId, reasonCode)
     this.#schedule()
-    return true
   }
 
   sendPingresp(): void {
@@ -469,6 +462,10 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
 
   refuse(reasonCode: number): void {
     this.#connection.disconnect(reasonCode)
+  }
+
+  closeForRefusal(reasonCode: number, topic: string | undefined): void {
+    this.#connection.closeForRefusal(reasonCode, topic)
   }
 
   fail(error: unknown): void {

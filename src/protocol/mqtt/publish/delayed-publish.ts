@@ -26,6 +26,7 @@ export function publishDelayed(session: SessionCore, publish: PublishView, { sha
   }
   const limit = session.context.delayed.limitReached(delaySeconds)
   if (limit !== undefined) session.scope.logRefusal(`a delayed message is refused: it is beyond ${limit}`, shard.topic)
+  if (limit !== undefined && tag >= 0 && !session.link.hasReasonCodes) session.inbound.halt(publish.topic)
   session.context.delayed.accept(message, tag < 0 ? undefined : session, tag)
   return DELAYED_LOG
 }

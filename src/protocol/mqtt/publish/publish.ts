@@ -15,6 +15,7 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   const { context } = session
   const { config } = context
   const { qos } = publish
+  if (qos > 0 && session.inbound.isHalted) return REASON.success
   if (qos > config.maxQos || (publish.retain && !config.retainAvailable)) return refuseFeature(session, publish)
   if (publish.topicAlias > config.topicAliasMaximum) return REASON.topicAliasInvalid
   const destination = destinationOf(session, publish)
@@ -40,10 +41,10 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
 /** Resolves when a retained PUBLISH can be handled; undefined if it can be now. */
 export function prepareRetained(session: SessionCore, publish: PublishView): Promise<void> | undefined {
   const { context, scope } = session
-  if (context.quota === undefined || publish.payloadEnd === publish.payloadStart || publish.topicAlias > context.config.topicAliasMaximum)
-    return undefined
+  const payloadBytes = publish.payloadEnd - publish.payloadStart
+  if (payloadBytes === 0 || publish.topicAlias > context.config.topicAliasMaximum) return undefined
   const destination = destinationOf(session, publish)
-  return destination?.refusal === REASON.success ? scope.prepareRetained(destination.shard) : undefined
+  return destination?.refusal === REASON.success ? scope.prepareRetained(destination.shard, payloadBytes) : undefined
 }
 
 /** A view that outlives the handler call. */
@@ -96,42 +97,42 @@ function store(session: SessionCore, publish: PublishView, destination: Destinat
   return REASON.success
 }
 
-/**
- * Returns undefined if the draft is still to be stored. MQTT 3.x has no negative acknowledgement, so a refused message is acknowledged,
- * which keeps the client from resending it for ever.
- */
+/** Returns undefined if the draft is still to be stored. */
 function answerVerdict(session: SessionCore, publish: PublishView, verdict: Exclude<Verdict, 'accept'>): number | undefined {
-  const { hasReasonCodes } = session.link
   switch (verdict) {
-    case 'denied':
-      if (!hasReasonCodes && session.context.security.disconnectsDenied) return REASON.notAuthorized
-      return refusePublish(session, publish, hasReasonCodes ? REASON.notAuthorized : REASON.success)
+    case 'denied': {
+      const response = session.link.hasReasonCodes ? 'refuse' : session.context.security.deniedPublish
+      if (response === 'disconnect') return disconnectFor(session, publish, REASON.notAuthorized)
+      return refusePublish(session, publish, response === 'ignore' ? REASON.success : REASON.notAuthorized)
+    }
     case 'too-large':
-      return hasReasonCodes && publish.qos > 0 ? refusePublish(session, publish, REASON.quotaExceeded) : REASON.packetTooLarge
+      return publish.qos > 0 ? refusePublish(session, publish, REASON.quotaExceeded) : REASON.packetTooLarge
     case 'reject':
-      return refusePublish(session, publish, hasReasonCodes ? REASON.payloadFormatInvalid : REASON.success)
+      return refusePublish(session, publish, REASON.payloadFormatInvalid)
     case 'drop':
       return refusePublish(session, publish, REASON.success)
     case 'disconnect':
-      return REASON.payloadFormatInvalid
+      return disconnectFor(session, publish, REASON.payloadFormatInvalid)
     case 'quota':
-      // Without a way to report the error, the message is delivered but not retained.
-      return hasReasonCodes && publish.qos > 0 ? refusePublish(session, publish, REASON.quotaExceeded) : undefined
+      // QoS 0 has no way to report the error, so the message is delivered but not retained.
+      return publish.qos > 0 ? refusePublish(session, publish, REASON.quotaExceeded) : undefined
     case 'full':
-      // An MQTT 3.x client is disconnected, and resends the message. Later ones must not be stored before it.
-      if (!hasReasonCodes && publish.qos > 0) session.link.pauseReading()
       return refusePublish(session, publish, REASON.quotaExceeded)
     case 'dead-letter':
       return undefined
   }
 }
 
+/** An MQTT 3.x client will resend the message, so it is disconnected as for any other refusal. */
+const disconnectFor = (session: SessionCore, publish: PublishView, reasonCode: number): number =>
+  publish.qos === 0 || session.link.hasReasonCodes ? reasonCode : refusePublish(session, publish, reasonCode)
+
 /** Using a disabled feature closes the connection [MQTT-3.2.2-11, 3.2.2-14]. */
-function refuseFeature(session: SessionCore, { qos }: PublishView): number {
-  const isQos = qos > session.context.config.maxQos
+function refuseFeature(session: SessionCore, publish: PublishView): number {
+  const isQos = publish.qos > session.context.config.maxQos
   const setting = isQos ? 'its QoS is above mqtt.max_qos' : 'mqtt.retain_available is off'
   session.scope.logRefusal(`a client is disconnected for a message: ${setting}`)
-  return isQos ? REASON.qosNotSupported : REASON.retainNotSupported
+  return disconnectFor(session, publish, isQos ? REASON.qosNotSupported : REASON.retainNotSupported)
 }
 
 /** Returns false if the QoS 2 message is new. */

@@ -44,8 +44,10 @@ export interface Link {
   encodeAck(type: number, packetId: number, reasonCode: number): Buffer
   /** Queues bytes that one of the encoders made. */
   sendBytes(bytes: Buffer): void
-  /** Queues PUBACK, PUBREC, PUBREL or PUBCOMP. MQTT 3.x cannot express a failure, so then the connection is closed and false returned. */
-  sendAck(type: number, packetId: number, reasonCode: number): boolean
+  /** Queues PUBACK, PUBREC, PUBREL or PUBCOMP. */
+  sendAck(type: number, packetId: number, reasonCode: number): void
+  /** Disconnects an MQTT 3.x client for a refused message: at once, or later if it keeps resending on `topic`. */
+  closeForRefusal(reasonCode: number, topic: string | undefined): void
   /** Stops reading, because the connection is about to close. */
   pauseReading(): void
   /** Disconnects with Session Taken Over. */

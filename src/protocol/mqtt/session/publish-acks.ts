@@ -6,10 +6,11 @@ import { ERROR_CODES } from '#base/error-code'
 import type { ClientScope } from '#broker'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import { DELAYED_LOG } from '#messaging'
-import { PACKET, type PublishView, REASON } from '../codec/index.ts'
+import { isFailure, PACKET, type PublishView, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import type { InboundReleases } from '../window/inbound-releases.ts'
 import type { InboundWindow } from '../window/inbound-window.ts'
+import type { DestinationCache } from './destination.ts'
 import type { Link } from './link.ts'
 
 const RELEASE_RETRY_MS = 1_000
@@ -21,6 +22,7 @@ interface PublishingSession {
   readonly closed: boolean
   readonly uid: number
   readonly publishEpoch: number
+  readonly destinations: DestinationCache
   readonly inbound: InboundWindow
   readonly releases: InboundReleases
   failed(error: unknown): void
@@ -33,17 +35,18 @@ export function acknowledgePublish(session: PublishingSession, tag: number, outc
     return
   }
   if (outcome.kind === 'rejected') session.scope.logRefusal(`a message is refused: it could not be stored (${outcome.reason})`)
-  // An MQTT 3.x client is disconnected after the earlier acknowledgements, and then resends the message. Later messages must not be
-  // stored before it.
-  if (outcome.kind === 'rejected' && !link.hasReasonCodes) link.pauseReading()
+  // A message that is too large for its log is rejected before the next chunk is read.
+  if (outcome.kind === 'rejected' && !link.hasReasonCodes)
+    inbound.halt(outcome.reason === 'too-large' ? session.destinations.last?.name : undefined)
   if (outcome.kind === 'rejected' && outcome.reason === 'busy') inbound.noteRetriable(tag)
   inbound.settle(tag, outcome.kind === 'appended' ? REASON.success : REASON.quotaExceeded)
   drainInbound(session)
 }
 
-/** Acknowledges a PUBLISH without storing it. QoS 0 gets no reply. */
-export function refusePublish(session: PublishingSession, { qos, packetId }: PublishView, reasonCode: number): number {
+/** Answers a PUBLISH without storing it. QoS 0 gets no reply. MQTT 3.x cannot express a failure, so its connection is closed instead. */
+export function refusePublish(session: PublishingSession, { qos, packetId, topic }: PublishView, reasonCode: number): number {
   if (qos === 0) return REASON.success
+  if (isFailure(reasonCode) && !session.link.hasReasonCodes) session.inbound.halt(topic)
   session.inbound.settle(session.inbound.push(packetId, qos === 1 ? PACKET.puback : PACKET.pubrec), reasonCode)
   drainInbound(session)
   return REASON.success
@@ -54,6 +57,11 @@ export function drainInbound(session: PublishingSession): void {
   const { inbound, releases, link } = session
   while (inbound.ready) {
     const { packetId, type, reasonCode } = inbound
+    // The refused message stays in the window, so that nothing behind it is acknowledged.
+    if (inbound.isHalted && isFailure(reasonCode)) {
+      link.closeForRefusal(reasonCode, inbound.refusedTopic)
+      return
+    }
     inbound.shift()
     if (type === PACKET.pubrec) {
       const release = releases.get(packetId)
@@ -64,7 +72,7 @@ export function drainInbound(session: PublishingSession): void {
         if (release.releasing) void settleRelease(session, packetId, release.log)
       }
     }
-    if (!link.sendAck(type, packetId, reasonCode)) return
+    link.sendAck(type, packetId, reasonCode)
   }
 }
 

@@ -13,6 +13,10 @@ const RING_MIN = 4
 const NO_ENTRIES: number[] = []
 
 export class InboundWindow {
+  /** A message of an MQTT 3.x client is refused. The client will resend it, so later ones must not be stored before it. */
+  isHalted = false
+  /** The topic of that message; undefined after a transient failure of storage. */
+  refusedTopic: string | undefined
   // Nothing is allocated for a client that only subscribes.
   #mask = -1
   #entries = NO_ENTRIES
@@ -45,6 +49,12 @@ export class InboundWindow {
 
   settle(tag: number, reasonCode: number): void {
     this.#entries[tag & this.#mask] = (reasonCode << REASON_SHIFT) | (this.#entry(tag) & ((1 << REASON_SHIFT) - 1))
+  }
+
+  /** Only the first refusal counts. */
+  halt(refusedTopic?: string): void {
+    if (!this.isHalted) this.refusedTopic = refusedTopic
+    this.isHalted = true
   }
 
   /** Marks a message as refused for a transient reason. */
