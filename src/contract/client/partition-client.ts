@@ -19,6 +19,8 @@ export interface PartitionRetentionPolicy {
   readonly maxBytes: number
   /** Set for compacted topics. */
   readonly compaction?: Compaction | undefined
+  /** `maxAgeMs` is the node's default, which spares the records that a durable reader is owed. */
+  readonly sparesUnread?: boolean
   /** Low disk space causes backpressure, and removes no record that is within the limits. */
   readonly keepsOnLowDisk?: boolean
   /** Replaces the replica count that the log was created with. */

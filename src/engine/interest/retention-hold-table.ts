@@ -4,7 +4,7 @@
 
 import { FilterTrie } from '#base/collection/filter-trie'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { DurableReader, RetentionHoldSink } from '#contract/client/retention-holds'
 import type { RetentionHolds } from '../log/maintenance/log-purger.ts'
 import { OfflineHoldSketch } from './offline-hold-sketch.ts'
 
@@ -55,6 +55,16 @@ export class RetentionHoldTable implements RetentionHoldSink, RetentionHolds {
   constructor(ends: ReadonlyMap<LogId, Position>) {
     this.#ends = ends
   }
+
+  owe(_reader: DurableReader, filter: string, reached: ReadonlyMap<LogId, Position>): void {
+    this.offline(filter, reached)
+  }
+
+  oweRecord(log: LogId, position: Position): void {
+    this.inFlight(log, position)
+  }
+
+  owePartition(): void {}
 
   behind(filter: string, log: LogId, from: Position): void {
     const holds = this.#holdsOf(filter)

@@ -90,6 +90,9 @@ class HoldReport implements RetentionHolds {
   fill(previous: HoldReport | undefined): Promise<void> {
     const reusable = previous !== undefined && previous.#source === this.#source ? previous.#cached : []
     const sink: CachingHoldSink = {
+      owe: (_reader, filter, reached) => sink.offline(filter, reached),
+      oweRecord: (log, position) => sink.inFlight(log, position),
+      owePartition: () => {},
       behind: (filter, log, from) => {
         this.#table.behind(filter, log, from)
         this.#addToDigest(`behind ${log} ${from} ${filter}`)

@@ -37,6 +37,8 @@ export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   partialLogs(): readonly LogId[]
   /** Until this call, all the tenant's records count as still needed. */
   setHoldSource(source: RetentionHoldSource): void
+  /** A new durable reader starts in the past. This node's cached holds then cover the filter, until a later survey includes the reader. */
+  expectReader(filter: string): void
   /** Sets the topic settings, which outlast a view. Call it before the broker places its topics. */
   setTopics(topics: TopicResolver): void
 }

@@ -101,6 +101,7 @@ export interface NodeLogs extends NodePartitions {
   readonly initialPlacements: (tenant: TenantId) => Placements
   readonly setTopics: (tenant: TenantId, topics: TopicResolver) => void
   /** Called when a tenant's retention holds have become known. */
+  readonly expectReader?: (tenant: TenantId, filter: string) => void
   readonly onHoldSource: (tenant: TenantId) => void
   /** Called when a view has been closed. */
   readonly onClosed: (tenant: TenantId) => void
@@ -209,6 +210,10 @@ export class TenantView implements TenantEngine, TenantScope {
       return source(sink)
     }
     this.#node.onHoldSource(this.tenant)
+  }
+
+  expectReader(filter: string): void {
+    this.#node.expectReader?.(this.tenant, filter)
   }
 
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {

@@ -422,6 +422,9 @@ suite('a shared subscription across nodes', { timeout: 120_000 }, () => {
       behind: (...claim: unknown[]) => void notified.push(claim),
       inFlight: (_log: number, position: number) => void notified.push(position),
       offline: () => undefined,
+      owe: () => undefined,
+      oweRecord: () => undefined,
+      owePartition: () => undefined,
     }
     await cluster.node(3).shares.reportRetentionHolds(sink)
     assert.deepEqual(notified, [['t', LOG, 10], ...range(10)])

@@ -90,6 +90,9 @@ test('retention holds include the connected and offline memory sessions of every
   const holds: string[] = []
   await reportSessionHolds(context, {
     cached: async () => {},
+    owe: () => assert.fail(),
+    oweRecord: () => assert.fail(),
+    owePartition: () => assert.fail(),
     behind: () => assert.fail('no session is behind'),
     inFlight: () => assert.fail('nothing is in flight'),
     offline: (filter, reached) => void holds.push(`${filter} ${reached.get(1)}`),
