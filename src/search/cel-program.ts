@@ -40,9 +40,11 @@ export class CelProgram {
   storedMs: number | undefined
   readonly timeZone: string | undefined
   readonly #compiled: Compiled
+  readonly #isPayloadGuessed: boolean
   readonly #substitutes: ReadonlyMap<ASTNode, false | null>
 
-  constructor(compiled: Compiled, timeZone: string | undefined) {
+  constructor(compiled: Compiled, timeZone: string | undefined, isPayloadGuessed: boolean) {
+    this.#isPayloadGuessed = isPayloadGuessed
     this.timeZone = timeZone
     this.#compiled = compiled
     const { ast } = compiled
@@ -98,7 +100,9 @@ export class CelProgram {
     for (const inner of nodesIn(node.args)) this.#wrapHandlers(inner)
     const target = node.meta.alternate ?? node
     if (target.op === 'comprehension') (target.args as Comprehension).iterCtx.iterType = ANY_TYPE
-    if (target.handle !== undefined) target.handle = this.#overAllValues(target, this.#handlerOf(target, target.handle))
+    if (target.handle === undefined) return
+    const handler = this.#overAllValues(target, this.#handlerOf(target, target.handle))
+    target.handle = this.#isPayloadGuessed ? withPayloadAsText(target, handler) : handler
   }
 
   /** Extends a comparison with `properties[name]` to every value of that name. `!=` remains the negation of `==`. */
@@ -246,6 +250,18 @@ const CONVERSIONS: Readonly<Record<string, (number: Numeric, builtIn: Handler) =
 function isMissing(error: unknown): boolean {
   const { code } = error as { readonly code?: string }
   return error === MISSING || error === NO_MEMBERS || code === 'no_such_key' || code === 'index_out_of_bounds'
+}
+
+/** A payload that was guessed to be a number or a boolean is its text again where the expression treats it as a string. */
+function withPayloadAsText(node: ASTNode, handler: Handler): Handler {
+  const at = nodesIn(node.args).findIndex(({ op, args }) => op === 'id' && args === 'payload')
+  const asText = (value: unknown): unknown => (isNumeric(value) || typeof value === 'boolean' ? String(value) : value)
+  if (at === 0 && (node.op === 'rcall' || calledBy(node) === 'size'))
+    return (args, ...rest) => handler((args as unknown[]).with(0, asText((args as unknown[])[0])), ...rest)
+  if (at === 0 && node.op === 'in')
+    return (item, list, ...rest) => handler(item, list, ...rest) === true || (asText(item) !== item && handler(asText(item), list, ...rest))
+  if (at < 0 || !['==', '!=', '+'].includes(node.op)) return handler
+  return (...args) => handler(...(typeof args[1 - at] === 'string' ? args.with(at, asText(args[at])) : args))
 }
 
 function isAccessTo(variable: string, { op, args }: ASTNode): boolean {

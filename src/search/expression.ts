@@ -142,7 +142,7 @@ export async function compileExpression(text: string, options: ExpressionOptions
   const uses = variableUsesIn(compiled.ast)
   const variables = new Set(uses.map(({ name }) => name))
   const needed = declared.filter(([name]) => variables.has(name))
-  const program: CelProgram = new CelProgram(compiled, options.timeZone)
+  const program: CelProgram = new CelProgram(compiled, options.timeZone, payloadType === 'guessed')
   const defects = literalDefects(compiled.ast, environment, patterns, program)
   const evaluate = (message: ExpressionInput, budget = new WorkBudget()): unknown => {
     try {

@@ -4,11 +4,12 @@
 import { BoundedMap } from '#base/collection/bounded-map'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { stringifyValue, valueOrUndefined } from '#base/value/json'
+import { stringifyValue } from '#base/value/json'
 import { maxOf, minOf, type Operand, operandOf, sumOf } from '#base/value/operand'
 import { isExactNumber, type Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { InvalidQuery } from '#contract/client/search-client'
+import { jsonOf, type PayloadType } from '#contract/record/payload'
 import { batchLengthOf, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { canonicalJson } from '#schema'
 import { compileExpression, type Expression, ExpressionFailure, type ExpressionInput } from './expression.ts'
@@ -118,7 +119,7 @@ export class SearchEvaluator {
     const readsPayload = [where, measure, ...(await this.#compileGroups(criteria))].some((one) => one?.variables.has('payload'))
     for (const batch of batchesIn(records.batches)) {
       if (batch.appendTimeMs < criteria.fromMs || batch.appendTimeMs >= criteria.toMs) continue
-      const message = new CurrentMessage(records.log, batch, this.#decode, decode)
+      const message = new CurrentMessage(records.log, batch, this.#decode, decode, criteria.payloadType)
       while (message.next() && message.record.position < records.end) {
         tally.scanned++
         const verdict = !readsPayload || message.isReadable ? where === undefined || where(message) : undefined
@@ -173,9 +174,17 @@ class CurrentMessage implements ExpressionInput {
   readonly #batch: RecordBatch
   readonly #decode: DecodeProperties
   readonly #decodePayload: DecodeMessage | undefined
+  readonly #payloadType: PayloadType | undefined
   #json: unknown = UNPARSED
 
-  constructor(log: number, batch: RecordBatch, decode: DecodeProperties, decodePayload: DecodeMessage | undefined) {
+  constructor(
+    log: number,
+    batch: RecordBatch,
+    decode: DecodeProperties,
+    decodePayload: DecodeMessage | undefined,
+    payloadType: PayloadType | undefined,
+  ) {
+    this.#payloadType = payloadType
     this.#decodePayload = decodePayload
     this.#log = log
     this.#batch = batch
@@ -210,7 +219,7 @@ class CurrentMessage implements ExpressionInput {
     if (this.#json === UNPARSED)
       this.#json =
         this.#decodePayload === undefined
-          ? valueOrUndefined(this.payload)
+          ? jsonOf({ payload: this.payload, payloadType: this.#payloadType })
           : this.#decodePayload(this.topic, this.payload, this.record.position)
     return this.#json
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Conversions between the forms of a number. None rounds.
-import type { ExactNumber } from './value.ts'
+import { type ExactNumber, isExactNumber } from './value.ts'
 
 export type Numeric = number | bigint | ExactNumber
 
@@ -37,3 +37,23 @@ export function toDouble(number: Numeric): number | undefined {
   const [exact, rounded] = [number, double].map((each) => plainDecimal(each)?.replace(/^-|\.0*$|(\.\d*[1-9])0+$/g, '$1'))
   return exact !== undefined && exact === rounded ? double : undefined
 }
+
+const FIXED = /^-?(\d+\.(\d{1,100}))$/
+const SCIENTIFIC = /^-?(\d(?:\.(\d{1,100}))?e[+-])(\d{2,3})$/i
+
+/**
+ * Whether a double prints as this text: in its shortest form, or as printf does with that many decimals (`21.50`, `1.5e-05`). Text of an
+ * unknown type is taken for a number only then, so that ids such as `4412E3`, `007` and those of 20 digits stay text.
+ */
+export function printsBack(text: string): boolean {
+  const number = Number(text)
+  if (!Number.isFinite(number)) return false
+  if (String(number) === text) return true
+  const [, unsigned, decimals = ''] = FIXED.exec(text) ?? []
+  if (unsigned !== undefined) return Math.abs(number).toFixed(decimals.length) === unsigned
+  const [, mantissa, fraction = '', exponent] = SCIENTIFIC.exec(text) ?? []
+  return mantissa !== undefined && Math.abs(number).toExponential(fraction.length) === `${mantissa.toLowerCase()}${Number(exponent)}`
+}
+
+/** Whether JSON that was parsed on a guess is better left as text. */
+export const isMisreadNumber = (value: unknown): boolean => isExactNumber(value) && !printsBack(value.text)

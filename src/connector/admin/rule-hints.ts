@@ -5,7 +5,7 @@ import type { Definition } from '../definition/definition.ts'
 import { readsAuthor } from '../definition/expressions.ts'
 
 export const guessHint = (subject: string): string =>
-  `${subject} depends on a guessed type, by which the text 4412E3 is the number 4412000: set payload_type to json, text or bytes`
+  `${subject} depends on a guessed type, by which the text 4412 is a number: set payload_type to json, text or bytes`
 
 export function definitionHints(definition: Definition, { clientId, userName }: RecordAuthor): readonly string[] {
   const { compiled = [], payloadType, decode } = definition

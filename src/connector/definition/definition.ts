@@ -54,7 +54,7 @@ const COMMON_SCHEMA = z.strictObject({
   payload_type: z
     .enum(PAYLOAD_TYPES)
     .optional()
-    .describe('How payloads are read. Errors in `where` are then dead letters. By default, each is the first of these that fits.'),
+    .describe('How payloads are read. Any other payload is then a dead letter. By default, each is the first of these that fits.'),
   where: EXPRESSION.optional().describe('Only messages for which this CEL expression is true: payload.temp > 30.'),
   set: z
     .record(z.string().regex(/^\w{1,64}$/, 'expected a name of letters, digits and "_"'), EXPRESSION)

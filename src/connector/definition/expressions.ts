@@ -4,7 +4,7 @@
 import type { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Value } from '#base/value/value'
+import { isValueObject, type Value } from '#base/value/value'
 import { isUnparsed, type PayloadType, payloadOf } from '#contract/record/payload'
 import { compileExpression, type Expression, ExpressionFailure, WorkBudget } from '#search'
 import { RecordError, requireJson, requireWithinLimits } from '../sink/record-error.ts'
@@ -103,9 +103,13 @@ function holds(condition: Expression, record: SinkRecord, budget: WorkBudget | u
   if (problem !== undefined) onError?.(`where: ${problem}`)
   if (result instanceof ExpressionFailure && result.isLimit) throw new RecordError(`where: ${result.reason}`)
   if (condition.variables.has('payload')) requireWithinLimits(record)
-  if (problem !== undefined && record.payloadType !== undefined) throw new RecordError(`where: ${problem}`)
+  if (problem !== undefined && (record.payloadType !== undefined || isDocument(record))) throw new RecordError(`where: ${problem}`)
   return false
 }
+
+/** A bare value that the condition cannot use, such as "Online", is another kind of message. A document, even a broken one, may be a match. */
+const isDocument = ({ json, payload }: SinkRecord): boolean =>
+  isValueObject(json) || Array.isArray(json) || /^\s*\{\s*"/.test(payload.toString('latin1', 0, 64))
 
 /** Undefined if the result means "no match": it is false, or a member is absent or null. */
 function problemWith(result: unknown, { readsMembers }: Expression, record: SinkRecord): string | undefined {

@@ -4,6 +4,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseValue, trimJson } from '#base/value/json'
 import { DEPTH_MAX, JsonScan } from '#base/value/json-scan'
+import { isMisreadNumber } from '#base/value/number'
 import type { Value } from '#base/value/value'
 import { isUnparsed, payloadOf } from '#contract/record/payload'
 import type { Refusal, SinkRecord } from './sink.ts'
@@ -21,6 +22,7 @@ export function requireJson({ json, payload, payloadType }: SinkRecord): Value {
   if (isUnparsed(payloadType)) throw new RecordError(`a payload of the type ${payloadType} has no members`)
   const parsed = parseValue(payload)
   if ('error' in parsed) throw new RecordError(`the payload cannot be read as JSON: ${parsed.error}`)
+  if (payloadType === undefined && isMisreadNumber(parsed.value)) throw new RecordError('the payload is text, and has no members')
   return parsed.value
 }
 

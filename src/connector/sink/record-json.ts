@@ -38,7 +38,8 @@ export function recordJsonText(record: SinkRecord): string {
   if (isUnparsed(record.payloadType)) return stringifyValue(envelope(record, payload))
   const text = typeof payload === 'string' ? trimJson(payload) : ''
   // Validated but not parsed, so the limits of parsing do not apply.
-  const isJson = record.isJson ?? isValidJson(bytesOf(text, record), EMBEDDED_DEPTH_MAX)
+  const isMisread = record.payloadType === undefined && /^[-\d]/.test(text) && record.json === undefined
+  const isJson = !isMisread && (record.isJson ?? isValidJson(bytesOf(text, record), EMBEDDED_DEPTH_MAX))
   return stringifyValue(envelope(record, isJson ? new RawJson(oneLine(text)) : payload))
 }
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads values as the scalar types of a typed destination, without changing them.
-import { type Numeric, numberText, toBigInt } from '#base/value/number'
+import { isMisreadNumber, type Numeric, numberText, toBigInt } from '#base/value/number'
 import { ExactNumber, isExactNumber } from '#base/value/value'
 import { RecordError } from './record-error.ts'
+import type { SinkRecord } from './sink.ts'
 import { textOf } from './template.ts'
 
 export const isNumeric = (value: unknown): value is Numeric =>
@@ -19,6 +20,16 @@ export function numberIn(value: unknown): Numeric | undefined {
   const [, sign = '', whole = '', fraction = '', exponent = ''] = found
   return new ExactNumber(`${sign}${whole.replace(/^0+/, '') || '0'}${fraction && `.${fraction}`}${exponent}`)
 }
+
+/** `numberIn` where no column or suffix asks for a number. A whole number with leading zeros is more likely an id. */
+function guessedNumberIn(text: string): Numeric | undefined {
+  const number = /^\s*0\d+[\s\0]*$/.test(text) ? undefined : numberIn(text)
+  return isMisreadNumber(number) ? undefined : number
+}
+
+/** The number that a whole payload is. */
+export const payloadNumberOf = ({ json, payload }: Pick<SinkRecord, 'json' | 'payload'>): Numeric | undefined =>
+  isNumeric(json) ? json : guessedNumberIn(payload.toString())
 
 /** Undefined unless the value is a whole number in the range of the type. */
 export function integerIn(value: unknown, bits: number, isSigned: boolean): bigint | undefined {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Templates whose result replaces a stored value, such as a Redis field or a retained message. An empty string for a missing member would erase that value.
 import { parseValue, trimJson } from '#base/value/json'
+import { isMisreadNumber } from '#base/value/number'
 import { RecordError } from './record-error.ts'
 import { utf8Text } from './scalar.ts'
 import type { SinkRecord } from './sink.ts'
@@ -59,7 +60,9 @@ function escapingJson({ quotedInJson }: Template, record: SinkRecord, write: Wri
     if (payloadType !== undefined && !(payloadType === 'json' && isWholePayload(placeholder))) return JSON.stringify(text)
     // Text that is one JSON value is inserted as that value: a whole payload, or a number from a topic level.
     const parsed = parseValue(text)
-    if ('value' in parsed) return trimJson(text)
+    // A payload that is decoded, or declared as JSON, is no guess.
+    const isKnown = isWholePayload(placeholder) && (record.parent ?? record).json !== undefined
+    if ('value' in parsed) return isKnown || !isMisreadNumber(parsed.value) ? trimJson(text) : JSON.stringify(text)
     if (parsed.isLimit === true) throw new RecordError(`${placeholderName(placeholder)}: ${parsed.error}`)
     return JSON.stringify(text)
   }

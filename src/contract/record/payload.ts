@@ -2,6 +2,7 @@
 // Payloads as values, for templates and expressions.
 import { decodeUtf8 } from '#base/text/utf8'
 import { valueOrUndefined } from '#base/value/json'
+import { isMisreadNumber } from '#base/value/number'
 import type { Value } from '#base/value/value'
 
 export const PAYLOAD_TYPES = ['json', 'text', 'bytes'] as const
@@ -21,6 +22,8 @@ export function payloadOf({ payload, payloadType }: TypedPayload): string | Buff
   return payloadType === 'bytes' ? payload : (decodeUtf8(payload) ?? payload)
 }
 
-/** Undefined if the payload is not JSON, or is declared as something else. */
-export const jsonOf = ({ payload, payloadType }: TypedPayload): Value | undefined =>
-  isUnparsed(payloadType) ? undefined : valueOrUndefined(payload)
+/** Undefined if the payload is not JSON, or is declared as something else. Without a type, a bare number must print back unchanged. */
+export function jsonOf({ payload, payloadType }: TypedPayload): Value | undefined {
+  const value = isUnparsed(payloadType) ? undefined : valueOrUndefined(payload)
+  return payloadType === undefined && isMisreadNumber(value) ? undefined : value
+}

@@ -37,7 +37,9 @@ test('the ten recipes give the outputs that the manual shows', async (context) =
   await context.test('a search reads payloads as the same types', async () => {
     const count = async (topic: string, where: string, type = '') =>
       (await readStored(api, topic, `&where=${encodeURIComponent(where)}${type && `&payloadType=${type}`}`)).length
-    assert.equal(await count('cards', 'payload == "4412E3"'), 0)
+    assert.equal(await count('cards', 'payload == "4412E3"'), 1)
+    assert.equal(await count('cards', 'payload == 4412000'), 0)
+    assert.equal(await count('cards', 'payload == 4412000', 'json'), 1)
     assert.equal(await count('cards', 'payload == "4412E3"', 'text'), 1)
     assert.equal(await count('modbus/+/raw', 'payload.readInt(0, 2) == 2353', 'bytes'), 1)
   })

@@ -7,7 +7,7 @@ import { numberText } from '#base/value/number'
 import { ExactNumber, isValueObject } from '#base/value/value'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { recordJson } from '../record-json.ts'
-import { fitsFloat, numberIn } from '../scalar.ts'
+import { fitsFloat, payloadNumberOf } from '../scalar.ts'
 import { CA_CERTIFICATE, SERVER_NAME, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
@@ -147,15 +147,15 @@ function documentOf(record: SinkRecord, splitsPayload: boolean): Readonly<Record
   if (!splitsPayload || payload === undefined || Object.hasOwn(record.fields, 'payload') || mapsAsObject(record.json))
     return { '@timestamp': time, ...members }
   const payloadText = record.payload.toString()
-  const payloadNumber = floatIn(payloadText)
+  const payloadNumber = floatIn(record)
   return { '@timestamp': time, payloadText, ...(payloadNumber !== undefined && { payloadNumber }), ...others }
 }
 
 const mapsAsObject = (json: unknown): boolean => (Array.isArray(json) ? json.every(isValueObject) : isValueObject(json))
 
 /** Always with a fraction: a field that began with 21 would be mapped as long, and index 21.5 as 21. */
-function floatIn(payload: string): ExactNumber | undefined {
-  const number = numberIn(payload)
+function floatIn(record: SinkRecord): ExactNumber | undefined {
+  const number = payloadNumberOf(record)
   const text = number !== undefined && fitsFloat(number, 64) ? numberText(number) : undefined
   // Dynamic mapping chooses a 32-bit float, which rejects larger values.
   if (text === undefined || !Number.isFinite(Math.fround(Number(text)))) return undefined

@@ -5,7 +5,7 @@
 import { numberText } from '#base/value/number'
 import { epochNanoseconds, type TimeUnit } from '../device-time.ts'
 import { RecordError } from '../record-error.ts'
-import { fitsFloat, integerIn, isNumeric, numberIn, utf8Text } from '../scalar.ts'
+import { fitsFloat, integerIn, isNumeric, numberIn, payloadNumberOf, utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
 import { fillTemplate, type Placeholder, placeholderName, type Template, textOf, valueAt } from '../template.ts'
 import { excerptOf } from '../web-sink.ts'
@@ -76,17 +76,18 @@ function fieldValue(template: Template, record: SinkRecord): string | undefined 
   if (value === undefined || value === null) return undefined
   if (form === '"$"') return quoted(value)
   const isGuessed = placeholder.join() === 'payload' && (record.parent ?? record).payloadType !== 'text'
-  if (form === '$') return isGuessed ? barePayload(value, placeholder) : inferred(value, placeholder)
+  if (form === '$') return isGuessed ? barePayload(value, placeholder, record.parent ?? record) : inferred(value, placeholder)
   const integer = integerIn(value, 64, form === '$i')
   if (integer === undefined) throw misfit(placeholder, value, `is not ${form === '$i' ? 'a signed' : 'an unsigned'} 64-bit integer`)
   return `${integer}${template.texts[1]}`
 }
 
 /** The first value fixes the type of a field, so a failed reading must not become a string: the server would refuse the numbers after it. */
-function barePayload(payload: unknown, placeholder: Placeholder): string {
+function barePayload(payload: unknown, placeholder: Placeholder, message: SinkRecord): string {
   if (typeof payload !== 'string') throw new RecordError('the payload is not UTF-8; put the placeholder in double quotes to store base64')
   if (/^([+-]?(nan|inf|infinity)|null|)[\s\0]*$/i.test(payload.trim())) throw misfit(placeholder, payload, 'is not a reading')
-  return inferred(numberIn(payload) ?? payload, placeholder)
+  const spelled = numberIn(payload)
+  return inferred(spelled !== undefined && !fitsFloat(spelled, 64) ? spelled : (payloadNumberOf(message) ?? payload), placeholder)
 }
 
 /** Numbers are always floats, because a field that began with the integer 21 would refuse 21.5. */

@@ -7,12 +7,13 @@ import { recordJsonText } from '../../../../src/connector/sink/record-json.ts'
 import { parseTemplate } from '../../../../src/connector/sink/template.ts'
 import { recordOf } from '../sink-record.ts'
 
-it('`set` fails a record that it cannot evaluate, and `where` only one beyond a limit', async () => {
+it('`set` fails a record that it cannot evaluate, and `where` only a document', async () => {
   const { accepts, compute } = await compileExpressions({ where: 'payload.t > 1', set: { twice: 'payload.t * 2' } })
   assert.deepEqual(compute?.(recordOf('t', {})), { twice: undefined })
   assert.throws(() => compute?.(recordOf('t', { t: 'warm' })), /set.twice: no such overload/)
   assert.throws(() => compute?.(recordOf('t', '{"t":nan}')), /cannot be read as JSON/)
-  for (const payload of [{}, { t: 'warm' }, 'online']) assert.equal(accepts(recordOf('t', payload)), false)
+  for (const payload of [{}, 'online']) assert.equal(accepts(recordOf('t', payload)), false)
+  assert.throws(() => accepts(recordOf('t', { t: 'warm' })), /where: no such overload/)
   const deep = `{"t":2,"a":${'['.repeat(300)}${']'.repeat(300)}}`
   assert.throws(() => accepts(recordOf('t', deep)), /256 levels/)
   assert.ok(recordJsonText(recordOf('t', deep)).includes(`"payload":${deep}`))

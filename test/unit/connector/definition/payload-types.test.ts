@@ -28,7 +28,7 @@ const outputs = async (table: ConnectorTable, payload: string | Buffer) =>
 it('a stated type holds in expressions, templates and sinks', async () => {
   const rule = { set: { v: 'payload' }, payload: '[${payload},${fields.v}]' }
   for (const [type, json] of [
-    [undefined, '4412E3'],
+    [undefined, '"4412E3"'],
     ['json', '4412E3'],
     ['text', '"4412E3"'],
     ['bytes', '"NDQxMkUz"'],
@@ -37,6 +37,45 @@ it('a stated type holds in expressions, templates and sinks', async () => {
     const { results } = await preview({ ...HOOK, payload_type: type }, '4412E3')
     assert.match(stringifyValue(results).replaceAll('\\', ''), new RegExp(`"payload(Base64)?":${json}`))
   }
+})
+
+it('text is guessed to be a number only if it prints back unchanged', async () => {
+  const ids = ['4412E3', '1e5', '12E45678', '007', '-0', '9007199254740993', '89014103211118510720', '0.1234567890123456789012']
+  const numbers = ['7', '-3.5', '21.0', '21.50', '-0.0', '1e-7', '1.5e-05', '2.500000E+01']
+  for (const text of [...ids, ...numbers]) {
+    const json = ids.includes(text) ? `"${text}"` : text
+    assert.deepEqual(await outputs({ set: { v: 'payload' }, payload: '[${payload},${fields.v}]' }, text), [`[${json},${json}]`])
+    assert.deepEqual(await outputs({ payload: '[${payload.id}]' }, `{"id":"${text}"}`), [`[${json}]`])
+    const sent = async (table: ConnectorTable) => stringifyValue((await preview({ ...HOOK, ...table }, text)).results).replaceAll('\\', '')
+    assert.ok((await sent({})).includes(`"payload":${json}}`), text)
+    assert.ok((await sent({ body: '{"v":${payload}}' })).includes(`{"v":${json}}`), text)
+    assert.equal((await sent({ type: 'elasticsearch' })).includes('payloadNumber'), numbers.includes(text), text)
+  }
+  assert.deepEqual(await outputs({ where: 'payload > 30' }, '4412E3'), [])
+  assert.deepEqual(await outputs({ where: 'payload > 20' }, '21.50'), ['21.50'])
+  await assert.rejects(outputs({ payload: '[${payload.id}]' }, '4412E3'), /no members/)
+})
+
+it('a guessed number or boolean is text where an expression treats it as a string', async () => {
+  for (const text of ['1234', '1.10', 'true', '4412E3']) {
+    const conditions = [
+      `payload == "${text}"`,
+      `!("${text}" != payload)`,
+      `payload in ["x", "${text}"]`,
+      `payload.startsWith("${text[0]}")`,
+    ]
+    for (const where of [...conditions, 'size(payload) > 3', `"#" + payload == "#${text}"`])
+      assert.deepEqual(await outputs({ where }, text), [text], where)
+  }
+  assert.deepEqual(await outputs({ where: 'payload != "n/a" && payload > 20 && payload in [21]' }, '21'), ['21'])
+  assert.deepEqual(await outputs({ where: 'payload == "21"', payload_type: 'json' }, '21'), [])
+})
+
+it('a document that the condition cannot evaluate is a dead letter, and other text is no match', async () => {
+  const rule = { where: 'payload.t > 30' }
+  await assert.rejects(outputs(rule, '{"t":"35"}'), /where: no such overload/)
+  await assert.rejects(outputs(rule, '{"t":35'), /where: the payload is not JSON/)
+  for (const other of ['Online', '35', '{}', '{"t":null}']) assert.deepEqual(await outputs(rule, other), [])
 })
 
 it('a payload of another type is a dead letter, unless the condition excludes it unread', async () => {
@@ -54,11 +93,11 @@ it('settings that contradict the type are refused', async () => {
 
 it('the preview warns only where a result depends on the guess', async () => {
   for (const table of [{ ...RULE, where: 'payload == "a"' }, { ...RULE, payload: '[${payload}]' }, HOOK]) {
-    assert.match((await preview(table, '4412E3')).hints, /guessed type/)
-    assert.equal((await preview({ ...table, payload_type: 'text' }, '4412E3')).hints, '')
+    assert.match((await preview(table, '4412')).hints, /guessed type/)
+    assert.equal((await preview({ ...table, payload_type: 'text' }, '4412')).hints, '')
   }
   for (const table of [RULE, HOOK]) assert.equal((await preview({ ...table, where: 'payload.t > 1' }, '{"t":2}')).hints, '')
-  assert.match((await preview({ ...RULE, where: 'payload.t > 1' }, '{"t":"2"}')).hints, /where: no such overload/)
+  assert.match((await preview({ ...RULE, where: 'payload > 1' }, 'Online')).hints, /where: no such overload/)
 })
 
 it('a gap affects only its own element', async () => {

@@ -30,8 +30,8 @@ function model(input: Input, position: number, { isTyped, hasEach }: Rule) {
   if (input === null) return { written: [], dead: isTyped || hasEach ? [id] : [], whereErrors: hasEach ? 0 : 1 }
   const readings = hasEach ? input : input.slice(0, 1)
   const idsOf = (kind: Reading) => readings.flatMap((reading, at) => (reading !== kind ? [] : hasEach ? `${id}.${at}` : id))
-  if (isTyped && readings.includes('error')) return { written: [], dead: [id], whereErrors: 1 }
-  return { written: idsOf('match'), dead: idsOf('refused'), whereErrors: idsOf('error').length }
+  if (readings.includes('error')) return { written: [], dead: [id], whereErrors: 1 }
+  return { written: idsOf('match'), dead: idsOf('refused'), whereErrors: 0 }
 }
 
 function storeOf(inputs: readonly Input[]) {

@@ -48,7 +48,9 @@ it('a bare payload is a number however it was printed, and a failed reading is r
     '1e-05': '1e-05',
     '+3': '3',
     '-.5': '-0.5',
-    '007': '7',
+    '007': '"007"',
+    '4412E3': '"4412E3"',
+    '021.5': '21.5',
     '\ufeff4\0': '4',
     '1.2.3': '"1.2.3"',
   }
