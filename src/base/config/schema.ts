@@ -272,7 +272,7 @@ export const SCHEMA = section('', {
       text: 'Bytes per second of messages, logs and metadata verified in the background to detect corruption early. A small message counts as up to 2 KiB, which bounds the CPU time. 0 turns it off.',
     }),
     retention: section(
-      'Retention of stored messages; the first limit reached applies. When disk space runs low (limits.disk_free_min), fully consumed messages are deleted first, then the oldest. The broker logs each session that loses unread messages.',
+      'Default limits of stored messages; the first one reached applies. Like low disk space (limits.disk_free_min), they delete no unread message unless unread is "delete".',
       {
         maxAge: duration({ default: '7d', min: '1s', max: '36500d', reload: true, risk: 'topics', text: 'Older messages are deleted.' }),
         maxBytes: size({
@@ -283,6 +283,13 @@ export const SCHEMA = section('', {
           reload: true,
           risk: 'topics',
           text: 'Maximum size per on-disk storage type and per independent log; the oldest messages are deleted. "segment" counts whole files and may keep one extra. Messages kept for a longer max_age may take as much again.',
+        }),
+        unread: choice({
+          default: 'keep',
+          values: ['keep', 'delete'],
+          reload: true,
+          risk: 'topics',
+          text: 'Whether max_age, max_bytes and low disk space delete messages that a persistent session, group or connector has yet to read. With "keep", publishes to their topics are refused once the disk is nearly full.',
         }),
         checkInterval: duration({
           default: '1m',
@@ -591,6 +598,13 @@ export const SCHEMA = section('', {
           max: '36500d',
           seconds: true,
           text: 'Default and maximum Message Expiry Interval.',
+        }),
+      ),
+      unread: optional(
+        choice({
+          example: 'delete',
+          values: ['keep', 'delete'],
+          text: "Overrides engine.retention.unread. The topic's own max_age and max_bytes delete unread messages either way.",
         }),
       ),
       maxAge: optional(

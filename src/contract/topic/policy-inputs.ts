@@ -21,6 +21,8 @@ export interface TopicDefaults {
   readonly storeQos0: boolean
   readonly maxAge: number
   readonly maxBytes: number
+  /** Absent for "keep", so that a policy which release 0.4.0 has stored compares equal. */
+  readonly unread?: 'delete'
   readonly offlineAge: number
   readonly offlineMessages: number
 }
@@ -34,6 +36,7 @@ export const DEFAULT_KEYS: Readonly<Record<keyof TopicDefaults, string>> = {
   storeQos0: 'mqtt_offline_message.store_qos0',
   maxAge: 'engine.retention.max_age',
   maxBytes: 'engine.retention.max_bytes',
+  unread: 'engine.retention.unread',
   offlineAge: 'mqtt_offline_message.max_age',
   offlineMessages: 'mqtt_offline_message.max_messages',
 }
@@ -73,6 +76,7 @@ export function inputsOf(
       storeQos0: offline.storeQos0,
       maxAge: retention.maxAge,
       maxBytes: retention.maxBytes,
+      ...(retention.unread === 'delete' && { unread: retention.unread }),
       offlineAge: orZero(offline.maxAge),
       offlineMessages: offline.maxMessages,
     },

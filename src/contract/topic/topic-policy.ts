@@ -10,7 +10,7 @@ import type { StorageModel, StorageType } from '../client/engine-client.ts'
 import { copiesFor } from '../client/stripe-set.ts'
 import { higher, type Limit, lower, NO_LIMIT, SETTING_KEYS, type SettingKey, type Source } from './limit.ts'
 import { isSparkplug, type OrderBy, SPARKPLUG } from './order-key.ts'
-import type { PolicyInputs, PolicyRow, RetentionKey, TopicDefaults } from './policy-inputs.ts'
+import { DEFAULT_KEYS, type PolicyInputs, type PolicyRow, type RetentionKey, type TopicDefaults } from './policy-inputs.ts'
 
 /** Keys that are valid only in certain combinations. A row that sets one of a group inherits none of it. */
 export const KEY_GROUPS: readonly (readonly SettingKey[])[] = [
@@ -124,7 +124,7 @@ export class ResolvedTopic {
   sourceOf(key: SettingKey): Source {
     const row = this.deciderOf(key)
     if (row?.[key] !== undefined) return { kind: 'row', row, key }
-    return key in this.policy.inputs.defaults ? { kind: 'default', key: key as keyof TopicDefaults } : NO_LIMIT.source
+    return key in DEFAULT_KEYS ? { kind: 'default', key: key as keyof TopicDefaults } : NO_LIMIT.source
   }
 
   /** The type of the topic's log. A segment log has the pointers of an external topic, and a memory topic that must be durable. */
@@ -183,6 +183,18 @@ export class ResolvedTopic {
     }
     if (this.isArchivedIn(log)) return this.archivedAge()
     return this.ownLimit('maxAge') ?? this.defaultLimit('maxAge')
+  }
+
+  /** `unread` as a limit on the unread messages that outlast the default limits, so that a hold treats it like any other: none, or 0. */
+  unread(): Limit {
+    const isDeleted = (this.own('unread') ?? this.policy.inputs.defaults.unread) === 'delete'
+    return { value: isDeleted ? 0 : NO_LIMIT.value, source: this.sourceOf('unread') }
+  }
+
+  /** The age at which even an unread message is gone for good. */
+  unreadAge(log: LogKind): Limit {
+    const { source } = typeof log === 'object' ? this.#partitionAge(log) : this.age(log)
+    return source.kind === 'default' && this.unread().value > 0 ? NO_LIMIT : this.age(log)
   }
 
   /** The size of the topic beyond which its oldest messages are gone for good. Shared logs also have a joint limit. */

@@ -84,6 +84,24 @@ export class TopicResolver {
     return heldBy === undefined ? limit : { ...limit, heldBy }
   }
 
+  /** Whether the default limits and low disk space spare the messages that a durable reader is owed. */
+  keepsUnread(topic: string): boolean {
+    return this.unread(topic).value > 0
+  }
+
+  /** `keepsUnread` with its source. See `ResolvedTopic.unread`. */
+  unread(topic: string): Limit {
+    return this.#limit(topic, (settings) => settings.unread())
+  }
+
+  /** The age at which even an unread message is gone for good. No lower than `age`. */
+  unreadAge(topic: string, log: LogKind): Limit {
+    const age = this.age(topic, log)
+    if (!this.keepsUnread(topic)) return age
+    const own = this.#limit(topic, (settings) => settings.unreadAge(log))
+    return higher(age, canArchive(log) && this.archiveOf(topic) !== undefined ? lower(own, this.archivedAge(topic)) : own)
+  }
+
   /** Whether a topic's messages outlive the default limits of shared logs. */
   isLongLived(topic: string): boolean {
     return this.age(topic, 'shared').value > this.sharedLimit('maxAge').value

@@ -160,7 +160,7 @@ export class ArchiveCluster<Configuration extends ArchiveSetup = ArchiveConfigur
   #adjust(config: Config): Config {
     const { tables, sizes } = this.configuration
     const { segmentBytes, walBytes, tailBytes, cacheBytes, retentionMs, diskBytes } = sizes
-    const retention = { maxAge: retentionMs, maxBytes: 0, checkInterval: RETENTION_ROUND_MS }
+    const retention = { ...config.engine.retention, maxAge: retentionMs, maxBytes: 0, checkInterval: RETENTION_ROUND_MS }
     const engine = { ...config.engine, segmentBytes, walBytes, tailBytes, topicCacheBytes: 1024, archiveCacheBytes: cacheBytes, retention }
     const limits = diskBytes === undefined ? config.limits : { ...config.limits, diskFreeMin: Number.POSITIVE_INFINITY }
     const adjusted = { ...config, engine, limits, topic: tables.map(rowOf) }

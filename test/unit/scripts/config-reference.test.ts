@@ -89,6 +89,7 @@ describe('the reference of configuration keys', () => {
       copies: 1,
       offline: false,
       storeQos0: false,
+      unread: 'delete',
     }
     const limits = { messageExpiry: 86_400_000, maxAge: 3_600_000, maxBytes: 16 * 1024 * 1024, maxMessages: 100, maxQos: 0 }
     const { topic } = load(['[[topic]]', ...lines].join('\n')).config
