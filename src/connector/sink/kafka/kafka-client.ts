@@ -10,7 +10,7 @@ import { isLinkLocal } from '#base/ip-network'
 import { loadOptional } from '#base/optional-package'
 import type { Dialer } from '#base/port/dialer'
 import { serverNameOptions } from '#base/server-name'
-import type { BridgeRoute } from '../loop-detection.ts'
+import { type BridgeRoute, HOPS_SETTING } from '../loop-detection.ts'
 import { CA_CERTIFICATE, connectionOutcome, SERVER_NAME } from '../server.ts'
 import { DURATION } from '../setting.ts'
 
@@ -40,7 +40,7 @@ export const CLUSTER_SETTINGS = z.strictObject({
   server_name: SERVER_NAME,
   client_cert: z.string().includes('-----BEGIN').optional().describe('Client certificate for the brokers, in PEM: "${file:client.pem}".'),
   client_key: z.string().includes('-----BEGIN').optional().describe('Private key of the client certificate, in PEM: "${file:client.key}".'),
-  hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
+  hops_max: HOPS_SETTING,
   timeout: DURATION.default(30_000).describe('Request timeout.'),
 })
 export type ClusterSettings = z.output<typeof CLUSTER_SETTINGS>

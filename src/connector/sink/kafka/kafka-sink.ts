@@ -13,7 +13,7 @@ import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutc
 import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
 import { payloadFor, requiredText } from '../template-bytes.ts'
 import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, classifyKafkaError, openClient } from './kafka-client.ts'
-import { type Header, headersOf } from './kafka-headers.ts'
+import { HEADER, type Header, headersOf } from './kafka-headers.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
 const SCHEMA = z.strictObject({
@@ -51,6 +51,8 @@ interface KafkaRecord {
 /** A record with its index in the batch. */
 type Numbered = KafkaRecord & { readonly index: number }
 
+const isOfKafkaSink = ({ properties }: SinkRecord): boolean => properties.userProperties?.some(([name]) => name === HEADER.id) === true
+
 class KafkaSink implements Sink {
   readonly #settings: Settings
   readonly #services: SinkServices
@@ -70,7 +72,7 @@ class KafkaSink implements Sink {
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const route = bridgeRouteOf(this.#settings, this.#services.cluster)
     const { encoded, refused } = encodeEach(records, (record) =>
-      mayLeave(record.properties, route) ? kafkaRecordOf(this.#settings, record, route) : undefined,
+      mayLeave(record.properties, route, isOfKafkaSink(record)) ? kafkaRecordOf(this.#settings, record, route) : undefined,
     )
     const leaving = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
     for (const request of requestsOf(leaving)) {

@@ -11,7 +11,7 @@ import { loadOptional } from '#base/optional-package'
 import type { Dialer } from '#base/port/dialer'
 import { serverNameOptions } from '#base/server-name'
 import { byName } from '../headers.ts'
-import { type BridgeRoute, markLeaving, mayLeave } from '../loop-detection.ts'
+import { type BridgeRoute, HOPS_SETTING, markLeaving, mayLeave } from '../loop-detection.ts'
 import { encodeEach } from '../record-error.ts'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, connectionOutcome, SERVER_NAME } from '../server.ts'
 import { DURATION } from '../setting.ts'
@@ -43,7 +43,7 @@ const SCHEMA = z.strictObject({
     .default(1)
     .describe('QoS at the remote broker. At 0, messages in flight when the connection breaks are lost.'),
   retain: z.boolean().default(true).describe('Preserve the retain flag.'),
-  hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
+  hops_max: HOPS_SETTING,
   ca: CA_CERTIFICATE,
   server_name: SERVER_NAME,
   ...CLIENT_CERTIFICATE,

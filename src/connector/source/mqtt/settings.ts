@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the MQTT source.
 import * as z from 'zod'
+import { HOPS_SETTING } from '../../sink/loop-detection.ts'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, SERVER_NAME, serverUrl } from '../../sink/server.ts'
 import { DURATION } from '../../sink/setting.ts'
 import { TEMPLATE } from '../../sink/template.ts'
@@ -27,7 +28,7 @@ export const MQTT_SETTINGS = z.strictObject({
     .default(2)
     .describe('Messages keep the QoS that they were published with, up to this one.'),
   retain: z.boolean().default(true).describe('Preserve the retain flag.'),
-  hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
+  hops_max: HOPS_SETTING,
   session_expiry: DURATION.prefault('30d').describe('Session Expiry Interval at the remote broker.'),
   version: z
     .enum(['5', '3.1.1'])

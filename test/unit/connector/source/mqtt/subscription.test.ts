@@ -148,7 +148,7 @@ it('forgets the packet ids of a session that the remote broker has lost, before 
 it('skips messages that have already passed through this cluster', async () => {
   const { takeSent, fromBroker, calls } = await connected()
   const been = { properties: { userProperties: { 'robustmq-via': 'c1' } } }
-  const passed = { properties: { userProperties: { 'robustmq-hops': '1' } } }
+  const passed = { properties: { userProperties: { 'robustmq-hops': '1', 'robustmq-via': 'c2/here:1883' } } }
   await fromBroker(CONNACK, publish(7, 1, been), publish(8, 1, passed))
   assert.deepEqual(calls, [])
   assert.deepEqual(takeSent().slice(-2), ['puback 7', 'puback 8'])
