@@ -8,7 +8,6 @@ import type { Ports } from '#base/port/ports'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ShareClient } from '#contract/client/share-client'
-import { longestLocalAge } from '#contract/topic/backlog-age'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { CursorSaver } from './consumer/cursor-saver.ts'
 import { RetryingReads } from './consumer/retrying-reads.ts'
@@ -99,8 +98,7 @@ export function composeMessaging(
   const saver = new CursorSaver(meta, clock, logger)
   const services = { clock, logger, metrics, events, saver, durableLogs, onOpened: host.onShareOpened }
   const { shareDeps } = host
-  const backlogAgeOf = (filter: string): number => longestLocalAge(router.topics, filter)
-  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, backlogAgeOf, shareDeps !== undefined)
+  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, shareDeps !== undefined)
   return {
     store,
     reads: new RetryingReads(store, clock),

@@ -16,7 +16,7 @@ import { messageRoutes } from '../admin/messages-admin.ts'
 import { retainedRoutes } from '../admin/retained-admin.ts'
 import { seriesRoute } from '../admin/search-admin.ts'
 import { sessionRoutes } from '../admin/sessions-admin.ts'
-import { sharedGroupRoute } from '../admin/shared-groups-admin.ts'
+import { deleteSharedGroupRoute, sharedGroupRoute } from '../admin/shared-groups-admin.ts'
 import { slowSubscriptionRoute } from '../admin/slow-subscriptions-admin.ts'
 import { statsRoutes } from '../admin/stats-admin.ts'
 import { subscriptionRoute } from '../admin/subscriptions-admin.ts'
@@ -41,6 +41,7 @@ import { AllSlowDeliveries } from './all-slow-deliveries.ts'
 import { ClusterStats } from './cluster-stats.ts'
 import { OperatorMessages } from './operator-messages.ts'
 import { SessionBacklogs } from './session-backlogs.ts'
+import { SharedGroupDeletion } from './shared-group-deletion.ts'
 import { SharedGroupList } from './shared-group-list.ts'
 import { SlowDeliveries } from './slow-deliveries.ts'
 import { StoredSessions } from './stored-sessions.ts'
@@ -69,10 +70,11 @@ export function brokerRoutes(
   const tree = new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })
   const stats = new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))
   const sharedGroups = new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))
+  const groupDeletion = new SharedGroupDeletion(nodes, { meta, shares, clients: shared.network.clients, clock })
   return [
     () => statsRoutes(stats),
     () => connectionRoutes(connections, [...names, LINK_PROTOCOL]),
-    () => sharedGroupRoute(sharedGroups),
+    () => [sharedGroupRoute(sharedGroups), deleteSharedGroupRoute(sharedGroups, groupDeletion)],
     () => [largestBacklogsRoute(backlogs), backlogHistoryRoute(backlogs, clock)],
     () => topicMetricsRoute(allTraffic),
     () => topicTreeRoute(tree),

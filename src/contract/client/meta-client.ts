@@ -79,6 +79,8 @@ export interface StoredSession {
   readonly cursors: readonly Cursor[]
 }
 
+export type SessionVisitor = (page: readonly StoredSession[]) => Promise<void>
+
 /** The stored sessions that have a shared subscription, whether connected, offline or parked. */
 export interface SharedMemberCounts {
   readonly total: number
@@ -189,9 +191,11 @@ export interface MetaClient {
   parkSharedMember(key: SessionKey, uid: number, filters: readonly string[]): Promise<ParkOutcome>
   /** The counts of each shared subscription, in the order of `filters`. */
   sharedMemberCounts(filters: readonly string[]): Promise<readonly SharedMemberCounts[]>
-  /** Pages through sessions with their subscriptions and cursors. Empty only at the end. A full scan, meant for reclaiming disk space. */
+  /** Pages through sessions with their subscriptions and cursors. Empty only at the end. */
   subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]>
-  /** Linearizable. Changes whenever a stored session, subscription or cursor does, and with other writes to their Raft groups. */
+  /** Visits each persistent session under TENANT or SHARE_TENANT at least once, in no order. Much cheaper than `subscribers`. */
+  scanSessions(tenant: string, visit: SessionVisitor): Promise<void>
+  /** Linearizable. Changes whenever a stored session or subscription does, and with other writes to their Raft groups. Cursors do not count. */
   sessionsVersion(): Promise<string>
   /** All sessions, and shared groups under SHARE_TENANT, in pages by key. */
   sessions(after: SessionKey | undefined, count: number): Promise<readonly Session[]>

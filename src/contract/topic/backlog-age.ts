@@ -22,9 +22,3 @@ export function shortestAgeIn(
   const ages = resolver.regionsWithin(filters)?.map((region) => resolver.age(region, 'shared').value)
   return Math.min(...(ages ?? [resolver.sharedLimit('maxAge').value, ...resolver.valuesOf('maxAge')]))
 }
-
-/** An age that no matching message outlives in the logs. Never below the default age. */
-export function longestLocalAge(resolver: TopicResolver, filter: string): number {
-  const ages = resolver.regionsWithin([filter])?.map((region) => resolver.localAge(region, 'shared').value)
-  return Math.max(resolver.sharedLimit('maxAge').value, ...(ages ?? resolver.valuesOf('maxAge')))
-}

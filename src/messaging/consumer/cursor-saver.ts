@@ -4,7 +4,7 @@
 import { sleep } from '#base/async/sleep'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import type { Clock } from '#base/port/clock'
+import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { Cursor } from '#contract/record/session'
@@ -34,6 +34,8 @@ export interface UnsavedCursors {
 }
 
 const SAVE_INTERVAL_MS = 100
+/** For cursors that have only passed records, which a stale cursor would not repeat, but keeps from retention. */
+const CHECKPOINT_MS = 3_000
 /** A periodic save is split into this many consecutive commits, because applying one blocks the event loop. */
 const COMMITS = 16
 /** Sessions per commit. The maximum bounds the Raft entry size. */
@@ -57,6 +59,8 @@ export class CursorSaver {
   readonly #lastSaves = new Map<CursorSource, Promise<void>>()
   /** Coalesced saves that start in the next microtask. */
   readonly #coalesced = new Map<CursorSource, Promise<boolean>>()
+  readonly #dueLater = new Set<CursorSource>()
+  #checkpoint: Timer | undefined
   #scheduled = false
 
   constructor(meta: Pick<MetaClient, 'saveCursors'>, clock: Clock, logger: Logger) {
@@ -71,6 +75,16 @@ export class CursorSaver {
     if (this.#scheduled) return
     this.#scheduled = true
     this.#clock.after(SAVE_INTERVAL_MS, this.#save)
+  }
+
+  /** Like `mark`, but within a few seconds. */
+  markLater(source: CursorSource): void {
+    this.#dueLater.add(source)
+    this.#checkpoint ??= this.#clock.after(CHECKPOINT_MS, () => {
+      this.#checkpoint = undefined
+      for (const due of this.#dueLater) this.mark(due)
+      this.#dueLater.clear()
+    })
   }
 
   /** Saves the source as it is now, or later; resolves when that is committed. */
@@ -122,6 +136,9 @@ export class CursorSaver {
   /** Call when the session has ended or was taken over. */
   forget(source: CursorSource): void {
     this.#dirty.delete(source)
+    if (!this.#dueLater.delete(source) || this.#dueLater.size > 0) return
+    this.#checkpoint?.cancel()
+    this.#checkpoint = undefined
   }
 
   async #afterLast(source: CursorSource): Promise<void> {

@@ -3,16 +3,16 @@
 
 import { must } from '#base/assert'
 import { PeriodicTask } from '#base/async/periodic-task'
-import { ageOf } from '#base/clock-correction'
 import { lowest } from '#base/collection/lowest'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { expiryTime, type Timer } from '#base/port/clock'
+import type { Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Random } from '#base/port/random'
 import { hasWildcard } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { ShareClient, ShareProgress } from '#contract/client/share-client'
 import { type BrokerIdentity, type Cursor, EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
 import { isSparkplug } from '#contract/topic/order-key'
@@ -21,8 +21,9 @@ import { type HeldRecord, type Holdings, NO_HOLDINGS } from './held-record.ts'
 import { MemberParking, type OfflineSession, type ParkingMeta } from './member-parking.ts'
 import type { SharedFilter } from './share-filter.ts'
 import { ShareGroup, type ShareServices } from './share-group.ts'
+import { reportShareHolds, type ShareHoldMeta } from './share-holds.ts'
 import { createSharePolicy, type SharePolicyName } from './share-policy.ts'
-import type { ShareRegistry } from './share-registry.ts'
+import type { ShareDeletion, ShareRegistry } from './share-registry.ts'
 import { heldByMembers, progressOf, readStoredShares, type StoredMember, type StoredShare, unheld } from './stored-shares.ts'
 
 export interface ShareSettings {
@@ -33,7 +34,7 @@ export interface ShareSettings {
   readonly sharedGroupsMax: number
 }
 
-export type ShareMeta = ParkingMeta & Pick<MetaClient, 'openSession' | 'endSession' | 'sessions' | 'sharedMembers'>
+export type ShareMeta = ParkingMeta & ShareHoldMeta & Pick<MetaClient, 'openSession' | 'endSession' | 'sessions' | 'sharedMembers'>
 
 export type ShareMetrics = ShareServices['metrics'] & { readonly limits: { readonly shared_groups: Pick<Counter, 'add'> } }
 
@@ -61,8 +62,6 @@ interface Entry {
   persistentPins: number
   /** Set while the group's record is being stored. */
   persisting: Promise<void> | undefined
-  /** When the group lost its last member. */
-  emptySinceMs: number | undefined
 }
 
 interface OfflineMember extends OfflineSession {
@@ -85,8 +84,6 @@ export class ShareGroups implements ShareRegistry {
   readonly #services: ShareServices & Pick<RegistryServices, 'metrics' | 'onOpened'>
   readonly #random: Random
   readonly #settings: () => ShareSettings
-  /** An empty group may be deleted after this time, when its backlog has expired. */
-  readonly #emptyMsMax: (filter: string) => number
   /** In a cluster each group has a record, by which the other brokers find it. */
   readonly #recordsAll: boolean
   readonly #byName = new Map<string, Entry>()
@@ -106,7 +103,6 @@ export class ShareGroups implements ShareRegistry {
     services: RegistryServices,
     random: Random,
     settings: () => ShareSettings,
-    emptyMsMax: (filter: string) => number,
     recordsAll: boolean,
   ) {
     this.#recordsAll = recordsAll
@@ -115,7 +111,6 @@ export class ShareGroups implements ShareRegistry {
     this.#services = { ...services, connectedMembers: { count: 0 } }
     this.#random = random
     this.#settings = settings
-    this.#emptyMsMax = emptyMsMax
     this.#parking = new MemberParking(meta, services.clock, {
       evicted: (uid) => this.returned(uid),
       emptied: ({ number }) => this.#releaseIfUnused(must(this.#byNumber.get(number), 'a tracked group exists')),
@@ -208,7 +203,7 @@ export class ShareGroups implements ShareRegistry {
   }
 
   /** Converts a group's stored cursors to consumer progress. */
-  progressOf({ filter }: SharedFilter, cursors: readonly Cursor[]): readonly ShareProgress[] {
+  #progressOf({ filter }: SharedFilter, cursors: readonly Cursor[]): readonly ShareProgress[] {
     const rehashed = hasTwoHashes(filter) ? this.#store.logsOf(filter).map(({ id }) => id) : []
     return progressOf(cursors, filter, this.#store.logs(), rehashed)
   }
@@ -304,11 +299,21 @@ export class ShareGroups implements ShareRegistry {
 
   // ---- group lifecycle
 
-  /** Whether another group fits the limit, after deleting expired ones if necessary. */
+  delete(name: string): ShareDeletion {
+    const entry = this.#byName.get(name)
+    if (entry === undefined) return 'unknown'
+    if (entry.pins + entry.group.connectedCount > 0) return 'in-use'
+    this.#end(entry)
+    return 'deleted'
+  }
+
+  reportRetentionHolds(sink: CachingHoldSink): Promise<void> {
+    return reportShareHolds(this.#meta, this.#settings().sharedPersistent, sink)
+  }
+
+  /** Whether another group fits the limit. */
   ensureCapacity(): boolean {
-    const { sharedGroupsMax } = this.#settings()
-    if (this.#byName.size >= sharedGroupsMax) this.#sweep()
-    if (this.#byName.size < sharedGroupsMax) return true
+    if (this.#byName.size < this.#settings().sharedGroupsMax) return true
     this.#services.metrics.limits.shared_groups.add(1)
     return false
   }
@@ -331,7 +336,6 @@ export class ShareGroups implements ShareRegistry {
       pins: 0,
       persistentPins: 0,
       persisting: undefined,
-      emptySinceMs: undefined,
     }
     this.#byName.set(shared.name, entry)
     this.#byNumber.set(group.number, entry)
@@ -387,14 +391,11 @@ export class ShareGroups implements ShareRegistry {
   #releaseIfUnused(entry: Entry): void {
     const { group, persistentPins } = entry
     if (group.storedMembers !== undefined) {
-      entry.emptySinceMs = undefined
       if (isUnused(entry)) this.recount([group]).catch(ignoreFailure)
       return
     }
     const { sharedPersistent } = this.#settings()
-    const isEmpty = isUnused(entry)
-    entry.emptySinceMs = isEmpty ? this.#services.clock.realtime() : undefined
-    if (isEmpty && !(sharedPersistent && group.stored)) this.#end(entry)
+    if (isUnused(entry) && !(sharedPersistent && group.stored)) this.#end(entry)
     else if (!this.#recordsAll && !sharedPersistent && persistentPins + group.persistentCount === 0) this.#forget(group)
   }
 
@@ -423,16 +424,6 @@ export class ShareGroups implements ShareRegistry {
         reason: error.message,
       })
     })
-  }
-
-  /** Deletes groups that have been empty for longer than the retention period. */
-  #sweep(): void {
-    const nowMs = expiryTime(this.#services.clock)
-    for (const entry of [...this.#byName.values()]) {
-      const { emptySinceMs, group } = entry
-      if (emptySinceMs !== undefined && ageOf(this.#services.clock, nowMs, emptySinceMs) >= this.#emptyMsMax(group.shared.filter))
-        this.#end(entry)
-    }
   }
 
   // ---- recovery
@@ -468,7 +459,7 @@ export class ShareGroups implements ShareRegistry {
     for (const [uid, records] of heldByMembers(offline, session.uid, elsewhere.held)) group.hold(uid, records)
     // A member's node may die before it rejoins, and the group must not be deleted as empty then.
     for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.markOffline(uid, qos, elsewhere.epochs.get(uid))
-    const progress = this.progressOf(shared, cursors)
+    const progress = this.#progressOf(shared, cursors)
     entry.opened = this.#open(group, progress, elsewhere)
     try {
       await entry.opened

@@ -2,7 +2,7 @@
 // The interface through which sessions use shared subscriptions, on a single node or in a cluster.
 
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'
@@ -13,6 +13,9 @@ export interface Subscribed {
   readonly uid: number
   readonly clientId: string
 }
+
+/** 'in-use': a member is connected or joining. 'unknown': this broker does not own the group. */
+export type ShareDeletion = 'deleted' | 'in-use' | 'unknown'
 
 export interface ShareRegistry {
   /** Number of groups that this broker owns. */
@@ -58,6 +61,8 @@ export interface ShareRegistry {
   /** Removes ended sessions from their groups and abandons their records. */
   ended(uids: readonly number[]): void
 
-  /** Cluster only: reports the backlog of every group as retention holds. On a single node the logs already know it. */
-  reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
+  /** Ends an owned group with its backlog, whatever offline members it has. */
+  delete(name: string): ShareDeletion
+  /** Reports the backlog of every stored group, wherever it is dispatched. */
+  reportRetentionHolds(sink: CachingHoldSink): Promise<void>
 }

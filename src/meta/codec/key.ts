@@ -205,6 +205,13 @@ export class GroupKeys {
     return this.#uidKey(TABLE.cursor, uid)
   }
 
+  cursor(uid: number, log: number): Buffer {
+    const key = this.#key(TABLE.cursor, 12)
+    writeUint64(key, uid, PREFIX_BYTES)
+    key.writeUInt32BE(log, PREFIX_BYTES + 8)
+    return key
+  }
+
   delayedCounter(tenant: TenantId): Buffer {
     return this.#delayedTable('counter', tenant, 0)
   }

@@ -18,6 +18,7 @@ import type {
   OpenSessionRequest,
   ParkOutcome,
   SessionClaim,
+  SessionVisitor,
   SessionWrite,
   SharedMemberCounts,
   StoredSession,
@@ -53,6 +54,7 @@ import { mergePages } from '../scan.ts'
 import { DeferredSessions } from './deferred-sessions.ts'
 import type { GroupClient } from './group-client.ts'
 import { SessionLookups } from './session-lookups.ts'
+import { scanSessions } from './session-scan.ts'
 import { type BulkCommand, type GroupRouter, perGroup } from './split/group-router.ts'
 import {
   allSubscriptions,
@@ -303,7 +305,11 @@ export class SessionService {
   }
 
   version(): Promise<string> {
-    return readVersion(this.#groups)
+    return readVersion(this.#data)
+  }
+
+  scan(tenant: string, visit: SessionVisitor): Promise<void> {
+    return scanSessions(this.#groups, this.#share, tenant, visit)
   }
 
   async record(key: SessionKey): Promise<Session | undefined> {

@@ -79,13 +79,13 @@ export async function readSubscribers(
   return members.filter((member) => member !== undefined)
 }
 
-/** The applied indexes of all groups that hold sessions or cursors. */
-export async function readVersion({ data, offset }: SessionGroups): Promise<string> {
+/** The applied indexes of the groups that hold sessions and subscriptions. */
+export async function readVersion(data: GroupRouter): Promise<string> {
   const indexOf = async ({ kv, keys }: GroupClient): Promise<number> => {
     const bytes = await kv.get(keys.applied)
     return bytes === undefined ? 0 : decodeApplied(bytes).index
   }
-  return (await Promise.all([data.readAll(indexOf), offset.readAll(indexOf)])).join(' ')
+  return (await data.readAll(indexOf)).join()
 }
 
 /** A session that a split is moving can appear in two pages, in one of them with only some of its subscriptions. */
@@ -131,7 +131,7 @@ export async function readSession({ data, offset }: SessionGroups, key: SessionK
   return { session, subscriptions: subscriptions.map((value) => decodeSubscription(value)), cursors: await readCursors(offset, session) }
 }
 
-async function readCursors(offset: GroupRouter, session: Session): Promise<readonly Cursor[]> {
+export async function readCursors(offset: GroupRouter, session: Session): Promise<readonly Cursor[]> {
   return (await offset.read(BY_UID, session, ({ kv, keys }) => valuesUnder(kv, keys.cursors(session.uid)))).map(decodeCursor)
 }
 

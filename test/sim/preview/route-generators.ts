@@ -4,7 +4,7 @@ import type { AdminRequest } from '../operation/admin-client.ts'
 import type { SimRandom } from '../world/random.ts'
 import { PASSWORD, TENANT } from './installation.ts'
 import { drawColumns, drawRule, drawTopicTable, FILTERS } from './key-generators.ts'
-import { TOPICS, USERS } from './tenant-state.ts'
+import { SHARED_SUBSCRIPTION, TOPICS, USERS } from './tenant-state.ts'
 
 type Draw = (random: SimRandom) => AdminRequest
 
@@ -78,6 +78,7 @@ export const TENANT_ROUTES: Readonly<Record<string, Draw>> = {
   'POST /bans': withBody(() => BAN),
   'DELETE /bans/{kind}/{value}': () => ({ params: BAN }),
   'DELETE /sessions/{clientId}': named(['erp'], undefined, 'clientId'),
+  'DELETE /shared-groups/{name}': named([SHARED_SUBSCRIPTION]),
   'DELETE /clients/{clientId}': named(['erp'], undefined, 'clientId'),
   'DELETE /clients': () => ({ query: { username: 'ann' } }),
   'POST /amqp/vhosts': withBody(() => ({ name: 'staging' })),

@@ -6,6 +6,7 @@ import { type Installation, OBSERVER, PASSWORD, sleep } from './installation.ts'
 
 export const USERS = ['ann', 'bob']
 export const TOPICS = ['plant/1', 'plant/2', 'office/1', 'bulk/1']
+export const SHARED_SUBSCRIPTION = '$share/pool/plant/+'
 const PROBED = ['plant/probe/1', 'office/probe/1']
 /** Just below the smallest size limit of a storage type. */
 const BULK = { count: 36, bytes: 20_000 }
@@ -54,6 +55,9 @@ export class TenantState {
     const session = await MqttProbe.connect(this.#installation, this.#login('ann'), 'erp')
     await session?.subscribe('plant/+')
     session?.close()
+    const member = await MqttProbe.connect(this.#installation, this.#login('ann'), 'worker')
+    await member?.subscribe(SHARED_SUBSCRIPTION)
+    member?.close()
     for (let count = 0; count < BATCH; count++) {
       for (const topic of TOPICS.slice(0, -1)) await this.#request('POST /publish', { body: { topic, payload: this.#payload(), qos: 1 } })
       for (const name of ['orders', 'ledger'])
@@ -73,6 +77,7 @@ export class TenantState {
     for (const topic of TOPICS) add(`topic ${topic}`, [topic.slice(0, -1), '+/1'], await this.#readTopic(topic))
     add('retained', ['retained'], await this.#readMqtt(OBSERVER, undefined))
     add('session erp', ['erp', 'session', 'plant/', '+/1'], await this.#readMqtt('ann', 'erp'))
+    add('shared subscription pool', ['pool', 'session', 'shared subscription', 'plant/', '+/1'], await this.#readMqtt('ann', 'worker'))
     for (const name of ['orders', 'ledger']) add(`Kafka topic ${name}`, [name], await kafka.read(name, 0))
     add('view telemetry', ['telemetry', 'plant/', '+/1'], await kafka.read('telemetry', 0))
     add('Kafka group audit', ['audit', 'orders'], await kafka.readAsGroup('audit', 'orders'))

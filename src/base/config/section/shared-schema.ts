@@ -30,7 +30,7 @@ export const SHARED = {
     default: false,
     reload: true,
     risk: whenSetTo(false, 'backlog-loss', 'shared subscriptions lose their backlogs with their last member'),
-    text: 'Keep the position of every shared subscription across restarts and while it has no members, as if it had a persistent member. An empty group may be evicted after engine.retention.max_age when capacity is needed.',
+    text: 'Keep the position of every shared subscription across restarts and while it has no members, as if it had a persistent member. An empty group stays until `robustmq ctl shared-subscriptions delete`.',
   }),
   sharedGroupsMax: integer({
     default: 10_000,

@@ -207,6 +207,10 @@ export const SUBSCRIPTION_COMMANDS: readonly Command[] = [
       'ESTIMATE waiting.estimate number',
     ),
   }),
+  riskyCommand('shared-subscriptions delete', 'DELETE /shared-groups/{name}', 'Delete a shared subscription and its backlog', {
+    operands: [operand('NAME', 'path.name', 'The full name: $share/GROUP/FILTER')],
+    done: 'the shared subscription {name} is deleted',
+  }),
   command('slow-subscriptions list', 'GET /slow-subscriptions', 'List the subscribers with the highest delivery latency', {
     shows: 'pages',
     columns: columns(

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists shared subscriptions with their members and backlog, and charts the backlog of one.
+// Lists shared subscriptions with their members and backlog, and charts or deletes one.
 
+import { segmentOf } from '../../api/admin-api.ts'
 import type { SharedSubscription } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { formatCappedCount, formatCount } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import type { Column } from '../../component/table.tsx'
-import { Title } from '../../component/title.tsx'
+import { Outcome, Title } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { BacklogCharts } from '../overview/backlog-charts.tsx'
-import type { PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 
 const PATH = ['shared-groups']
@@ -52,16 +55,31 @@ export function SharedSubscriptionsPage({ api, route: { query } }: PageProps) {
   )
 }
 
-export const SharedSubscriptionPage = ({ api, route, name }: PageProps & { readonly name: string }) => (
-  <>
-    <p class="way">
-      <a href={linkTo(PATH)}>Shared subscriptions</a>
-    </p>
-    <Title text={name} note="Waiting and unacknowledged messages">
-      <a class="button" href={membersLink(name)}>
-        Members
-      </a>
-    </Title>
-    <BacklogCharts api={api} route={route} kind="shared-subscription" name={name} />
-  </>
-)
+export function SharedSubscriptionPage({ api, role, route, name }: PageProps & { readonly name: string }) {
+  const actions = useActionRunner(() => {})
+  return (
+    <>
+      <p class="way">
+        <a href={linkTo(PATH)}>Shared subscriptions</a>
+      </p>
+      <Title text={name} note="Waiting and unacknowledged messages">
+        <a class="button" href={membersLink(name)}>
+          Members
+        </a>
+        {hasRole(role, 'operator') && (
+          <ConfirmedButton
+            text="Delete"
+            question={`Delete ${name}?`}
+            explanation="Its backlog will be discarded, and its members unsubscribed and disconnected."
+            api={api}
+            actions={actions}
+            change={['DELETE', `/shared-groups/${segmentOf(name)}`]}
+            notice="The shared subscription was deleted."
+          />
+        )}
+      </Title>
+      <Outcome of={actions} />
+      <BacklogCharts api={api} route={route} kind="shared-subscription" name={name} />
+    </>
+  )
+}

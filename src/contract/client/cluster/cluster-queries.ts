@@ -18,6 +18,7 @@ export const QUERY_SERVICES = Object.freeze([
   'memorySessions',
   'subscriptions',
   'sharedGroups',
+  'sharedGroupDeletion',
   'sharedReaders',
   'slowDeliveries',
   'topicTraffic',

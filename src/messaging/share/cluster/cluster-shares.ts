@@ -12,13 +12,13 @@ import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { CachingHoldSink } from '#contract/client/retention-holds'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
 import type { Holdings, SessionEpoch } from '../held-record.ts'
 import { parseShared, type SharedFilter } from '../share-filter.ts'
 import type { JoinedGroup, ShareGroup } from '../share-group.ts'
 import type { RegistryServices, ShareGroups } from '../share-groups.ts'
-import type { ShareRegistry, Subscribed } from '../share-registry.ts'
+import type { ShareDeletion, ShareRegistry, Subscribed } from '../share-registry.ts'
 import { ClusterGroup, type ClusterGroupDeps } from './cluster-group.ts'
 import { DispatchClientPool } from './dispatch-client-pool.ts'
 import { DispatchServer } from './dispatch-server.ts'
@@ -40,7 +40,7 @@ export interface ClusterShareDeps {
 
 type ClusterMeta = Pick<
   MetaClient,
-  'openOwnSession' | 'closeSession' | 'sessions' | 'sharedMembers' | 'findSession' | 'sessionRecord' | 'saveCursors' | 'duties'
+  'openOwnSession' | 'closeSession' | 'sessions' | 'sharedMembers' | 'sessionRecord' | 'saveCursors' | 'duties'
 >
 
 const RETRY_MS = 50
@@ -236,18 +236,12 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
     this.#shares.ended(uids)
   }
 
-  /** Reads the stored cursors instead of asking the owners, because ownership may move meanwhile. */
-  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
-    for (const { clientId: name } of await this.#owners.records()) {
-      const shared = parseShared(name)
-      if (shared === undefined) continue
-      const stored = await this.#meta.findSession({ tenant: SHARE_TENANT, clientId: name })
-      if (stored === undefined) continue
-      for (const { log, next, open } of this.#shares.progressOf(shared, stored.cursors)) {
-        sink.behind(shared.filter, log, next)
-        for (const position of open) sink.inFlight(log, position)
-      }
-    }
+  delete(name: string): ShareDeletion {
+    return this.#taking.has(name) ? 'in-use' : this.#shares.delete(name)
+  }
+
+  reportRetentionHolds(sink: CachingHoldSink): Promise<void> {
+    return this.#shares.reportRetentionHolds(sink)
   }
 
   // ---- ClusterGroupDeps

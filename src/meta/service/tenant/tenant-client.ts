@@ -18,6 +18,7 @@ import type {
   RetainedValue,
   RetainedWrite,
   SessionClaim,
+  SessionVisitor,
   SessionWrite,
   SharedMemberCounts,
   StoredSession,
@@ -176,6 +177,10 @@ export class TenantClient implements TenantMeta {
 
   subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
     return this.#sessions.subscribers(after, count)
+  }
+
+  scanSessions(tenant: string, visit: SessionVisitor): Promise<void> {
+    return this.#sessions.scan(tenant, visit)
   }
 
   sessionsVersion(): Promise<string> {

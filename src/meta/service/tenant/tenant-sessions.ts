@@ -46,6 +46,7 @@ export function tenantSessions(all: SessionService, tenant: TenantId): TenantSes
     list: async (after, count) => (await all.list(after && stored(after), count, tenant)).map(local),
     subscribers: async (after, count) => (await all.subscribers(after && stored(after), count, tenant)).map(localStored),
     sharedMembers: async (after, count) => (await all.sharedMembers(after && stored(after), count, tenant)).map(localStored),
+    scan: (name, visit) => all.scan(namePrefixOf(tenant) + name, (page) => visit(page.map(localStored))),
     version: () => all.version(),
     memberCounts: (filters) => all.memberCounts(filters, tenant),
   }

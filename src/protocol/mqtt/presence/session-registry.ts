@@ -13,8 +13,8 @@ export interface RegisteredSession {
   yieldToPeer(): Promise<void>
   /** A higher epoch means a takeover. */
   readonly epoch: number
-  /** Reports the log positions that the session still needs. Returns false if it is closed, so that the stored session applies. */
-  reportRetentionHolds(sink: RetentionHoldSink): boolean
+  /** Reports the log positions that the session still needs, unless the metadata has them. */
+  reportRetentionHolds(sink: RetentionHoldSink): void
   /** The user that the session is bound to, if any. */
   readonly user?: SessionUser | undefined
   /** Its subscriptions, unless the metadata has them. */

@@ -94,6 +94,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   #isClosed = false
   /** True from `goLive` until close. Outside that time the session may be in the subscription table, but receives nothing. */
   #isLive = false
+  /** The log of the latest record that was passed since the cursors were last saved. */
+  #passedLog: LogId = -1
 
   constructor(context: MqttContext, link: Link, record: Session, scope: ClientScope, outbound: OutboundWindow) {
     this.context = context
@@ -170,20 +172,33 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
 
   deliver(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
     const claim = cursor.publisher === this.uid ? target.own : target
-    if (claim === undefined || !this.#isLive) return
-    if (this.#closing !== undefined) {
+    if (!this.#isLive) return
+    if (claim !== undefined && this.#closing !== undefined) {
       this.consumer.postpone(log, cursor.position)
       return
     }
-    if (this.#isDenied(claim, batch, cursor, 0) || this.#isExpired(batch, cursor)) return
+    if (claim === undefined || this.#isDenied(claim, batch, cursor, 0) || this.#isExpired(batch, cursor)) {
+      this.#pass(target, log)
+      return
+    }
     if (cursor.retain) this.feeds.touch(batch.topics[cursor.topic] as string)
     if (claim.qos > 0 && cursor.qos > 0) this.consumer.live(target, log, batch, cursor)
     else if (!this.consumer.liveQos0(claim.qos, log, batch, cursor.position)) return
     else {
       if (this.storesQos0) this.cursors.mark(log)
+      this.#pass(target, log)
       if (this.#acceptsQos0()) this.#sendQos0(claim, log, batch, cursor)
       else reportQueueFull(this, batch.topics[cursor.topic] as string)
     }
+  }
+
+  /** Gets the cursor saved after a record that is skipped or sent at QoS 0, because retention keeps what follows a stored cursor. */
+  #pass({ qos }: Target, log: LogId): void {
+    if (log === this.#passedLog || (qos === 0 && !this.storesQos0)) return
+    this.#passedLog = log
+    if (!this.isOnDisk || !this.context.durableLogs.has(log)) return
+    this.cursors.mark(log)
+    this.context.saver.markLater(this)
   }
 
   skipped(log: LogId, from: Position): void {
@@ -477,6 +492,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   }
 
   unsaved(): UnsavedCursors {
+    this.#passedLog = -1
     return this.cursors.unsaved()
   }
 
@@ -488,9 +504,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.cursors.saved(mark)
   }
 
-  reportRetentionHolds(sink: RetentionHoldSink): boolean {
-    if (!this.closed) reportConnectedHolds(this, sink)
-    return !this.closed
+  reportRetentionHolds(sink: RetentionHoldSink): void {
+    if (!this.closed && !this.isOnDisk) reportConnectedHolds(this, sink)
   }
 
   takenOver(): Promise<void> {

@@ -14,16 +14,17 @@ async function setUp() {
   const meta = (await createMetaNode({ dataGroups: 2 })).service.defaultTenant
   const { session } = await meta.openSession(opening('device', { expirySeconds: 60 }))
   await meta.subscribe(session, session.epoch, [{ ...subscription('a'), qos: 1, since: [] }])
-  const state = { end: 100, reads: 0, connected: new Map<string, { reportRetentionHolds: (sink: RetentionHoldSink) => boolean }>() }
+  const state = { end: 100, reads: 0, connected: new Map<string, { reportRetentionHolds: (sink: RetentionHoldSink) => void }>() }
   const context = {
     sessions: state.connected,
-    config: { storeQos0: false },
+    clock: { monotonic: () => 0, endOfTurn: () => {} },
+    config: { storeQos0: false, offline: { maxAge: Number.POSITIVE_INFINITY } },
     sessionReader: { memoryStates: () => [] },
     meta: {
       sessionsVersion: () => meta.sessionsVersion(),
-      subscribers: (...page: Parameters<typeof meta.subscribers>) => {
+      scanSessions: (...scan: Parameters<typeof meta.scanSessions>) => {
         state.reads++
-        return meta.subscribers(...page)
+        return meta.scanSessions(...scan)
       },
     },
   }
@@ -46,25 +47,20 @@ test('unchanged sessions are not read again, even if the log grows', async () =>
   assert.deepEqual([state.reads, grown.knownTo(LOG), grown.heldFrom(LOG, 'a'), grown.heldFrom(LOG, 'b')], [0, 200, 0, NOT_HELD])
 })
 
-test('a new subscription and a saved cursor are seen at once', async () => {
+test('a new subscription is seen at once', async () => {
   const { meta, session, collector } = await setUp()
   await collector.collect()
   await meta.subscribe(session, session.epoch, [{ ...subscription('b'), qos: 1, since: [] }])
   assert.equal((await collector.collect()).heldFrom(LOG, 'b'), 0)
-  await meta.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [{ log: LOG, next: 40, seen: 40, inFlight: [] }] }])
-  assert.equal((await collector.collect()).heldFrom(LOG, 'b'), 40)
 })
 
-test('a connected session is followed, and its stored state applies as soon as it closes', async () => {
+test('a connected clean session is followed until it closes', async () => {
   const { state, collector } = await setUp()
   for (const next of [70, 80]) {
-    const reportRetentionHolds = (sink: RetentionHoldSink): boolean => {
-      sink.behind('a', LOG, next)
-      return true
-    }
+    const reportRetentionHolds = (sink: RetentionHoldSink): void => sink.behind('c', LOG, next)
     state.connected.set('device', { reportRetentionHolds })
-    assert.equal((await collector.collect()).heldFrom(LOG, 'a'), next)
+    assert.equal((await collector.collect()).heldFrom(LOG, 'c'), next)
   }
   state.connected.clear()
-  assert.equal((await collector.collect()).heldFrom(LOG, 'a'), 0)
+  assert.equal((await collector.collect()).heldFrom(LOG, 'c'), NOT_HELD)
 })

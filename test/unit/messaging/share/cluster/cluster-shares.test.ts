@@ -5,6 +5,7 @@ import { mock, suite, test } from 'node:test'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
 import type { ShareGroup } from '../../../../../src/messaging/share/share-group.ts'
 import { until } from '../../../../cluster/eventually.ts'
+import { recordHolds } from '../../../recorded-holds.ts'
 import { LATE_LOG, LOG, ShareCluster, type ShareNode, TestMember } from './share-cluster.ts'
 
 const NAME = '$share/g/t'
@@ -417,17 +418,13 @@ suite('a shared subscription across nodes', { timeout: 120_000 }, () => {
     for (const member of members) member.autoAck = false
     cluster.publish(30)
     await owner.saver.saveNow(owner.own.named(NAME) as never)
-    const notified: unknown[] = []
-    const sink = {
-      behind: (...claim: unknown[]) => void notified.push(claim),
-      inFlight: (_log: number, position: number) => void notified.push(position),
-      offline: () => undefined,
-      owe: () => undefined,
-      oweRecord: () => undefined,
-      owePartition: () => undefined,
-    }
-    await cluster.node(3).shares.reportRetentionHolds(sink)
-    assert.deepEqual(notified, [['t', LOG, 10], ...range(10)])
+    const holds = await recordHolds((sink) => cluster.node(3).shares.reportRetentionHolds(sink))
+    const positions = [...holds.owed, ...holds.needed].map(({ filter, reached }) => [filter, reached.get(LOG)])
+    assert.deepEqual(positions, [['t', 10]])
+    assert.deepEqual(
+      [...holds.owedRecords, ...holds.neededRecords].map(({ position }) => position),
+      range(10),
+    )
     cluster.stop()
   })
 })

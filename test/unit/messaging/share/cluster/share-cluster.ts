@@ -314,7 +314,7 @@ export class ShareNode {
     }
     const random = { range: () => 0 } as never
     const settings = () => ({ ...SETTINGS, ...changes })
-    this.own = new ShareGroups(store, meta.defaultTenant, services, random, settings, () => 1e9, true)
+    this.own = new ShareGroups(store, meta.defaultTenant, services, random, settings, true)
     const registered = new Map<string, RpcService>()
     cluster.services.set(id, registered)
     const server: RpcServer = { register: (name, service) => void registered.set(name, service) }

@@ -85,7 +85,8 @@ test('retention holds include the connected and offline memory sessions of every
   }
   const meta = { sessionsVersion: async () => '' }
   const sessionReader = new SessionReader(...([meta, queries, { self: 0 }] as unknown as ConstructorParameters<typeof SessionReader>))
-  const context = { meta, sessionReader, sessions: new Map(), config: { storeQos0: false } } as unknown as MqttContext
+  const clock = { monotonic: () => 0, endOfTurn: () => {} }
+  const context = { meta, sessionReader, sessions: new Map(), clock, config: { storeQos0: false, offline: {} } } as unknown as MqttContext
 
   const holds: string[] = []
   await reportSessionHolds(context, {
