@@ -34,14 +34,15 @@ export function explanationText({ settings, limits, lifetime }: ExplanationReply
     heldBy === undefined ? source : `${source}, while change ${heldBy} is held`,
   ])
   const tables = [tableText(['SETTING', 'VALUE', 'SOURCE'], settingRows), tableText(['LIMIT', 'VALUE', 'REMOVES', 'SOURCE'], limitRows)]
-  return [...tables, ...(lifetime === undefined ? [] : [lifetimeText(lifetime)])].join('\n')
+  return [...tables, ...(lifetime === undefined ? [] : [lifetimeText(lifetime, limits)])].join('\n')
 }
 
-function lifetimeText({ limit, ms, isEstimate }: NonNullable<ExplanationReply['lifetime']>): string {
+function lifetimeText({ limit, ms, isEstimate }: NonNullable<ExplanationReply['lifetime']>, limits: ExplanationReply['limits']): string {
+  const messages = limits.find(({ name }) => name === limit)?.removes === 'consumed-messages' ? 'consumed messages' : 'messages'
   const [name, duration] = [printable(limit), cellText(ms / 1000, 'seconds', 0)]
   return isEstimate
-    ? `At the recent write rate, the limit '${name}' will delete messages after about ${duration}.\n`
-    : `The limit '${name}' is reached, and deletes messages after about ${duration}.\n`
+    ? `At the recent write rate, the limit '${name}' will delete ${messages} after about ${duration}.\n`
+    : `The limit '${name}' is reached, and deletes ${messages} after about ${duration}.\n`
 }
 
 export function changeText({ id, summary, changedAt, effects }: ChangeReply): string {

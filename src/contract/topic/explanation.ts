@@ -3,14 +3,14 @@
 import { snakeCase } from '#base/config/schema'
 import { STRIPE_REPLICAS } from '../client/stripe-set.ts'
 import { SIZE_LIMITS } from './lifetime.ts'
-import { describeSource, formatLimit, type Limit, type SettingKey, type Unit } from './limit.ts'
+import { describeSource, formatLimit, higher, type Limit, type SettingKey, type Unit } from './limit.ts'
 import { formatOrderBy, orderKeyOf } from './order-key.ts'
 import { canArchive, type LogKind, type PartitionedTopic, type ResolvedTopic, retentionLimitOf } from './topic-policy.ts'
 import type { TopicResolver } from './topic-resolver.ts'
 
 /**
- * 'messages' are gone for good, as are 'consumed-messages'; 'local-copies' stay in the archive; 'deliveries' stay stored, and a reader skips
- * them. A limit that removes 'nothing' refuses new messages.
+ * 'messages' are gone for good, as are 'consumed-messages', which no durable reader is owed; 'local-copies' stay in the archive;
+ * 'deliveries' stay stored, and a reader skips them. A limit that removes 'nothing' refuses new messages.
  */
 export const REMOVALS = ['messages', 'local-copies', 'deliveries', 'consumed-messages', 'nothing'] as const
 
@@ -89,6 +89,7 @@ function settingsOf(
   const isUnarchivable = archive !== undefined && partitions !== undefined && !canArchive(partitions)
   const { replicas, copies = Math.max(replicas, STRIPE_REPLICAS) } = settings.redundancy(partitions?.replicas)
   const schema = topic.startsWith('$') ? undefined : settings.own('schema')
+  const unread = resolver.unread(topic)
   return [
     ...placement,
     isUnarchivable
@@ -97,6 +98,7 @@ function settingsOf(
     ...(isCluster
       ? [line('replicas', replicas, partitions?.replicas !== undefined && kafka), line('copies', copies)]
       : [line('replicas', 1, 'a standalone node'), line('copies', 1, 'a standalone node')]),
+    line('unread', unread.value > 0 ? 'keep' : 'delete', unread.heldBy !== undefined && 'a held change'),
     line('schema', schema, schema !== settings.own('schema') && 'system topics are not validated'),
     ...(schema === undefined ? [] : [line('onInvalid', settings.own('onInvalid') ?? 'reject')]),
     ...(partitions ? [] : [stored('offline', false, true), stored('storeQos0', false, true), line('maxQos', settings.own('maxQos') ?? 2)]),
@@ -128,6 +130,12 @@ const explained = (name: string, removes: ExplainedLimit['removes'], unit: Unit,
 const ifLimited = (name: string, removes: ExplainedLimit['removes'], unit: Unit, limit: Limit | undefined): readonly ExplainedLimit[] =>
   limit !== undefined && (Number.isFinite(limit.value) || limit.heldBy !== undefined) ? [explained(name, removes, unit, limit)] : []
 
+/** A limit that unread messages outlive if theirs is higher. Theirs is listed too if it is finite, or only held. */
+const sparing = (name: string, unit: Unit, limit: Limit, ofUnread: Limit): readonly ExplainedLimit[] =>
+  ofUnread.value > limit.value
+    ? [explained(name, 'consumed-messages', unit, limit), ...ifLimited(`${name} for unread messages`, 'messages', unit, ofUnread)]
+    : [explained(name, 'messages', unit, limit)]
+
 function storageLimits(resolver: TopicResolver, topic: string, { partitions, isForcedDurable }: TopicFacts): readonly ExplainedLimit[] {
   const settings = resolver.resolve(topic)
   const log: LogKind = partitions ?? settings.value('model')
@@ -141,7 +149,7 @@ function storageLimits(resolver: TopicResolver, topic: string, { partitions, isF
   const isInMemory = !partitions && !isForcedDurable && (settings.value('storage') === 'memory' || !settings.value('offline'))
   const local = isArchived && !isExternal ? 'local-copies' : 'messages'
   const age = resolver.age(topic, log)
-  const limits = [explained('age', 'messages', 'ms', age), ...compaction]
+  const limits = [...sparing('age', 'ms', age, resolver.unreadAge(topic, log)), ...compaction]
   if (isInMemory) limits.push(always('memory', 'a restart, or newer messages; the other limits apply only on disk', 'engine.memory_bytes'))
   if (local === 'local-copies') {
     limits.push(...ifLimited('keep_local', local, 'ms', settings.ownLimit('keepLocal')))
@@ -155,26 +163,25 @@ function storageLimits(resolver: TopicResolver, topic: string, { partitions, isF
   } else if (!isExternal) {
     limits.push(...sizeLimits(resolver, topic, local))
   }
-  const isPurged = !partitions || (canArchive(partitions) && limits.some(({ amount }) => amount !== undefined))
-  if (isPurged && !isExternal) limits.push({ name: 'free disk space', value: 'low', source: 'limits.disk_free_min', removes: local })
+  const keepsUnread = resolver.keepsUnread(topic) && local === 'messages'
+  const isPurged = !partitions || (!keepsUnread && canArchive(partitions) && limits.some(({ amount }) => amount !== undefined))
+  const removes = keepsUnread ? 'consumed-messages' : local
+  if (isPurged && !isExternal) limits.push({ name: 'free disk space', value: 'low', source: 'limits.disk_free_min', removes })
   return [...limits, ...earlierLimits(resolver, topic, log, age)]
 }
 
 function sizeLimits(resolver: TopicResolver, topic: string, removes: ExplainedLimit['removes']): readonly ExplainedLimit[] {
   const model = resolver.resolve(topic).value('model')
   const size = resolver.localSize(topic, model)
-  const ofLog = (name: string, limit: Limit, quota: Limit | undefined): ExplainedLimit => ({
-    ...explained(name, quota === undefined ? removes : 'consumed-messages', 'bytes', limit),
-    heldBy: limit.heldBy ?? quota?.heldBy,
-  })
-  if (model === 'independent') return [ofLog(SIZE_LIMITS.topic, size, resolver.unreadQuota(topic))]
-  const [own, joint, quota] = [
-    ifLimited(SIZE_LIMITS.topic, removes, 'bytes', size),
-    resolver.sharedLimit('maxBytes'),
-    resolver.unreadQuota(),
-  ]
-  if (removes !== 'messages' || !resolver.isLongLived(topic)) return [...own, ofLog(SIZE_LIMITS.shared, joint, quota)]
-  return quota === undefined ? [...own, ofLog(SIZE_LIMITS.kept, joint, quota)] : own
+  const joint = resolver.sharedLimit('maxBytes')
+  if (removes !== 'messages')
+    return model === 'independent'
+      ? [explained(SIZE_LIMITS.topic, removes, 'bytes', size)]
+      : [...ifLimited(SIZE_LIMITS.topic, removes, 'bytes', size), explained(SIZE_LIMITS.shared, removes, 'bytes', joint)]
+  if (model === 'independent') return sparing(SIZE_LIMITS.topic, 'bytes', size, resolver.unreadSize(topic, model))
+  const name = resolver.isLongLived(topic) ? SIZE_LIMITS.kept : SIZE_LIMITS.shared
+  const unread = resolver.unread(topic)
+  return [...ifLimited(SIZE_LIMITS.topic, removes, 'bytes', size), ...sparing(name, 'bytes', joint, higher(joint, unread))]
 }
 
 function quotaLimits({ policy }: TopicResolver): readonly ExplainedLimit[] {

@@ -13,6 +13,7 @@ export const SIZE_LIMITS = {
 export type SizeScope = keyof typeof SIZE_LIMITS
 
 const AGE_LIMITS: readonly string[] = ['age', 'retention.ms']
+const DELETIONS: readonly string[] = ['messages', 'consumed-messages']
 /** In a nearly full log that is cut by age, the oldest message is about as old as the age limit. */
 const AGE_PART_MAX = 0.99
 
@@ -34,9 +35,9 @@ interface ListedLimit {
 }
 
 const deleting = (limits: readonly ListedLimit[], names: readonly string[]): readonly number[] =>
-  limits.flatMap(({ name, removes, amount }) => (removes === 'messages' && names.includes(name) ? (amount ?? []) : []))
+  limits.flatMap(({ name, removes, amount }) => (DELETIONS.includes(removes) && names.includes(name) ? (amount ?? []) : []))
 
-/** The size limits that delete messages for good, read or not. */
+/** The size limits that delete messages for good. */
 export const sizeScopesOf = (limits: readonly ListedLimit[]): readonly SizeScope[] =>
   (Object.keys(SIZE_LIMITS) as SizeScope[]).filter((scope) => deleting(limits, [SIZE_LIMITS[scope]]).length > 0)
 

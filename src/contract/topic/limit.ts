@@ -44,6 +44,9 @@ export function formatLimit(value: number, unit: Unit): string {
   return unit === 'ms' ? formatDuration(value) : unit === 'bytes' ? formatSize(value) : String(value)
 }
 
+/** Ends a sentence about a limit that spares them. */
+export const EXCEPT_UNREAD = ', except for unread messages'
+
 export const describeRow = ({ name, filter }: PolicyRow): string =>
   name === undefined ? `the [[topic]] table '${filter}'` : `the topic settings '${name}'`
 

@@ -6,18 +6,17 @@ import { isSame } from '#base/config/same-value'
 import { snakeCase } from '#base/config/schema'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect, EffectKind } from '../change/effect.ts'
-import { describeRow, describeSource, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
+import type { StorageModel } from '../client/engine-client.ts'
+import { describeRow, describeSource, EXCEPT_UNREAD, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
 import { changedFilters } from './policy-difference.ts'
 import type { PolicyRow } from './policy-inputs.ts'
-import { isUndercut } from './storage-quota.ts'
-import type { PartitionedTopic, ResolvedTopic, TopicPolicy } from './topic-policy.ts'
+import type { LogKind, PartitionedTopic, ResolvedTopic, TopicPolicy } from './topic-policy.ts'
 import { type HeldPolicy, PENDING, TopicResolver } from './topic-resolver.ts'
 
 const FILTERS_SHOWN = 3
 const EFFECTS_MAX = 50
 /** Between them, these show every limit of a Kafka topic. Shared partitions have no archive. */
 const PARTITION_KINDS = [false, true].flatMap((isShared) => [{ isShared }, { isShared, retentionMs: Number.POSITIVE_INFINITY }])
-const WHOLE_PARTITIONS = { logs: 'partitions', includes: () => true } as const
 const TOO_MANY = 'the change affects too many overlapping filters to list its effects; robustmq ctl topics explain shows them for a topic'
 
 /** The stored messages that a shorter retention deletes. */
@@ -57,7 +56,6 @@ export function immediateEffects(
   const edited = new Set(policy.inputs.rows.filter((row) => !isSame(row, before.policy.versionOf(row))))
   return merge([
     ...sharedLosses(before, after),
-    ...overruledQuota(before.policy, policy),
     ...regions.flatMap((filter) => [
       ...lossesIn(filter, before, after),
       ...weakenings(filter, before.resolve(filter), after.resolve(filter), isCluster),
@@ -107,40 +105,76 @@ function lowered(kind: EffectKind, filter: string, subject: string, what: string
   return [{ kind, filter, subject, text }]
 }
 
-const shorterAge = (filter: string, subject: string, was: Limit, is: Limit, scope?: Omit<AgeLoss, 'olderThanMs'>): readonly Finding[] =>
-  lowered('data-loss', filter, subject, 'retention', 'ms', was, is).map((finding) => ({
-    ...finding,
-    loss: scope && { ...scope, olderThanMs: is.value },
-  }))
+type LimitPair = readonly [consumed: Limit, unread: Limit]
+
+/**
+ * An own limit can be above the default one and still be the first on unread messages. A default limit reaches them only when `unread`
+ * changes, which has its own finding.
+ */
+function storedLosses(filter: string, subject: string, what: string, unit: Unit, was: LimitPair, is: LimitPair) {
+  const exception = is[1].value > is[0].value ? EXCEPT_UNREAD : ''
+  const ofAll = lowered('data-loss', filter, subject, what, unit, was[0], is[0]).map((one) => ({ ...one, text: one.text + exception }))
+  const isCovered = (ofAll.length > 0 && exception === '') || is[1].source.kind === 'default'
+  return { ofAll, ofUnread: isCovered ? [] : lowered('data-loss', filter, subject, `for unread messages, ${what}`, unit, was[1], is[1]) }
+}
+
+function ageLosses(filter: string, subject: string, log: LogKind, a: TopicResolver, b: TopicResolver): readonly Finding[] {
+  const agesIn = (resolver: TopicResolver, topic = filter, kind = log): LimitPair => [
+    resolver.age(topic, kind),
+    resolver.unreadAge(topic, kind),
+  ]
+  const [was, is] = [agesIn(a), agesIn(b)]
+  const { ofAll, ofUnread } = storedLosses(filter, subject, 'retention', 'ms', was, is)
+  const lossOf = (at: 0 | 1): AgeLoss => {
+    const olderThanMs = is[at].value
+    if (typeof log === 'object') return { olderThanMs, logs: 'partitions', includes: () => true }
+    const ageOf = (resolver: TopicResolver, topic: string): number => agesIn(resolver, topic, a.resolve(topic).value('model'))[at].value
+    return { olderThanMs, logs: 'others', includes: (topic) => ageOf(a, topic) === was[at].value && ageOf(b, topic) <= olderThanMs }
+  }
+  return [...ofAll.map((one) => ({ ...one, loss: lossOf(0) })), ...ofUnread.map((one) => ({ ...one, loss: lossOf(1) }))]
+}
+
+function sizeLosses(filter: string, subject: string, log: StorageModel, a: TopicResolver, b: TopicResolver): readonly Finding[] {
+  const sizesIn = (resolver: TopicResolver): LimitPair => [resolver.size(filter, log), resolver.unreadSize(filter, log)]
+  const { ofAll, ofUnread } = storedLosses(filter, subject, 'the size of each topic', 'bytes', sizesIn(a), sizesIn(b))
+  return [...ofAll, ...ofUnread]
+}
 
 export const partitionLosses = (topic: PartitionedTopic, a: TopicResolver, b: TopicResolver): readonly Finding[] =>
-  topic.expires ? shorterAge(topic.name, 'Kafka topic', a.age(topic.name, topic), b.age(topic.name, topic), WHOLE_PARTITIONS) : []
+  topic.expires ? ageLosses(topic.name, 'Kafka topic', topic, a, b) : []
 
 function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
   const offline = (what: string, unit: Unit, key: 'offlineAge' | 'offlineMessages') =>
     lowered('backlog-loss', '#', 'topics', what, unit, a.policy.unmatched.defaultLimit(key), b.policy.unmatched.defaultLimit(key))
-  const unread = b.unreadQuota() === undefined ? a.unreadQuota() : undefined
+  const size = lowered(
+    'data-loss',
+    '#',
+    'topics',
+    'the size of the shared logs',
+    'bytes',
+    a.sharedLimit('maxBytes'),
+    b.sharedLimit('maxBytes'),
+  )
   return [
-    ...lowered('data-loss', '#', 'topics', 'the size of the shared logs', 'bytes', a.sharedLimit('maxBytes'), b.sharedLimit('maxBytes')),
-    ...(unread ? lowered('data-loss', '#', 'topics', 'the space for unread messages', 'bytes', unread, b.sharedLimit('maxBytes')) : []),
+    ...size.map((one) => (b.deletesAnyUnread ? one : { ...one, text: one.text + EXCEPT_UNREAD })),
     ...offline("the age of an offline session's backlog", 'ms', 'offlineAge'),
     ...offline("the length of an offline session's backlog", 'messages', 'offlineMessages'),
   ]
 }
 
 function lossesIn(filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] {
-  const modelA = a.resolve(filter).value('model')
   // Stored messages stay in the log that they are in.
-  const [was, is] = [a.age(filter, modelA), b.age(filter, modelA)]
-  const ageOf = (resolver: TopicResolver, topic: string): number => resolver.age(topic, a.resolve(topic).value('model')).value
-  const includes = (topic: string): boolean => ageOf(a, topic) === was.value && ageOf(b, topic) <= is.value
+  const model = a.resolve(filter).value('model')
+  const endsKeeping = a.keepsUnread(filter) && !b.keepsUnread(filter)
+  const unread = () => `the default limits and low disk space delete unread messages, by ${describeSource(b.unread(filter).source)}`
   const archive = b.archiveOf(filter) === undefined ? a.archiveOf(filter) : undefined
   const delivery = (what: string, unit: Unit, key: 'maxMessages' | 'messageExpiry') =>
     lowered('backlog-loss', filter, 'topics', what, unit, a.deliveryLimit(filter, key), b.deliveryLimit(filter, key))
   return [
     ...(archive === undefined ? [] : [about(filter, 'archiving-ends', `messages no longer go to the archive '${archive}'`)]),
-    ...shorterAge(filter, 'topics', was, is, { logs: 'others', includes }),
-    ...lowered('data-loss', filter, 'topics', 'the size of each topic', 'bytes', a.size(filter, modelA), b.size(filter, modelA)),
+    ...(endsKeeping ? [about(filter, 'data-loss', unread())] : []),
+    ...ageLosses(filter, 'topics', model, a, b),
+    ...sizeLosses(filter, 'topics', model, a, b),
     ...delivery("the length of an offline session's backlog", 'messages', 'maxMessages'),
     ...delivery('the expiry of new messages', 'ms', 'messageExpiry'),
   ]
@@ -149,19 +183,23 @@ function lossesIn(filter: string, a: TopicResolver, b: TopicResolver): readonly 
 /** Messages outside the logs that the region writes to now. A hold must not depend on whether this node knows of any. */
 function lossesElsewhere(filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] {
   return [
-    ...(['shared', 'independent'] as const).flatMap((log) =>
-      lowered('data-loss', filter, `any ${log} logs of`, 'the size of each topic', 'bytes', a.size(filter, log), b.size(filter, log)),
-    ),
+    ...(['shared', 'independent'] as const).flatMap((log) => sizeLosses(filter, `any ${log} logs of`, log, a, b)),
     ...b.policy.inputs.archives.flatMap(({ name }) =>
-      shorterAge(filter, `any messages in the archive '${name}' of`, a.archivedAge(filter, name), b.archivedAge(filter, name)),
+      lowered(
+        'data-loss',
+        filter,
+        `any messages in the archive '${name}' of`,
+        'retention',
+        'ms',
+        a.archivedAge(filter, name),
+        b.archivedAge(filter, name),
+      ),
     ),
   ]
 }
 
 const lossesInAnyPartitions = (filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] =>
-  (overlaps(filterLevels(filter), ['+']) ? PARTITION_KINDS : []).flatMap((log) =>
-    shorterAge(filter, 'any Kafka topics matching', a.age(filter, log), b.age(filter, log)),
-  )
+  (overlaps(filterLevels(filter), ['+']) ? PARTITION_KINDS : []).flatMap((log) => ageLosses(filter, 'any Kafka topics matching', log, a, b))
 
 export const about = (filter: string, kind: EffectKind, text: string): Finding => ({ kind, filter, subject: 'topics', text })
 
@@ -207,15 +245,6 @@ function editedLimit(settings: ResolvedTopic, key: 'maxAge' | 'maxBytes', edited
 
 const actsFirst = (first: Limit, second: Limit, unit: Unit): string =>
   `${describeSource(first.source)} (${formatLimit(first.value, unit)}) acts before ${describeSource(second.source)}`
-
-function overruledQuota(before: TopicPolicy, { inputs: { quota, defaults }, unmatched }: TopicPolicy): readonly Finding[] {
-  const isKnown = isSame(before.inputs.quota, quota) && before.inputs.defaults.maxBytes === defaults.maxBytes
-  if (quota === undefined || isKnown || !isUndercut(quota, defaults.maxBytes)) return []
-  const text = actsFirst(unmatched.defaultLimit('maxBytes'), { value: quota.bytes, source: { kind: 'quota' } }, 'bytes')
-  return [
-    about('#', 'no-effect', `${text}, also on unread messages${quota.mode === 'reject' ? '; set keep_unread = true to keep them' : ''}`),
-  ]
-}
 
 function overruledIn(filter: string, settings: ResolvedTopic, edited: ReadonlySet<PolicyRow>): readonly Finding[] {
   const [own, ofLog] = [editedLimit(settings, 'maxBytes', edited), settings.defaultLimit('maxBytes')]

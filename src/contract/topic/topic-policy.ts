@@ -203,6 +203,12 @@ export class ResolvedTopic {
     return this.ownLimit('maxBytes') ?? (log === 'shared' ? NO_LIMIT : this.defaultLimit('maxBytes'))
   }
 
+  /** As `unreadAge`. */
+  unreadSize(log: StorageModel): Limit {
+    const size = this.size(log)
+    return size.source.kind === 'default' && this.unread().value > 0 ? NO_LIMIT : size
+  }
+
   #partitionAge(partitions: Partitions): Limit {
     const isArchived = this.isArchivedIn(partitions)
     const maxAge = isArchived ? this.archivedAge() : (this.ownLimit('maxAge') ?? NO_LIMIT)

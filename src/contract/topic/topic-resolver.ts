@@ -89,6 +89,11 @@ export class TopicResolver {
     return this.unread(topic).value > 0
   }
 
+  /** False if `keepsUnread` is true of every topic. */
+  get deletesAnyUnread(): boolean {
+    return this.defaults.unread === 'delete' || this.rows.some(({ unread }) => unread === 'delete')
+  }
+
   /** `keepsUnread` with its source. See `ResolvedTopic.unread`. */
   unread(topic: string): Limit {
     return this.#limit(topic, (settings) => settings.unread())
@@ -110,6 +115,17 @@ export class TopicResolver {
   /** The size of a topic beyond which its oldest messages are gone for good. */
   size(topic: string, log: StorageModel): Limit {
     return this.#limit(topic, (settings) => settings.size(log))
+  }
+
+  /** As `unreadAge`, for `size`. */
+  unreadSize(topic: string, log: StorageModel): Limit {
+    const size = this.size(topic, log)
+    return this.keepsUnread(topic)
+      ? higher(
+          size,
+          this.#limit(topic, (settings) => settings.unreadSize(log)),
+        )
+      : size
   }
 
   /**

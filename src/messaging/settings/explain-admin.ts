@@ -14,7 +14,7 @@ const LIMIT = SETTING.extend({
   removes: z
     .enum(REMOVALS)
     .describe(
-      'Messages are gone for good. Local copies stay in the archive, and skipped deliveries in the log. `nothing`: new messages are refused.',
+      'Messages are gone for good. Consumed messages are those that no durable reader has yet to read. Local copies stay in the archive, and skipped deliveries in the log. `nothing`: new messages are refused.',
     ),
   amount: z.number().optional().describe('The value in milliseconds, bytes or messages. Absent if unlimited.'),
   heldBy: z.string().optional().describe('The limit applies only while this change is held.'),

@@ -80,9 +80,7 @@ export class TopicHolds implements ChangeHolder {
     const parts = changedEntries(hold).map(
       ({ name, before, after }) => `the topic settings '${name}' were ${!before ? 'created' : after ? 'changed' : 'deleted'}`,
     )
-    const [{ quota: was, ...before }, { quota: is, ...after }] = [hold.before.file, hold.after.file]
-    if (!isSame(was, is)) parts.unshift("the tenant's storage quota was changed")
-    if (!isSame(before, after)) parts.unshift('the configuration was changed')
+    if (!isSame(hold.before.file, hold.after.file)) parts.unshift('the configuration was changed')
     const summary = parts.slice(0, NAMES_SHOWN).join(', ') + (parts.length > NAMES_SHOWN ? `, and ${parts.length - NAMES_SHOWN} more` : '')
     return { id, summary, changedMs, effects: this.#settings.sideEffectsOf(hold) }
   }
@@ -109,18 +107,12 @@ function linesToRestore(before: PolicyInputs, after: PolicyInputs): string {
   const retention = RETENTION_KEYS.filter((key) => before.defaults[key] !== after.defaults[key]).map(
     (key) => `${DEFAULT_KEYS[key].split('.').at(-1)} = "${formatLimit(before.defaults[key], key === 'maxAge' ? 'ms' : 'bytes')}"`,
   )
+  if (before.defaults.unread !== after.defaults.unread) retention.push(`unread = "${before.defaults.unread ?? 'keep'}"`)
   const archives = before.archives
     .filter((archive) => !after.archives.some((other) => isSame(archive, other)))
     .map(({ name, maxAge }) => `# The [[archive]] table '${name}' had max_age = "${maxAge ? formatLimit(maxAge, 'ms') : 'never'}".`)
   const section = retention.length === 0 ? [] : [['[engine.retention]', ...retention].join('\n')]
-  return [...section, ...archives, ...quotaToRestore(before, after), ...tablesToRestore(before.rows, after.rows)].join('\n\n')
-}
-
-/** An undo must not restore the quota itself, because the tenant's own operators may ask for it. */
-function quotaToRestore({ quota }: PolicyInputs, after: PolicyInputs): readonly string[] {
-  if (quota?.mode !== 'keep-unread' || after.quota?.mode === quota.mode) return []
-  const keys = [`stored_bytes = "${formatLimit(quota.bytes, 'bytes')}"`, 'on_full = "reject"', 'keep_unread = true']
-  return [['# In the [[tenant]] table, or with robustmq ctl tenants update:', ...keys].join('\n')]
+  return [...section, ...archives, ...tablesToRestore(before.rows, after.rows)].join('\n\n')
 }
 
 /** The span from the first table that differs to the last. */

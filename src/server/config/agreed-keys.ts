@@ -12,7 +12,7 @@ interface AgreedKey {
   readonly isVoter: (config: Config) => boolean
 }
 
-/** A number, or a flag as a number. The higher value keeps more data, and 0 is no limit. */
+/** A number, or a choice as its rank. The higher value keeps more data, and 0 is no limit. */
 export interface LimitKey extends AgreedKey {
   readonly kind: 'limit'
   readonly default: number
@@ -41,16 +41,14 @@ export const isBroker = ({ roles }: Config): boolean => roles.includes('broker')
 const servesKafka = (config: Config): boolean => isBroker(config) && isKafkaOn(config)
 const servesRocketmq = (config: Config): boolean => isBroker(config) && (config.rocketmq.port > 0 || config.rocketmq.tlsPort > 0)
 
-const FLAG = { off: 1, on: 2 }
-
-function limit(path: string, isVoter: AgreedKey['isVoter']): LimitKey {
+/** `ranking` lists the values of a key that is no number, from the one that keeps the least. */
+function limit(path: string, isVoter: AgreedKey['isVoter'], ranking?: readonly unknown[]): LimitKey {
   const { key } = must(
     keysOf(SCHEMA).find((known) => known.path === path),
     'an agreed key is in the schema',
   )
-  const isFlag = typeof key.default === 'boolean'
-  const toNumber = (setting: unknown): number => (isFlag ? FLAG[setting === true ? 'on' : 'off'] : (setting as number))
-  const toSetting = (value: number): unknown => (isFlag ? value === FLAG.on : value)
+  const toNumber = (setting: unknown): number => (ranking ? ranking.indexOf(setting) + 1 : (setting as number))
+  const toSetting = (value: number): unknown => (ranking ? ranking[value - 1] : value)
   const read = (config: Config): number => toNumber(valueAt(config, path))
   return { kind: 'limit', path, isVoter, default: toNumber(key.default), read, toSetting, format: (value) => key.format(toSetting(value)) }
 }
@@ -86,6 +84,7 @@ export const TENANTS: ListKey = {
 export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('engine.retention.max_age', isEngine),
   limit('engine.retention.max_bytes', isEngine),
+  limit('engine.retention.unread', isEngine, ['delete', 'keep']),
   limit('engine.default_replicas', isEngine),
   limit('engine.default_copies', isEngine),
   limit('audit.max_age', isEngine),
@@ -95,7 +94,7 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   ARCHIVES,
   TENANTS,
   limit('mqtt.session_expiry_max', isBroker),
-  limit('mqtt.shared_persistent', isBroker),
+  limit('mqtt.shared_persistent', isBroker, [false, true]),
   limit('mqtt_offline_message.max_age', isBroker),
   limit('mqtt_offline_message.max_messages', isBroker),
   limit('kafka.offsets_retention', servesKafka),

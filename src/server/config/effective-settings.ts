@@ -154,6 +154,7 @@ export function withoutLimits(config: Config, isDisputed = false): Config {
     ...row,
     ...(row.maxAge !== undefined && { maxAge: AGE_MAX_MS }),
     ...(row.maxBytes !== undefined && { maxBytes: BYTES_MAX }),
+    ...(row.unread !== undefined && { unread: 'keep' }),
     ...(keepLocal !== undefined && { keepLocal: AGE_MAX_MS }),
     ...(messageExpiry !== undefined && !isDisputed && { messageExpiry }),
     ...(maxMessages !== undefined && !isDisputed && { maxMessages }),
@@ -163,8 +164,10 @@ export function withoutLimits(config: Config, isDisputed = false): Config {
     [TOPICS.path, config.topic.map(lift)],
     [ARCHIVES.path, config.archive.map((row) => ({ ...row, maxAge: Number.POSITIVE_INFINITY, deleteAfter: AGE_MAX_MS }))],
   ])
-  if (hasDurableLogs(config.roles))
+  if (hasDurableLogs(config.roles)) {
+    values.set('engine.retention.unread', 'keep')
     for (const section of ['engine.retention', 'audit']) values.set(`${section}.max_age`, AGE_MAX_MS).set(`${section}.max_bytes`, BYTES_MAX)
+  }
   return withValues(config, values)
 }
 

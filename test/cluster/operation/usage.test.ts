@@ -36,13 +36,13 @@ test('usage includes the index, and explain says that the size limit decides', a
   assert.match(await ctl('nodes', 'resources'), /INDEXES\n.* [1-9][\d.]* ?KiB\n/)
   await eventually(async () => assert.ok((await metric(node, 'robustmq_engine_index_bytes{storage="segment"}')) > 8 * MESSAGES))
 
-  assert.match(await ctl('topics', 'explain', 'quiet'), /the limit 'size of the shared logs' will delete messages after about \d+/)
-  assert.doesNotMatch(await ctl('topics', 'explain', 'brief'), /delete messages after/)
+  assert.match(await ctl('topics', 'explain', 'quiet'), /the limit 'size of the shared logs' will delete consumed messages after about \d+/)
+  assert.doesNotMatch(await ctl('topics', 'explain', 'brief'), /messages after/)
 
   const browser = await launchChromium()
   const page = await openPage(context, browser, `http://127.0.0.1:${node.httpPort}/#/topics/load%2F1?show=retention`)
   context.after(() => browser.close())
   await logIn(page, PASSWORD)
-  await page.getByText('the limit “size of the shared logs” will delete messages after about').waitFor()
+  await page.getByText('the limit “size of the shared logs” will delete consumed messages after about').waitFor()
   await screenshot(page, 'topic-lifetime')
 })

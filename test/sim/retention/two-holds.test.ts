@@ -41,7 +41,7 @@ it('a message that depends on two held changes stays until the operator confirms
   await observe({ newId: 'topics-2' })
   assert.deepEqual(await stateAfter(8_000), { isReadable: true, mayBeGone: false })
   const changes = await operator.heldChanges()
-  const listingLoss = changes.filter(({ effects }) => effects.some((effect) => effect.message === LOSS)).map(({ id }) => id)
+  const listingLoss = changes.filter(({ effects }) => effects.some((effect) => effect.message.startsWith(LOSS))).map(({ id }) => id)
   assert.deepEqual(listingLoss, ['kafka-events', 'topics-2'])
 
   await observe({ operation: await operator.confirm(must(changes[1], 'two changes are held')) })

@@ -27,7 +27,6 @@ describe('import mosquitto', () => {
     )
     assert.deepEqual(warnings, ['/m:5', '/m:6', '/m:8', '/r/d/B.conf:2', '/r/d/a.conf:2'])
     assert.doesNotMatch(err, /hunter2/)
-    assert.match(err, /offline session loses queued messages after 7 days/)
   })
 
   it('turns replay off', async () => {

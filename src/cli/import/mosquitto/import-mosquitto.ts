@@ -39,9 +39,6 @@ export function importMosquitto(source: SourceFiles): Translation | undefined {
   const hasDefault = listeners.some(({ scope }) => scope === conf.defaultListener)
   conf.defaultListener.reportRest(hasDefault ? reasonFor : () => 'no listener line precedes it in its file')
   for (const scope of [conf.broker, ...conf.listeners, ...conf.bridges]) scope.reportRest(reasonFor)
-  source.report.info(
-    'note: unlike Mosquitto, an offline session loses queued messages after 7 days, unless you raise engine.retention.max_age',
-  )
 
   const isAnonymous = listeners.length > 0 && listeners.every(({ allowsAnonymous }) => allowsAnonymous)
   const toml = [

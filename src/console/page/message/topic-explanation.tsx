@@ -41,13 +41,14 @@ const SETTING_COLUMNS: readonly Column<TopicExplanation['settings'][number]>[] =
   { title: 'Source', kind: 'text', render: ({ source }) => source },
 ]
 
-function Lifetime({ limit, ms, isEstimate }: NonNullable<TopicExplanation['lifetime']>) {
+function Lifetime({ limit, ms, isEstimate, limits }: NonNullable<TopicExplanation['lifetime']> & Pick<TopicExplanation, 'limits'>) {
+  const messages = limits.find(({ name }) => name === limit)?.removes === 'consumed-messages' ? 'consumed messages' : 'messages'
   const duration = formatDuration(ms / 1000)
   return (
     <p class="notice warn">
       {isEstimate
-        ? `At the recent write rate, the limit “${limit}” will delete messages after about ${duration}.`
-        : `The limit “${limit}” is reached, and deletes messages after about ${duration}.`}
+        ? `At the recent write rate, the limit “${limit}” will delete ${messages} after about ${duration}.`
+        : `The limit “${limit}” is reached, and deletes ${messages} after about ${duration}.`}
     </p>
   )
 }
@@ -58,7 +59,7 @@ export function TopicExplanationTables({ api, topic }: { readonly api: AdminApi;
   return (
     <>
       <Failure of={failure} />
-      {value?.lifetime && <Lifetime {...value.lifetime} />}
+      {value?.lifetime && <Lifetime {...value.lifetime} limits={value.limits} />}
       {value && <Table label="Limits" entries={value.limits} keyOf={({ name }) => name} columns={LIMIT_COLUMNS} />}
       {value && <Table label="Effective settings" entries={value.settings} keyOf={({ name }) => name} columns={SETTING_COLUMNS} />}
       <p>

@@ -6,10 +6,15 @@ import { requireUnusedName } from '../../api/unused-name.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
 
-const TEXT_KEYS = ['filter', 'max_age', 'max_bytes', 'storage', 'archive', 'keep_local', 'order_by']
+const TEXT_KEYS = ['filter', 'max_age', 'max_bytes', 'storage', 'archive', 'keep_local', 'order_by', 'unread']
+const JSON_KEYS = ['max_qos', 'copies', 'inherit']
 
-/** The values are JSON. */
 const CHOICES = {
+  unread: [
+    ['', 'Not set'],
+    ['keep', 'Keep until read'],
+    ['delete', 'Delete at the default limits or on a low disk'],
+  ],
   max_qos: [
     ['', 'Not set'],
     ['2', 'QoS 2'],
@@ -56,6 +61,7 @@ export function TopicSettingsForm({ api, actions, entry }: TopicSettingsFormProp
       <SelectField {...choice('inherit')} label="Keys that are not set" />
       <Field {...field('max_age')} label="Retention time" placeholder="1h" />
       <Field {...field('max_bytes')} label="Retention size" placeholder="16MiB" />
+      <SelectField {...choice('unread')} label="Unread messages" />
       <Field {...field('storage')} label="Storage" placeholder="segment, rocksdb, memory or external" />
       <Field
         {...field('order_by')}
@@ -85,10 +91,10 @@ function shownValue(entry: TopicSettings | undefined, key: string): string {
 /** A cleared field becomes null, which removes its key. */
 function changesIn(fields: FormData, entry: TopicSettings | undefined): object {
   const changes: Record<string, unknown> = {}
-  for (const key of [...TEXT_KEYS, ...Object.keys(CHOICES)]) {
+  for (const key of [...TEXT_KEYS, ...JSON_KEYS]) {
     if (fields.get(key) === shownValue(entry, key)) continue
     const text = textIn(fields, key)
-    changes[key] = text === undefined ? null : key in CHOICES ? JSON.parse(text) : text
+    changes[key] = text === undefined ? null : JSON_KEYS.includes(key) ? JSON.parse(text) : text
   }
   // One copy needs one replica.
   if (changes['copies'] === 1) changes['replicas'] = 1

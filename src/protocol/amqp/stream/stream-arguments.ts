@@ -25,7 +25,8 @@ function intervalMs(text = ''): number | undefined {
 
 export function retentionOf(table: FieldTable): PartitionRetentionPolicy {
   const maxBytes = integerOf(table.get('x-max-length-bytes'))
-  return { maxAgeMs: intervalMs(stringOf(table.get('x-max-age'))) ?? 0, maxBytes: maxBytes === undefined ? 0 : Math.max(1, maxBytes) }
+  const maxAgeMs = intervalMs(stringOf(table.get('x-max-age'))) ?? 0
+  return { maxAgeMs, maxBytes: maxBytes === undefined ? 0 : Math.max(1, maxBytes), keepsOnLowDisk: true }
 }
 
 /** Logs have 1, 3 or 5 replicas. Undefined for the default. */

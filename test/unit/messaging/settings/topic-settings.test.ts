@@ -10,8 +10,10 @@ import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
+import type { Effect } from '#contract/change/effect'
 import type { Archive } from '#contract/client/pack-store'
 import type { TopicTable } from '#contract/client/topic-settings-client'
+import { explainTopic, type TopicFacts } from '#contract/topic/explanation'
 import { TopicEditor, TopicHolds, TopicSettings } from '#messaging'
 import { NodeHashing } from '#runtime'
 import { PolicyHistory } from '../../../../src/messaging/settings/policy-history.ts'
@@ -93,11 +95,6 @@ describe('stored topic settings', () => {
     assert.deepEqual(settings.warnings(), [])
   })
 
-  it('may lengthen retention without a warning', async (context) => {
-    const { set } = await setUp(context, configOf([]))
-    assert.deepEqual((await set('a', { filter: 'a/#', max_age: '365d' })).effects, [])
-  })
-
   it('name the limit that acts before a larger max_bytes, and the entry that hides them', async (context) => {
     const { set } = await setUp(context, configOf([]))
     assert.match(
@@ -163,7 +160,7 @@ describe('a side effect', () => {
       effects.map(({ message, isHeld }) => [message, isHeld]),
       [
         ["topics 'plant/#': messages no longer go to the archive 'cold'", true],
-        ["topics 'plant/#': retention falls from 1825d to 7d, by engine.retention.max_age", true],
+        ["topics 'plant/#': retention falls from 1825d to 7d, by engine.retention.max_age, except for unread messages", true],
       ],
     )
     await clock.pass(400 * DAY)
@@ -257,5 +254,124 @@ describe('a side effect', () => {
     await next.holds.confirmChange('topics-1')
     const { items } = await kv.range({ gte: Buffer.from('table/topic-policy/'), lt: Buffer.from('table/topic-policy0'), keysOnly: true })
     assert.equal(items.length, 3)
+  })
+})
+
+describe('unread messages', () => {
+  const FOR_EVER = Number.POSITIVE_INFINITY
+  const DELETED = "topics 'a/#': the default limits and low disk space delete unread messages, by"
+  const lossesOf = ({ effects }: { readonly effects: readonly Effect[] }) =>
+    effects.filter(({ kind }) => kind === 'data-loss').map(({ message, isHeld = false }) => [message, isHeld])
+  const unreadOf = ({ resolver }: TopicSettings, topic: string) => [
+    resolver.keepsUnread(topic),
+    resolver.unreadAge(topic, 'shared').value / DAY,
+  ]
+
+  it('are kept by default, and the stored policy does not say so', async (context) => {
+    const { settings } = await setUp(context, configOf([], { unread: 'keep' }))
+    assert.deepEqual(unreadOf(settings, 'a'), [true, FOR_EVER])
+    assert.equal('unread' in settings.version.file.defaults, false)
+  })
+
+  it('go at the default age as soon as the operator asks for it', async (context) => {
+    const { settings, set, ids } = await setUp(context, configOf([]))
+    assert.deepEqual(lossesOf(await set('a', { filter: 'a/#', unread: 'delete' })), [
+      [`${DELETED} unread of the topic settings 'a'`, false],
+    ])
+    assert.deepEqual(
+      [unreadOf(settings, 'a/1'), unreadOf(settings, 'b')],
+      [
+        [false, 7],
+        [true, FOR_EVER],
+      ],
+    )
+
+    settings.reload(configOf([], { unread: 'delete' }))
+    await settings.record()
+    assert.deepEqual([unreadOf(settings, 'b'), ids()], [[false, 7], []])
+  })
+
+  it('stay until a change that deletes them as a side effect is confirmed', async (context) => {
+    const { settings, set, holds } = await setUp(context, configOf([], { unread: 'delete' }))
+    assert.deepEqual(lossesOf(await set('a', { filter: 'a/#', unread: 'keep' })), [])
+
+    assert.deepEqual(lossesOf(await set('a')), [[`${DELETED} engine.retention.unread`, true]])
+    assert.deepEqual(unreadOf(settings, 'a/1'), [true, FOR_EVER])
+    await holds.confirmChange('topics-1')
+    assert.deepEqual(unreadOf(settings, 'a/1'), [false, 7])
+  })
+
+  it('are newly limited by an own max_age or max_bytes above the default', async (context) => {
+    const { settings, set, update } = await setUp(context, configOf([{ filter: '#', model: 'independent' }]))
+    assert.deepEqual(lossesOf(await update('a', { filter: 'a/#', max_age: '30d', max_bytes: '20GiB' })), [
+      ["topics 'a/#': for unread messages, retention falls from unlimited to 30d, by max_age of the topic settings 'a'", false],
+      [
+        "topics 'a/#': for unread messages, the size of each topic falls from unlimited to 20GiB, by max_bytes of the topic settings 'a'",
+        false,
+      ],
+    ])
+    assert.deepEqual(unreadOf(settings, 'a/1'), [true, 30])
+    assert.deepEqual(lossesOf(await set('a', { filter: 'a/#', model: 'independent', max_age: '60d', max_bytes: '20GiB' })), [])
+  })
+
+  it('keep their age while a max_age that reaches them as a side effect is held', async (context) => {
+    const { settings, set, holds } = await setUp(context, configOf([{ filter: '#', max_age: '30d' }]))
+    await set('a', { filter: 'a/#' })
+    await holds.confirmChange('topics-1')
+
+    assert.deepEqual(lossesOf(await set('a')), [
+      ["topics 'a/#': for unread messages, retention falls from unlimited to 30d, by max_age of the [[topic]] table '#'", true],
+    ])
+    assert.deepEqual(unreadOf(settings, 'a/1'), [true, FOR_EVER])
+    await holds.confirmChange('topics-2')
+    assert.deepEqual(unreadOf(settings, 'a/1'), [true, 30])
+  })
+
+  it('are exempt from lower default limits, and the preview says so', async (context) => {
+    for (const [unread, ending] of [
+      ['keep', ', except for unread messages'],
+      ['delete', ''],
+    ]) {
+      const { settings, logged } = await setUp(context, configOf([], { unread }))
+      settings.reload(configOf([], { unread, max_age: '1d', max_bytes: '1GiB' }))
+      await settings.record()
+      assert.deepEqual(logged, [
+        `topics '#': the size of the shared logs falls from 10GiB to 1GiB, by engine.retention.max_bytes${ending}`,
+        `topics '#': retention falls from 7d to 1d, by engine.retention.max_age${ending}`,
+      ])
+    }
+  })
+
+  it('are explained with the limits that spare them', async (context) => {
+    const rows = [
+      { filter: 'ring', unread: 'delete' },
+      { filter: 'own', model: 'independent', max_age: '30d' },
+    ]
+    const { settings } = await setUp(context, configOf(rows))
+    const explain = (topic: string, partitions?: TopicFacts['partitions']) => {
+      const { settings: lines, limits } = explainTopic(settings.resolver, topic, { partitions, isCluster: false, isForcedDurable: false })
+      const { value, source } = must(
+        lines.find(({ name }) => name === 'unread'),
+        'unread is listed',
+      )
+      return [
+        `${value} by ${source}`,
+        ...limits.filter(({ name }) => !name.includes('archived')).map(({ name, removes }) => `${name}: ${removes}`),
+      ]
+    }
+    const kafka = { name: '', retentionBytes: FOR_EVER, expires: true, replicas: undefined }
+    const [kept, deleted] = ['keep by engine.retention.unread', "delete by unread of the [[topic]] table 'ring'"]
+
+    assert.deepEqual(explain('a'), [
+      kept,
+      'age: consumed-messages',
+      'size of the shared logs: consumed-messages',
+      'free disk space: consumed-messages',
+    ])
+    assert.deepEqual(explain('own'), [kept, 'age: messages', 'size: consumed-messages', 'free disk space: consumed-messages'])
+    assert.deepEqual(explain('ring'), [deleted, 'age: messages', 'size of the shared logs: messages', 'free disk space: messages'])
+    assert.deepEqual(explain('a', kafka), [kept, 'age: consumed-messages'])
+    assert.deepEqual(explain('a', { ...kafka, retentionMs: DAY }), [kept, 'age: messages'])
+    assert.deepEqual(explain('ring', kafka), [deleted, 'age: messages', 'free disk space: messages'])
   })
 })

@@ -323,6 +323,28 @@ test('an engine whose version lacks default_copies votes for three', async () =>
   assert.equal(cluster.config(1).engine.defaultCopies, 1)
 })
 
+test('unread messages are deleted only once every engine asks for it, and one whose version lacks the key does not', async () => {
+  const DELETE = ['engine.retention.unread=delete']
+  const cluster = await Cluster.of([])
+  for (const id of [1, 2, 3]) await cluster.stop(id)
+  cluster.forget('engine.retention.unread')
+  await cluster.start(1, [])
+  assert.equal(cluster.config(1).engine.retention.maxAge, 7 * DAY)
+  for (const id of [1, 2]) await cluster.start(id, DELETE)
+  assert.equal(cluster.config(1).engine.retention.unread, 'keep')
+  await cluster.start(3, DELETE)
+  assert.equal(cluster.config(1).engine.retention.unread, 'delete')
+  await cluster.reload(3, [])
+  assert.equal(cluster.config(1).engine.retention.unread, 'keep')
+})
+
+test('unread messages are kept while the engines disagree on their tables', async () => {
+  const cluster = await Cluster.of(['engine.retention.unread=delete'])
+  await cluster.reload(1, ['engine.retention.unread=delete', TOPIC({ unread: 'delete' })])
+  const { engine, topic } = cluster.config(1)
+  assert.deepEqual([engine.retention.unread, topic[0]?.unread], ['keep', 'keep'])
+})
+
 test('the tables of one node give no topic a single copy', async () => {
   const tables = (...rows: readonly object[]): string => `topic=${JSON.stringify(rows)}`
   const [kept, once] = [

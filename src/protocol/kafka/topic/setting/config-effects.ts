@@ -4,7 +4,7 @@
 import type { Config } from '#base/config/schema'
 import type { Effect, EffectKind } from '#contract/change/effect'
 import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
-import { describeSource, formatLimit, NO_LIMIT, type Unit } from '#contract/topic/limit'
+import { describeSource, EXCEPT_UNREAD, formatLimit, NO_LIMIT, type Unit } from '#contract/topic/limit'
 import { canArchive } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { ignoredConfigs } from './ignored-configs.ts'
@@ -81,6 +81,7 @@ export class ConfigEffects {
       archive,
       hasCopies,
       age: partitions.expires ? this.#resolver.age(topic.name, partitions) : NO_LIMIT,
+      unreadAge: partitions.expires ? this.#resolver.unreadAge(topic.name, partitions) : NO_LIMIT,
       bytes: partitions.expires && !hasCopies ? partitions.retentionBytes : NO_LIMIT.value,
       compacts: hasPolicy(topic.settings, 'compact', this.#config),
     }
@@ -93,8 +94,17 @@ export class ConfigEffects {
       return amount < from ? [{ ...about(after, 'data-loss', text), keeps: { unit, amount } }] : []
     }
     const expiry = was.partitions.expires ? '' : 'cleanup.policy gains "delete", so '
+    const exception = is.unreadAge.value > is.age.value ? EXCEPT_UNREAD : ''
     const effects = [
-      ...lowered(`${expiry}retention`, 'ms', was.age.value, is.age.value, `, by ${describeSource(is.age.source)}`),
+      ...(is.age.value < was.age.value
+        ? lowered(`${expiry}retention`, 'ms', was.age.value, is.age.value, `, by ${describeSource(is.age.source)}${exception}`)
+        : lowered(
+            'for unread messages, retention',
+            'ms',
+            was.unreadAge.value,
+            is.unreadAge.value,
+            `, by ${describeSource(is.unreadAge.source)}`,
+          )),
       ...lowered(`${expiry}the size of each partition`, 'bytes', was.bytes, is.bytes, ', by retention.bytes'),
     ]
     if (is.compacts && !was.compacts) effects.push(about(after, 'data-loss', 'compaction deletes all but the latest message of each key'))
