@@ -74,7 +74,7 @@ export async function keepPart(
   const source = { name, digest: digestOf(hashing, fingerprint).toString('hex') }
   if (target.part === 'metadata') await keepMetadata(target, hashing, source)
   if (target.part === 'logs')
-    await keepLogs(target, { source, entries: facts.history?.epochs.entries(facts.committedEnds, target.clock.realtime()) ?? [] })
+    await keepLogs(target, { source, entries: facts.history?.epochs.entries(facts, target.clock.realtime()) ?? [] })
 }
 
 const digestOf = (hashing: Hashing, json: unknown): Buffer => hashing.hash('sha256', Buffer.from(JSON.stringify(json)))

@@ -77,8 +77,8 @@ const KEEP_RECORD_IDS: Repair = {
 /** The epoch depends on the time, so with split roles the engine writes it into the running cluster. */
 const BEGIN_LEADER_EPOCH: Repair = {
   isNeeded: always,
-  apply: async ({ kv, clock, part }, { history, committedEnds }) => {
-    if (part === 'all') await kv.write(history?.epochs.pairs(committedEnds, clock.realtime()) ?? [], { sync: false })
+  apply: async ({ kv, clock, part }, facts) => {
+    if (part === 'all') await kv.write(facts.history?.epochs.pairs(facts, clock.realtime()) ?? [], { sync: false })
   },
 }
 

@@ -31,7 +31,7 @@ const META_CONTENTS = {
 }
 
 const CAVEATS = `May be lost: whatever the other nodes acknowledged without this one, including changes to sessions, users and ACL rules.
-Messages may be delivered again. Check the offsets of Kafka consumer groups whose clients do not use leader epochs.
+Messages may be delivered again. Restart the Kafka consumers that do not use leader epochs.
 `
 
 export function survivorText({ counts, metaGroups, logs }: SurvivorReport, nowMs: number): string {

@@ -1,17 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// The log positions in the metadata: cursors, subscriptions, retained messages and the progress of connectors.
+// The log positions in the metadata: cursors, subscriptions, retained messages, the progress of connectors and Kafka's offsets.
 import { pagesIn } from '#base/collection/kv-pages'
 import type { Kv } from '#base/port/kv'
 import { rewindProgress } from '#connector'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { META_RANGE, rewindMeta } from '#meta'
+import { markRestoredOffsets } from '#protocol'
 import type { RestoreFacts, RestoreTarget } from '../input.ts'
 import { readReplicas } from '../load/surviving-replicas.ts'
 import { type LogEnds, rewritePairs, type StoredLogs } from '../stored-state.ts'
 
-export function clampPositions({ kv }: RestoreTarget, { logs, ends }: RestoreFacts): Promise<void> {
+/** Kafka's offsets are only marked. Their coordinator clamps them, because it knows the log of each partition. */
+export async function clampPositions({ kv }: RestoreTarget, { logs, ends, history }: RestoreFacts): Promise<void> {
   const clamp = (log: LogId, position: Position): Position => (logs.has(log) ? Math.min(position, ends.get(log) ?? 0) : position)
-  return rewritePairs(kv, META_RANGE, (pair) => rewindMeta(pair, clamp, (item) => rewindProgress(item, clamp, true)))
+  // Entries that were applied after unpacking may have added tenants and logs.
+  for await (const page of pagesIn(kv, META_RANGE)) for (const pair of page) history?.epochs.take(pair)
+  await rewritePairs(kv, META_RANGE, (pair) =>
+    rewindMeta(
+      pair,
+      clamp,
+      (item) => (history && markRestoredOffsets(item, () => history.epochs.epochOf(pair))) ?? rewindProgress(item, clamp, true),
+    ),
+  )
 }
 
 export const clearLinkCheckpoints = ({ kv }: RestoreTarget): Promise<void> =>

@@ -3,9 +3,11 @@
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RestoredLogs, RestoredTable } from '#meta'
-import { entriesOfRestore, LEADER_EPOCHS_TABLE } from '#protocol'
+import { entriesOfRestore, LEADER_EPOCHS_TABLE, newestEpochOf } from '#protocol'
 import { GROUP } from '../../wiring/group-ids.ts'
 import { PerTenant } from './per-tenant.ts'
+
+type RestoredEnds = Readonly<Record<'ends' | 'committedEnds', ReadonlyMap<LogId, Position>>>
 
 export class RestoredEpochs {
   readonly #tables = new PerTenant((tenant) => new RestoredTable(GROUP.metadata, LEADER_EPOCHS_TABLE, tenant))
@@ -15,19 +17,27 @@ export class RestoredEpochs {
     this.#tables.take(pair).take(pair)
   }
 
-  /** What to store after all other pairs. Records before `ends` keep their epochs. */
-  pairs(ends: ReadonlyMap<LogId, Position>, nowMs: number): readonly KvPair[] {
-    return this.#tables
-      .split(ends)
-      .flatMap(([, table, own]) => Array.from(entriesOfRestore(table.names, own, nowMs), ([name, entry]) => table.pairWith(name, entry)))
+  /** The old cluster's epoch in the tenant of a pair. */
+  epochOf(pair: KvPair): number {
+    return newestEpochOf(this.#tables.take(pair).names)
+  }
+
+  /** What to store after all other pairs. Records before `committedEnds` keep their epochs. */
+  pairs(ends: RestoredEnds, nowMs: number): readonly KvPair[] {
+    return this.#entries(ends, nowMs).map(({ table, name, entry }) => table.pairWith(name, entry))
   }
 
   /** The epoch entries that a restored engine writes into the running cluster. */
-  entries(ends: ReadonlyMap<LogId, Position>, nowMs: number): RestoredLogs['entries'] {
+  entries(ends: RestoredEnds, nowMs: number): RestoredLogs['entries'] {
+    return this.#entries(ends, nowMs).map(({ tenant, name, entry }) => ({ tenant, table: LEADER_EPOCHS_TABLE, name, entry }))
+  }
+
+  #entries({ committedEnds, ends }: RestoredEnds, nowMs: number) {
+    const kept = new Map(this.#tables.split(ends).map(([tenant, , own]) => [tenant, own]))
     return this.#tables
-      .split(ends)
-      .flatMap(([tenant, { names }, own]) =>
-        Array.from(entriesOfRestore(names, own, nowMs), ([name, entry]) => ({ tenant, table: LEADER_EPOCHS_TABLE, name, entry })),
+      .split(committedEnds)
+      .flatMap(([tenant, table, own]) =>
+        Array.from(entriesOfRestore(table.names, own, nowMs, kept.get(tenant)), ([name, entry]) => ({ tenant, table, name, entry })),
       )
   }
 }

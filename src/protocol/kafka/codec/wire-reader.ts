@@ -34,6 +34,10 @@ export class WireReader {
     return this.#bytes.length
   }
 
+  get isAtEnd(): boolean {
+    return this.#at === this.#bytes.length
+  }
+
   /** Array elements read so far. */
   get elements(): number {
     return this.#elements

@@ -7,6 +7,7 @@ import type { Service } from '../service.ts'
 import type { TopicDeps } from '../topic/topic-deps.ts'
 import { Coordinator } from './coordinator.ts'
 import type { GroupDirectory } from './group-directory.ts'
+import { OffsetRewinder, type RewinderDeps } from './offset-rewinder.ts'
 import { ClusterGroups } from './operator/cluster-groups.ts'
 import { GroupMetrics } from './operator/group-metrics.ts'
 import { LagCalculator } from './operator/lag.ts'
@@ -30,7 +31,7 @@ export interface GroupComponents {
 export function composeGroups(
   context: KafkaContext,
   { topics, brokers, groupSettings }: TopicDeps,
-  lookups: OffsetLookups,
+  lookups: OffsetLookups & Pick<RewinderDeps, 'ends'>,
 ): GroupComponents {
   const { ports, nodes } = context
   if (!servesKafka(context)) return { components: [], services: [], directory: new ClusterGroups(nodes, undefined) }
@@ -39,7 +40,8 @@ export function composeGroups(
     'Rebalances of the consumer groups that this node coordinates.',
   )
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
-  const coordinator = new Coordinator({ ...context, groupSettings }, brokers, topics, rebalances, lookups.shares)
+  const rewinder = new OffsetRewinder({ topics, epochs: topics.epochs, ends: lookups.ends, shared: context.partitions.shared })
+  const coordinator = new Coordinator({ ...context, groupSettings, rewinder }, brokers, topics, rebalances, lookups.shares)
   const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
   const startRound = (): LagCalculator => {
     lookups.ends.startRound()

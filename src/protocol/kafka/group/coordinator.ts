@@ -18,6 +18,7 @@ import { GROUP_ID_BYTES_MAX, type GroupSettings } from '../topic/setting/group-s
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { TopicCatalogue } from './core/consumer-member.ts'
 import { type GroupHost, LoadedGroup } from './loaded-group.ts'
+import type { OffsetRewinder } from './offset-rewinder.ts'
 import { ClaimStore, coordinatorOf, type RootStore, type StoredClaim } from './store/claim-store.ts'
 import { GROUP_KEYS } from './store/group-keys.ts'
 import { readGroup } from './store/group-store.ts'
@@ -29,6 +30,7 @@ export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liv
 
 export interface GroupCoordinatorContext extends CoordinatorContext {
   readonly groupSettings: Pick<GroupSettings, 'consumerTimeoutsOf'>
+  readonly rewinder: OffsetRewinder
 }
 
 /** 'create': a group that does not exist is made. */
@@ -44,6 +46,7 @@ const LOAD_CONCURRENCY = 64
 
 export class Coordinator implements Component {
   readonly name = 'kafka groups'
+  readonly rewinder: OffsetRewinder
   readonly #context: GroupCoordinatorContext
   readonly #brokers: Brokers
   readonly #topics: KafkaTopics
@@ -63,6 +66,7 @@ export class Coordinator implements Component {
 
   constructor(context: GroupCoordinatorContext, brokers: Brokers, topics: KafkaTopics, rebalances: Counter, shares: GroupHost['shares']) {
     const { ports, kv, kvShards } = context
+    this.rewinder = context.rewinder
     this.#context = context
     this.#brokers = brokers
     this.#topics = topics
@@ -72,7 +76,12 @@ export class Coordinator implements Component {
     this.#expiries = new PeriodicTask(ports.clock, EXPIRY_PAUSE_MS, () =>
       inTurns(ports.clock, this.#loaded.values(), (group) => this.#expire(group)),
     )
-    this.#catalogue = { version: 0, byName: (name) => topics.byName(name), absentPartitions: (name) => absentPartitionsOf(topics, name) }
+    this.#catalogue = {
+      version: 0,
+      leaderEpoch: () => this.rewinder.epoch,
+      byName: (name) => topics.byName(name),
+      absentPartitions: (name) => absentPartitionsOf(topics, name),
+    }
     this.#host = {
       ports,
       catalogue: this.#catalogue,
@@ -227,8 +236,15 @@ export class Coordinator implements Component {
       if (claim === undefined && isFull) return KAFKA_ERROR.policyViolation
       // A coordinator that lags behind the last one would take partitions of new topics away from the members.
       const [taken] = await Promise.all([this.#store.acquire(groupId, claim).then(readGroup), this.#topics.upToDate()])
+      const [blocks, staged] = await Promise.all([this.rewinder.clamp(taken.blocks), this.rewinder.clamp(taken.staged)])
       if (!this.isAvailable) return KAFKA_ERROR.notCoordinator
-      this.#loaded.set(groupId, new LoadedGroup(this.#host, groupId, taken, this.#lossOf(claim)))
+      const group = new LoadedGroup(this.#host, groupId, taken, this.#lossOf(claim))
+      this.#loaded.set(groupId, group)
+      if (blocks.length + staged.length > 0)
+        group.step(() => {
+          for (const block of blocks) group.offsets.setAll(block)
+          for (const block of staged) group.staged.tableOf(block).setAll(block)
+        })
       return KAFKA_ERROR.none
     } catch (error) {
       if (!isPlatformError(error)) throw error

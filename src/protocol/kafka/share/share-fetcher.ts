@@ -24,7 +24,7 @@ import { WAIT_MS_MAX } from '../fetch/fetch-service.ts'
 import type { TopicPartition } from '../fetch/partition-ends.ts'
 import { piecesOf, type ResponseBudget } from '../fetch/partition-fetch.ts'
 import type { PartitionReader, ReadOptions } from '../fetch/partition-reader.ts'
-import { isAdded, type TrackedTopic } from '../group/core/share-group.ts'
+import { isAdded, isRestored, type TrackedTopic } from '../group/core/share-group.ts'
 import type { Caller } from '../service.ts'
 import { Refusal } from '../topic/refusal.ts'
 import type { LastAttempts } from './last-attempts.ts'
@@ -160,7 +160,7 @@ export class ShareFetcher {
 
   /** State is created only in topics that the coordinator has stored, so that deleting the group finds all of it. */
   async #open(fetch: Fetch, target: Target): Promise<void> {
-    const { shares } = this.#deps
+    const { shares, coordinator } = this.#deps
     const { groupId } = fetch.session
     const { partition, topic } = target
     if (topic.filter !== undefined && shares.queueOf(groupId, target) === undefined) {
@@ -174,7 +174,8 @@ export class ShareFetcher {
         fetch.results.push({ ...partition, ...NOT_ASSIGNED })
         return
       }
-      await shares.open(groupId, target, partition.state === 'empty' || isAdded(tracked, target.index) ? 0 : undefined)
+      const isAllOwed = partition.state === 'empty' || isAdded(tracked, target.index) || isRestored(tracked, coordinator.rewinder.epoch)
+      await shares.open(groupId, target, isAllOwed ? 0 : undefined)
     }
     partition.state = 'open'
   }

@@ -3,9 +3,12 @@
 // moves keep the epoch. Only a restore begins a new one, for all partitions at once, and notes where each log ended. Batches are stored
 // without an epoch and get that of their offset when they are served (D-1952).
 //
-//   table 'kafka-leader-epochs'   name := epoch '/' page        entry := {"epoch", "starts": {LOG: POSITION}}
+//   table 'kafka-leader-epochs'   name := epoch '/' page        entry := {"epoch", "starts": {LOG: POSITION}, "ends": {LOG: POSITION}}
 //
-// An epoch starts at 0 in a log that it does not list. Epoch 0 has no entry.
+// An epoch starts at 0 in a log that it does not list. `ends` lists the logs that kept records beyond their start, which the old cluster
+// may not have committed. Epoch 0 has no entry.
+import { groupBy } from '#base/collection/group-by'
+import { slicesOf } from '#base/collection/slices'
 import type { ClusterTable } from '#contract/client/cluster/cluster-table'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
@@ -26,6 +29,7 @@ const LOGS_PER_ENTRY = 4096
 interface EpochEntry {
   readonly epoch: number
   readonly starts: Readonly<Record<LogId, Position>>
+  readonly ends?: Readonly<Record<LogId, Position>>
 }
 
 /** A log whose positions are the offsets, the result of `startsIn`, or undefined for a partition that has no log yet. */
@@ -47,9 +51,12 @@ export class LeaderEpochs {
 
   load(): Promise<void> {
     return this.#table.watch(() => {
-      const byEpoch = new Map<number, EpochEntry['starts']>()
-      for (const { epoch, starts } of this.#table.entries.values()) byEpoch.set(epoch, Object.assign(byEpoch.get(epoch) ?? {}, starts))
-      this.#restores = Array.from(byEpoch, ([epoch, starts]) => ({ epoch, starts })).sort((a, b) => b.epoch - a.epoch)
+      const pages = groupBy(this.#table.entries.values(), ({ epoch }) => epoch)
+      this.#restores = Array.from(pages, ([epoch, entries]) => ({
+        epoch,
+        starts: Object.assign({}, ...entries.map(({ starts }) => starts)),
+        ends: Object.assign({}, ...entries.map(({ ends }) => ends)),
+      })).sort((a, b) => b.epoch - a.epoch)
     })
   }
 
@@ -62,6 +69,11 @@ export class LeaderEpochs {
     const starts = new Map<number, Position>()
     for (const restore of this.#restores) if (startOf(restore, log) > 0) starts.set(restore.epoch, await offsetAt(startOf(restore, log)))
     return starts
+  }
+
+  /** The end of the records that a log has kept through all restores since the epoch. */
+  keptAfter(log: LogId, epoch: number): Position {
+    return Math.min(...this.#restores.flatMap((restore) => (restore.epoch > epoch ? (restore.ends?.[log] ?? startOf(restore, log)) : [])))
   }
 
   /** The epoch in which an offset was written, or will be. */
@@ -95,18 +107,27 @@ export class LeaderEpochs {
   }
 }
 
-/** The entries that a restore adds to those with the names `existing`. Records before `ends` are the same as in the old cluster. */
+export const newestEpochOf = (names: readonly string[]): number =>
+  names.reduce((newest, name) => Math.max(newest, Number.parseInt(name, 10)), 0)
+
+/**
+ * The entries that a restore adds to those with the names `existing`. Records before `ends` are the same as in the old cluster, and new
+ * ones follow `keptEnds`.
+ */
 export function entriesOfRestore(
   existing: readonly string[],
   ends: ReadonlyMap<LogId, Position>,
   nowMs: number,
+  keptEnds = ends,
 ): ReadonlyMap<string, unknown> {
-  const previous = existing.reduce((newest, name) => Math.max(newest, Number.parseInt(name, 10)), 0)
-  const epoch = Math.max(previous + 1, Math.min(Math.floor((nowMs - EPOCH_ORIGIN_MS) / 1000), TIMED_EPOCH_MAX))
+  const epoch = Math.max(newestEpochOf(existing) + 1, Math.min(Math.floor((nowMs - EPOCH_ORIGIN_MS) / 1000), TIMED_EPOCH_MAX))
   const starts = [...ends].filter(([, end]) => end > 0)
   const entries = new Map<string, EpochEntry>()
   do entries.set(`${epoch}/${entries.size}`, { epoch, starts: Object.fromEntries(starts.splice(0, LOGS_PER_ENTRY)) })
   while (starts.length > 0)
+  const beyond = [...keptEnds].filter(([log, end]) => end > (ends.get(log) ?? 0))
+  for (const slice of slicesOf(beyond, LOGS_PER_ENTRY))
+    entries.set(`${epoch}/${entries.size}`, { epoch, starts: {}, ends: Object.fromEntries(slice) })
   return entries
 }
 

@@ -66,6 +66,7 @@ export interface TopicCatalogue {
   byName(name: string): { readonly id: string; readonly partitionCount: number; readonly filter?: string | undefined } | undefined
   /** The partitions of a view whose logs do not exist yet. */
   absentPartitions?(name: string): readonly number[]
+  leaderEpoch?(): number
 }
 
 export interface HeartbeatRules extends GroupLimits {

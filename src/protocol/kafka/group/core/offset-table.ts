@@ -7,6 +7,8 @@ export interface CommittedOffset {
   readonly metadata: string
   /** Wall-clock time. */
   readonly committedAtMs: number
+  /** The partition's log at the time of the commit, if that is known. */
+  readonly log?: number | undefined
 }
 
 /** Neighbouring partitions are stored as one value, since consumers commit many at once. */
@@ -16,6 +18,8 @@ export interface OffsetBlock {
   readonly index: number
   /** None when the block is to be removed. */
   readonly offsets: readonly (CommittedOffset & { readonly partition: number })[]
+  /** Set by a restore that may have lost records: the leader epoch of the old cluster. The offsets have yet to be clamped. */
+  readonly restoredEpoch?: number
 }
 
 /** Kafka's offset.metadata.max.bytes. A block full of such offsets is half of the largest value that can be stored. */
@@ -31,7 +35,7 @@ export class OffsetTable {
   readonly #changed = new Map<string, Set<number>>()
 
   constructor(blocks: readonly OffsetBlock[] = []) {
-    for (const { topicId, offsets } of blocks) for (const { partition, ...offset } of offsets) this.set(topicId, partition, offset)
+    for (const block of blocks) this.setAll(block)
     this.#changed.clear()
   }
 
@@ -56,6 +60,10 @@ export class OffsetTable {
     this.bytes += this.growthBy(topicId, partition, offset)
     this.#topics.set(topicId, (this.#topics.get(topicId) ?? new Map<number, CommittedOffset>()).set(partition, offset))
     this.#change(topicId, partition)
+  }
+
+  setAll({ topicId, offsets }: OffsetBlock): void {
+    for (const { partition, ...offset } of offsets) this.set(topicId, partition, offset)
   }
 
   delete(topicId: string, partition: number): void {

@@ -29,6 +29,8 @@ interface InitialPartitions {
   readonly count: number
   /** The partitions of a view that had no log yet. */
   readonly absent: readonly number[]
+  /** Absent for 0. */
+  readonly leaderEpoch?: number
 }
 
 export interface TrackedTopic {
@@ -40,6 +42,9 @@ export interface TrackedTopic {
 /** Such a partition is read from its beginning, because all its records are newer than the group's subscription. */
 export const isAdded = ({ initial }: TrackedTopic, index: number): boolean =>
   initial !== undefined && (index >= initial.count || initial.absent.includes(index))
+
+/** A restore may have lost the group's state in the topic, and `latest` would then skip the unacknowledged records. */
+export const isRestored = ({ initial }: TrackedTopic, leaderEpoch: number): boolean => leaderEpoch > (initial?.leaderEpoch ?? 0)
 
 interface ShareTopic extends TrackedTopic {
   readonly name: string
@@ -171,7 +176,9 @@ export class ShareGroup implements Membership {
       else {
         const { id, partitionCount } = topic
         const known = before?.id === id ? before.initial : undefined
-        const initial = known ?? { count: partitionCount, absent: this.#catalogue.absentPartitions?.(name) ?? [] }
+        const leaderEpoch = this.#catalogue.leaderEpoch?.() ?? 0
+        const absent = this.#catalogue.absentPartitions?.(name) ?? []
+        const initial = known ?? { count: partitionCount, absent, ...(leaderEpoch > 0 && { leaderEpoch }) }
         this.#topics.set(name, { name, id, partitionCount, initial })
       }
       if (topic?.filter !== undefined) this.#viewIds.add(topic.id)

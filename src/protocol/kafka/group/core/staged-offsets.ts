@@ -19,8 +19,7 @@ export class StagedOffsets {
   readonly #ended: Staged[] = []
 
   constructor(blocks: readonly StagedBlock[]) {
-    for (const block of blocks)
-      for (const { partition, ...offset } of block.offsets) this.tableOf(block).set(block.topicId, partition, offset)
+    for (const block of blocks) this.tableOf(block).setAll(block)
     this.takeChanges()
   }
 

@@ -78,7 +78,7 @@ export async function storeOffsets(
   let freeBytes = deps.coordinator.freeBytes
   const put = (topic: KafkaTopic | undefined, { index, offset, leaderEpoch, metadata }: Commit): KafkaError => {
     if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
-    const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs }
+    const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs, log: deps.topics.logOf(topic, index) }
     if (Buffer.byteLength(committed.metadata) > OFFSET_METADATA_BYTES_MAX) {
       logRejection(caller, group.id, KAFKA_ERROR.offsetMetadataTooLarge)
       return KAFKA_ERROR.offsetMetadataTooLarge

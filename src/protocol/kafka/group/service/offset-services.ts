@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // OffsetFetch and OffsetDelete.
 
+import { ignoreFailure } from '#base/error'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import type { TopicPartition } from '../../fetch/partition-ends.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import { noteViewLag } from '../../topic/topic-notices.ts'
@@ -50,6 +52,8 @@ async function fetchOffsets(deps: GroupDeps, caller: Caller, requested: GroupReq
   if (!caller.permissions.may('describe', 'group', groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
   if (!(await refreshTopics(deps, requested.topics ?? []))) return refusal(KAFKA_ERROR.notCoordinator)
   const found = async (group: LoadedGroup): Promise<Fetched> => {
+    const restarting = deps.coordinator.rewinder.restartReplaced(group, partitionsOf(deps, requested))
+    if (restarting !== undefined && !(await restarting.then(() => true, ignoreFailure))) return refusal(KAFKA_ERROR.notCoordinator)
     const { members } = group
     const isOfMember = members.type === 'consumer' && epoch >= 0
     const error = isOfMember ? members.checkCommit({ memberId: memberId ?? '', instanceId: null, generation: epoch }) : KAFKA_ERROR.none
@@ -97,6 +101,12 @@ function offsetsOf({ topics }: GroupDeps, caller: Caller, group: LoadedGroup | u
     return { name, partitions: offsets }
   })
 }
+
+const partitionsOf = ({ topics }: GroupDeps, requested: GroupRequest): readonly TopicPartition[] =>
+  (requested.topics ?? []).flatMap(({ name, partitions }) => {
+    const topic = topics.byName(name)
+    return topic === undefined ? [] : partitions.map((index) => ({ topic, index }))
+  })
 
 const partitionResult = (
   index: number,

@@ -2,7 +2,10 @@
 // The stored values of a group.
 //
 //   head    := version u8 | slot u8 | chunks u16 | first bytes of the members        members := JSON, bytes in base64
-//   offsets := version u8 | array of (partition | offset | leader epoch | metadata | time), written as in Kafka's messages
+//   offsets := version u8 | array of (partition | offset | leader epoch | metadata | time) | [origin]
+//   origin  := restored epoch i32 | array of log i32                                 -1 for none; 0.4.0 ignores and drops the origin
+//
+// Offsets are written as in Kafka's messages.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { int32, int64, list, string } from '../../codec/field.ts'
@@ -31,6 +34,8 @@ export interface Head {
 const VERSION = 1
 const HEAD_BYTES = 4
 const OFFSETS = list({ partition: int32, offset: int64, leaderEpoch: int32, metadata: string, committedAtMs: int64 })
+const LOGS = list({ log: int32 })
+const NONE = -1
 
 export const encodeHead = ({ slot, chunkCount, first }: Head): Buffer =>
   Buffer.concat([Buffer.of(VERSION, slot, chunkCount >> 8, chunkCount & 0xff), first])
@@ -40,16 +45,34 @@ export function decodeHead(value: Buffer): Head {
   return { slot: value.readUInt8(1), chunkCount: value.readUInt16BE(2), first: value.subarray(HEAD_BYTES) }
 }
 
-export function encodeOffsets(offsets: OffsetBlock['offsets']): Buffer {
+type StoredOffsets = Pick<OffsetBlock, 'offsets' | 'restoredEpoch'>
+
+export function encodeOffsets({ offsets, restoredEpoch }: StoredOffsets): Buffer {
   const writer = new WireWriter()
   writer.int8(VERSION)
   OFFSETS.write(writer, offsets)
+  writer.int32(restoredEpoch ?? NONE)
+  LOGS.write(
+    writer,
+    offsets.map(({ log = NONE }) => ({ log })),
+  )
   return Buffer.concat(writer.finish())
 }
 
-export function decodeOffsets(value: Buffer): OffsetBlock['offsets'] {
+export function decodeOffsets(value: Buffer): StoredOffsets {
   checkVersion(value)
-  return OFFSETS.read(new WireReader(value, 1))
+  const reader = new WireReader(value, 1)
+  const offsets = OFFSETS.read(reader)
+  if (reader.isAtEnd) return { offsets }
+  const restoredEpoch = reader.int32()
+  const logs = LOGS.read(reader)
+  return {
+    offsets: offsets.map((offset, at) => {
+      const log = logs[at]?.log ?? NONE
+      return log === NONE ? offset : { ...offset, log }
+    }),
+    ...(restoredEpoch !== NONE && { restoredEpoch }),
+  }
 }
 
 export function encodeMembers({ snapshot, emptySinceMs }: StoredMembers): Buffer {

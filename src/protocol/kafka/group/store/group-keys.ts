@@ -32,6 +32,11 @@ export function statePrefix({ states }: KeySpace, id: string): Buffer {
 }
 
 // Names: what follows the prefix, in hexadecimal digits.
+export function nameInState({ states }: KeySpace, key: Buffer): string | undefined {
+  if (key.length < states.length + 2 || key.toString('latin1', 0, states.length) !== states) return undefined
+  return key.toString('hex', states.length + 2 + key.readUInt16BE(states.length))
+}
+
 const hex = (value: number, bytes: number): string => value.toString(16).padStart(2 * bytes, '0')
 
 export const COPIED_NAME = '63'

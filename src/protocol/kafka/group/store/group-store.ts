@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Persists the members and offsets of a group that this node has claimed.
+import type { KvPair } from '#base/port/kv'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { OffsetBlock } from '../core/offset-table.ts'
 import type { StagedBlock } from '../core/staged-offsets.ts'
@@ -13,7 +14,9 @@ import {
   CHUNK_NAMES,
   COPIED_NAME,
   chunkName,
+  GROUP_KEYS,
   HEAD_NAME,
+  nameInState,
   STAGED_NAMES,
   stagedName,
   stagedOfName,
@@ -39,8 +42,8 @@ export async function readGroup({ inRoot, inShard }: Claim): Promise<ClaimedGrou
   return {
     record,
     members: membersOf(values),
-    blocks: named(BLOCK_NAMES).map(([name, value]) => ({ ...blockOfName(name), offsets: decodeOffsets(value) })),
-    staged: named(STAGED_NAMES).map(([name, value]) => ({ ...stagedOfName(name), offsets: decodeOffsets(value) })),
+    blocks: named(BLOCK_NAMES).map(([name, value]) => ({ ...blockOfName(name), ...decodeOffsets(value) })),
+    staged: named(STAGED_NAMES).map(([name, value]) => ({ ...stagedOfName(name), ...decodeOffsets(value) })),
   }
 }
 
@@ -115,7 +118,17 @@ export class GroupRecord {
   }
 }
 
-const blockChange = (name: string, { offsets }: OffsetBlock): Change => [name, offsets.length === 0 ? undefined : encodeOffsets(offsets)]
+const blockChange = (name: string, { offsets }: OffsetBlock): Change => [
+  name,
+  offsets.length === 0 ? undefined : encodeOffsets({ offsets }),
+]
+
+/** Marks a block of offsets in a restored store for `OffsetRewinder`. An earlier mark stays. Undefined if the item is anything else. */
+export function markRestoredOffsets({ key, value }: KvPair, epoch: () => number): Buffer | undefined {
+  const name = nameInState(GROUP_KEYS, key)
+  if (name === undefined || !(name.startsWith(BLOCK_NAMES) || name.startsWith(STAGED_NAMES))) return undefined
+  return encodeOffsets({ restoredEpoch: epoch(), ...decodeOffsets(value) })
+}
 
 function membersOf(values: ReadonlyMap<string, Buffer>): StoredMembers | undefined {
   const head = values.get(HEAD_NAME)

@@ -11,6 +11,7 @@ import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.
 import { WireWriter } from '../../../../../src/protocol/kafka/codec/wire-writer.ts'
 import { groupServices } from '../../../../../src/protocol/kafka/group/compose-groups.ts'
 import { Coordinator, type GroupCoordinatorContext } from '../../../../../src/protocol/kafka/group/coordinator.ts'
+import { OffsetRewinder } from '../../../../../src/protocol/kafka/group/offset-rewinder.ts'
 import { findCoordinatorService } from '../../../../../src/protocol/kafka/group/service/find-coordinator.ts'
 import type { GroupDeps } from '../../../../../src/protocol/kafka/group/service/group-deps.ts'
 import { readAll } from '../../../../../src/protocol/kafka/group/store/claimed-keys.ts'
@@ -40,7 +41,7 @@ export class FakeTopics implements KafkaTopics {
   all = (): readonly KafkaTopic[] => [...this.#topics.values()]
   upToDate = async (): Promise<void> => {}
   watch = (changed: (removed: readonly KafkaTopic[]) => void): void => void this.#followers.push(changed)
-  logOf = (): undefined => undefined
+  logOf = (): number | undefined => undefined
   createLog = (): never => assert.fail('groups create no logs')
 }
 
@@ -57,6 +58,7 @@ const tapped = (kv: KvShard, tap: Tap): KvShard => ({
 export class GroupWorld {
   readonly clock = new HandClock(NOW_MS)
   readonly topics = new FakeTopics()
+  readonly epochs = { current: 0, keptAfter: (): number => 0 }
   readonly meta: MetaNode
   /** A table is opened once, so all nodes use the settings of the first. */
   groupSettings: GroupSettings | undefined
@@ -168,6 +170,12 @@ export class GroupNode {
       kvShards: { of: () => shard },
       liveness: undefined,
       groupSettings: this.groupSettings,
+      rewinder: new OffsetRewinder({
+        topics: world.topics,
+        epochs: world.epochs,
+        ends: { catchUp: async () => {}, ofLog: () => assert.fail('no log is replaced') },
+        shared: { offsetAt: () => assert.fail('no partition is shared') },
+      }),
     }
     const coordinator = new Coordinator(this.context, brokers, world.topics, this.metrics.counter('rebalances', ''), NO_SHARES)
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
