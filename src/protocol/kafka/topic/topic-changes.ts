@@ -16,6 +16,7 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { RequestQuota } from '../service.ts'
 import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
 import { withSettings } from './setting/config-hold.ts'
+import { GUARANTEES } from './setting/ignored-configs.ts'
 import { changeSettings, hasPolicy, MODEL, type SettingChange, type TopicOverrides, withHeld } from './setting/topic-settings.ts'
 import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC, OFFSETS_TOPIC_USE } from './topic.ts'
 import { modelOf, type TopicEntry, type TopicModel } from './topic-index.ts'
@@ -217,12 +218,15 @@ export class TopicChanges {
     return new Refusal(KAFKA_ERROR.invalidReplicationFactor, `The replication factor of '${name}' cannot be changed: ${problem}.`)
   }
 
-  /** Values that the topic already has stay acceptable, so that its other configs can change. */
+  /** A value that the topic already has without effect stays acceptable, so that its other configs can change. */
   #checkHonoured(name: string, before: TopicEntry | undefined, after: TopicEntry): Refusal | undefined {
-    if (!this.#config().kafka.strictTopicConfigs) return undefined
-    for (const [key, reason] of this.#host.ignoredConfigsOf(name, after))
-      if (after.settings[key] !== before?.settings[key])
+    const wereIgnored = before && this.#host.ignoredConfigsOf(name, before)
+    for (const [key, reason] of this.#host.ignoredConfigsOf(name, after)) {
+      if (wereIgnored?.has(key) === true && after.settings[key] === before?.settings[key]) continue
+      if (GUARANTEES.has(key)) return new Refusal(KAFKA_ERROR.invalidConfig, `Invalid configuration for '${name}': ${reason}.`)
+      if (this.#config().kafka.strictTopicConfigs)
         return new Refusal(KAFKA_ERROR.invalidConfig, `Refused by kafka.strict_topic_configs: ${reason}.`)
+    }
     return undefined
   }
 

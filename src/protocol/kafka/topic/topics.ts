@@ -15,10 +15,10 @@ import type { KafkaContext } from '../context.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { OrphanLogs } from './orphan-logs.ts'
 import { type ConfigEffect, ConfigEffects } from './setting/config-effects.ts'
+import { GUARANTEES } from './setting/ignored-configs.ts'
 import {
   type ConfigHold,
   type ConfiguredTopic,
-  GUARANTEES,
   partitionedTopicOf,
   produceRulesOf,
   retentionOf,
@@ -249,9 +249,9 @@ export class Topics implements KafkaTopics, Component {
   #unmetGuarantees(): readonly string[] {
     const { effects } = this
     const problems = this.all()
-      .filter(({ settings }) => Object.keys(settings).some((name) => name in GUARANTEES))
+      .filter(({ settings }) => Object.keys(settings).some((name) => GUARANTEES.has(name)))
       .flatMap((topic) =>
-        [...effects.ignoredOf(topic)].flatMap(([name, text]) => (name in GUARANTEES ? `Kafka topic '${topic.name}': ${text}` : [])),
+        [...effects.ignoredOf(topic)].flatMap(([name, text]) => (GUARANTEES.has(name) ? `Kafka topic '${topic.name}': ${text}` : [])),
       )
     const summary = summarize(problems)
     return summary === undefined ? [] : [summary]

@@ -72,16 +72,20 @@ test('the replication factor goes from one copy to three and back, by the admin 
         counts,
       )
     })
-  await api.ask('POST', '/kafka/topics', { name: 'orders', partitions: 2, replicas: 1, settings: { 'min.insync.replicas': 2 } })
+  await api.ask('POST', '/kafka/topics', { name: 'orders', partitions: 2, replicas: 1 })
   const finish = keepProducing(orders)
   await untilCopies(1, 1)
 
   await api.ask('PATCH', PATH, { replicas: 3 })
   await untilCopies(3, 3)
   const { effects } = (await api.ask('PATCH', `${PATH}?dryRun=true`, { replicas: 1 })) as { effects: Effect[] }
-  assert.match(effects.map(({ message }) => message).join(), /fall from 3 to 1.*1 of its 3 copies.*min.insync.replicas=2 is not met/)
+  assert.match(effects.map(({ message }) => message).join(), /fall from 3 to 1.*1 of its 3 copies/)
+  await api.ask('PATCH', PATH, { settings: { 'min.insync.replicas': 2 } })
+  await assert.rejects(api.ask('PATCH', PATH, { replicas: 1 }), /min.insync.replicas=2 is not met/)
+  await eventually(async () => assert.equal(await reassign(0, [4], false), KAFKA_ERROR.invalidReplicaAssignment))
+  await api.ask('PATCH', PATH, { settings: { 'min.insync.replicas': 1 } })
 
-  assert.equal(await reassign(0, [4], false), KAFKA_ERROR.invalidReplicationFactor)
+  await eventually(async () => assert.equal(await reassign(0, [4], false), KAFKA_ERROR.invalidReplicationFactor))
   assert.equal(await reassign(0, [4]), KAFKA_ERROR.none)
   await untilCopies(1, 3)
   assert.equal(await factor(), 3)

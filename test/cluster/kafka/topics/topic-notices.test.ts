@@ -17,10 +17,8 @@ test('ignored configs, old timestamps, stray publishes and the lag of a view cau
   const publish = async (topic: string, qos: string) =>
     assert.equal(await (await ServerProcess.run(['pub', '-p', String(process.port), '-t', topic, '-q', qos, '-m', 'x'])).exited, 0)
   const orders = new TopicClient(wire, 'orders')
-  await orders.tryCreate(1, { ...BOUNDED, 'compression.type': 'zstd', 'min.insync.replicas': 2, 'retention.ms': 60_000 })
-  for (const text of ['is enforced only with', 'compression.type changes nothing', 'acknowledged by 1 of 1'])
-    await process.untilWritten(text)
-  assert.match(await (await fetch(`http://127.0.0.1:${process.httpPort}/health/ready`)).text(), /Kafka topic 'orders'/)
+  await orders.tryCreate(1, { 'compression.type': 'zstd', 'retention.ms': 60_000 })
+  await process.untilWritten('compression.type changes nothing')
   assert.equal(await orders.produce(0, ['old']), 0)
   await process.untilWritten('further from the present than retention.ms')
 
@@ -41,9 +39,11 @@ test('ignored configs, old timestamps, stray publishes and the lag of a view cau
   await process.untilWritten('overstate the lag of a view')
 })
 
-test('kafka.strict_topic_configs enforces timestamp bounds', async (context) => {
-  const { kafkaPort } = await startKafkaNode(context, { settings: ['kafka.strict_topic_configs=true'] })
-  const orders = await new TopicClient(await WireClient.connect(context, kafkaPort), 'orders').create(1, BOUNDED)
+test('timestamp bounds are enforced, and one node refuses min.insync.replicas=2', async (context) => {
+  const { kafkaPort } = await startKafkaNode(context)
+  const orders = new TopicClient(await WireClient.connect(context, kafkaPort), 'orders')
+  assert.equal((await orders.tryCreate(1, { 'min.insync.replicas': 2 })).error, KAFKA_ERROR.invalidConfig)
+  await orders.create(1, BOUNDED)
   assert.equal(await orders.produce(0, ['old']), -KAFKA_ERROR.invalidTimestamp)
   assert.equal(await orders.produce(0, [{ value: 'new', timeMs: Date.now() }]), 0)
 })

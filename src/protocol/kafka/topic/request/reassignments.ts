@@ -8,6 +8,7 @@ import { array, bool, int16, int32, list, nullableArray, nullableList, nullableS
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { authorizeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
+import { ignoredConfigs } from '../setting/ignored-configs.ts'
 import { hasPartition, type KafkaTopic, notForShared, OFFSETS_TOPIC_USE } from '../topic.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { checkAssignments, invalidAssignment } from './create-topics.ts'
@@ -115,7 +116,9 @@ function validate({ context, topics, brokers }: TopicDeps, topic: KafkaTopic, { 
   if (topic.shared !== undefined) return invalidAssignment(`'${topic.name}' cannot be reassigned: ${notForShared('reassignment')}.`)
   if (replicas === null) return isStandalone || topics.logOf(topic, index) === undefined ? NOT_IN_PROGRESS : undefined
   if (isStandalone && replicas.some((node) => node !== brokers.self)) return invalidAssignment(`Node ${brokers.self} is the only node.`)
-  return checkAssignments([replicas])
+  const settings = topics.byId(topic.id)?.settings ?? {}
+  const unmet = ignoredConfigs(settings, replicas.length, context.config()).get('min.insync.replicas')
+  return checkAssignments([replicas]) ?? (unmet === undefined ? undefined : invalidAssignment(`${unmet}.`))
 }
 
 /** Creates the logs of empty partitions, because only a log has an assignment. */

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the configs of a topic that ask for something that does not happen (D-3082).
+// Finds the configs of a topic that ask for something that does not happen (D-3941).
 import type { Config } from '#base/config/schema'
-import { GUARANTEES, TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
+import { TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
 
 /** Every batch is synced before it is acknowledged. */
 const ALWAYS_MET: ReadonlySet<string> = new Set(['flush.messages', 'flush.ms'])
+
+/** These promise something about durability or disk space, so they are refused where they do not hold. The others only tune Kafka. */
+export const GUARANTEES: ReadonlySet<string> = new Set(['min.insync.replicas', 'remote.storage.enable'])
 
 /** The reasons by config name. `voters` is the number of replicas that each partition has. */
 export function ignoredConfigs(settings: TopicOverrides, voters: number, config: Config): ReadonlyMap<string, string> {
@@ -25,7 +28,8 @@ function reasonOf(name: string, value: string, voters: number, config: Config): 
       ? `${name}=${value} is not met, because a write is acknowledged by ${quorum} of ${voters} replicas`
       : undefined
   }
-  if (name in GUARANTEES) return config.kafka.strictTopicConfigs ? undefined : `${name} is enforced only with kafka.strict_topic_configs`
+  if (name === 'remote.storage.enable')
+    return `${name} moves nothing off the disks; give the topic an archive in its topic settings instead`
   if (name.startsWith('compression.')) return `${name} changes nothing, because batches keep their producer's compression`
   return setting?.effect === undefined ? `${name} is known for Kafka's tools, and changes nothing` : undefined
 }

@@ -52,6 +52,9 @@ function setting(
   }
 }
 
+const timestampBound = (name: string, effect: string): TopicSetting =>
+  setting(long(0n), LONG_MAX, `log.message.timestamp.${name}.max.ms`, effect)
+
 const EFFECTIVE = {
   'cleanup.policy': setting(
     listLike(/^(compact|delete)$/, 'compact, delete or both'),
@@ -72,6 +75,9 @@ const EFFECTIVE = {
     'message.max.bytes',
     'Largest batch of messages, as its producer has compressed it.',
   ),
+  'message.timestamp.after.max.ms': timestampBound('after', 'How far in the future a timestamp may be.'),
+  'message.timestamp.before.max.ms': timestampBound('before', 'How far in the past a timestamp may be.'),
+  'message.timestamp.difference.max.ms': timestampBound('difference', 'The default of both timestamp bounds.'),
   'message.timestamp.type': setting(
     oneOf('CreateTime', 'LogAppendTime'),
     'CreateTime',
@@ -85,6 +91,7 @@ const EFFECTIVE = {
     'A partition is compacted when this part of its bytes is new.',
   ),
   'min.compaction.lag.ms': setting(long(0n), 0, 'log.cleaner.min.compaction.lag.ms', 'Younger messages are not compacted.'),
+  'min.insync.replicas': setting(int(1n), 1, 'min.insync.replicas', 'At most a quorum of the replicas, which every write waits for.'),
   'retention.bytes': setting(long(), -1, 'log.retention.bytes', 'Bytes that each partition keeps at least; -1 for no limit.'),
   'retention.ms': setting(
     long(-1n),
@@ -131,18 +138,7 @@ const STORED_ONLY = {
   'unclean.leader.election.enable': setting(flag, false, 'unclean.leader.election.enable'),
 }
 
-const timestampBound = (name: string, effect: string): TopicSetting =>
-  setting(long(0n), LONG_MAX, `log.message.timestamp.${name}.max.ms`, `With kafka.strict_topic_configs: ${effect}`)
-
-/** Configs that promise something about stored messages, and hold only under a condition. */
-export const GUARANTEES = {
-  'message.timestamp.after.max.ms': timestampBound('after', 'how far in the future a timestamp may be.'),
-  'message.timestamp.before.max.ms': timestampBound('before', 'how far in the past a timestamp may be.'),
-  'message.timestamp.difference.max.ms': timestampBound('difference', 'the default of both timestamp bounds.'),
-  'min.insync.replicas': setting(int(1n), 1, 'min.insync.replicas', 'Holds up to a quorum of the replicas, which every write waits for.'),
-}
-
-const ALL = { ...EFFECTIVE, ...GUARANTEES, ...STORED_ONLY }
+const ALL = { ...EFFECTIVE, ...STORED_ONLY }
 
 /** Sorted by name. */
 export const TOPIC_SETTINGS: ReadonlyMap<string, TopicSetting> = new Map(Object.entries(ALL).sort(([a], [b]) => (a < b ? -1 : 1)))
@@ -177,7 +173,7 @@ export function produceRulesOf(overrides: TopicOverrides, config: Config): Produ
   const boundOf = (side: string): number =>
     Number(overrides[`message.timestamp.${side}.max.ms`] ?? effectiveValue(overrides, 'message.timestamp.difference.max.ms', config))
   const timestampBounds = { beforeMs: boundOf('before'), afterMs: boundOf('after') }
-  const isBounded = config.kafka.strictTopicConfigs && !hasAppendTime && Object.values(timestampBounds).some(Number.isSafeInteger)
+  const isBounded = !hasAppendTime && Object.values(timestampBounds).some(Number.isSafeInteger)
   const retentionMs = hasPolicy(overrides, 'delete', config) ? retentionMsOf(overrides) : undefined
   return {
     ...(isBounded && { timestampBounds }),

@@ -56,6 +56,23 @@ describe('changes of topics', () => {
     assert.equal(await alter('min.insync.replicas=3', 5), KAFKA_ERROR.none)
   })
 
+  it('refuse a guarantee that would not hold, also if the replication factor falls below it', async () => {
+    const { changes, table } = (await topicNodes()).one
+    const { none, invalidConfig } = KAFKA_ERROR
+    const create = async (name: string, value: string) => errorOf(await changes.create({ name: 'orders', settings: set(name, value) }))
+    assert.deepEqual(
+      [await create('min.insync.replicas', '3'), await create('remote.storage.enable', 'true')],
+      [invalidConfig, invalidConfig],
+    )
+    assert.equal(await create('min.insync.replicas', '2'), none)
+    assert.equal(errorOf(await changes.alter('orders', [], { factor: 1 })), invalidConfig)
+    assert.equal(errorOf(await changes.alter('orders', set('compression.type', 'zstd'))), none)
+
+    const stored = { 'min.insync.replicas': '3' }
+    await table.change('old', () => ({ id: '1'.repeat(32), partitionCount: 1, settings: stored }))
+    assert.equal(errorOf(await changes.alter('old', set('retention.ms', '5'))), none, 'an earlier release has stored the value')
+  })
+
   it('keep the model when all settings are replaced', async () => {
     const { changes, table } = (await topicNodes(configOf('kafka.default_model=shared'))).one
     await changes.create({ name: 'orders' })
