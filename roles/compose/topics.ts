@@ -82,7 +82,6 @@ export function composeTopics(
     settings,
     (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row),
     storageChanges(handovers, placementsOf),
-    (row) => broker.guards.exemptionOf(row),
   )
   const estimator = new LossEstimator(ports.clock, engine)
   const ofProtocols = broker.protocols.flatMap(({ changeHolder }) => changeHolder ?? [])

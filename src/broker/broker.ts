@@ -323,8 +323,7 @@ export class Broker implements Component {
 
   #warnOfMissedRules(): void {
     const open = this.protocols.flatMap(({ name, frontend }) => (frontend === undefined || frontend.endpoints.length === 0 ? [] : name))
-    this.guards.exemptsKafka = open.includes('kafka') && !this.#config.kafka.validateSchemas
-    this.shared.scopes.warnOfMissedRules(open, this.guards.isInUse)
+    this.shared.scopes.warnOfMissedRules(open)
   }
 
   #countSessions(state: keyof SessionCounts): number {

@@ -188,7 +188,8 @@ export function composeShared(
       isOn: (kind) => operation.events.isOn(kind),
       tell: (kind, clientId, fields) => operation.events.emit(kind, clientId, fields),
     },
-    mayPublishDelayed: (message) => deferredPermissions.mayPublish('delayed', message),
+    mayPublishDelayed: (message) =>
+      scopes.deferred.obstacleTo(message.topic) === undefined ? deferredPermissions.mayPublish('delayed', message) : 'later',
     submitDelayed: (message, owner, tag) => scopes.deferred.submit(message, owner, tag),
     guardOf: guards.guardOf,
     onShareOpened: () => depths.sharedBacklogs.wake(),

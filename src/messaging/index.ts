@@ -29,7 +29,7 @@ export {
   REBUILD_COUNT_KEY,
 } from './directory/id-history.ts'
 export { MatchingLogs, startPositionIn } from './directory/matching-logs.ts'
-export type { GuardOf, MessageAuthor, OnInvalid, PayloadGuard, Shard } from './directory/shard.ts'
+export type { GuardOf, MessageAuthor, OnInvalid, PayloadGuard, PayloadProblem, Shard } from './directory/shard.ts'
 export { type OfflineLimit, ShardRouter } from './directory/shard-router.ts'
 export type { ShardSequences, ShardStore } from './directory/shard-store.ts'
 export { Handovers } from './handover/handovers.ts'

@@ -23,8 +23,11 @@ import type { EntryPoint } from './entry-point.ts'
 import { type FlowClient, FlowControl, type FlowDeps, type Pause, RECHECK_MS } from './flow-control.ts'
 import { PermissionCache, type ResourceKind } from './permission-cache.ts'
 
-/** The schema's action for an invalid payload. After 'dead-letter', the draft is the dead letter, and the caller publishes it. */
-export type PayloadVerdict = 'accept' | 'too-large' | Exclude<OnInvalid, 'count'>
+/**
+ * The schema's action for an invalid payload. After 'dead-letter', the draft is the dead letter, and the caller publishes it.
+ * 'unavailable': the schema cannot be used, and the publisher should try again.
+ */
+export type PayloadVerdict = 'accept' | 'too-large' | 'unavailable' | Exclude<OnInvalid, 'count'>
 
 /** After 'quota', the draft has lost its retain flag and may still be published. 'full': the tenant has used up its `stored_bytes`. */
 export type Verdict = PayloadVerdict | 'denied' | 'quota' | 'full'
@@ -45,6 +48,15 @@ export interface ScopeDeps extends FlowDeps, Pick<Messaging, 'router' | 'publish
   readonly deadlines: DeadlineWheel
   readonly spans: MessageSpans | undefined
 }
+
+interface Submission {
+  readonly message: OutgoingMessage
+  readonly target: Shard
+  readonly draft: Draft
+  readonly verdict: Verdict
+}
+
+const retriable = ({ problem }: Draft): AppendOutcome => ({ kind: 'rejected', reason: 'busy', problem })
 
 const DROPPED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 0 })
 const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
@@ -220,7 +232,7 @@ export class ClientScope implements Expiring {
 
   /** The part of `admit` that reads the payload, for a protocol that authorizes a whole batch with `may`. */
   validate(target: Shard, draft: Draft): PayloadVerdict {
-    return this.#validate(target, draft, this.#entry.validatesSchemas ? target.guard : undefined)
+    return this.#validate(target, draft, draft.isAcknowledged ? target.guard?.forAcknowledged : target.guard)
   }
 
   /** `validate` for a message that is addressed to several topics. Each schema runs once, and the first refusal counts. */
@@ -236,7 +248,12 @@ export class ClientScope implements Expiring {
 
   /** Whether `validate` can refuse anything. If not, a batch need not be unpacked. */
   inspectsPayloads(target: Shard): boolean {
-    return this.#entry.payloadBytesMax > 0 || (this.#entry.validatesSchemas && target.guard !== undefined)
+    return this.#entry.payloadBytesMax > 0 || target.guard !== undefined
+  }
+
+  /** Why the topic's schema refuses messages for now, for a caller that holds them back or answers before they are validated. */
+  obstacleTo(topic: string): string | undefined {
+    return this.target(topic).guard?.obstacle
   }
 
   /** The part of `validate` that also applies to a message without a topic. Returns the problem, if any. */
@@ -263,14 +280,22 @@ export class ClientScope implements Expiring {
    * is 'busy' at once, because the caller may have work for other topics behind it.
    */
   submit(message: OutgoingMessage, owner: PublishOwner | undefined, tag: number): LogId {
+    return this.#submit(this.#admitMessage(message), owner, tag)
+  }
+
+  #admitMessage(message: OutgoingMessage): Submission {
     const target = this.target(message.topic)
     const draft = Draft.of(message)
-    const verdict = this.admit(target, draft)
+    draft.isAcknowledged ||= this.#entry.kind === 'deferred'
+    return { message, target, draft, verdict: this.admit(target, draft) }
+  }
+
+  #submit({ message, target, draft, verdict }: Submission, owner: PublishOwner | undefined, tag: number): LogId {
     const isAdmitted = verdict === 'accept' || verdict === 'dead-letter' || (verdict === 'quota' && message.mustRetain !== true)
     if (isAdmitted && !this.#deps.publisher.isStoreFailing(draft.deadLetterShard ?? target, draft))
       return this.publish(target, draft, owner, tag)
     const invalid: AppendOutcome = this.#reports(verdict) ? { kind: 'rejected', reason: 'invalid', problem: draft.problem } : DROPPED
-    const refusal = verdict === 'quota' ? NOT_RETAINED : invalid
+    const refusal = verdict === 'quota' ? NOT_RETAINED : verdict === 'unavailable' ? retriable(draft) : invalid
     const outcome = isAdmitted || verdict === 'full' ? BUSY : refusal
     queueMicrotask(() => owner?.published(tag, outcome))
     return target.transient
@@ -278,6 +303,9 @@ export class ClientScope implements Expiring {
 
   /** `submit` for messages that each log must store all or none of. Resolves with their outcomes. */
   submitAll(messages: readonly OutgoingMessage[]): Promise<readonly AppendOutcome[]> {
+    const submissions = messages.map((message) => this.#admitMessage(message))
+    const waiting = submissions.find(({ verdict }) => verdict === 'unavailable')
+    if (waiting !== undefined) return Promise.resolve(messages.map(() => retriable(waiting.draft)))
     return new Promise((resolve) => {
       const outcomes = new Array<AppendOutcome>(messages.length)
       let left = messages.length
@@ -288,19 +316,18 @@ export class ClientScope implements Expiring {
       const owner = { published }
       if (left === 0) resolve(outcomes)
       this.#deps.publisher.together(() => {
-        for (const [tag, message] of messages.entries()) this.submit(message, owner, tag)
+        for (const [tag, submission] of submissions.entries()) this.#submit(submission, owner, tag)
       })
     })
   }
 
-  /** What `submit` would report about the payload, for a publisher that must be answered before its message is submitted. */
+  /** Why `submit` would refuse the payload for good, for a publisher that must be answered before its message is submitted. */
   precheck(message: OutgoingMessage): string | undefined {
     const target = this.target(message.topic)
     const draft = Draft.of(message)
     const { guard } = target
-    return this.#validate(target, draft, guard && this.#reports(guard.onInvalid) ? guard : undefined) === 'accept'
-      ? undefined
-      : draft.problem
+    const verdict = this.#validate(target, draft, guard && this.#reports(guard.onInvalid) ? guard : undefined)
+    return verdict === 'accept' || verdict === 'unavailable' ? undefined : draft.problem
   }
 
   // ---- flow control
@@ -479,7 +506,8 @@ export class ClientScope implements Expiring {
     const problem = guard.validate(topic, draft.retain, draft.bytes, draft.start, draft.end, draft.author)
     this.#client.chargeValidation?.(clock.monotonic() - startMs)
     if (problem === undefined || guard.onInvalid === 'count') return 'accept'
-    draft.problem = problem
+    draft.problem = typeof problem === 'string' ? problem : problem.obstacle
+    if (typeof problem !== 'string') return 'unavailable'
     if (guard.onInvalid === 'dead-letter') {
       const { shard, headers } = guard.deadLetter(topic, draft.headers, problem, draft.author)
       // A dead letter has at least QoS 1, so that it is stored, and no expiry of its own.

@@ -97,11 +97,11 @@ export class ClientScopes {
   }
 
   /** Logs each configured rule that misses one of the open `protocols`, once. */
-  warnOfMissedRules(protocols: readonly string[], hasSchemas: boolean): void {
+  warnOfMissedRules(protocols: readonly string[]): void {
     const before = this.#warned
     this.#warned = new Set()
     for (const protocol of protocols)
-      for (const [rule, key] of this.#entryOf(protocol).missedRules(this.#config, hasSchemas)) {
+      for (const [rule, key] of this.#entryOf(protocol).missedRules(this.#config)) {
         this.#warned.add(`${protocol} ${key}`)
         if (!before.has(`${protocol} ${key}`))
           this.#deps.logger.log('warn', 'a configured rule does not apply to an open protocol', { protocol, rule, advice: `set ${key}` })

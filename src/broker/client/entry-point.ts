@@ -15,7 +15,6 @@ export class EntryPoint {
   byteRate = 0
   /** 0 for no limit. */
   payloadBytesMax = 0
-  validatesSchemas = true
   detectsFlapping = false
 
   constructor(name: string, kind: EntryKind, traffic: EntryPointTraffic, config: Config) {
@@ -26,25 +25,23 @@ export class EntryPoint {
   }
 
   /** The only place where a rule depends on the protocol. Each exception keeps the meaning of a released key. */
-  reload({ limits, mqtt, kafka, security }: Config): void {
+  reload({ limits, mqtt, security }: Config): void {
     // A limit that is lowered must not discard what was acknowledged under the previous one.
     if (this.kind !== 'deferred') this.payloadBytesMax = limits.payloadBytesMax
     if (this.kind !== 'client') return
     const isMqtt = this.name === 'mqtt'
     this.messageRate = stricter(limits.clientMessageRate, isMqtt ? mqtt.maxMessageRate : 0)
     this.byteRate = stricter(limits.clientByteRate, isMqtt ? mqtt.maxByteRate : 0)
-    this.validatesSchemas = this.name !== 'kafka' || kafka.validateSchemas
     this.detectsFlapping = security.flapping.protocols.some((protocol) => protocol === this.name)
   }
 
   /** The configured rules that do not apply here, each with the key that would extend it. */
-  missedRules({ mqtt, security }: Config, hasSchemas: boolean): readonly (readonly [rule: string, key: string])[] {
+  missedRules({ mqtt, security }: Config): readonly (readonly [rule: string, key: string])[] {
     const hasOpenGroups = this.name === 'kafka' && security.aclDefault === 'deny' && !security.aclDefaultForGroups
     const rules = [
       [mqtt.maxMessageRate > 0 && this.messageRate === 0, 'mqtt.max_message_rate', 'limits.client_message_rate'],
       [mqtt.maxByteRate > 0 && this.byteRate === 0, 'mqtt.max_byte_rate', 'limits.client_byte_rate'],
       [security.flapping.enable && !this.detectsFlapping, 'security.flapping', 'security.flapping.protocols'],
-      [hasSchemas && !this.validatesSchemas, 'the schemas of topics', 'kafka.validate_schemas'],
       [hasOpenGroups, 'security.acl_default, for groups and transactional ids', 'security.acl_default_for_groups'],
     ] as const
     return rules.filter(([isMissed]) => isMissed).map(([, rule, key]) => [rule, key])

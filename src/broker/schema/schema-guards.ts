@@ -3,11 +3,10 @@
 import type { TopicRow } from '#base/config/topic-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { filterLevels, overlaps } from '#base/filter-relation'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
-import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard } from '#messaging'
+import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type PayloadProblem, type Shard } from '#messaging'
 import type { PayloadErrorReason } from '#schema'
 import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
@@ -29,8 +28,6 @@ export class SchemaGuards {
   readonly #counters: Counters
   readonly #guards = new Map<string, PayloadGuard>()
   #topics: readonly TopicRow[] = []
-  /** Whether Kafka producers can connect, and skip validation. */
-  exemptsKafka = false
 
   constructor(registry: SchemaRegistry, services: GuardServices) {
     this.#registry = registry
@@ -41,7 +38,7 @@ export class SchemaGuards {
       })
     const unchecked = services.metrics.counter(
       'robustmq_messages_unchecked_total',
-      'Messages accepted without validation, because the schema of their topic is missing or unusable.',
+      'Messages whose schema is missing or unusable. They are refused, unless on_invalid is count.',
     )
     this.#counters = { unchecked, malformed: counter('malformed'), mismatch: counter('mismatch'), limit: counter('limit') }
   }
@@ -53,19 +50,9 @@ export class SchemaGuards {
     this.#registry.setInUse(rows.flatMap(({ schema }) => schema ?? []))
   }
 
-  get isInUse(): boolean {
-    return this.#topics.length > 0
-  }
-
   /** The settings of the topics that use a schema. */
   usersOf(schema: string): readonly TopicRow[] {
     return this.#topics.filter((topic) => topic.schema === schema)
-  }
-
-  /** Says which publishers to these topics bypass their schema. The name of a Kafka topic has one level. */
-  exemptionOf({ filter, schema }: TopicRow): string | undefined {
-    if (schema === undefined || !this.exemptsKafka || !overlaps(filterLevels(filter), ['+'])) return undefined
-    return 'records of Kafka producers are not validated; set kafka.validate_schemas = true'
   }
 
   /** Throws conflict while topics have the schema. */
@@ -76,9 +63,10 @@ export class SchemaGuards {
   }
 
   warnings(): readonly string[] {
-    return this.#topics.flatMap(({ filter, schema = '' }) => {
+    return this.#topics.flatMap(({ filter, schema = '', onInvalid }) => {
       const obstacle = this.#registry.obstacleOf(schema)
-      return obstacle === undefined ? [] : [`messages of the topics '${filter}' are not checked: ${obstacle}`]
+      const effect = onInvalid === 'count' ? 'are not checked' : 'are refused'
+      return obstacle === undefined ? [] : [`messages of the topics '${filter}' ${effect}: ${obstacle}`]
     })
   }
 
@@ -95,6 +83,7 @@ export class SchemaGuards {
 class SchemaGuard implements PayloadGuard {
   readonly #schema: string
   readonly onInvalid: OnInvalid
+  readonly forAcknowledged: PayloadGuard
   readonly #registry: SchemaRegistry
   readonly #services: GuardServices
   readonly #counters: Counters
@@ -105,17 +94,25 @@ class SchemaGuard implements PayloadGuard {
     this.#registry = registry
     this.#services = services
     this.#counters = counters
+    const refuses = onInvalid === 'reject' || onInvalid === 'disconnect'
+    this.forAcknowledged = refuses ? new SchemaGuard(schema, 'dead-letter', registry, services, counters) : this
   }
 
-  validate(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined {
+  get obstacle(): string | undefined {
+    const reason = this.onInvalid === 'count' ? undefined : this.#registry.obstacleNow(this.#schema)
+    return reason && this.#unusable(reason)
+  }
+
+  validate(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): PayloadProblem | undefined {
     // An empty retained payload deletes the retained message.
     if (retain && start === end) return undefined
     const found = this.#registry.check(this.#schema, bytes, start, end)
     if (found === undefined) return undefined
     if (typeof found === 'string') {
       this.#counters.unchecked.add(1)
-      this.#services.refusals.log(author, UNCHECKED, { topic, schema: this.#schema, problem: found }, this.#schema)
-      return undefined
+      const isPublished = this.onInvalid === 'count'
+      this.#services.refusals.log(author, isPublished ? UNCHECKED : UNUSABLE, { topic, schema: this.#schema, problem: found }, this.#schema)
+      return isPublished ? undefined : { obstacle: this.#unusable(found) }
     }
     this.#counters[found.reason].add(1)
     const problem = found.problem.slice(0, PROBLEM_CHARACTERS_MAX)
@@ -133,8 +130,13 @@ class SchemaGuard implements PayloadGuard {
     if (clientId !== undefined) userProperties.push(['dlq-client', clientId])
     return { shard: shard(`$dlq/schema/${this.#schema}`), headers: Buffer.concat([headers, encodeMessageProperties({ userProperties })]) }
   }
+
+  #unusable(reason: string): string {
+    return `the schema '${this.#schema}' of the topic cannot be used: ${reason}`
+  }
 }
 
+const UNUSABLE = 'a message is refused: the schema of its topic cannot be used'
 const UNCHECKED = 'a message is published without validation: the schema of its topic cannot be used'
 const LOG_MESSAGES: Readonly<Record<OnInvalid, string>> = {
   reject: 'a message is refused: it does not fit the schema of its topic',

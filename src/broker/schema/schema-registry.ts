@@ -47,6 +47,7 @@ export interface AddOptions extends GivenNumbers {
 export const VERSIONS_CHECKED = 16
 /** A request holds its parsed schema, of up to 32 MiB, while it waits for earlier versions to be parsed. */
 const CONCURRENT_CHECKS = 2
+const MISSING = 'it does not exist'
 
 export class SchemaRegistry {
   readonly versions: SchemaVersions
@@ -134,7 +135,7 @@ export class SchemaRegistry {
   check(subject: string, bytes: Buffer, start: number, end: number): PayloadError | string | undefined {
     let first: PayloadError | undefined
     const versions = this.#subjects.get(subject)?.versions
-    if (versions === undefined) return 'the schema does not exist'
+    if (versions === undefined) return MISSING
     if (end - start > PAYLOAD_BYTES_MAX) return payloadError('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
     const id = frameIdOf(bytes, start, end)
     const named = id === undefined ? undefined : withId(versions, id)
@@ -157,7 +158,14 @@ export class SchemaRegistry {
     return first
   }
 
-  /** Why payloads are not checked; undefined when they are. */
+  /** What keeps `check` from answering. Compiles the versions without yielding, as `check` does. */
+  obstacleNow(subject: string): string | undefined {
+    const versions = this.#subjects.get(subject)?.versions.slice(0, VERSIONS_CHECKED)
+    if (versions === undefined) return MISSING
+    return versions.map((version) => this.compiled.now(version)).find((compiled) => typeof compiled === 'string')
+  }
+
+  /** Why payloads cannot be checked, as far as that is known without compiling. */
   obstacleOf(subject: string): string | undefined {
     const versions = this.#subjects.get(subject)?.versions
     if (versions === undefined) return `there is no schema '${subject}'`

@@ -38,15 +38,9 @@ const COMPATIBILITY = z
   )
 
 const TOPICS = z
-  .array(
-    z.object({
-      filter: z.string(),
-      onInvalid: ON_INVALID,
-      exemption: z.string().optional().describe('Which publishers bypass the schema.'),
-    }),
-  )
+  .array(z.object({ filter: z.string(), onInvalid: ON_INVALID }))
   .describe('What it is for: filters of settings of topics, in the order in which they count.')
-const PROBLEM = z.string().optional().describe('Why payloads are not checked on the node that answers.')
+const PROBLEM = z.string().optional().describe('Why the node that answers cannot check payloads, and refuses them.')
 
 const SUMMARY = z
   .object({
@@ -250,9 +244,7 @@ function summaryOf(subject: Subject, registry: SchemaRegistry, guards: SchemaGua
 
 function standingOf({ name, compatibility }: Subject, registry: SchemaRegistry, guards: SchemaGuards) {
   const problem = registry.obstacleOf(name)
-  const topics = guards
-    .usersOf(name)
-    .map((row) => ({ filter: row.filter, onInvalid: row.onInvalid ?? 'reject', exemption: guards.exemptionOf(row) }))
+  const topics = guards.usersOf(name).map((row) => ({ filter: row.filter, onInvalid: row.onInvalid ?? 'reject' }))
   return { compatibility, topics, ...(problem !== undefined && { problem }) }
 }
 

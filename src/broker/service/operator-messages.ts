@@ -84,7 +84,7 @@ export class OperatorMessages implements MessageClient {
       )
     if (outcome.kind === 'rejected' && outcome.reason === 'invalid') throw new PlatformError(ERROR_CODES.invalid, outcome.problem)
     if (outcome.kind === 'rejected')
-      throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${outcome.reason}; try again`)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${outcome.problem ?? outcome.reason}; try again`)
     if (outcome.kind === 'unknown') throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the message may or may not be stored')
   }
 

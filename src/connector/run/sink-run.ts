@@ -64,6 +64,8 @@ export interface RunCounters {
 /** How a source's messages enter the broker: the part of a `ClientScope` that sources use. */
 export interface SourceScope extends MarkedScope {
   readonly submit: SubmitMessage
+  /** Why the topic's schema refuses messages for now. */
+  obstacleTo(topic: string): string | undefined
 }
 
 export interface RunServices {

@@ -37,6 +37,8 @@ export class SourceRun implements Run {
   readonly #waits: RetryWaits
   #working: Promise<void> | undefined
   /** The current attempt has had a healthy connection. */
+  /** The topic whose unusable schema has refused a message. Later messages wait too, or each redelivery would store them again. */
+  #blockedTopic: string | undefined
   #hasWorked = false
   #written = 0
   #filtered = 0
@@ -136,6 +138,9 @@ export class SourceRun implements Run {
 
   /** Why nothing can be stored. A rate only slows the source down. */
   #alarm(): string | undefined {
+    const obstacle = this.#blockedTopic === undefined ? undefined : this.#scope.obstacleTo(this.#blockedTopic)
+    if (obstacle !== undefined) return obstacle
+    this.#blockedTopic = undefined
     const refusal = this.#scope.refusal()
     return refusal !== undefined && this.#scope.gate() === 'rate' ? undefined : refusal
   }
@@ -166,7 +171,7 @@ export class SourceRun implements Run {
       published: (tag, outcome) => {
         this.#waiting--
         const refusal = receiver.refused && refusalOf(outcome)
-        if (refusal === undefined) receiver.settled(tag, this.#isSafe(outcome))
+        if (refusal === undefined) receiver.settled(tag, this.#isSafe(outcome), outcome.kind === 'rejected' ? outcome.problem : undefined)
         else receiver.refused?.(tag, refusal)
       },
     }
@@ -234,7 +239,10 @@ export class SourceRun implements Run {
       this.#scope.charge(1, payload.length, payload.length + headers.length)
       // Other sources acknowledge the message to a system that then deletes it.
       const qosFloor = this.ingest === undefined ? 1 : 0
-      return this.#scope.submit({ topic, qos, qosFloor, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
+      if (this.ingest === undefined && this.#scope.obstacleTo(topic) !== undefined) this.#blockedTopic = topic
+      const isAcknowledged = receiver.refused === undefined
+      const outgoing = { topic, qos, qosFloor, retain, publisher, expiryMs, sequence, headers, payload, author, isAcknowledged } as const
+      return this.#scope.submit(outgoing, owner, tag)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       // A message that becomes a dead letter is stored too.

@@ -50,7 +50,8 @@ export class MarkedWriter {
     const refused: Refusal[] = []
     for (const [index, outcome] of (await scope.submitAll(messages)).entries()) {
       if (outcome.kind === 'appended') continue
-      if (outcome.kind === 'unknown' || outcome.reason !== 'invalid') return `the log of '${messages[index]?.topic}' does not accept writes`
+      if (outcome.kind === 'unknown' || outcome.reason !== 'invalid')
+        return (outcome.kind === 'rejected' && outcome.problem) || `the log of '${messages[index]?.topic}' does not accept writes`
       refused.push({ index, reason: outcome.problem })
     }
     return refused

@@ -57,13 +57,13 @@ export interface LogDescription {
 export type AppendOutcome =
   /** `positions` has that of each record, if a split or a handover has divided the batch between logs. */
   | { readonly kind: 'appended'; readonly basePosition: Position; readonly positions?: readonly Position[] }
-  /** Definitely not stored. 'too-large' and 'limit' are not retriable. */
-  | { readonly kind: 'rejected'; readonly reason: 'busy' | 'stopping' | 'too-large' | 'limit' | 'removed' }
+  /** Definitely not stored. 'too-large' and 'limit' are not retriable. `problem` may explain the reason. */
+  | { readonly kind: 'rejected'; readonly reason: 'busy' | 'stopping' | 'too-large' | 'limit' | 'removed'; readonly problem?: string }
   /**
    * An idempotent producer's record was not stored. 'sequence': there is a gap, or the record predates the deduplication window.
    * 'producer-epoch': the producer was fenced. 'transaction-state': a transactional record outside a transaction, or the reverse.
    */
-  | { readonly kind: 'rejected'; readonly reason: 'sequence' | 'producer-epoch' | 'transaction-state' }
+  | { readonly kind: 'rejected'; readonly reason: 'sequence' | 'producer-epoch' | 'transaction-state'; readonly problem?: undefined }
   /** The payload failed schema validation before it reached a log. */
   | { readonly kind: 'rejected'; readonly reason: 'invalid'; readonly problem: string }
   /** May or may not become committed. */

@@ -45,8 +45,8 @@ export interface DelayedPublish extends DelayedMessage {
 
 type ScheduleOutcome = { readonly kind: 'scheduled'; readonly key: DelayedKey } | Exclude<AppendOutcome, { kind: 'appended' }>
 
-/** Whether the author is still authorized to publish the message. */
-export type DelayedPermission = (message: DelayedMessage) => boolean | Promise<boolean>
+/** Whether the author is still authorized to publish the message. 'later': its topic accepts none for now. */
+export type DelayedPermission = (message: DelayedMessage) => boolean | 'later' | Promise<boolean>
 
 /** Placeholder log id for a message that is not in a log yet. */
 export const DELAYED_LOG: LogId = -1
@@ -247,8 +247,9 @@ export class DelayedMessages {
     })
     // ACL rules do not cover internal topics: their protocol has authorized the message.
     const verdicts = await Promise.all(messages.map(({ message }) => isInternalTopic(message.topic) || this.#mayPublish(message)))
-    const allowed = messages.filter((_, at) => verdicts[at])
-    if (allowed.length < messages.length) await this.#drop(messages.filter((_, at) => !verdicts[at]))
+    const allowed = messages.filter((_, at) => verdicts[at] === true)
+    if (verdicts.includes('later')) this.#duty.retryLater()
+    if (verdicts.includes(false)) await this.#drop(messages.filter((_, at) => !verdicts[at]))
     const atMostOnce = allowed.filter(({ message }) => message.qos === 0)
     const exactlyOnce = allowed.filter(({ message }) => message.qos > 0)
     const taken = atMostOnce.length === 0 ? [] : await this.#meta.take(atMostOnce.map(({ key }) => key))

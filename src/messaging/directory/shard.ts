@@ -46,13 +46,17 @@ export interface MessageAuthor {
   readonly userName?: string | undefined
 }
 
+/** Why a message must not be published: how it violates its schema, or the obstacle that keeps it from being validated for now. */
+export type PayloadProblem = string | { readonly obstacle: string }
+
 export interface PayloadGuard {
   readonly onInvalid: OnInvalid
-  /**
-   * Validates the payload `bytes[start, end)`. Returns the reason if the message must not be published. Violations are always counted
-   * and reported.
-   */
-  validate(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined
+  /** The guard for a message whose publisher cannot be told of a refusal. It dead-letters what this one refuses. */
+  readonly forAcknowledged: PayloadGuard
+  /** Why messages are refused until the schema is repaired. Undefined while it is usable. */
+  readonly obstacle: string | undefined
+  /** Validates the payload `bytes[start, end)`. Violations are always counted and reported. */
+  validate(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): PayloadProblem | undefined
   /** The dead-letter shard for an invalid message, and headers that carry the reason. */
   deadLetter(topic: string, headers: Buffer, problem: string, author: MessageAuthor): { readonly shard: Shard; readonly headers: Buffer }
 }

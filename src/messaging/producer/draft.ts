@@ -26,6 +26,8 @@ export interface OutgoingMessage {
   readonly author?: MessageAuthor | undefined
   /** See `Draft.mark`. */
   readonly mark?: OriginMark | undefined
+  /** See `Draft.isAcknowledged`. */
+  readonly isAcknowledged?: boolean
 }
 
 /** Validates and publishes a message, and returns its log. `owner` receives the outcome under `tag`. */
@@ -56,6 +58,8 @@ export class Draft {
   start = 0
   end = 0
   author = UNKNOWN_AUTHOR
+  /** The publisher cannot be told of a refusal, so a message that its schema refuses becomes a dead letter. */
+  isAcknowledged = false
   /** Set by validation: why the message was not accepted. */
   problem = ''
   /** Set by validation when it has turned the message into a dead letter for this shard. */
@@ -75,6 +79,7 @@ export class Draft {
     draft.end = payload.length
     draft.author = author
     draft.mark = message.mark
+    draft.isAcknowledged = message.isAcknowledged === true
     return draft
   }
 

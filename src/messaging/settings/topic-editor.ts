@@ -38,8 +38,6 @@ export interface StorageChanges {
 }
 
 interface Review extends EditOutcome {
-  /** Reported with the result only, because they need no confirmation. */
-  readonly notices?: readonly Effect[]
   readonly prepare?: () => Promise<void> | undefined
   readonly complete?: () => Promise<readonly Effect[]> | undefined
 }
@@ -49,17 +47,9 @@ export class TopicEditor {
   readonly #meta: Pick<TenantMeta, 'topicSettings'>
   readonly #settings: TopicSettings | undefined
   readonly #validate: RowValidator | undefined
-  readonly #noticeOf: ((row: PolicyRow) => string | undefined) | undefined
 
   /** A meta-only node has no `settings`. It stores a change as it is, and the engines hold its side effects when they see it. */
-  constructor(
-    meta: Pick<TenantMeta, 'topicSettings'>,
-    settings?: TopicSettings,
-    validate?: RowValidator,
-    storage?: StorageChanges,
-    noticeOf?: (row: PolicyRow) => string | undefined,
-  ) {
-    this.#noticeOf = noticeOf
+  constructor(meta: Pick<TenantMeta, 'topicSettings'>, settings?: TopicSettings, validate?: RowValidator, storage?: StorageChanges) {
     this.#storage = storage
     this.#meta = meta
     this.#settings = settings
@@ -108,7 +98,7 @@ export class TopicEditor {
       if (!(await this.#meta.topicSettings.replace(name, previous, outcome.entry))) continue
       // The change is made. If its record fails, the engines write it.
       await this.#settings?.record().catch(ignoreFailure)
-      return { entry: outcome.entry, effects: [...effects, ...(outcome.notices ?? []), ...((await outcome.complete?.()) ?? [])] }
+      return { entry: outcome.entry, effects: [...effects, ...((await outcome.complete?.()) ?? [])] }
     }
   }
 
@@ -128,10 +118,8 @@ export class TopicEditor {
       throw new PlatformError(ERROR_CODES.quotaExceeded, `${HOLDS_MAX} changes are held already; confirm some with robustmq ctl changes`)
     const previous = settings.policyOf(before)
     const forced = isForced ? (row ?? previous.inputs.rows.find((one) => one.name === name))?.filter : undefined
-    const notice = row && this.#noticeOf?.(row)
     return {
       entry,
-      notices: notice ? [{ kind: 'notice', message: `topics '${row.filter}': ${notice}` }] : [],
       effects: [...effects, ...(this.#storage?.preview(previous, policy, isForced) ?? [])],
       prepare: () => this.#storage?.prepare(previous, policy),
       complete: () => this.#storage?.complete(previous, policy, forced),

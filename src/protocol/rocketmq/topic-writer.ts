@@ -71,5 +71,5 @@ export function failureOf(outcome: Exclude<AppendOutcome, { kind: 'appended' }>)
   if (outcome.reason === 'invalid') return new StatusError('BAD_REQUEST', `invalid message: ${outcome.problem}`)
   if (outcome.reason === 'too-large')
     return new StatusError('MESSAGE_BODY_TOO_LARGE', "the message exceeds the size limit of its topic's log")
-  return new StatusError('HA_NOT_AVAILABLE', `the message was not stored: ${outcome.reason}`)
+  return new StatusError('HA_NOT_AVAILABLE', `the message was not stored: ${outcome.problem ?? outcome.reason}`)
 }

@@ -97,9 +97,4 @@ test("Confluent's serializers", { skip: WITHOUT_RECENT_PYTHON || withoutPackage(
     })
     assert.equal(response.status, 403)
   })
-
-  await context.test('assigning a schema to a Kafka topic says that producers are exempt', async () => {
-    const reply = await api.ask('PUT', '/topic-settings/orders', { settings: { filter: 'python-avro', schema: 'python-avro-value' } })
-    assert.match(JSON.stringify(reply), /set kafka.validate_schemas = true/)
-  })
 })

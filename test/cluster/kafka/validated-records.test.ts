@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// With kafka.validate_schemas, every kind of reader gets exactly the valid records, also from batches that lost some or all of theirs.
+// On a topic with a schema, every kind of reader gets exactly the valid records, also from batches that lost some or all of theirs.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import kafkajs from 'kafkajs'
@@ -22,7 +22,7 @@ for record in itertools.islice(consumer, 4): print(record.value.decode())`
 test('invalid records are refused or dead-lettered, and their neighbours keep their offsets', async (context) => {
   const node = await startKafkaNode(context, {
     config: topicWith('readings', 'dead-letter') + topicWith('strict', 'reject'),
-    settings: ['kafka.validate_schemas=true', 'kafka.cluster_admins=ANONYMOUS', `admin.password=${PASSWORD}`],
+    settings: ['kafka.cluster_admins=ANONYMOUS', `admin.password=${PASSWORD}`],
   })
   const api = await ConnectorApi.login(node.process.httpPort)
   await api.ask('POST', '/schemas/number', { type: 'json', schema: '{"type": "number"}' })

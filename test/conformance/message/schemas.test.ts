@@ -32,9 +32,9 @@ async function change(method: string, path: string, body?: unknown): Promise<voi
 
 const schemaWith = (temp: string): object => ({ type: 'json', schema: `{"properties": {"temp": {"type": "${temp}"}}}` })
 
-test('a schema can be created after the settings that refer to it', async () => {
+test('a topic refuses messages until the schema that its settings name is created', async () => {
   const client = await broker.client()
-  assert.equal(await client.publish('reject/early', MISFIT, { qos: 1 }), 0)
+  assert.equal(await client.publish('reject/early', VALID_PAYLOAD, { qos: 1 }), 0x97)
   const login = await ask('POST', '/login', { username: 'admin', password: PASSWORD })
   token = (JSON.parse(login.text) as { readonly token: string }).token
   await change('POST', '/schemas/reading', schemaWith('number'))
@@ -57,12 +57,16 @@ for (const version of [4, 5] as const) {
       const watcher = await watch(`+/${name}`, '$dlq/schema/reading')
       const publisher = await broker.client({ version })
       const answers: number[] = []
-      for (const action of ['reject', 'drop', 'dead-letter', 'count'])
+      const refusal = (await broker.client({ version })).publish(`reject/${name}`, MISFIT, { qos })
+      if (version === 4 && qos > 0) await assert.rejects(refusal, /the connection was closed/)
+      else assert.equal(await refusal, qos > 0 ? INVALID : 0)
+      answers.push(await publisher.publish(`reject/${name}`, VALID_PAYLOAD, { qos }))
+      for (const action of ['drop', 'dead-letter', 'count'])
         answers.push(
           await publisher.publish(`${action}/${name}`, MISFIT, { qos }),
           await publisher.publish(`${action}/${name}`, VALID_PAYLOAD, { qos }),
         )
-      assert.deepEqual(answers, [version === 5 && qos > 0 ? INVALID : 0, 0, 0, 0, 0, 0, 0, 0])
+      assert.deepEqual(answers, [0, 0, 0, 0, 0, 0, 0])
       await publisher.publish(`free/${name}`, 'end', { qos: 2 })
       const messages = [...(await watcher.receiveUntil('end'))].filter(({ payload }) => payload !== 'end')
       const regular = messages.filter(({ topic }) => !topic.startsWith('$'))
@@ -126,7 +130,7 @@ test('a will is validated when it is published', async () => {
   ] as const) {
     const dying = await broker.client({ will: { topic: `${action}/${name}`, payload, qos: 1 } })
     dying.destroy()
-    if (action === 'dead-letter') assert.equal((await watcher.receive()).topic, '$dlq/schema/reading')
+    if (payload === MISFIT) assert.equal((await watcher.receive()).topic, '$dlq/schema/reading')
   }
   assert.equal((await watcher.receive()).payload, VALID_PAYLOAD)
 })

@@ -51,12 +51,6 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     risk: whenSetTo(true, 'access-widens', 'remote clients can send passwords without TLS'),
     text: 'Allow remote clients to use SASL PLAIN and OAUTHBEARER without TLS. SCRAM is always offered.',
   }),
-  validateSchemas: boolean({
-    default: false,
-    reload: true,
-    risk: whenSetTo(false, 'validation-ends', 'Kafka records no longer have to match the schema of their topic'),
-    text: 'Validate the values of produced records against the schema of their topic, as for the other protocols.',
-  }),
   clusterAdmins: texts({
     default: [],
     pattern: /^(?!User:|\*$).{1,1024}$/su,
@@ -114,8 +108,8 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
   strictTopicConfigs: boolean({
     default: false,
     reload: true,
-    risk: whenSetTo(false, 'validation-ends', 'timestamps are no longer checked'),
-    text: 'Enforce the timestamp bounds of topics, and refuse topic configs that would have no effect. Otherwise both cause warnings.',
+    risk: 'none',
+    text: 'Refuse the topic configs that only tune Apache Kafka, such as compression.type, instead of warning that they have no effect.',
   }),
   purgeOnLowDisk: boolean({
     default: true,

@@ -92,7 +92,7 @@ interface TopicsTextProps {
   readonly topics: SchemaBinding
 }
 
-function TopicsText({ schema, topics: { filter, onInvalid, exemption } }: TopicsTextProps) {
+function TopicsText({ schema, topics: { filter, onInvalid } }: TopicsTextProps) {
   const policy = labelOf(onInvalid, ON_INVALID)
   return (
     <div>
@@ -100,7 +100,6 @@ function TopicsText({ schema, topics: { filter, onInvalid, exemption } }: Topics
       <div class="muted small">
         An invalid message {onInvalid === 'dead-letter' ? <a href={linkTo(['topics', `$dlq/schema/${schema}`])}>{policy}</a> : policy}
       </div>
-      {exemption !== undefined && <div class="bad small">Exception: {exemption}</div>}
     </div>
   )
 }

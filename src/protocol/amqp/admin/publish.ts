@@ -57,6 +57,9 @@ export async function publish(deps: AdminDeps, vhost: string, given: AmqpMessage
   scope.charge(1, given.body.length, given.body.length + given.properties.length)
   const targets = queue !== undefined ? [queue] : topicSpace.targetsOf(authorizer, vhost, given, isMandatory)
   for (const target of targets) if (target.kind === 'destination' && target.refusal !== undefined) throw invalid('body', target.refusal)
+  for (const target of targets)
+    if (target.kind === 'destination' && target.obstacle !== undefined)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${target.obstacle}; try again`)
   if (targets.length === 0) return { outcome: 'unroutable', targets }
   const message = authorizer === undefined ? given : withTopicDenials(scope, vhost, withReplyAddress(given, undefined), targets)
   const outcome = await new Promise<EnqueueOutcome>((resolve) =>

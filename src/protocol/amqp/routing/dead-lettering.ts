@@ -284,7 +284,7 @@ export class DeadLettering implements Component, QueueOwner {
     }
     const exchange = this.#topology.catalog.exchange(source.vhost, message.exchange)
     try {
-      const all = exchange === undefined ? [] : this.#router.routeDeferred(exchange, message)
+      const all = exchange === undefined ? [] : this.#router.routeDeferred(exchange, message, 'dead-letter')
       const targets = all.filter((target) => target.kind !== 'queue' || !cycleQueues.has(target.name))
       if (targets.length < all.length) this.#warn(source, 'dropping dead letters that would return to a queue without having been rejected')
       return { message, targets, problem: all.length === 0 ? 'unroutable' : undefined }

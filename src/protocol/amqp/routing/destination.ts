@@ -10,6 +10,8 @@ export interface Destination {
   readonly kind: 'destination'
   /** Set if the destination will refuse the message that was routed to it, with the reason for its publisher. */
   readonly refusal?: string
+  /** Set if the destination will fail for a reason that passes, so that the message should be sent again. */
+  readonly obstacle?: string
   /** Set if the message will be routed again later: returns the exchange, and the message as it will be then. */
   readonly due?: () => readonly [Exchange, AmqpMessage]
   /**
@@ -24,9 +26,11 @@ export type Target = Queue | Destination
 /** Asked at each exchange that a message reaches. A result takes the place of the exchange's bindings. */
 export type ExchangeGate = (exchange: Exchange, message: AmqpMessage) => Destination | undefined
 
+export type DeferredKind = 'dead-letter' | 'due'
+
 export interface RouterExtensions {
-  /** The gate for dead letters and due messages, whose publisher has been answered long ago. */
-  deferredGate?: ExchangeGate
+  /** The gate for dead letters and due messages, whose publisher has been answered long ago. Only a dead letter can be held. */
+  deferredGate?(exchange: Exchange, message: AmqpMessage, kind: DeferredKind): Destination | undefined
   /** A destination that takes the message instead of the exchange's bindings, as for a message with a delay. */
   divert?(exchange: Exchange, message: AmqpMessage): Destination | undefined
   /** Resolves a routing key of the default exchange that names no queue. */

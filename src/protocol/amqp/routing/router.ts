@@ -12,7 +12,7 @@ import { type AmqpMessage, decodeMessage, encodeRecordHeaders } from '../message
 import type { Binding, Exchange, Queue, TopologyObject } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
 import { type BindingIndex, createBindingIndex } from './binding-index.ts'
-import type { Destination, ExchangeGate, RouterExtensions, Target } from './destination.ts'
+import type { DeferredKind, Destination, ExchangeGate, RouterExtensions, Target } from './destination.ts'
 import { routingKeysOf } from './extra-keys.ts'
 
 /** Bounds the time for which one message can occupy the event loop. A step is a binding, a trie node or a header byte. */
@@ -74,10 +74,10 @@ export class Router {
   }
 
   /** Routes a dead letter or a due message. A route that the gate refuses is left out; if it was the only one, this throws. */
-  routeDeferred(first: Exchange, message: AmqpMessage): readonly Target[] {
+  routeDeferred(first: Exchange, message: AmqpMessage, kind: DeferredKind): readonly Target[] {
     const refused: Destination[] = []
     const all = this.routeTo(first, message, (exchange) => {
-      const destination = this.#extensions.deferredGate?.(exchange, message)
+      const destination = this.#extensions.deferredGate?.(exchange, message, kind)
       if (destination?.refusal !== undefined) refused.push(destination)
       return destination
     })

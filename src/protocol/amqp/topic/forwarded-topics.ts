@@ -79,7 +79,7 @@ export class ForwardedTopics implements TopologyListener {
       const exchange = publisher === DELAYED_PUBLISHER ? this.#delayedByTopic.get(topic) : undefined
       if (exchange === undefined) return undefined
       const message = decodeMessage(headers, payload)
-      return { message, targets: this.#router.routeDeferred(exchange, message) }
+      return { message, targets: this.#router.routeDeferred(exchange, message, 'due') }
     }
     // The read has used a wider cover.
     if (this.all.size > COVER_MAX && !this.all.matches(topic)) return undefined

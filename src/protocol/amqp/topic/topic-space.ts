@@ -9,7 +9,7 @@ import { Draft, type Shard } from '#messaging'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { type AmqpContext, warn } from '../context.ts'
 import { type AmqpMessage, TOPIC_DENIAL } from '../message.ts'
-import { type Destination, discarding, publishOwnerOf, type Target } from '../routing/destination.ts'
+import { type DeferredKind, type Destination, discarding, publishOwnerOf, type Target } from '../routing/destination.ts'
 import { routingKeysOf } from '../routing/extra-keys.ts'
 import type { Router } from '../routing/router.ts'
 import { toTopicMessage } from './conversion.ts'
@@ -21,6 +21,7 @@ const ACKNOWLEDGED = discarding('stored')
 const DENIED = 'its publisher, or the client that declared its queue, may not publish to the topic'
 
 const refusing = (refusal: string): Destination => ({ ...discarding('full'), refusal })
+const failing = (obstacle: string): Destination => ({ ...discarding('failed'), obstacle })
 
 /** What becomes of a message at amq.topic. */
 interface Admission {
@@ -37,7 +38,9 @@ export class TopicSpace {
   constructor(context: AmqpContext, router: Router) {
     this.#context = context
     this.#router = router
-    router.extend({ deferredGate: (exchange, message) => (isTopicExchange(exchange) ? this.#admitDeferred(message) : undefined) })
+    router.extend({
+      deferredGate: (exchange, message, kind) => (isTopicExchange(exchange) ? this.#admitDeferred(message, kind) : undefined),
+    })
   }
 
   /**
@@ -60,7 +63,7 @@ export class TopicSpace {
       isTopicExchange(exchange) ? this.#admit(scope, client, message).diversion : undefined,
     )
     const refusal = this.#refusalOf(scope, client, targets)
-    return refusal === undefined ? targets : [refusing(refusal)]
+    return refusal === undefined ? targets : [refusal]
   }
 
   /** Applies RabbitMQ's topic permissions on any other topic exchange. As there, only the exchange that the client names counts. */
@@ -73,7 +76,7 @@ export class TopicSpace {
   }
 
   /** Follows a delayed message along today's bindings, so that its publisher learns now of a refusal that is already certain. */
-  #refusalOf(scope: ClientScope, client: TopicClient | undefined, targets: readonly Target[]): string | undefined {
+  #refusalOf(scope: ClientScope, client: TopicClient | undefined, targets: readonly Target[]): Destination | undefined {
     for (const target of targets) {
       const due = target.kind === 'destination' ? target.due?.() : undefined
       if (due === undefined) continue
@@ -82,21 +85,25 @@ export class TopicSpace {
       const [, message] = due
       authorize(client, message)
       const outgoing = toTopicMessage(message, 0)
-      const problem = this.#isTopic(outgoing.topic) ? scope.precheck(outgoing) : undefined
-      return problem && `invalid message: ${problem}`
+      if (!this.#isTopic(outgoing.topic)) return undefined
+      const obstacle = scope.obstacleTo(outgoing.topic)
+      if (obstacle !== undefined) return failing(obstacle)
+      const problem = scope.precheck(outgoing)
+      return problem === undefined ? undefined : refusing(`invalid message: ${problem}`)
     }
     return undefined
   }
 
-  #admitDeferred(message: AmqpMessage): Destination | undefined {
+  #admitDeferred(message: AmqpMessage, kind: DeferredKind): Destination | undefined {
     const { deferred } = this.#context.shared.scopes
-    if (((message.topicDenials ?? 0) & TOPIC_DENIAL.ownKeys) === 0) return this.#admit(deferred, undefined, message).diversion
+    if (((message.topicDenials ?? 0) & TOPIC_DENIAL.ownKeys) === 0)
+      return this.#admit(deferred, undefined, message, kind === 'due').diversion
     deferred.countDenial('publish')
     warn(this.#context, `a dead letter or delayed message does not enter amq.topic: ${DENIED}`, { key: message.routingKey })
     return refusing(DENIED)
   }
 
-  #admit(scope: ClientScope, client: TopicClient | undefined, message: AmqpMessage): Admission {
+  #admit(scope: ClientScope, client: TopicClient | undefined, message: AmqpMessage, isAcknowledged = false): Admission {
     authorize(client, message)
     const topics = routingKeysOf(message).map(swapSeparators)
     const targets = topics.filter((topic) => this.#isTopic(topic)).map((topic) => scope.target(topic))
@@ -104,9 +111,11 @@ export class TopicSpace {
     if (target === undefined) return {}
     const nowMs = this.#context.ports.clock.realtime()
     const draft = Draft.of(toTopicMessage(message, nowMs))
+    draft.isAcknowledged = isAcknowledged
     const verdict = scope.validateAll(targets, draft)
     if (verdict === 'accept') return target.topic === topics[0] ? { copy: this.#appending(scope, target, draft, nowMs) } : {}
     if (verdict === 'dead-letter') return { diversion: this.#appending(scope, target, draft, nowMs) }
+    if (verdict === 'unavailable') return { diversion: failing(draft.problem) }
     const problem = `invalid message: ${draft.problem}`
     if (verdict === 'disconnect' && client !== undefined) throw new AmqpError('PRECONDITION_FAILED', problem)
     return { diversion: verdict === 'drop' ? ACKNOWLEDGED : refusing(problem) }

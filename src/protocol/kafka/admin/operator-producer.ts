@@ -70,6 +70,8 @@ export async function produceBatch(
   const { error = KAFKA_ERROR.requestTimedOut, baseOffset = 0, message } = response?.topics[0]?.partitions[0] ?? {}
   if (error === KAFKA_ERROR.none) return { offset: baseOffset, deadLetters }
   if (INVALID.includes(error)) throw new RequestProblem([{ field: 'body', message: message ?? 'the record is invalid' }])
+  if (error === KAFKA_ERROR.notEnoughReplicas)
+    throw new PlatformError(ERROR_CODES.quotaExceeded, `the record was not stored: ${message}; try again`)
   throw new PlatformError(ERROR_CODES.outcomeUnknown, `the record may not have been stored: ${message ?? 'the request timed out'}`)
 }
 

@@ -58,6 +58,8 @@ export const RESOURCE_ALARM = retriable('the disk or the memory of this node is 
 export const RATE_QUOTA = retriable("earlier connections of the user have exceeded the tenant's quota message_rate or byte_rate")
 export const STORAGE_QUOTA = new BatchRefusal(KAFKA_ERROR.policyViolation, "the tenant's quota stored_bytes is reached")
 export const DEAD_LETTER_FAILED = retriable('the dead letter of an invalid record could not be stored')
+export const unusableSchema = (problem: string): BatchRefusal =>
+  new BatchRefusal(KAFKA_ERROR.notEnoughReplicas, 'the schema of its topic cannot be used', [], problem)
 export const NO_LOG = retriable('the log of the partition is not ready')
 export const EARLIER_BATCH_MISSING = retriable('an earlier batch of the producer was not stored, and has to come first')
 export const OUT_OF_ORDER = new BatchRefusal(

@@ -14,7 +14,7 @@ import { type KafkaRecordCursor, openRecords } from '../record/kafka-record-curs
 import { propertiesOf } from '../record/property-mapping.ts'
 import type { Caller } from '../service.ts'
 import { RECORD_ERRORS_MAX, unreadableRefusal } from './batch-check.ts'
-import { BatchRefusal, DEAD_LETTER_FAILED } from './batch-refusal.ts'
+import { BatchRefusal, DEAD_LETTER_FAILED, unusableSchema } from './batch-refusal.ts'
 
 interface Screening {
   readonly scope: ClientScope
@@ -61,8 +61,9 @@ class RecordScreen {
 
   *run(records: KafkaRecordCursor): Sliced<BatchRefusal | undefined> {
     while (this.#rejected.length < RECORD_ERRORS_MAX && records.next()) {
-      // A tombstone deletes its key, and has no payload.
-      if (!records.value.isNull) this.#check(records)
+      // A tombstone deletes its key, and has no payload. Without a key, a null value is an empty payload.
+      if (!records.value.isNull || records.key.isNull) this.#check(records)
+      if (this.#refusal?.error === KAFKA_ERROR.notEnoughReplicas) break
       if (this.#deadLetterBytes >= DEAD_LETTER_BYTES_MAX) yield* this.#awaitDeadLetters()
       yield
     }
@@ -82,6 +83,7 @@ class RecordScreen {
     if (verdict === 'dead-letter' && this.#refusal === undefined) this.#publishDeadLetter(records)
     if (verdict === 'disconnect') caller.close('a record does not fit the schema of its topic')
     if (verdict === 'drop' || verdict === 'dead-letter') this.removed.add(records.offsetDelta)
+    else if (verdict === 'unavailable') this.#refusal ??= unusableSchema(draft.problem)
     else {
       this.#rejected.push(records.offsetDelta)
       const error = verdict === 'too-large' ? KAFKA_ERROR.messageTooLarge : KAFKA_ERROR.invalidRecord

@@ -4,6 +4,7 @@
 import { messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { DutyClient, SessionRef } from '#contract/client/duty-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import { IMMEDIATELY } from '#contract/record/session-deadlines'
@@ -11,6 +12,8 @@ import { Duty } from '#messaging'
 
 /** Sessions that are settled concurrently. */
 const SETTLING_MAX = 1_000
+const UNSETTLED = 'the will message or expiry of a session is due and could not be settled, trying again'
+const FAILURE_LOG_MS = 10_000
 
 export interface SessionSettler {
   /** How long a will message without a delay is left to the broker that closed or opened its session. */
@@ -23,7 +26,8 @@ export interface SessionSettler {
 export class SessionDuties {
   readonly #duties: DutyClient
   readonly #settler: SessionSettler
-  readonly #logger: Logger
+  /** A missing schema can hold back thousands of will messages for a long time. */
+  readonly #failures: RateLimitedLog
   readonly #timers: Duty
   readonly #orphans: Duty
   /** By `nameOf`. A pass does not wait for these, so a will message whose log is unavailable delays no others. */
@@ -36,7 +40,7 @@ export class SessionDuties {
   constructor(duties: DutyClient, settler: SessionSettler, clock: Clock, logger: Logger) {
     this.#duties = duties
     this.#settler = settler
-    this.#logger = logger
+    this.#failures = new RateLimitedLog({ clock, logger }, 'warn', UNSETTLED, FAILURE_LOG_MS)
     this.#timers = new Duty(clock, duties.clock, {
       version: () => duties.sessionTimers.version(),
       rows: duties.rowsOf('timers'),
@@ -105,7 +109,7 @@ export class SessionDuties {
     if (this.#isStopped || this.#settling.has(name)) return
     const settled = this.#settler
       .settle(session)
-      .catch((error: unknown) => warnUnsettled(this.#logger, session, error))
+      .catch((error: unknown) => this.#failures.log({ client: session.clientId, error: messageOf(error) }))
       .finally(() => {
         this.#settling.delete(name)
         for (const resume of this.#waitingPasses.splice(0)) resume()
@@ -115,10 +119,7 @@ export class SessionDuties {
 }
 
 export const warnUnsettled = (logger: Logger, { clientId }: SessionRef, error: unknown): void =>
-  logger.log('warn', 'the will message or expiry of a session is due and could not be settled, trying again', {
-    client: clientId,
-    error: messageOf(error),
-  })
+  logger.log('warn', UNSETTLED, { client: clientId, error: messageOf(error) })
 
 /** Identifies one connection of a client. Neither a tenant nor a client id contains NUL. */
 export const nameOf = ({ tenant, clientId, epoch }: SessionRef): string => `${tenant}\0${clientId}\0${epoch}`

@@ -3,6 +3,8 @@
 // the sequence is released; after a crash in between, the repeated append is deduplicated. An in-memory log cannot deduplicate across
 // a crash, so there the message is removed first, and is delivered at most once.
 
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClientScope } from '#broker'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
@@ -14,7 +16,7 @@ import type { LogSet, ShardStore } from '#messaging'
 export type WillPermission = (session: SessionKey, will: Will) => boolean | Promise<boolean>
 
 export class WillPublisher {
-  readonly #scope: Pick<ClientScope, 'target' | 'submit'>
+  readonly #scope: Pick<ClientScope, 'target' | 'submit' | 'obstacleTo'>
   readonly #store: Pick<ShardStore, 'release'>
   readonly #durableLogs: LogSet
   readonly #meta: Pick<MetaClient, 'takeWill'>
@@ -22,7 +24,7 @@ export class WillPublisher {
   readonly #mayFire: WillPermission
 
   constructor(
-    scope: Pick<ClientScope, 'target' | 'submit'>,
+    scope: Pick<ClientScope, 'target' | 'submit' | 'obstacleTo'>,
     store: Pick<ShardStore, 'release'>,
     durableLogs: LogSet,
     meta: Pick<MetaClient, 'takeWill'>,
@@ -39,6 +41,8 @@ export class WillPublisher {
 
   /** Publishes and removes the will message stored in `session`. Resolves when both are committed. */
   async publishHeld(session: Session, will: Will): Promise<void> {
+    const obstacle = this.#scope.obstacleTo(will.topic)
+    if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.notReady, `the will on '${will.topic}' waits: ${obstacle}`)
     if (!(await this.#mayFire(session, will))) await this.#take(session)
     else if (this.#isDurable(this.logOf(will))) {
       const log = await this.#append(session, will)

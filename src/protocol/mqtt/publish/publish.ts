@@ -117,6 +117,7 @@ function answerVerdict(session: SessionCore, publish: PublishView, verdict: Excl
       // QoS 0 has no way to report the error, so the message is delivered but not retained.
       return publish.qos > 0 ? refusePublish(session, publish, REASON.quotaExceeded) : undefined
     case 'full':
+    case 'unavailable':
       return refusePublish(session, publish, REASON.quotaExceeded)
     case 'dead-letter':
       return undefined

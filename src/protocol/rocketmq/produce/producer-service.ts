@@ -121,6 +121,8 @@ export class ProducerService {
     const delayMs = deliveryTimestamp === undefined ? 0 : msOf(deliveryTimestamp) - this.#context.ports.clock.realtime()
     if (messageType !== MESSAGE_TYPE.transaction && delayMs <= 0) return { offset: await this.#writer.append(stored, caller.scope) }
     // A message that is appended later must be refused now, while its producer is waiting.
+    const obstacle = caller.scope.obstacleTo(stored.topic)
+    if (obstacle !== undefined) throw failureOf({ kind: 'rejected', reason: 'busy', problem: obstacle })
     const problem = caller.scope.precheck(outgoingOf(stored))
     if (problem !== undefined) throw failureOf({ kind: 'rejected', reason: 'invalid', problem })
     const refusal = caller.scope.metadataRefusal()

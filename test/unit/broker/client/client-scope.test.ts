@@ -72,6 +72,15 @@ test('only operators and connectors are told that a schema dropped their message
   )
 })
 
+test('one missing schema holds back a whole batch of marked messages, whose retry the log would drop as repeats', async () => {
+  const [clock, store] = [new HandClock(), new FakeShardStore()]
+  const { scopes } = scopeRig(clock, { topic: [{ filter: 'typed', schema: 'missing' }] }, store)
+  const outcomes = scopes.connector.submitAll([message('typed', '1'), message('plain', '2')])
+  clock.endTurn()
+  assert.equal(store.appends.length, 0)
+  assert.deepEqual(await outcomes, Array(2).fill({ kind: 'rejected', reason: 'busy', problem: 'it is missing' }))
+})
+
 test('a throttled publisher stays paused for an alarm that was raised meanwhile, and a consumer is not paused', async () => {
   const clock = new HandClock()
   const { open, alarms } = scopeRig(clock, { limits: { client_message_rate: 10 } })
@@ -165,10 +174,10 @@ test('a flapping client does not get others with the same label banned', () => {
 })
 
 test('a rule that misses an open protocol is logged once', () => {
-  const { scopes, lines } = scopeRig(new HandClock())
-  scopes.warnOfMissedRules(['mqtt', 'amqp'], true)
+  const { scopes, lines } = scopeRig(new HandClock(), { mqtt: { max_message_rate: 10 } })
+  scopes.warnOfMissedRules(['mqtt'])
   assert.deepEqual([...lines], [])
-  scopes.warnOfMissedRules(['mqtt', 'kafka'], true)
-  scopes.warnOfMissedRules(['mqtt', 'kafka'], true)
+  scopes.warnOfMissedRules(['mqtt', 'kafka'])
+  scopes.warnOfMissedRules(['mqtt', 'kafka'])
   assert.deepEqual(lines, ['a configured rule does not apply to an open protocol'])
 })

@@ -60,7 +60,14 @@ export function scopeRig(
   )
   const guardOf: GuardOf = (schema, onInvalid) => ({
     onInvalid,
-    validate: (_topic, _retain, bytes, start, end) => (bytes.toString('utf8', start, end).startsWith('bad') ? 'it is bad' : undefined),
+    get forAcknowledged() {
+      return guardOf(schema, onInvalid === 'reject' || onInvalid === 'disconnect' ? 'dead-letter' : onInvalid)
+    },
+    obstacle: schema === 'missing' ? 'it is missing' : undefined,
+    validate: (_topic, _retain, bytes, start, end) => {
+      if (schema === 'missing') return { obstacle: 'it is missing' }
+      return bytes.toString('utf8', start, end).startsWith('bad') ? 'it is bad' : undefined
+    },
     deadLetter: (_topic, headers) => ({ shard: router.shard(`$dlq/schema/${schema}`), headers }),
   })
   const router: ShardRouter = new ShardRouter(store, resolverOf(config.topic), guardOf)

@@ -254,7 +254,6 @@ test('an append receives the remaining timeout of its request', async () => {
 })
 
 const validating = (action: string) => ({
-  kafka: { validate_schemas: true },
   topic: [{ filter: 'orders', schema: 's', on_invalid: action }],
 })
 
@@ -269,6 +268,13 @@ for (const [action, error, stored] of [
     await answerAll()
     assert.deepEqual([await sent, appended], [error, stored])
   })
+
+test('a batch waits for a missing schema, and a null value without a key is no tombstone', async () => {
+  const { send, appended, answerAll } = rig(undefined, { topic: [{ filter: 'orders', schema: 'missing', on_invalid: 'drop' }] })
+  const sent = [send(sentBatch(['a'])), send(sentBatch([{ value: null }]))]
+  await answerAll()
+  assert.deepEqual([await Promise.all(sent), appended], [[notEnoughReplicas, notEnoughReplicas], []])
+})
 
 test('a batch is not stored unless its dead letters are', async () => {
   const { clock, send, appended, answerAll, topicLogs } = rig(undefined, validating('dead-letter'))
