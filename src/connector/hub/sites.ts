@@ -17,7 +17,8 @@ import { PartialBatches } from '../link/partial-batches.ts'
 import { lossProblems } from '../run/connector-health.ts'
 import type { ConnectorHost, Connectors } from '../run/connectors.ts'
 import type { Selection } from '../run/hold/filter-change.ts'
-import { cursorsOf, type SavedProgress } from '../run/progress-store.ts'
+import { ConnectorRetentionHolds } from '../run/hold/retention-holds.ts'
+import type { SavedProgress } from '../run/progress-store.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import { SharedScan } from './shared-scan.ts'
 import { connectorNameOf, readSiteEntry, type SiteEntry } from './site-entry.ts'
@@ -68,6 +69,7 @@ export class Sites implements Component {
   readonly #scan: SharedScan
   readonly #partialBatches: PartialBatches
   readonly #presence: SitePresence
+  readonly #retentionHolds: ConnectorRetentionHolds
   readonly #self: number
   readonly #nodes: ClusterQueryClient<SiteRequests>
   /** By site: the connection that is being admitted or served. `done` resolves once the site is released. */
@@ -87,6 +89,7 @@ export class Sites implements Component {
     this.#self = nodes.self
     this.#nodes = nodes.share<SiteRequests>('sites', { release: (site, run) => this.#release(site, run) })
     this.entries = host.tables.table('sites', readSiteEntry)
+    this.#retentionHolds = new ConnectorRetentionHolds(connectors, this.entries, host.kv, clock)
     this.#presence = new SitePresence(ports, {
       ...host,
       progress: connectors.progress,
@@ -173,11 +176,9 @@ export class Sites implements Component {
     alarms.report('site_silent', summarize(this.#presence.problems()))
   }
 
-  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
-    for (const [site, { down }] of [...this.entries.entries]) {
-      const saved = down.length === 0 ? undefined : await this.#connectors.progress.readStale(connectorNameOf(site))
-      for (const { filter, places } of saved === undefined ? [] : cursorsOf(saved.progress)) sink.offline(filter, new Map(places))
-    }
+  /** Covers connectors and links too, whose progress is stored with that of the sites. */
+  reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
+    return this.#retentionHolds.reportRetentionHolds(sink)
   }
 
   async #serve(client: EdgeClient, connection: LinkConnection): Promise<void> {

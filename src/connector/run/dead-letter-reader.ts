@@ -52,22 +52,34 @@ export class DeadLetterReader {
   /** The location of each dead letter by id, oldest first. */
   async locations(): Promise<ReadonlyMap<string, RecordLocation>> {
     const locations = new Map<string, RecordLocation>()
+    await this.scan(new Map(), (letter, log, position) => {
+      locations.delete(letter.id)
+      if (!letter.isCarried) locations.set(letter.id, { log, position })
+      if (locations.size > LETTERS_MAX) locations.delete(locations.keys().next().value as string)
+    })
+    return locations
+  }
+
+  /** Visits the dead letters and replay markers from `starts` on, in order. Resolves with the ends of the logs. */
+  async scan(
+    starts: ReadonlyMap<LogId, Position>,
+    visit: (entry: { readonly id: string; readonly isCarried: boolean }, log: LogId, position: Position) => void,
+  ): Promise<ReadonlyMap<LogId, Position>> {
     const logs = this.#store
       .logsOf(this.#topic)
       .filter(isDurable)
       .map(({ id }) => id)
     await requireKnown(this.#store, logs)
+    const ends = new Map<LogId, Position>()
     for (const log of logs) {
       const { first, end } = this.#store.extent(log)
-      await this.#read(log, first, end, (letter, position) => {
-        locations.delete(letter.id)
-        if (letter.isCarried) return true
-        locations.set(letter.id, { log, position })
-        if (locations.size > LETTERS_MAX) locations.delete(locations.keys().next().value as string)
+      ends.set(log, end)
+      await this.#read(log, Math.max(first, starts.get(log) ?? 0), end, (letter, position) => {
+        visit(letter, log, position)
         return true
       })
     }
-    return locations
+    return ends
   }
 
   /** The newest first. They are read one at a time, because a thousand whole payloads may not fit in memory. */

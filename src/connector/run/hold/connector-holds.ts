@@ -82,6 +82,16 @@ export class ConnectorHolds {
     ])
   }
 
+  /** The connectors that some broker's file defines. */
+  get fileSelections(): readonly (Selection & { readonly key: string })[] {
+    return [...this.#table.entries].flatMap(([key, { current, fileOf }]) => (fileOf === undefined ? [] : { key, ...current }))
+  }
+
+  /** The filters of the latest edit, which is recorded here first. */
+  currentFilters(key: string): readonly string[] {
+    return this.#table.entries.get(key)?.current.filters ?? []
+  }
+
   describe({ key, change }: KeyedChange): HeldChange {
     const { id, changedMs, filters, backlog } = change
     return { id, summary: summaryOf(key, change), changedMs, effects: [heldLoss(key, filters, backlog)] }
@@ -93,7 +103,7 @@ export class ConnectorHolds {
 
   /** Whether a removed filter is held, or has returned in an edit that its owner has yet to see. Call `sync` first. */
   keeps(key: string, filter: string): boolean {
-    return isCovered(filter, [...(this.#table.entries.get(key)?.current.filters ?? []), ...this.#heldFilters(key)])
+    return isCovered(filter, [...this.currentFilters(key), ...this.#heldFilters(key)])
   }
 
   /** Called by the node that is about to run a connector or site. Its file then decides. */
