@@ -6,6 +6,7 @@ import type { Config } from '#base/config/schema'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import type { TopicSettingsClient, TopicTable } from '#contract/client/topic-settings-client'
 import { parseIntakeName } from '#contract/record/external-record'
+import { TopicSettings } from '#messaging'
 import { MetaService } from '#meta'
 import type { NodeArchives } from '../../../roles/compose/archives.ts'
 import { parsePackName } from '../../../src/engine/archive/pack-name.ts'
@@ -194,3 +195,11 @@ export const settingsOf = ({ components }: BrokerProgram): TopicSettingsClient =
     components.find((component) => component instanceof MetaService),
     'a node has the meta service',
   ).defaultTenant.topicSettings
+
+/** Lets the side effects of earlier changes act. False if none was held. */
+export async function confirmHolds({ components }: BrokerProgram): Promise<boolean> {
+  const settings = components.find((component) => component instanceof TopicSettings)
+  const holds = settings?.holds ?? []
+  for (const { id } of holds) await settings?.release(id)
+  return holds.length > 0
+}

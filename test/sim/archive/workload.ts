@@ -6,7 +6,7 @@ import type { TopicTable } from '#contract/client/topic-settings-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
 import type { SimRandom } from '../world/random.ts'
-import { type ArchiveCluster, settingsOf } from './archive-cluster.ts'
+import { type ArchiveCluster, confirmHolds, settingsOf } from './archive-cluster.ts'
 import { isUnderPressure, type PlacedTopic } from './archive-configuration.ts'
 import type { Calls } from './calls.ts'
 import { type Ledger, type LedgerRecord, payloadOf } from './ledger.ts'
@@ -125,6 +125,7 @@ export class Workload {
   async #order(program: BrokerProgram): Promise<void> {
     const { topics, sizes, hasSessions } = this.#cluster.configuration
     const random = this.#random
+    if (await confirmHolds(program)) this.#cluster.probe.reached('operator.confirmation')
     const removable = topics.filter(({ name }) => kindOfTopic(name) === 'gone')
     if (removable.length > 0 && program.engine.archives !== undefined && random.chance(0.3))
       return await this.#remove(program, random.pick(removable))
