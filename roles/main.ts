@@ -144,7 +144,7 @@ async function check(command: ConfigOptions): Promise<boolean> {
   const files = new NodeFileReader()
   const loaded = await withAssignedId(files, await nodeConfigOrExit(read(command)))
   const { config } = await withStoredCounts(files, loaded)
-  const problems = [...(await checkFiles(files, config)), ...(await upgradeProblems(files, config))]
+  const problems = [...(await checkFiles(files, config)), ...(await upgradeProblems(files, { ...loaded, config }))]
   for (const problem of problems) printError(problem)
   for (const error of exposureErrors(loaded, 'unless the cluster stores users and refuses anonymous clients'))
     printError(`warning: ${formatConfigError(error)}`)
@@ -154,15 +154,20 @@ async function check(command: ConfigOptions): Promise<boolean> {
   return problems.length === 0
 }
 
-/** Only tenants and connectors can need an edit, and the check loads most of the server. */
-async function upgradeProblems(files: NodeFileReader, config: Config): Promise<readonly string[]> {
-  if (config.tenant.length + config.connector.length === 0) return []
+/** Only a node with data can need an edit, and the check loads most of the server. */
+async function upgradeProblems(files: NodeFileReader, loaded: LoadedConfig): Promise<readonly string[]> {
+  const { tenant, connector, dataPath } = loaded.config
+  const hasObjects = tenant.length + connector.length > 0
+  if (!hasObjects && (await files.stamp(dataPath)) === undefined) return []
   const { checkUpgrade } = await import('./migration/offline-check.ts')
   try {
-    return await checkUpgrade(files, config)
+    return await checkUpgrade(files, loaded)
   } catch (error) {
     if (!isPlatformError(error)) throw error
-    return [`cannot tell whether the upgrade needs an edit; run this as the node's user: ${error.message}`]
+    const problem = `cannot tell whether the upgrade needs an edit; run this as the node's user: ${error.message}`
+    // Only tenants and connectors can keep the node from starting.
+    if (!hasObjects) printError(`warning: ${problem}`)
+    return hasObjects ? [problem] : []
   }
 }
 

@@ -94,6 +94,8 @@ export interface ParentNode extends SharedProcess {
   attach(duties: WorkerControl): void
   /** Reports the node id that the cluster assigned to this worker. */
   reportJoined(node: number): void
+  /** Resolves once the node has sent a configuration with this version of the runtime settings, or seems to have refused it. */
+  whenConfigured(clock: EarlyPorts['clock'], version: number): Promise<void>
   /** Reports that the worker accepts clients. */
   ready(metrics: MetricsSource): void
 }
@@ -149,7 +151,7 @@ export async function runNode(
     declareInfo(ports, config)
     const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
     const formatMarker = new FormatMarker(disk, ports.identity)
-    const target = new RuntimeTarget(disk, reloader, read)
+    const target = new RuntimeTarget(disk, reloader, read, worker?.whenConfigured.bind(worker, early.clock))
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
     // Not `ports.disk`: a broker-only node or worker empties that subdirectory at every start.
     const historyDisk = await NodeDisk.open(dataPath)

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a worker process ([broker] workers): a broker-only node that receives its configuration and client sockets from its parent.
 import { must } from '#base/assert'
+import { sleep } from '#base/async/sleep'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
+import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
 import { NodeNetwork, PrimaryLink, type ReceivedSocket, type ToWorker, WorkerNetwork, type WorkerSetup } from '#runtime'
@@ -26,6 +28,8 @@ export async function runWorker(ports: Pick<RunPorts, 'crashPath' | 'crash' | 's
   return true
 }
 
+const CONFIGURE_MS_MAX = 10_000
+const CONFIGURE_POLL_MS = 5
 const NO_CONFIG: LoadedConfig = { config: {} as LoadedConfig['config'], settings: new Map() }
 
 class ParentConnection implements ParentNode {
@@ -78,6 +82,11 @@ class ParentConnection implements ParentNode {
     if (this.#isStopped) control.stop()
   }
 
+  async whenConfigured(clock: Clock, version: number): Promise<void> {
+    const deadlineMs = clock.monotonic() + CONFIGURE_MS_MAX
+    while (this.runtime.version < version && clock.monotonic() < deadlineMs) await sleep(clock, CONFIGURE_POLL_MS)
+  }
+
   reportJoined(node: number): void {
     this.link?.send({ kind: 'entered', node })
   }
@@ -102,7 +111,7 @@ class ParentConnection implements ParentNode {
         this.#configure(message)
         break
       case 'measure':
-        void this.#sendMetrics(message.question)
+        void this.#sendMetrics(message.question, message.includesNames)
         break
       case 'stop':
         this.#isStopped = true
@@ -123,7 +132,7 @@ class ParentConnection implements ParentNode {
     else this.#control?.reload()
   }
 
-  async #sendMetrics(question: number): Promise<void> {
-    this.link?.send({ kind: 'measured', question, text: (await this.#metrics?.exposition()) ?? '' })
+  async #sendMetrics(question: number, includesNames: boolean): Promise<void> {
+    this.link?.send({ kind: 'measured', question, text: (await this.#metrics?.exposition(includesNames)) ?? '' })
   }
 }

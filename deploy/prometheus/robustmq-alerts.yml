@@ -189,6 +189,15 @@ groups:
           summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} has {{ $value }} dead letters waiting to be forwarded"
           description: "Check that its dead letter exchange routes to a queue that is not full."
 
+      - alert: RobustmqUnnamedQueueBacklog
+        expr: sum by (job) (robustmq_amqp_messages_ready + robustmq_amqp_dead_letters_pending) > 1000 and max by (job) (robustmq_scrape_anonymous) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "queues have a backlog of {{ $value }} messages, and the rules for single queues cannot see which"
+          description: "See `robustmq ctl queues list --sort depth`. Give the scrape job a viewer's API key to get the series of each queue."
+
       - alert: RobustmqAmqpPublishersBlocked
         expr: robustmq_amqp_connections_blocked > 0
         for: 5m

@@ -44,7 +44,7 @@ import {
   upgradeRoutes,
 } from '#meta'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
-import { AllNodes, type ClusterSettings, type JoinService, withoutLimits } from '#server'
+import { AllNodes, type ClusterSettings, type JoinService, NodeAccessBarrier, withoutLimits } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { upgradeCheck } from '../cluster/upgrade-check.ts'
 import type { Migration } from '../migration/migration.ts'
@@ -133,6 +133,7 @@ export function composeMember(
   const clusterDeps = brokerDepsOf(controller, roster, cluster, messagingPeers, () => placement.admin)
   const replicas = new ReplicaCounts(TopicResolver.ofConfig(config))
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
+  const barrier = new NodeAccessBarrier(clock, nodes, { others, roster, compatibility: () => service.compatibility })
   const backupState = new BackupState(clock, service.tables)
   const tenants = new TenantTable(clock, service.tables)
   const facts = configFacts(view, (given) => settings.isAgreed(given))
@@ -150,7 +151,19 @@ export function composeMember(
   }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
   const audit = composeAudit(ports, config, view, service, tenants)
-  const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols, facts, backupState, migration }
+  const services = {
+    meta: service,
+    tenants,
+    archives: stores.archives,
+    nodes,
+    barrier,
+    alarms,
+    audit,
+    protocols,
+    facts,
+    backupState,
+    migration,
+  }
   const messaging = engine ? composeMessaging(ports, config, engine, services, clusterDeps) : withoutLogs(ports, config, host, service)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, () => settings.isSettled) }
@@ -162,7 +175,14 @@ export function composeMember(
   const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, { audit, upgrade })
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
-  const adminView = { ...viewOf(view, host, messaging), ...placementView, audit, tenants, agreedLimits: () => settings.agreedLimits() }
+  const adminView = {
+    ...viewOf(view, host, messaging),
+    ...placementView,
+    audit,
+    tenants,
+    barrier,
+    agreedLimits: () => settings.agreedLimits(),
+  }
   const backupLinks = { ...cluster, groupRoutes, others, roster, barrier: messaging.transactionBarrier }
   const splits = composeSplits(ports, service, engine, nodes, tenants)
   const backups = composeBackups(

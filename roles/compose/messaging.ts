@@ -7,6 +7,7 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { Broker, ClusterDeps, Destinations, ProtocolFactory, TenantTable } from '#broker'
 import type { ChangeHolder } from '#contract/change/held-change'
+import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import { type ApiRoute, buildRoutes } from '#contract/http/route'
@@ -42,6 +43,7 @@ export interface NodeServices {
   readonly tenants: TenantTable
   readonly archives: NodeArchives
   readonly nodes: ClusterQueries
+  readonly barrier: AccessBarrier
   readonly alarms: Alarms
   readonly audit: AuditLog
   readonly protocols: readonly ProtocolFactory[]
@@ -54,10 +56,10 @@ export function composeMessaging(
   ports: Ports,
   config: Config,
   engine: EngineService,
-  { meta, tenants, archives, nodes, alarms, audit, protocols, facts, backupState, migration }: NodeServices,
+  { meta, tenants, archives, nodes, barrier, alarms, audit, protocols, facts, backupState, migration }: NodeServices,
   cluster: ClusterDeps | undefined,
 ): MessagingComponents {
-  const common = { ports, meta, engine, nodes, audit, protocols, facts, cluster }
+  const common = { ports, meta, engine, nodes, barrier, audit, protocols, facts, cluster }
   const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)
   const stack = composeStack(config, {
     ...common,

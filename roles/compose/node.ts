@@ -12,7 +12,7 @@ import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
 import { ClockCheckpoints, ClusterClock, RestoredCluster, splitRoutes, trialRoutes, upgradeRoutes } from '#meta'
 import { BoundedDisk, DiskReserve, FileLogStore, type LogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
-import { AllNodes, withoutLimits } from '#server'
+import { AllNodes, NodeAccessBarrier, withoutLimits } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
@@ -121,9 +121,16 @@ function composeStandalone(
   )
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const audit = composeAudit(ports, config, view, meta, tenants)
-  const services = { meta, tenants, archives, nodes, alarms, audit, protocols, backupState, facts, migration }
+  const barrier = new NodeAccessBarrier(clock, nodes)
+  const services = { meta, tenants, archives, nodes, barrier, alarms, audit, protocols, backupState, facts, migration }
   const messaging = composeMessaging(ports, config, engine, services, undefined)
-  const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }
+  const adminView = {
+    ...viewOf(view, host, messaging),
+    ...standalonePlacement(clock, config, host, engine, nodes),
+    audit,
+    tenants,
+    barrier,
+  }
   const splits = composeSplits(ports, meta, engine, nodes, tenants)
   const backups = composeBackups(ports, config, { host, meta, engine, archives, nodes, splits, state: backupState }, undefined)
   const watched = { ...adminView, components: [restored, time, ...messaging.components, ...backups.components] }

@@ -29,7 +29,7 @@ import { lazyRoutes, type RouteHints } from '../wiring/tenant-routes.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
 
 /** What the node shares with its tenants. */
-export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'audit'> {
+export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'audit' | 'barrier'> {
   readonly ports: Ports
   readonly meta: MetaService
   readonly engine: EngineService
@@ -54,7 +54,7 @@ export interface RunningTenant extends TenantInstance, TenantRoutes {
 
 export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Config): RunningTenant {
   const { id, name } = tenant
-  const { protocols, facts } = host
+  const { protocols, facts, barrier } = host
   const config = tenantConfig(nodeConfig, name)
   const onStopped = new Set<() => void>()
   let isClosed = false
@@ -66,7 +66,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
   const quota = host.quotas.open(id)
   const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node, quota } as const
-  const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, audit: auditOf(host.audit, name) }
+  const own = { ports, meta, engine, nodes, barrier, alarms, cluster, tenancy, audit: auditOf(host.audit, name) }
   const stack = composeStack(config, {
     ...own,
     protocols,

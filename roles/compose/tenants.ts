@@ -24,6 +24,7 @@ import type { LivenessListener } from '#contract/client/cluster/cluster-liveness
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { quotaEffects, type TopicSettings } from '#messaging'
 import { TenantRpc } from '#server'
 import { tenantTimers } from '../wiring/tenant-ports.ts'
@@ -67,6 +68,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     cluster: cluster && sharedCluster(cluster),
   }
   const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
+  deps.barrier.follow(DEFAULT_TENANT, { tables: meta.tables, applied: () => instances.inactiveStopped() })
   const eraser = new TenantEraser(ports, {
     table: tenants,
     nodes,
@@ -82,7 +84,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
       : undefined
   const file = new FileTenants(ports, config, tenants, conflictOf, deps.audit)
   const usage = tenantUsage({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
-  const notices = new TenantNotices(ports.logger.scope('tenants'), config, tenants)
+  const notices = new TenantNotices(ports.logger.scope('tenants'), tenants)
   const routes = tenantRoutes({
     table: tenants,
     conflictOf,

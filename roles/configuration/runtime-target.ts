@@ -2,6 +2,7 @@
 // Applies cluster-wide runtime settings to this process. Each change is a full reload, so the file is reread as well.
 
 import { formatConfigError } from '#base/config/config-error'
+import { aclDefaultErrors } from '#base/config/load'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'
@@ -15,9 +16,19 @@ export class RuntimeTarget implements ConfigTarget {
   readonly #disk: Disk
   readonly #reloader: Reloader
   readonly #read: (values: RuntimeValues) => Promise<ConfigResult>
+  readonly #whenReadable: ((version: number) => Promise<void>) | undefined
 
-  /** `read` reloads the file, environment and arguments with the given runtime settings. */
-  constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigResult>) {
+  /**
+   * `read` reloads the file, environment and arguments with the given runtime settings. A worker gets the result from its node instead,
+   * and `whenReadable` waits for that.
+   */
+  constructor(
+    disk: Disk,
+    reloader: Reloader,
+    read: (values: RuntimeValues) => Promise<ConfigResult>,
+    whenReadable?: (version: number) => Promise<void>,
+  ) {
+    this.#whenReadable = whenReadable
     this.startedWith = reloader.runtime
     this.#disk = disk
     this.#reloader = reloader
@@ -28,12 +39,14 @@ export class RuntimeTarget implements ConfigTarget {
     const next = await this.#read(values)
     if (next.kind === 'refused') return next.problems
     const { outcome } = planReload(this.#reloader.running, next)
-    return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
+    if (outcome.kind === 'refused') return outcome.problems.map(formatConfigError)
+    return aclDefaultErrors(this.#reloader.running).length > 0 ? [] : aclDefaultErrors(outcome).map(formatConfigError)
   }
 
   async apply(values: RuntimeValues): Promise<readonly string[]> {
     if (values.version === this.#reloader.runtime.version) return []
     await writeRuntimeValues(this.#disk, values)
+    await this.#whenReadable?.(values.version)
     return this.#reloader.applyRuntime(values)
   }
 }

@@ -16,6 +16,7 @@ export async function requiredEdits(config: Config, stored: StoredValues): Promi
   return edits.map(({ list, name, text }) => `[[${list}]] '${name}': ${text}`)
 }
 
+/** Reads only the tenant of `kv`. */
 export const valuesIn =
   (kv: Pick<KvClient, 'range'>): StoredValues =>
   async (prefix) => {

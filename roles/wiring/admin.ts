@@ -11,6 +11,7 @@ import type { Ports } from '#base/port/ports'
 import { LoginThrottle, RefusalLog } from '#broker'
 import { commandLineOf } from '#cli'
 import type { ConfigPreviews } from '#contract/change/config-change'
+import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ReplicaDirectory } from '#contract/client/cluster/replica-directory'
@@ -18,7 +19,7 @@ import type { Ingest } from '#contract/http/ingest'
 import type { ManagementApi, NodeStatus } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
 import { type ApiRoute, type Caller, hasRole } from '#contract/http/route'
-import type { TenantId } from '#contract/record/tenant'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { ForwardedFor, openTunnel, refusesConnections } from '#runtime'
 import {
   type ApiOptions,
@@ -64,6 +65,7 @@ import {
   withTenantSelector,
 } from '#server'
 import { auditPolicyOf } from './admin-audit.ts'
+import { withAccessBarrier } from './admin-barrier.ts'
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf, managementPortsOf } from './admin-port.ts'
 import { ingestOfTenant, managementOfAll, type OpenTenant, registryOfTenant } from './admin-tenants.ts'
@@ -123,7 +125,8 @@ export interface OtherApis {
   readonly eraseWith?: (step: (id: TenantId) => Promise<boolean>) => void
 }
 
-type ServedView = AdminView & PlacementView & { readonly audit: AuditLog; readonly tenants: TenantAccounts['tenants'] }
+type ServedView = AdminView &
+  PlacementView & { readonly audit: AuditLog; readonly tenants: TenantAccounts['tenants']; readonly barrier: AccessBarrier }
 
 export interface AdminComponents {
   /** Starts first, so that health checks are answered during startup. */
@@ -148,10 +151,12 @@ export function composeAdmin(
   const { roles } = config
   const { tables } = meta
   const { ingest, management, locators, openTenant = needsLogs, eraseWith } = apis
-  const { audit, tenants } = view
+  const { audit, tenants, barrier } = view
   const ofTenants = new TenantAccounts(tables, tenants)
   eraseWith?.((id) => ofTenants.erase(id))
-  const { routes: processRoutes, watchers, status } = composeProcessAdmin(ports, config, view, nodes, tables, apis)
+  const { routes: processRoutes, watchers, status, runtime } = composeProcessAdmin(ports, config, view, nodes, tables, apis)
+  // Operators, keys and logins apply as soon as their tables have them.
+  barrier.follow(DEFAULT_TENANT, { tables, applied: async () => await runtime?.applied() })
   const ownRoutes = withNodeSelector(
     [...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])],
     nodes,
@@ -182,7 +187,7 @@ export function composeAdmin(
     commandLineOf,
     hasIngest: ingest !== undefined,
   }
-  const served = [...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes]
+  const served = withAccessBarrier([...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes], barrier, tables)
   const app = adminAppOf(config, view, [...served, auditRoute(audit, clock, tenants, served)], { ...apis, openTenant }, logins, apiOptions)
   const forwarding = {
     destinationOf: destinationOf.bind(undefined, roles),
@@ -225,8 +230,8 @@ function adminAppOf(
     ...view,
     logger,
     metrics,
-    mayScrape: async (context) => {
-      if (!config.prometheus.requireLogin) return true
+    metricsNeedLogin: config.prometheus.requireLogin,
+    isViewer: async (context) => {
       const caller = await logins.identify(context.req.header('authorization') ?? '', apiOptions.addressOf(context))
       return caller !== undefined && caller.tenant === undefined && hasRole(caller.role, 'viewer')
     },
@@ -261,7 +266,12 @@ function composeProcessAdmin(
   nodes: ClusterQueries,
   tables: ClusterTables,
   { previewConfig }: OtherApis,
-): { readonly routes: readonly ApiRoute[]; readonly watchers: readonly Component[]; readonly status?: NodeStatus } {
+): {
+  readonly routes: readonly ApiRoute[]
+  readonly watchers: readonly Component[]
+  readonly status?: NodeStatus
+  readonly runtime?: RuntimeConfig
+} {
   const { nodeId, clusterName, roles, zone, engine } = config
   const { process } = view
   if (process === undefined) return { routes: [], watchers: [] }
@@ -280,6 +290,7 @@ function composeProcessAdmin(
       differences,
     ],
     watchers: [runtime, history],
+    runtime,
     status: { ...info, members: async () => (await listMembers()).data, certificates: () => certificatesOf(ports, config) },
   }
 }

@@ -13,6 +13,7 @@ import { ignoreFailure } from '#base/error'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { RouteSource } from '#contract/http/route'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
@@ -67,6 +68,8 @@ export class Broker implements Component {
   readonly #lateSequences: DeferredReleases | undefined
   /** Undefined unless this broker starts and stops the node's resources. */
   readonly #ownNode: NodeResources | undefined
+  readonly #tenantId: TenantId
+  #unfollowBarrier = (): void => {}
   #config: Config
   /** The access settings at the last start or reload. */
   #reloadedAccess: AccessState | undefined
@@ -75,6 +78,7 @@ export class Broker implements Component {
     const { ports, meta, engine, cluster, tenancy } = deps
     const logger = ports.logger.scope('broker')
     this.#deps = deps
+    this.#tenantId = tenancy.kind === 'default' ? DEFAULT_TENANT : tenancy.tenant().id
     this.#config = this.#ownPartOf(config)
     if (cluster !== undefined) {
       const sequences = new DeferredReleases(engine, new SequenceTransfer(cluster), ports.clock, logger)
@@ -90,7 +94,12 @@ export class Broker implements Component {
         : tenancy.node
     this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
     this.#accessWarnings = new AccessWarnings(ports.logger.scope('security'), tenancy.kind === 'default')
-    this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())
+    this.#managedSecurity = new ManagedSecurity(
+      meta.tables,
+      ports.clock,
+      () => this.#applySecurity(),
+      () => deps.barrier.awaitOthers(this.#tenantId, meta.tables),
+    )
     if (this.#ownNode !== undefined) this.node.security.hasSignatureLogins = () => this.#managedSecurity.hasSignatureLogins
     const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
       logger,
@@ -139,14 +148,15 @@ export class Broker implements Component {
   }
 
   async start(): Promise<void> {
-    const { meta } = this.#deps
+    const { meta, barrier } = this.#deps
     const { delayed, shares } = this.shared.messaging
+    this.#unfollowBarrier = barrier.follow(this.#tenantId, { tables: meta.tables, applied: () => this.#managedSecurity.applyPending() })
     await this.schemas.start()
     this.node.evictors.add(this.#evictClients)
     await this.#ownNode?.register()
     // Delayed messages that are already due are authorized against these users and rules.
     await this.#managedSecurity.start()
-    if (this.#ownNode === undefined) this.node.security.watchers.add(this.#managedSecurity.scheduleApply)
+    if (this.#ownNode === undefined) this.node.security.watchers.add(this.#applyAddressBans)
     await this.#managedSecurity.applyNow()
     this.#reloadedAccess = this.accessPreviews.state
     this.shared.scopes.deferredPermissions.start()
@@ -180,7 +190,8 @@ export class Broker implements Component {
     this.#operation.stop()
     this.shared.observers.sharedBacklogs.stop()
     this.shared.observers.backlogs.stop()
-    this.node.security.watchers.delete(this.#managedSecurity.scheduleApply)
+    this.node.security.watchers.delete(this.#applyAddressBans)
+    this.#unfollowBarrier()
     this.#managedSecurity.stop()
     deadlines.stop()
     await publisher.stopLingering()
@@ -287,7 +298,8 @@ export class Broker implements Component {
   /** The settings of the configuration alone. A tenant does not inherit security.allow_anonymous. */
   #fileSecurity(config = this.#config, isSet = this.#deps.isSet): SecuritySettings {
     const isAnonymousSet = this.#deps.tenancy.kind === 'default' && isSet('security.allow_anonymous')
-    return securitySettings(config, this.shared.scopes.security.claims.own, isAnonymousSet)
+    const isAclDefaultSet = isSet('security.acl_default')
+    return securitySettings(config, this.shared.scopes.security.claims.own, { isAnonymousSet, isAclDefaultSet })
   }
 
   /** A reload has nobody to answer to. */
@@ -303,7 +315,7 @@ export class Broker implements Component {
     const { security } = this.shared.scopes
     const { connections } = this.shared.network
     const own = [...this.#managedSecurity.bans.entries.values()]
-    this.#ownNode?.security.setBans(own)
+    const ofTenants = this.#ownNode?.security.setBans(own)
     const bans = this.#ownNode === undefined ? [...own, ...this.node.security.addressBans] : own
     security.setBans(new BanList(bans))
     this.#managedSecurity.reconcileAnonymous(this.#fileSecurity()).catch(ignoreFailure)
@@ -311,7 +323,10 @@ export class Broker implements Component {
     this.#accessWarnings.update(this.#config, settings, this.#managedSecurity.users.entries)
     const hasChanged = await security.reload(settings)
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()
+    await ofTenants
   }
+
+  readonly #applyAddressBans = (): Promise<void> => this.#managedSecurity.applyNow()
 
   /** Clients without a session do not depend on this incarnation, so they stay unless the node is isolated from the quorum. */
   readonly #evictClients = async (): Promise<void> => {

@@ -9,6 +9,7 @@ import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import type { AuditRecorder } from '#contract/client/audit'
+import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
@@ -73,6 +74,7 @@ export interface BrokerDeps {
   readonly topics: TopicDirectory
   readonly searches: SearchClient
   readonly nodes: ClusterQueries
+  readonly barrier: AccessBarrier
   readonly alarms: Alarms
   readonly audit: AuditRecorder
   /** Undefined on a single node. */

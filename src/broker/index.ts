@@ -78,6 +78,7 @@ export { escapeLevel, IMPLIED_QOS, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST }
 export { type AccountStatus, type LoginStep, type LoginVerdict, Security } from './security/security.ts'
 export { type SecuritySettings, securitySettings } from './security/security-settings.ts'
 export type { Claim, TenantClaims } from './security/tenant-claims.ts'
+export { undecidedAcls } from './security/undecided-acls.ts'
 export { splitTags, type User, type UserChange, type UserService } from './security/user-service.ts'
 export { type Account, signingKeyOfAccount, type UserEntry } from './security/user-table.ts'
 export { compareKeys, mergePages, type PageOrder } from './service/merged-page.ts'

@@ -23,7 +23,7 @@ import {
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from './codec/log-codec.ts'
 import { encodeEntry, prefixOfTable } from './codec/table-codec.ts'
-import { keyPrefixOf, tenantOfKey } from './codec/tenant-codec.ts'
+import { keyPrefixOf, localKeyOf, tenantOfKey } from './codec/tenant-codec.ts'
 
 /** Key of the next unassigned Kafka producer id. */
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
@@ -190,10 +190,11 @@ export async function storedValues(
   read: (range: KvRange) => Promise<readonly KvPair[]>,
   root: number,
   prefix: string,
+  tenant = DEFAULT_TENANT,
 ): Promise<ReadonlyMap<string, Buffer>> {
-  const gte = Buffer.from(prefix)
+  const gte = Buffer.concat([keyPrefixOf(tenant), Buffer.from(prefix)])
   const pairs = await read(new GroupKeys(root).kvPairs({ gte, lt: prefixEnd(gte) }))
-  return new Map(pairs.map(({ key, value }) => [keyOfPair(key).toString(), decodePair(value).value]))
+  return new Map(pairs.map(({ key, value }) => [localKeyOf(keyOfPair(key)).toString(), decodePair(value).value]))
 }
 
 const restoredPair = (key: Buffer, value: Buffer): KvPair => ({

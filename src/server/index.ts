@@ -48,6 +48,7 @@ export { historyRoute } from './history/history-admin.ts'
 export { NodeHistory, type TrafficCounters } from './history/node-history.ts'
 export { type HttpListener, HttpServer, type HttpServerOptions } from './http-server.ts'
 export { AllNodes, type ClusterRpc } from './nodes/all-nodes.ts'
+export { NodeAccessBarrier } from './nodes/node-access-barrier.ts'
 export { TenantRpc } from './nodes/tenant-rpc.ts'
 
 /** Loads the gRPC library on first use. It costs several megabytes, and a standalone node never needs it. */

@@ -39,15 +39,23 @@ function targetOf(link: string): string {
   }
 }
 
-export const fetchText = async ({ httpPort }: ServerProcess, path: string): Promise<{ readonly status: number; readonly text: string }> => {
+export const fetchText = async (
+  { httpPort }: ServerProcess,
+  path: string,
+  headers: Readonly<Record<string, string>> = {},
+): Promise<{ readonly status: number; readonly text: string }> => {
   // The node may close a keep-alive connection just as it is reused.
-  const response = await fetch(`http://127.0.0.1:${httpPort}${path}`, { headers: { connection: 'close' } })
+  const response = await fetch(`http://127.0.0.1:${httpPort}${path}`, { headers: { connection: 'close', ...headers } })
   return { status: response.status, text: await response.text() }
 }
 
+/** Metrics and health checks show names only with a login. */
+export const fetchWithNames = (server: ServerProcess, path: string): ReturnType<typeof fetchText> =>
+  fetchText(server, path, { authorization: `Bearer ${server.localToken}` })
+
 /** The values of series, named as /metrics prints them, labels included, at one moment. */
 export async function metrics(server: ServerProcess, ...series: readonly string[]): Promise<readonly number[]> {
-  const { status, text } = await fetchText(server, '/metrics')
+  const { status, text } = await (series.some((name) => name.includes('tenant=')) ? fetchWithNames : fetchText)(server, '/metrics')
   if (status !== 200) throw new Error(`/metrics returned ${status}: ${text}`)
   const lines = text.split('\n')
   return series.map((name) => {

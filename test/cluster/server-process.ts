@@ -2,10 +2,10 @@
 // A real node in a process of its own, with a data directory that outlives it.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { until, type WaitOptions } from './eventually.ts'
 import { freePort } from './free-ports.ts'
@@ -67,6 +67,11 @@ export class ServerProcess {
       this.#stderr += chunk.toString()
     })
     this.#exit = once(child, 'close').then(([code, signal]) => (code as number | null) ?? (signal as string))
+  }
+
+  /** The token with which `ctl --config` acts as the operator admin. */
+  get localToken(): string {
+    return readFileSync(join(dirname(this.#configFile), 'admin-token'), 'utf8').trim()
   }
 
   /** Starts a node on free ports; resolves when it is ready. Rejects with its output if it exits instead. */

@@ -36,7 +36,12 @@ export interface Change {
 }
 
 /** What the floor's release would stop at, ignore or undo. A feature is off until the cluster version has reached `since`. */
-export const FEATURES = {} as const satisfies Readonly<Record<string, Change>>
+export const FEATURES = {
+  accessBarrier: {
+    since: 13,
+    text: 'A withdrawal of access waits for the confirmation of every broker. Before that, a broker that cannot confirm gets a second to apply it',
+  },
+} as const satisfies Readonly<Record<string, Change>>
 
 /** What is true of the stored data of an installation that was created before `since`, and that no migration can change. */
 export const DATA_FACTS = {

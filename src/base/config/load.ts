@@ -7,6 +7,7 @@ import { hasReference, referencesIn } from '../secret/reference.ts'
 import { hasConfiguredLogins } from './authentication.ts'
 import { checkLists, checkRelations } from './check/check.ts'
 import { exposingKeys } from './check/listener-check.ts'
+import { checkAclDefault } from './check/security-check.ts'
 import { type ConfigError, type Conflict, formatSource, type Source, showShape, showValue } from './config-error.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
 import { readJoinToken } from './join-token.ts'
@@ -90,6 +91,12 @@ export function exposureErrors({ config, settings }: LoadedConfig, reason: strin
   if (settings.get('security.allow_anonymous')?.source.kind !== 'default' || hasConfiguredLogins(config)) return []
   return exposingKeys(config).map(({ path, expected }) => errorOf(settings, { path, expected: `${expected}, ${reason}` }))
 }
+
+/** `isSet` says whether security.acl_default counts as set; by default, in any layer. */
+export const aclDefaultErrors = (
+  { config, settings }: LoadedConfig,
+  isSet = settings.get('security.acl_default')?.source.kind !== 'default',
+): readonly ConfigError[] => checkAclDefault(config, isSet).map((conflict) => ({ ...errorOf(settings, conflict), value: undefined }))
 
 function errorOf(settings: Settings, { path, expected }: Conflict): ConfigError {
   const { value, source } = settingAt(settings, path)
@@ -175,6 +182,8 @@ class Loader {
   ])
   readonly problems: ConfigError[] = []
   readonly #home: string | undefined
+  /** The paths that the file, the environment or an argument sets. */
+  readonly #local = new Set<string>()
 
   constructor(home: string | undefined) {
     this.#home = home
@@ -244,7 +253,11 @@ class Loader {
 
   finish(sources: SecretSources): LoadOutcome {
     const problems = [...this.problems, ...resolveSecrets(this.#settings, sources)]
-    return problems.length > 0 ? { kind: 'refused', problems } : finalizeConfig(this.#settings, checkAll)
+    const outcome: LoadOutcome = problems.length > 0 ? { kind: 'refused', problems } : finalizeConfig(this.#settings, checkAll)
+    // A node starts by loading its configuration without the runtime overrides, so those neither satisfy nor fail this check.
+    if (outcome.kind === 'refused' || this.#settings.get('security.acl')?.source.kind === 'runtime') return outcome
+    const undecided = aclDefaultErrors(outcome, this.#local.has('security.acl_default'))
+    return undecided.length > 0 ? { kind: 'refused', problems: undecided } : outcome
   }
 
   #setTables(path: string, tables: Tables, value: unknown, sourceOf: SourceOf, lines?: TableLines): void {
@@ -288,6 +301,7 @@ class Loader {
 
   #put(path: string, setting: Setting): void {
     const below = this.#settings.get(path)
+    if (!['default', 'runtime'].includes(setting.source.kind)) this.#local.add(path)
     const hidden = below?.source.kind === 'file' ? { value: below.value, source: below.source } : below?.hidden
     this.#settings.set(path, hidden === undefined || isSame(hidden.value, setting.value) ? setting : { ...setting, hidden })
   }

@@ -6,6 +6,7 @@ import { canonicalName } from './text/normalize.ts'
 const REPLACEMENTS: Readonly<Record<string, string>> = {
   'engine.retention.change_hold': 'a held change now waits for robustmq ctl changes confirm or undo',
   'kafka.validate_schemas': 'Kafka records are always validated; to exempt a topic, give it on_invalid = "count"',
+  'security.acl_default_for_groups': 'security.acl_default always covers groups and transactional ids',
 }
 
 const BY_SPELLING: ReadonlyMap<string, string> = new Map(Object.entries(REPLACEMENTS).map(([path, text]) => [canonicalName(path), text]))

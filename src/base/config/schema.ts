@@ -106,7 +106,7 @@ export const SCHEMA = section('', {
     requireLogin: boolean({
       default: false,
       risk: whenSetTo(false, 'access-widens', 'anyone who reaches the admin port can read the metrics'),
-      text: 'Whether /metrics, which names tenants, queues and groups, needs an API key or operator of the cluster with the viewer role.',
+      text: 'Refuse scrapes without an API key or operator of the cluster. Otherwise they get the series that name no tenant, queue, group or topic.',
     }),
   }),
   alarm: ALARM,

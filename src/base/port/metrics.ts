@@ -20,7 +20,7 @@ export interface Metrics {
   counter(name: string, help: string, labels?: Readonly<Record<string, string>>): Counter
   /** `read` is called on each scrape. A name ending in `_total` is exposed as a counter and must not decrease. */
   gauge(name: string, help: string, read: () => number, labels?: Readonly<Record<string, string>>): void
-  /** A gauge with dynamic series, whose cardinality the caller must bound. Absent where nothing is scraped. */
+  /** A gauge with dynamic series, whose cardinality the caller must bound. Only scrapes with a login get it. Absent where nothing is scraped. */
   gauges?(name: string, help: string, labelNames: readonly string[], read: () => readonly LabelledValue[]): void
   /** `buckets` are upper bounds, ascending, in the unit the name ends in. */
   histogram(name: string, help: string, buckets: readonly number[], labels?: Readonly<Record<string, string>>): Histogram

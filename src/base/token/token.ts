@@ -74,20 +74,27 @@ export async function isSignedByAny(token: Token, keys: readonly VerifyingKey[])
 }
 
 export interface ClaimRequirements {
+  /** Without one, only tokens that name no audience are accepted (RFC 7519 section 4.1.3). */
   readonly audience: string | undefined
+  readonly expiryRequired: boolean
   readonly leewayMs: number
 }
 
 /** Returns why the claims are not acceptable now, or undefined if they are. */
-export function validateClaims(claims: Token['claims'], { audience, leewayMs }: ClaimRequirements, nowMs: number): string | undefined {
+export function validateClaims(claims: Token['claims'], requirements: ClaimRequirements, nowMs: number): string | undefined {
+  const { audience, expiryRequired, leewayMs } = requirements
   const { exp, nbf, aud } = claims
+  if (exp === undefined && expiryRequired) return 'has no exp claim'
   if (exp !== undefined && !isTime(exp)) return 'has no time as its claim exp'
   if (nbf !== undefined && !isTime(nbf)) return 'has no time as its claim nbf'
   if (exp !== undefined && exp * 1000 + leewayMs <= nowMs) return 'has expired'
   if (nbf !== undefined && nbf * 1000 - leewayMs > nowMs) return 'is not valid yet'
-  if (audience !== undefined && ![aud].flat().includes(audience)) return 'is for another audience'
-  return undefined
+  if (audience === undefined) return aud === undefined ? undefined : 'names an audience, but its source has none: set audience'
+  return [aud].flat().includes(audience) ? undefined : 'is for another audience'
 }
+
+/** Some issuers let people enter any address. A few write the flag as a string. */
+export const hasUnverifiedEmail = (claims: Token['claims']): boolean => String(claims['email_verified']) === 'false'
 
 const isTime = (value: unknown): value is number => typeof value === 'number' && Number.isFinite(value)
 

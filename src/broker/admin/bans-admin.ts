@@ -72,7 +72,7 @@ export function banRoutes(managed: ManagedSecurity, security: Pick<Security, 'un
           untilMs: until?.(clock.realtime()) ?? 0,
         }
         await managed.bans.put(nameOf(kind, value), ban)
-        await managed.applyNow()
+        await managed.applyEverywhere()
         return shownOf(ban)
       },
     ),
@@ -94,7 +94,7 @@ export function banRoutes(managed: ManagedSecurity, security: Pick<Security, 'un
       },
       async ({ params: { kind, value } }) => {
         if (!(await managed.bans.remove(nameOf(kind, value)))) throw noSuchBan()
-        await managed.applyNow()
+        await managed.applyEverywhere()
       },
     ),
   ]

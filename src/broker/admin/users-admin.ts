@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes for users and ACL rules. Changes apply to connected clients within a second.
+// Admin routes for users and ACL rules. A change is answered once it applies to the clients of all brokers.
 
 import * as z from 'zod'
 import { readRule } from '#base/config/security-table'
@@ -58,7 +58,7 @@ const RULE_BODY = z.strictObject({
   qos: z.array(z.number().int().min(0).max(2)).min(1).optional(),
   retain: z.boolean().optional(),
 })
-const RULE_EXAMPLE = { order: 1, permission: 'allow', action: 'all', users: ['meter-7'], topics: ['meters/%u/#'] }
+const RULE_EXAMPLE = { order: 1, permission: 'deny', action: 'publish', users: ['meter-7'], topics: ['commands/#'] }
 const RULE = z
   .object({
     name: z.string().optional(),
@@ -188,7 +188,7 @@ export const anonymousRoutes = (managed: ManagedSecurity, previews: AccessPrevie
       async () => {
         if (isAllowed) requireAllowable(previews.state.file)
         await managed.setAllowAnonymous(isAllowed)
-        await managed.applyNow()
+        await managed.applyEverywhere()
       },
     ),
   )
@@ -226,12 +226,15 @@ export function ruleRoutes(
         path: '/rules/{name}',
         summary: 'Set or change an ACL rule',
         body: RULE_BODY.meta({ examples: [RULE_EXAMPLE] }),
+        failures: [ERROR_CODES.conflict],
         risk: 'access',
         preview: async ({ params: { name }, body }) => previews.setRule(name, checkedRule(body, security)),
       },
       async ({ params: { name }, body }) => {
-        await managed.rules.put(name, checkedRule(body, security))
-        await managed.applyNow()
+        const rule = checkedRule(body, security)
+        previews.requireAclDefault(name, rule)
+        await managed.rules.put(name, rule)
+        await managed.applyEverywhere()
       },
     ),
     tenantRoute(
@@ -240,7 +243,7 @@ export function ruleRoutes(
         method: 'delete',
         path: '/rules/{name}',
         summary: 'Delete an ACL rule',
-        failures: [ERROR_CODES.notFound],
+        failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         risk: 'access',
         preview: async ({ params: { name } }) => {
           await managed.rules.refresh(name)
@@ -249,8 +252,9 @@ export function ruleRoutes(
         },
       },
       async ({ params: { name } }) => {
+        previews.requireAclDefault(name, undefined)
         if (!(await managed.rules.remove(name))) throw noRule(name)
-        await managed.applyNow()
+        await managed.applyEverywhere()
       },
     ),
   ]

@@ -37,12 +37,10 @@ export class EntryPoint {
 
   /** The configured rules that do not apply here, each with the key that would extend it. */
   missedRules({ mqtt, security }: Config): readonly (readonly [rule: string, key: string])[] {
-    const hasOpenGroups = this.name === 'kafka' && security.aclDefault === 'deny' && !security.aclDefaultForGroups
     const rules = [
       [mqtt.maxMessageRate > 0 && this.messageRate === 0, 'mqtt.max_message_rate', 'limits.client_message_rate'],
       [mqtt.maxByteRate > 0 && this.byteRate === 0, 'mqtt.max_byte_rate', 'limits.client_byte_rate'],
       [security.flapping.enable && !this.detectsFlapping, 'security.flapping', 'security.flapping.protocols'],
-      [hasOpenGroups, 'security.acl_default, for groups and transactional ids', 'security.acl_default_for_groups'],
     ] as const
     return rules.filter(([isMissed]) => isMissed).map(([, rule, key]) => [rule, key])
   }

@@ -27,7 +27,7 @@ type Part = Partial<Pick<SecuritySettings, 'acl' | 'bindings' | 'permissions'>>
 export function decideAccess(policy: AccessPolicy, principal: Principal, check: Check): AccessDecision {
   const access = policy.accessOf(principal)
   const allows = check(policy, access)
-  const bare = { acl: [], bindings: [], permissions: [], overridingCount: 0, aclDefaultForGroups: true }
+  const bare = { acl: [], bindings: [], permissions: [], overridingCount: 0, protectKafkaTopics: policy.protectsKafkaTopics }
   const suffices = (part: Part): boolean => {
     const reduced = policy.with({ ...bare, aclDefault: allows ? 'deny' : 'allow', ...part })
     return check(reduced, reduced.accessOf(principal)) === allows

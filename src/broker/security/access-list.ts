@@ -21,7 +21,7 @@ export interface ManagedAccess {
 }
 
 export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'> &
-  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay' | 'aclDefaultForGroups' | 'kafkaAclScope'>> &
+  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay' | 'kafkaAclScope'>> &
   ManagedAccess
 
 /** Rules indexed by user and client id: a large ACL typically has only one or two rules for each. */
@@ -29,7 +29,6 @@ export class RuleSet {
   readonly bindings = new AclBindings()
   readonly filtersDelivery: boolean
   readonly allowsReplay: boolean
-  readonly allowsGroupsByDefault: boolean
   readonly allowsByDefault: boolean
   readonly #sharesBindings: boolean
   readonly #rules: AccessRule[] = []
@@ -45,20 +44,12 @@ export class RuleSet {
   /** Built lazily, for clients that have only the common rules. */
   #commonIndex: RuleIndex | undefined
 
-  private constructor({
-    aclDefault,
-    aclDefaultForGroups = false,
-    deniedSubscribe,
-    kafkaAclScope,
-    allowReplay = true,
-    overridingCount = 0,
-  }: AccessSettings) {
+  private constructor({ aclDefault, deniedSubscribe, kafkaAclScope, allowReplay = true, overridingCount = 0 }: AccessSettings) {
     this.#overridingCount = overridingCount
     this.#sharesBindings = kafkaAclScope !== 'kafka'
     this.allowsReplay = allowReplay
     this.filtersDelivery = deniedSubscribe === 'filter'
     this.allowsByDefault = aclDefault === 'allow'
-    this.allowsGroupsByDefault = this.allowsByDefault || !aclDefaultForGroups
   }
 
   static of(settings: AccessSettings): RuleSet {
@@ -187,10 +178,6 @@ export class AccessList {
 
   get allowsReplay(): boolean {
     return this.#rules.allowsReplay
-  }
-
-  get allowsGroupsByDefault(): boolean {
-    return this.#rules.allowsGroupsByDefault
   }
 
   replace(rules: RuleSet): void {

@@ -6,7 +6,7 @@ import { Access } from './access.ts'
 import { AccessList, RuleSet } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
 import type { AclBindings } from './acl-bindings.ts'
-import type { SecuritySettings } from './security-settings.ts'
+import { protectsKafkaTopics, type SecuritySettings } from './security-settings.ts'
 import type { TenantClaims } from './tenant-claims.ts'
 import { type Account, UserTable } from './user-table.ts'
 
@@ -40,12 +40,8 @@ export class AccessPolicy {
     return this.list.allowsByDefault
   }
 
-  get allowsGroupsByDefault(): boolean {
-    return this.list.allowsGroupsByDefault
-  }
-
   get protectsKafkaTopics(): boolean {
-    return this.settings.protectKafkaTopics
+    return protectsKafkaTopics(this.settings)
   }
 
   /** A copy with other settings, which shares the user table. */

@@ -3,6 +3,8 @@
 // them with the current ones. It changes nothing, and fails where its change would.
 import type { Config } from '#base/config/schema'
 import { readRule } from '#base/config/security-table'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { userNameOf } from '#base/text/saslprep'
 import type { ConfigChange } from '#contract/change/config-change'
@@ -12,7 +14,7 @@ import type { MetaClient } from '#contract/client/meta-client'
 import { bestEffort, ESTIMATE_MS_MAX, widening } from '#contract/http/preview'
 import type { AccessChecker } from './access-checker.ts'
 import { AccessPolicy } from './access-policy.ts'
-import { ANONYMOUS_OVERRULED } from './access-warnings.ts'
+import { ANONYMOUS_OVERRULED, SET_ACL_DEFAULT } from './access-warnings.ts'
 import { loginsOf } from './listener-logins.ts'
 import { loginEffects, privilegeEffects } from './login-effects.ts'
 import {
@@ -27,7 +29,7 @@ import type { PermissionRecord } from './permission-record.ts'
 import { shadowingEffects, wideningEffects } from './rule-effects.ts'
 import { spellingProblems } from './rule-spelling.ts'
 import type { Security } from './security.ts'
-import type { SecuritySettings } from './security-settings.ts'
+import { lacksAclDefault, type SecuritySettings } from './security-settings.ts'
 import { mayDenySubscriptions, subscriptionEffects, UNCHECKED_MEMORY_SESSIONS, UNCHECKED_SESSIONS } from './subscription-effects.ts'
 import { checkCredentials, hasCredentials, type UserChange, type UserService } from './user-service.ts'
 import type { UserEntry } from './user-table.ts'
@@ -118,9 +120,22 @@ export class AccessPreviews {
       : [noEffect(`the listener ${listNames(open.map(({ listener }) => listener.name))} still accepts anonymous clients`)]
   }
 
+  /** Throws conflict if the change would leave only allow rules, without an explicit security.acl_default. */
+  requireAclDefault(name: string, rule: StoredRule | undefined): void {
+    const { file, stored } = this.state
+    if (file.isAclDefaultSet || !lacksAclDefault(mergeSecurity(file, { ...stored, rules: withEntry(stored.rules, name, rule) }))) return
+    // An ACL that is in this state already can still be reduced.
+    if (rule === undefined && lacksAclDefault(mergeSecurity(file, stored))) return
+    throw new PlatformError(
+      ERROR_CODES.conflict,
+      `this would leave only allow rules, which restrict nobody; ${rule ? 'add a deny rule' : 'delete them'} first, or ${SET_ACL_DEFAULT}`,
+    )
+  }
+
   /** `rule` is undefined for a deletion. */
   async setRule(name: string, rule: StoredRule | undefined): Promise<readonly Effect[]> {
     const { managed, users, security } = this.#deps
+    this.requireAclDefault(name, rule)
     const reading = rule && readRule(rule.table)
     const row = reading?.kind === 'read' ? reading.row : undefined
     const misspelled = row === undefined ? [] : spellingProblems(row)

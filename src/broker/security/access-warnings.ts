@@ -2,16 +2,18 @@
 // Logs where the file and the stored settings together give more or less access than either suggests. Each warning is logged when it
 // begins to apply, whichever request or reload has caused it.
 import { hasExternalSources } from '#base/config/authentication'
-import { allowsAuthenticator, isKafkaOn } from '#base/config/listener'
+import { allowsAuthenticator } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import { listNames } from '#contract/change/name-list'
-import type { SecuritySettings } from './security-settings.ts'
+import { lacksAclDefault, type SecuritySettings } from './security-settings.ts'
 
 export const PASSWORDS_UNCHECKED = 'no user is left, so a client with any name and password is admitted as anonymous'
 
 export const ANONYMOUS_OVERRULED =
   'anonymous clients stay refused, because security.allow_anonymous is set to false; remove that setting first'
+
+export const SET_ACL_DEFAULT = 'set security.acl_default to "deny" or "allow"'
 
 export class AccessWarnings {
   readonly #logger: Logger
@@ -36,7 +38,7 @@ export class AccessWarnings {
         : []),
       ...(this.#hadUsers && !hasUsers && effective.allowAnonymous ? [PASSWORDS_UNCHECKED] : []),
       ...(this.#isDefaultTenant ? anonymousWarnings(config, effective, hasUsers) : []),
-      ...kafkaWarnings(config, effective),
+      ...aclWarnings(effective),
       ...linkWarnings(effective),
     ]
     if (config.roles.includes('broker'))
@@ -63,10 +65,9 @@ function* linkWarnings({ linkAuthenticators, admissions, users }: SecuritySettin
     yield 'links can use passwords on WebSocket listeners whose authenticators exclude them; set security.link_authenticators = "listener"'
 }
 
-function* kafkaWarnings(config: Config, effective: SecuritySettings): Generator<string> {
-  const { acl, aclDefault, bindings = [], kafkaAclScope, protectKafkaTopics } = effective
+function* aclWarnings(effective: SecuritySettings): Generator<string> {
+  const { aclDefault, bindings = [], kafkaAclScope } = effective
   if (kafkaAclScope === 'kafka' && aclDefault === 'allow' && bindings.some(({ resourceType }) => resourceType === 'topic'))
     yield 'topics that Kafka ACLs close are open to clients of other protocols; set security.kafka_acl_scope = "all"'
-  if (isKafkaOn(config) && !protectKafkaTopics && (acl.length > 0 || aclDefault === 'deny'))
-    yield 'a client that may publish and subscribe to a Kafka topic may also delete it; set security.protect_kafka_topics'
+  if (lacksAclDefault(effective)) yield `the ACL has only allow rules, so whatever they do not allow is denied; ${SET_ACL_DEFAULT}`
 }

@@ -63,6 +63,12 @@ export class Access {
     return this.#permissions instanceof RestrictedPermissions ? this.#permissions.grants : undefined
   }
 
+  /** Whether any rule, list of a source, RabbitMQ permission or default limits this client. */
+  get isRestricted(): boolean {
+    this.#refresh()
+    return this.#permissions !== undefined
+  }
+
   /** Called when the account has changed or the client has reauthenticated. */
   renew(account: Account | undefined): void {
     this.#account = account
@@ -248,7 +254,7 @@ export class Access {
 
   #mayJoin(sharedName: string, qos: number): boolean {
     this.#refresh()
-    return this.#list.allowsGroupsByDefault || (this.#permissions?.allowsGroup(sharedName, qos) ?? true)
+    return this.#list.allowsByDefault || (this.#permissions?.allowsGroup(sharedName, qos) ?? true)
   }
 
   /** Whether Kafka ACLs or the first matching rule close the topic. A denial of all topics does not count, nor does the default. */

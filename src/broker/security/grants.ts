@@ -6,7 +6,7 @@ import { BoundedMap } from '#base/collection/bounded-map'
 import { escapePattern, NamePattern } from '#base/text/name-pattern'
 import type { Principal } from './access-rule.ts'
 import type { PermissionRecord, TopicPermission, VhostPermission } from './permission-record.ts'
-import { IMPLIED_QOS, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './resource-names.ts'
+import { swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './resource-names.ts'
 
 export type Permission = 'configure' | 'write' | 'read'
 type KeyPermission = Exclude<Permission, 'configure'>
@@ -111,16 +111,11 @@ export class Grants {
     return this.allows(permission, TOPIC_VHOST, TOPIC_EXCHANGE) && this.allowsKey(permission, TOPIC_VHOST, TOPIC_EXCHANGE, key)
   }
 
-  /**
-   * Authorizes an MQTT, Kafka or RocketMQ publish. Write and read access to a one-level topic also lets a Kafka client delete the topic,
-   * so that combination requires an unrestricted configure permission.
-   */
+  /** Authorizes an MQTT, Kafka or RocketMQ publish. */
   allowsPublish(topic: string): boolean {
     let isAllowed = this.#publishable.get(topic)
     if (isAllowed !== undefined) return isAllowed
     isAllowed = !topic.startsWith('$') && this.allowsTopicKey('write', swapSeparators(topic))
-    if (isAllowed && !topic.includes('/') && this.allowsSubscribe(topic, IMPLIED_QOS))
-      isAllowed = patternOf(this.#vhosts?.get(TOPIC_VHOST)?.permission.configure ?? '').matchesAll
     if (topic.length <= NAME_LENGTH_MAX) this.#publishable.set(topic, isAllowed)
     return isAllowed
   }

@@ -13,7 +13,7 @@ import { ANONYMOUS_OVERRULED } from './access-warnings.ts'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
 import { importedUserOf, PERMISSIONS_ORDER, type PermissionRecord, readPermissionRecord } from './permission-record.ts'
-import type { SecuritySettings } from './security-settings.ts'
+import { lacksAclDefault, type SecuritySettings } from './security-settings.ts'
 import type { UserEntry } from './user-table.ts'
 
 /** Keys and values as in a table of the configuration file. */
@@ -35,6 +35,8 @@ export interface StoredSecurity {
   readonly isRefusalPermanent: boolean
 }
 
+export const RULES_TABLE = 'mqtt-rules'
+
 const DEBOUNCE_MS = 50
 /** A stream of changes, such as an import, must not postpone a ban or a deletion for as long as it lasts. */
 const DELAY_MS_MAX = 1_000
@@ -54,6 +56,7 @@ export class ManagedSecurity {
   #servesSignatureLogins = false
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
+  readonly #awaitOthers: () => Promise<void>
   #timer: Timer | undefined
   #dueByMs: number | undefined
   #applying: Promise<void> = Promise.resolve()
@@ -62,17 +65,18 @@ export class ManagedSecurity {
   #pendingUsers: Set<string> | undefined
   #applyingUsers: Set<string> | undefined
 
-  /** `changed` applies the current state. Calls never overlap. */
-  constructor(tables: ClusterTables, clock: Clock, changed: () => Promise<void>) {
+  /** `changed` applies the current state. Calls never overlap. `awaitOthers` passes the access barrier. */
+  constructor(tables: ClusterTables, clock: Clock, changed: () => Promise<void>, awaitOthers: () => Promise<void>) {
     this.users = tables.table('mqtt-users', readStoredUser)
     this.permissions = tables.versionedTable('rabbitmq-permissions', readPermissionRecord)
     this.bindings = tables.serialTable('kafka-acls', readBinding)
-    this.rules = tables.table('mqtt-rules', readStoredRule)
+    this.rules = tables.table(RULES_TABLE, readStoredRule)
     this.bans = tables.table('mqtt-bans', readBan)
     this.#anonymousSetting = tables.table('mqtt-anonymous', readFlag)
     this.#signatureLogins = tables.table('signature-logins', readFlag)
     this.#clock = clock
     this.#changed = changed
+    this.#awaitOthers = awaitOthers
   }
 
   /** Resolves when the tables have loaded. */
@@ -143,6 +147,21 @@ export class ManagedSecurity {
     await this.#applying
   }
 
+  /** Like `applyNow`, but does nothing unless a change is waiting. */
+  applyPending(): Promise<void> {
+    return this.#dueByMs === undefined ? this.#applying : this.applyNow()
+  }
+
+  /** For a change that may withdraw access. Resolves when every broker has applied it or is fenced. Rejects with outcomeUnknown. */
+  async applyEverywhere(): Promise<void> {
+    await Promise.all([this.applyNow(), this.applyOnOthers()])
+  }
+
+  /** Like `applyEverywhere`, but this node applies the change only after its usual delay. */
+  applyOnOthers(): Promise<void> {
+    return this.#awaitOthers()
+  }
+
   /** Resolves when the leader's entry of this user is applied, or its read has failed. Other users' changes stay scheduled. */
   async catchUpUser(userName: string): Promise<void> {
     const tooSlow = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'the stored user could not be read in time')
@@ -206,6 +225,11 @@ export function requireAllowable({ isAnonymousRefused }: SecuritySettings): void
 }
 
 export function mergeSecurity(ofFile: SecuritySettings, stored: StoredSecurity): SecuritySettings {
+  const settings = combine(ofFile, stored)
+  return lacksAclDefault(settings) ? { ...settings, aclDefault: 'deny' } : settings
+}
+
+function combine(ofFile: SecuritySettings, stored: StoredSecurity): SecuritySettings {
   const { users, permissions, rules, bindings } = stored
   // A user in the file overrides a stored user of the same name.
   const named = new Set(users.size === 0 ? [] : ofFile.users.map(({ userName }) => userName))
@@ -258,7 +282,7 @@ function readStoredUser(value: unknown): UserEntry | undefined {
   return row && { ...row, ...(typeof secondHash === 'string' && { secondHash }), ...(hasSigningKey && { signingKey }) }
 }
 
-function readStoredRule(value: unknown): StoredRule | undefined {
+export function readStoredRule(value: unknown): StoredRule | undefined {
   const { order, table } = value as Partial<StoredRule>
   if (typeof order !== 'number' || table === undefined || readRule(table).kind === 'refused') return undefined
   return { order, table }

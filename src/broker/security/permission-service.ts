@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and changes RabbitMQ permissions, for the admin API, the management API and imports. A change resolves once it applies to the
-// clients of this node. Virtual hosts belong to AMQP, so callers check that they exist.
+// clients of all brokers. Virtual hosts belong to AMQP, so callers check that they exist.
 import { Semaphore } from '#base/async/semaphore'
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
@@ -120,7 +120,7 @@ export class PermissionService {
           },
       )
     }
-    await this.#managed.applyNow()
+    await this.#managed.applyEverywhere()
   }
 
   /** Deletes the user's record, so that only the ACL applies to it. Returns whether it had one. */
@@ -147,7 +147,7 @@ export class PermissionService {
 
   async #change(user: string, change: Parameters<PermissionService['store']>[1]): Promise<PermissionRecord | undefined> {
     const before = await this.#changes.run(() => this.store(user, change))
-    await this.#managed.applyNow()
+    await this.#managed.applyEverywhere()
     return before
   }
 

@@ -13,7 +13,7 @@ import { decideAccess } from './access-decision.ts'
 import { AccessPolicy } from './access-policy.ts'
 import { AccessRule, type Principal } from './access-rule.ts'
 import { conditionsIn, isRegexSample, OTHER, sampleFilters, sampleNames, samplePrincipals, withSamples } from './access-samples.ts'
-import type { SecuritySettings } from './security-settings.ts'
+import { protectsKafkaTopics, type SecuritySettings } from './security-settings.ts'
 import type { TenantClaims } from './tenant-claims.ts'
 
 /** Bounds a comparison to about a second, because a file may have a hundred thousand rules. A check costs one, plus its share of rules. */
@@ -24,7 +24,7 @@ const CLIENTS_SHOWN_MAX = 10
 const SHADOW_CHECK = { addedMax: 8, rulesMax: 2_000 }
 
 /** The settings besides the rules that decide requests. */
-const DEFAULTS = ['aclDefault', 'aclDefaultForGroups', 'kafkaAclScope', 'protectKafkaTopics', 'allowReplay', 'clusterAdmins'] as const
+const DEFAULTS = ['aclDefault', 'kafkaAclScope', 'allowReplay', 'clusterAdmins'] as const
 const EVERYTHING: RuleRow = { permission: 'allow', action: 'all' }
 const TOO_LARGE: Effect = { kind: 'access-widens', message: 'the ACL is too large to check the change, which may allow what was denied' }
 
@@ -52,7 +52,7 @@ export function changedPlaces(before: readonly RuleRow[], after: readonly RuleRo
 }
 
 export const haveOtherDefaults = (before: SecuritySettings, after: SecuritySettings): boolean =>
-  DEFAULTS.some((key) => !isSame(before[key], after[key]))
+  DEFAULTS.some((key) => !isSame(before[key], after[key])) || protectsKafkaTopics(before) !== protectsKafkaTopics(after)
 
 export async function wideningEffects(
   deps: RuleComparisonDeps,
@@ -94,7 +94,6 @@ export async function shadowingEffects(
       ...after,
       acl: after.acl.slice(0, end),
       aclDefault,
-      aclDefaultForGroups: true,
       bindings: [],
       permissions: [],
     })

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The settings that decide logins and permissions, and how they follow from a configuration.
 import { sourcesOfTenant } from '#base/config/authentication'
+import { hasOnlyAllowRules } from '#base/config/check/security-check'
 import { admissionOf, type ListenerAdmission } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { ManagedAccess } from './access-list.ts'
@@ -17,6 +18,8 @@ export type SecuritySettings = Config['security'] &
     readonly clusterAdmins: readonly string[]
     /** The configuration sets security.allow_anonymous to false, as opposed to leaving it to its default. */
     readonly isAnonymousRefused: boolean
+    /** The configuration sets security.acl_default, as opposed to leaving it to its default. */
+    readonly isAclDefaultSet: boolean
     /** The setting that `allowAnonymous` comes from. */
     readonly anonymousSetting: string
   }
@@ -24,14 +27,23 @@ export type SecuritySettings = Config['security'] &
 export const securitySettings = (
   { security, authentication, tls, listener, kafka }: Config,
   tenant: string,
-  isAnonymousSet = false,
+  { isAnonymousSet = false, isAclDefaultSet = false } = {},
 ): SecuritySettings => ({
   ...security,
   clusterAdmins: kafka.clusterAdmins,
   isAnonymousRefused: isAnonymousSet && !security.allowAnonymous,
   anonymousSetting: isAnonymousSet ? 'security.allow_anonymous' : 'the default of security.allow_anonymous',
+  isAclDefaultSet,
   certificateIdentity: tls.identity,
   admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
   kafkaAdmissions: kafka.listener.map(admissionOf),
   authentication: sourcesOfTenant(authentication, tenant),
 })
+
+/** Whether altering, trimming or deleting a Kafka topic needs a permission of its own, for every client. */
+export const protectsKafkaTopics = ({ protectKafkaTopics, acl, aclDefault }: SecuritySettings): boolean =>
+  protectKafkaTopics || acl.length > 0 || aclDefault === 'deny'
+
+/** Whether the rules would restrict nobody, although nobody has chosen that. Such an ACL denies by default (D-3901). */
+export const lacksAclDefault = ({ acl, overridingCount, isAclDefaultSet }: SecuritySettings): boolean =>
+  !isAclDefaultSet && hasOnlyAllowRules(acl, overridingCount)

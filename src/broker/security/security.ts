@@ -33,7 +33,7 @@ import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './log
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
 import { spellingProblems } from './rule-spelling.ts'
 import { startScram } from './scram/scram-exchange.ts'
-import type { SecuritySettings } from './security-settings.ts'
+import { protectsKafkaTopics, type SecuritySettings } from './security-settings.ts'
 import { SourceSet } from './source/source-set.ts'
 import type { TenantClaims } from './tenant-claims.ts'
 import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
@@ -140,12 +140,7 @@ export class Security {
 
   /** Whether altering or deleting a Kafka topic needs a permission of its own. */
   get protectsKafkaTopics(): boolean {
-    return this.#settings.protectKafkaTopics
-  }
-
-  /** Whether a group or transactional id that no rule names may be used. */
-  get allowsGroupsByDefault(): boolean {
-    return this.#list.allowsGroupsByDefault
+    return protectsKafkaTopics(this.#settings)
   }
 
   /** Whether a denial holds until `version` changes. An application's callback may answer differently next time. */
@@ -472,12 +467,6 @@ export class Security {
       this.#logger.log('warn', 'users have their passwords in plain text in the configuration; robustmq --hash-password makes hashes', {
         count: plainCount,
         first: firstPlain,
-      })
-    }
-    for (const { name, audience } of this.#settings.authentication.jwt) {
-      if (audience !== undefined) continue
-      this.#logger.log('warn', 'a JWT source has no audience, so it accepts tokens that were issued for other services; set audience', {
-        source: name,
       })
     }
     const problems = this.#settings.acl.flatMap((rule, place) => spellingProblems(rule).map((problem) => `rule ${place + 1} ${problem}`))

@@ -152,9 +152,11 @@ export class UserService {
       throw new PlatformError(ERROR_CODES.conflict, 'this is the first user; create it with `robustmq ctl users create`')
     const user = this.#entryOf(userName, await this.credentialsOf(change), change)
     if (isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))
+    // Otherwise a new user withdraws nothing, and other brokers read it at its first login.
+    const mayWithdraw = managed.users.entries.size === 0 || (allowAnonymous === false && managed.allowsAnonymous !== false)
     await this.decideAnonymous(allowAnonymous)
     if (!(await managed.users.add(userName, user))) throw taken(userName)
-    await managed.applyNow()
+    await (mayWithdraw || isRestricted || this.#deps.hasOtherLogins() ? managed.applyEverywhere() : managed.applyNow())
     return this.#describe(user, 'cluster')
   }
 
@@ -172,14 +174,14 @@ export class UserService {
     const credentials = fresh && ((await this.#isCurrent(before, fresh, change)) ? { ...before, signingKey: fresh.signingKey } : fresh)
     const kept = change.signingKey === false ? { ...before, signingKey: undefined } : before
     const user = await this.store(userName, credentials ?? kept, change)
-    await managed.applyNow()
+    await managed.applyEverywhere()
     return this.#describe(user, 'cluster')
   }
 
   /** Deletes a user and its permissions, and disconnects its clients. Rejects with notFound. */
   async delete(name: string): Promise<void> {
     if (!(await this.remove(userNameOf(name)))) throw noUser(name)
-    await this.#deps.managed.applyNow()
+    await this.#deps.managed.applyEverywhere()
   }
 
   /** Rejects as `checkCredentials` throws. */

@@ -5,7 +5,7 @@ import type { Ban } from '../security/ban-list.ts'
 
 export class ClusterSecurity {
   /** Each running tenant adds the function that applies `addressBans`. */
-  readonly watchers = new Set<() => void>()
+  readonly watchers = new Set<() => Promise<void>>()
   /** Whether clients of this cluster may log in by signature. A new tenant's own brokers may not have announced it yet. */
   hasSignatureLogins: () => boolean = () => false
   #addressBans: readonly Ban[] = []
@@ -14,11 +14,14 @@ export class ClusterSecurity {
     return this.#addressBans
   }
 
-  /** Takes all bans of `default`. Tenants can read why their clients are refused, so the reason and the operator are replaced. */
-  setBans(bans: readonly Ban[]): void {
+  /**
+   * Takes all bans of `default`, and resolves once the tenants apply them. Tenants can read why their clients are refused, so the reason
+   * and the operator are replaced.
+   */
+  async setBans(bans: readonly Ban[]): Promise<void> {
     const shared = bans.filter(({ kind }) => kind === 'address').map((ban) => ({ ...ban, reason: 'banned from the cluster', by: '' }))
     if (isSame(shared, this.#addressBans)) return
     this.#addressBans = shared
-    for (const changed of this.watchers) changed()
+    await Promise.all([...this.watchers].map((apply) => apply()))
   }
 }

@@ -114,6 +114,12 @@ export class TenantInstances<Instance extends TenantInstance> implements Compone
     return this.#slots.get(id)?.instance !== undefined
   }
 
+  /** Resolves once the suspended and deleted tenants have no clients in this process. */
+  async inactiveStopped(): Promise<void> {
+    const inactive = [...this.#slots].filter(([id]) => this.#table.numbered(id)?.state !== 'active')
+    await Promise.all(inactive.map(([, { instance }]) => instance?.stop()))
+  }
+
   /** Starts the tenant on all nodes if this is its first use. Rejects with notFound, with conflict if it is suspended, or retriably. */
   async open(name: string): Promise<Instance> {
     if (this.#table.named(name) === undefined) await this.#table.upToDate()

@@ -27,7 +27,7 @@ export function deliveryProblems(name: string, supervisor: Watched): readonly st
     return [`connector '${name}' keeps failing: robustmq ctl connectors list shows why`]
   if (deadLettersInARow < DEAD_LETTERS_IN_A_ROW_MAX) return []
   return [
-    `connector '${name}' dead-lettered its last ${deadLettersInARow} messages: robustmq ctl connectors dead-letters ${name} shows why`,
+    `connector '${name}' dead-lettered its last ${deadLettersInARow} messages: robustmq ctl connectors dead-letters '${name}' shows why`,
   ]
 }
 

@@ -223,7 +223,7 @@ export class Maintenance {
     const { damaged: corrupt, otherFindings } = this.scrubber
     const records = corrupt.map(
       ({ log, from, to, topics }) =>
-        `log ${log}: records of ${topics.join(', ')} at positions ${from} to ${to} are corrupt and not served; restore them from a copy, or remove the range or the topic`,
+        `log ${log}: records of '${topics.join("', '")}' at positions ${from} to ${to} are corrupt and not served; restore them from a copy, or remove the range or the topic`,
     )
     return [...records, ...otherFindings, ...this.blockedWarnings(), ...this.#prefixProblems.warnings()]
   }

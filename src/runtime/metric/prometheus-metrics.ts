@@ -12,6 +12,8 @@ import { exposeLoopLag, LIBRARY_PERIOD_MS } from './loop-lag.ts'
 type Labels = Readonly<Record<string, string>>
 
 const NO_LABELS: Labels = Object.freeze({})
+/** The labels of dynamic series that a scrape without a login may see: their values are names in the node's configuration. */
+const PUBLIC_LABELS: readonly string[] = ['archive']
 
 /** One series, read on each scrape. */
 interface Source {
@@ -27,6 +29,8 @@ interface Family {
 
 export class PrometheusMetrics implements Metrics {
   readonly #registry = new prometheus.Registry()
+  /** The series whose labels hold names of tenants, queues, groups or topics. */
+  readonly #named = new prometheus.Registry()
   readonly #families = new Map<string, Family>()
   readonly #histograms = new Map<string, HistogramFamily>()
 
@@ -57,7 +61,8 @@ export class PrometheusMetrics implements Metrics {
         if (this instanceof prometheus.Gauge) this.set(printableLabels(labels), value)
         else this.inc(printableLabels(labels), value)
     }
-    const options = { name, help, labelNames, registers: [this.#registry], collect }
+    const registry = labelNames.every((label) => PUBLIC_LABELS.includes(label)) ? this.#registry : this.#named
+    const options = { name, help, labelNames, registers: [registry], collect }
     if (name.endsWith('_total')) new prometheus.Counter(options)
     else new prometheus.Gauge(options)
   }
@@ -72,8 +77,9 @@ export class PrometheusMetrics implements Metrics {
     return this.#registry.contentType
   }
 
-  async exposition(): Promise<string> {
-    return [await this.#registry.metrics(), ...[...this.#histograms.values()].map((family) => family.exposition())].join('\n')
+  async exposition(includesNames = true): Promise<string> {
+    const named = includesNames ? [await this.#named.metrics()] : []
+    return [await this.#registry.metrics(), ...named, ...[...this.#histograms.values()].map((family) => family.exposition())].join('\n')
   }
 
   #declare(kind: 'counter' | 'gauge', name: string, help: string, source: Source): void {

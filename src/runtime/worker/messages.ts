@@ -11,7 +11,7 @@ export type ToWorker =
   /** Answers 'identified': whether the client is within the connection limits of the node. */
   | { readonly kind: 'admission'; readonly id: number; readonly isAdmitted: boolean }
   /** Asks for the metrics of the worker. */
-  | { readonly kind: 'measure'; readonly question: number }
+  | { readonly kind: 'measure'; readonly question: number; readonly includesNames: boolean }
   /** `isAlone`: there is no other node for clients to fail over to. */
   | { readonly kind: 'stop'; readonly isAlone: boolean }
 

@@ -5,7 +5,7 @@ import type { ToWorker } from './messages.ts'
 /** The part of `PrometheusMetrics` that a scrape uses. */
 interface MetricsSource {
   readonly contentType: string
-  exposition(): Promise<string>
+  exposition(includesNames: boolean): Promise<string>
 }
 
 interface WorkerHandle {
@@ -30,9 +30,9 @@ export class WorkerMetrics implements MetricsSource {
     return this.#own.contentType
   }
 
-  async exposition(): Promise<string> {
-    const scrapes = [...this.#workers()].map(async ([number, worker]) => [number, await this.#scrape(worker)] as const)
-    const [own, ...texts] = await Promise.all([this.#own.exposition(), ...scrapes])
+  async exposition(includesNames: boolean): Promise<string> {
+    const scrapes = [...this.#workers()].map(async ([number, worker]) => [number, await this.#scrape(worker, includesNames)] as const)
+    const [own, ...texts] = await Promise.all([this.#own.exposition(includesNames), ...scrapes])
     return joinExpositions(own, new Map(texts))
   }
 
@@ -40,7 +40,7 @@ export class WorkerMetrics implements MetricsSource {
     this.#waiting.get(question)?.(text)
   }
 
-  #scrape(worker: WorkerHandle): Promise<string> {
+  #scrape(worker: WorkerHandle, includesNames: boolean): Promise<string> {
     const question = ++this.#lastRequestId
     return new Promise<string>((resolve) => {
       const timer = setTimeout(resolve, TIMEOUT_MS, '')
@@ -48,7 +48,7 @@ export class WorkerMetrics implements MetricsSource {
         clearTimeout(timer)
         resolve(text)
       })
-      worker.send({ kind: 'measure', question })
+      worker.send({ kind: 'measure', question, includesNames })
     }).finally(() => this.#waiting.delete(question))
   }
 }

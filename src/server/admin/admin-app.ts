@@ -3,7 +3,7 @@
 import { type Context, Hono } from 'hono'
 import { bodyLimit } from 'hono/body-limit'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
-import { isPlatformError, messageOf } from '#base/error'
+import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import { type ConsoleFile, mountConsole } from './console-pages.ts'
@@ -12,7 +12,8 @@ const BODY_BYTES_MAX = 1024 * 1024
 
 export interface MetricsSource {
   readonly contentType: string
-  exposition(): Promise<string>
+  /** Without `includesNames`, leaves out the series that name tenants, queues, groups or topics. */
+  exposition(includesNames: boolean): Promise<string>
 }
 
 export interface AdminOptions {
@@ -23,8 +24,9 @@ export interface AdminOptions {
   readonly warnings?: () => readonly string[]
   /** Undefined disables /metrics. */
   readonly metrics: MetricsSource | undefined
-  /** If set, only the requests that it accepts get the metrics. */
-  readonly mayScrape?: (context: Context) => Promise<boolean>
+  /** Whether the request has the credentials of a viewer of the cluster. Others see no names in metrics and health checks. */
+  readonly isViewer?: (context: Context) => Promise<boolean>
+  readonly metricsNeedLogin?: boolean
   /** The admin API. Like `ingest` and `registry`, it enforces its own body limits. */
   readonly api?: Hono
   /** HTTP publishing, at /ingest. */
@@ -35,7 +37,18 @@ export interface AdminOptions {
 }
 
 export function createAdminApp(options: AdminOptions): Hono {
-  const { logger, unready, warnings = () => [], metrics, mayScrape, api, ingest, registry, console = [] } = options
+  const {
+    logger,
+    unready,
+    warnings = () => [],
+    metrics,
+    isViewer = async () => false,
+    metricsNeedLogin = false,
+    api,
+    ingest,
+    registry,
+    console = [],
+  } = options
   const app = new Hono()
   const log = logger.scope('admin')
 
@@ -54,10 +67,13 @@ export function createAdminApp(options: AdminOptions): Hono {
   /** Liveness only shows that the event loop runs; a restart would not fix any other condition. */
   app.get('/health/live', (context) => context.json({ status: 'live' }))
 
-  app.get('/health/ready', (context) => {
-    const reasons = unready()
+  app.get('/health/ready', async (context) => {
+    // A starting node cannot check credentials yet, and must still say why it is not ready.
+    const showsNames = hasCredentials(context) && (await isViewer(context).catch(ignoreFailure)) === true
+    const shown = (texts: readonly string[]): readonly string[] => (showsNames ? texts : texts.map(withoutNames))
+    const reasons = shown(unready())
     if (reasons.length > 0) return context.json({ status: 'unready', reasons }, 503)
-    const activeWarnings = warnings()
+    const activeWarnings = shown(warnings())
     return context.json(activeWarnings.length === 0 ? { status: 'ready' } : { status: 'ready', warnings: activeWarnings })
   })
 
@@ -65,14 +81,13 @@ export function createAdminApp(options: AdminOptions): Hono {
 
   if (metrics !== undefined) {
     app.get('/metrics', async (context) => {
-      if ((await mayScrape?.(context)) !== false)
-        return context.body(await metrics.exposition(), 200, { 'content-type': metrics.contentType })
+      const isAnonymous = !metricsNeedLogin && !hasCredentials(context)
+      if (isAnonymous || (await isViewer(context))) {
+        const text = anonymityOf(isAnonymous) + (await metrics.exposition(!isAnonymous))
+        return context.body(text, 200, { 'content-type': metrics.contentType })
+      }
       context.header('www-authenticate', 'Basic realm="metrics"')
-      return errorResponse(
-        context,
-        ERROR_CODES.notAuthenticated,
-        'prometheus.require_login is set: send an API key of the cluster with the viewer role',
-      )
+      return errorResponse(context, ERROR_CODES.notAuthenticated, 'send an API key of the cluster with the viewer role')
     })
   }
 
@@ -87,6 +102,20 @@ export function createAdminApp(options: AdminOptions): Hono {
 
   return app
 }
+
+const hasCredentials = (context: Context): boolean => context.req.header('authorization') !== undefined
+
+/** Messages quote the names that they mention. Those of archives stay, as in the metrics. */
+const withoutNames = (text: string): string =>
+  text.replace(/(archive )?(?<!\w)(['"]).*?\2(?!\w)/gs, (quoted, archive) => (archive === undefined ? "'…'" : quoted))
+
+/** Lets an alert rule notice that the series which it needs are left out. */
+const anonymityOf = (
+  isAnonymous: boolean,
+): string => `# HELP robustmq_scrape_anonymous Whether this scrape had no login, and so lacks the series with names.
+# TYPE robustmq_scrape_anonymous gauge
+robustmq_scrape_anonymous ${Number(isAnonymous)}
+`
 
 /** The error format of paths outside the mounted APIs. */
 const errorResponse = (context: Context, code: ErrorCode, message: string): Response =>

@@ -77,6 +77,11 @@ export class RuntimeConfig implements Component {
 
   async stop(): Promise<void> {}
 
+  /** Resolves once the latest version that this node knows is in effect. */
+  applied(): Promise<void> {
+    return this.#applying
+  }
+
   warnings(): readonly string[] {
     const errors = this.#errors.map((problem) => `the runtime configuration could not be applied on this node: ${problem}`)
     const waiting = [...this.afterRestart.keys()]

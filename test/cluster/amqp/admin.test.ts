@@ -5,6 +5,7 @@ import { after, before, test } from 'node:test'
 import type { ConfirmChannel } from 'amqplib'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
+import { fetchWithNames } from '../process-figures.ts'
 import { ctl, listAll } from './admin-calls.ts'
 import { type AmqpCluster, type AmqpNode, connectAmqp, openChannel, startAmqpSplit } from './amqp-nodes.ts'
 
@@ -129,7 +130,7 @@ test('thousands of queues are paged in order, and only the deepest have series',
   assert.deepEqual(await listed('limit=700'), names.toSorted())
   assert.deepEqual(await listed('limit=2&sort=depth'), filled.toReversed())
   await eventually(async () => {
-    const metrics = await (await fetch(`http://127.0.0.1:${split.cluster.process(ENGINE).httpPort}/metrics`)).text()
+    const metrics = (await fetchWithNames(split.cluster.process(ENGINE), '/metrics')).text
     assert.match(metrics, /^robustmq_amqp_queues 2501$/m)
     assert.match(metrics, /^robustmq_amqp_messages_ready 6$/m)
     assert.ok(metrics.includes(`robustmq_amqp_queue_messages_ready{vhost="/",queue=${JSON.stringify(filled[2])}} 3`))

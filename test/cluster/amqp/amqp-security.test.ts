@@ -21,6 +21,7 @@ virtual_hosts = ["shop", "closed"]
 user_name = "billing"
 password = "pw"
 [[authentication.jwt]]
+expiry_required = false
 name = "tokens"
 leeway = "0s"
 secret = "${SECRET}"

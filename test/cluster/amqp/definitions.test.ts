@@ -21,7 +21,7 @@ let node: AmqpNode
 let api: ConnectorApi
 
 before(async () => {
-  node = await startAmqpNode(scope, { settings: [`admin.password=${PASSWORD}`] })
+  node = await startAmqpNode(scope, { settings: ['security.acl_default=allow', `admin.password=${PASSWORD}`] })
   api = await ConnectorApi.login(node.process.httpPort)
   // The file is saved as a Windows editor would, and exceeds the ordinary request size limit.
   writeFileSync(file, `\ufeff${EXPORT.replaceAll('},{', '},\r\n{')}${'\r\n'.repeat(1_000_000)}`)

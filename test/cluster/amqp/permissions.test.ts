@@ -131,8 +131,8 @@ test('topic permissions hold over MQTT and on indirect routes, and a deny rule w
 test('the rules of an earlier import keep working until a new import replaces them', async () => {
   const rule = (kind: string, order: number, body: object) =>
     api.ask('PUT', `/rules/rabbitmq-old-0123456789ab-${kind}`, { order, users: ['old'], ...body })
-  await rule('allow-publish', -98, { permission: 'allow', action: 'publish', topics: ['$amqp/%2F/+/jobs/#'] })
   await rule('deny-all', -96, { permission: 'deny', action: 'all' })
+  await rule('allow-publish', -98, { permission: 'allow', action: 'publish', topics: ['$amqp/%2F/+/jobs/#'] })
   await api.ask('POST', '/users', { username: 'old', password: 'secret' })
   const connection = await connectAs('old')
   const mayDeclare = (name: string) => isAllowed(connection, (channel) => channel.assertQueue(name))

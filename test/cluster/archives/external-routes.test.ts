@@ -14,7 +14,7 @@ import { runKcat } from '../kafka/kcat.ts'
 import { WireClient } from '../kafka/wire-client.ts'
 import { WireProducer } from '../kafka/wire-producer.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { fetchText, untilMetric } from '../process-figures.ts'
+import { fetchText, fetchWithNames, untilMetric } from '../process-figures.ts'
 import { subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
 import { startRocketmqNode } from '../rocketmq/clients.ts'
@@ -126,7 +126,7 @@ test('a Kafka topic cannot be both compacted and external, in either order', asy
   const topics = [{ name: 'table', partitions: [{ index: 0, records: sentBatch([{ key: 'k', value: 'v' }]) }] }]
   const response = await wire.call(PRODUCE, { transactionalId: null, acks: -1, timeoutMs: 30_000, topics }, 9)
   assert.equal(response.topics[0]?.partitions[0]?.error, KAFKA_ERROR.policyViolation)
-  assert.match((await fetchText(node.process, '/health/ready')).text, /the Kafka topic 'table' accepts no messages/)
+  assert.match((await fetchWithNames(node.process, '/health/ready')).text, /the Kafka topic 'table' accepts no messages/)
 })
 
 test('a broker whose archive is another directory acknowledges nothing until it is corrected', async (context) => {

@@ -68,7 +68,7 @@ test('a backup under load has every acknowledged message, and an incomplete back
   const old = await ServerProcess.start({ ...options, directory: temporaryDirectory(context) })
   const states = storedStates('restored')
   for (const state of states) await state.write(old.port)
-  await done(ctl(old, 'acl-rules', 'put', 'first', 'allow', 'all', 'a/#'))
+  await done(ctl(old, 'acl-rules', 'put', 'first', 'deny', 'all', 'a/#', '--user', 'nobody'))
   await subscribeAndLeave(old.port, 'reader of load', 1)
   const publisher = new Publisher('p1', { qos: 1, window: WINDOW, payloadBytes: 2000 })
   await publisher.connect(old.port)

@@ -61,7 +61,7 @@ test('no message is skipped, other topics are served, and everything else can be
 
   const { client: reader } = await RawClient.connect(node.port, 'a', { clean: false })
   await eventually(async () =>
-    assert.match((await fetchText(node, '/health/ready')).text, /records of a at positions .* readers wait for corrupt/s),
+    assert.match((await fetchText(node, '/health/ready')).text, /records of '…' at positions .* readers wait for corrupt/s),
   )
   const early = (await reader.drain()).flatMap((packet) => (packet.cmd === 'publish' ? packet.payload.toString('latin1', 0, 2) : []))
   assert.deepEqual(early, NAMES.a.slice(0, Math.min(3, early.length)))

@@ -20,6 +20,7 @@ test('each setting that is both in the file and stored has the documented winner
   const reader = await GuideReader.atFirstNode(context)
   await reader.type(`
     robustmq ctl topic-settings update t filter=t/# max_age=3d
+    robustmq ctl acl-rules put closed deny publish closed
     robustmq ctl acl-rules put stored allow publish t/1
     robustmq ctl connectors put both type=directory filter=stored/#
     robustmq ctl kafka-views create both stored/#

@@ -13,6 +13,7 @@ import { startAmqpCluster } from '../amqp/amqp-nodes.ts'
 import { ConnectorApi } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import type { MetaCluster } from '../meta-cluster.ts'
+import { fetchWithNames } from '../process-figures.ts'
 
 const PASSWORD = 'password-of-the-operator'
 
@@ -117,9 +118,11 @@ it('every metric and label that the dashboard and alert rules use exists', async
   await eventually(() => api.ask('POST', '/amqp/queues', { name: 'orders' }))
   // Only the queue's leader has its series.
   const exposition = await until(async () => {
-    const all = await Promise.all([1, 2, 3].map(async (node) => await (await fetch(`${httpOf(node)}/metrics`)).text()))
+    const all = await Promise.all([1, 2, 3].map(async (node) => (await fetchWithNames(cluster.process(node), '/metrics')).text))
     return all.find((text) => text.includes('queue="orders"'))
   })
+  for (const node of [1, 2, 3])
+    assert.doesNotMatch(await (await fetch(`${httpOf(node)}/metrics`)).text(), /orders/, 'a scrape without a login names no queue')
   const labelsOf = new Map<string, ReadonlySet<string>>()
   for (const [, name = '', labels = ''] of exposition.matchAll(/^(\w+)(?:\{(.*)\})? \S+$/gm))
     labelsOf.set(name, new Set([...labels.matchAll(/(\w+)="/g)].map(([, label = '']) => label)))

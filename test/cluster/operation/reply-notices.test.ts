@@ -20,9 +20,8 @@ async function effectsOf(node: ServerProcess, method: string, path: string, requ
 test('notices', async (context) => {
   const node = await start(context, BEHIND_PROXY)
 
-  await context.test('a tenant has no archive or restore of its own, and /metrics names it', async () => {
-    assert.match(await effectsOf(node, 'PUT', '/tenants/acme', {}), /never archived.*whole cluster\n.*prometheus.require_login/)
-    await node.untilWritten('set prometheus.require_login')
+  await context.test('a tenant has no archive or restore of its own', async () => {
+    assert.match(await effectsOf(node, 'PUT', '/tenants/acme', {}), /never archived.*whole cluster/)
     assert.equal(await effectsOf(node, 'PUT', '/tenants/acme', {}), '')
     assert.match(await effectsOf(node, 'DELETE', '/tenants/acme?confirm=acme&dryRun=true'), /cannot restore one tenant alone/)
   })
@@ -44,7 +43,7 @@ test('notices', async (context) => {
 
 test("prometheus.require_login admits only the cluster's operators and keys", async (context) => {
   const node = await start(context, `${BEHIND_PROXY}prometheus.require_login = true`)
-  assert.doesNotMatch(await effectsOf(node, 'PUT', '/tenants/acme', {}), /metrics/)
+  await adminCall(node, 'PUT', '/tenants/acme', {})
   const createKey = async (name: string, role: string, query = ''): Promise<string> =>
     `${name}:${(await adminCall<{ secret: string }>(node, 'POST', `/api-keys${query}`, { name, role })).body.secret}`
   const statusOf = async (path: string, key?: string): Promise<number> =>

@@ -8,6 +8,7 @@ import type { Kind } from '#base/config/key'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
+import { fetchWithNames } from '../process-figures.ts'
 import { chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 import { EXECUTABLE, ServerProcess } from '../server-process.ts'
 import { PREVIOUS_RELEASE } from './commits.ts'
@@ -155,7 +156,7 @@ async function apiNames(node: ServerProcess): Promise<Names> {
 
 /** Each metric with its type, and with each of its label names. */
 async function exposedMetrics(node: ServerProcess): Promise<Names> {
-  return (await fetchText(node, '/metrics')).split('\n').flatMap((line) => {
+  return (await fetchWithNames(node, '/metrics')).text.split('\n').flatMap((line) => {
     if (line.startsWith('# TYPE')) return [line, line.split(' ')[2] ?? '']
     const [, name, labels = ''] = /^(\w+)\{(.*)\}/.exec(line) ?? []
     return Array.from(labels.matchAll(/(\w+)="/g), ([, label]) => `${name}{${label}}`)

@@ -7,7 +7,7 @@ import { ctl } from '../amqp/admin-calls.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { acceptEffects, launchChromium, logIn, openPage, openSection } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
-import { fetchText, metrics } from '../process-figures.ts'
+import { fetchWithNames, metrics } from '../process-figures.ts'
 import { startRocketmqNode, untilDisconnected, withoutClient } from './clients.ts'
 import { ADMIN, assertFields, connectMqtt, runProgram, startSimple, summaryOf, take, untilLag } from './consumers.ts'
 
@@ -37,7 +37,7 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     const series = ['consumers', 'delivered_total', 'acknowledged_total'].map((name) => `robustmq_rocketmq_${name}`)
     assert.deepEqual(await metrics(process, ...series), [1, 2, 1])
     const lag = '\nrobustmq_rocketmq_group_lag{group="live",topic="orders"} 2\n'
-    await eventually(async () => assert.ok((await fetchText(process, '/metrics')).text.includes(lag)))
+    await eventually(async () => assert.ok((await fetchWithNames(process, '/metrics')).text.includes(lag)))
     const time = new Date().toISOString()
     await assert.rejects(groups('delete live'), /has consumers/)
     await mqtt.publishAsync('orders', 'd', { qos: 1 })

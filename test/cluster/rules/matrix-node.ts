@@ -20,7 +20,7 @@ export const ROOT: Login = { username: 'root', password: PASSWORD }
 export const RESOURCES = ['$amqp/#', '$rocketmq/group/+', '$kafka/#']
 
 const ISSUER_SECRET = 'a secret that only the issuer has'
-const SETTINGS = [`admin.password=${PASSWORD}`, 'engine.stripes=1', 'security.acl_default=deny', 'security.acl_default_for_groups=true']
+const SETTINGS = [`admin.password=${PASSWORD}`, 'engine.stripes=1', 'security.acl_default=deny']
 const TOKENS = {
   authentication: { jwt: [{ name: 'tokens', secret: ISSUER_SECRET, audience: 'broker', rights_claim: 'app.rights', leeway: '0s' }] },
 }

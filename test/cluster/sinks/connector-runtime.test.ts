@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { fetchText } from '../process-figures.ts'
+import { fetchWithNames } from '../process-figures.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const settings = [`admin.password=${PASSWORD}`]
@@ -24,7 +24,9 @@ test('a setting that cannot work is refused by the API, and raises an alarm in t
     await assert.rejects(api.set('new', { type: 'file', file: 'new', filter }), /400.*filter: \$/)
   const url = `http://127.0.0.1:${node.httpPort}/`
   await assert.rejects(api.set('new', { type: 'http', url, filter: 'a', batch_time: '5s' }), /400.*batch_time: has no effect/)
-  await eventually(async () => assert.match((await fetchText(node, '/health/ready')).text, /alarms: connector 'old' has a setting.*\$SYS/))
+  await eventually(async () =>
+    assert.match((await fetchWithNames(node, '/health/ready')).text, /alarms: connector 'old' has a setting.*\$SYS/),
+  )
   await api.ask('POST', '/publish', { topic: 'a', payload: 'x', qos: 1 })
   await api.until('old', ({ written }) => written === 1)
 })

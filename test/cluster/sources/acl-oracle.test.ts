@@ -50,11 +50,11 @@ class Evaluator {
   readonly #rules: readonly Rule[]
   readonly #default: boolean
 
-  /** Evaluates the file's rules, then the token's, then denies by default the actions that the token lists. */
-  constructor(userName: string, rules: readonly Rule[], aclDefault: boolean, rights: Permissions = {}) {
+  /** Evaluates the file's rules, then the token's, which grant only what they list. */
+  constructor(userName: string, rules: readonly Rule[], aclDefault: boolean, rights?: Permissions) {
     const given = (['publish', 'subscribe'] as const).flatMap((action): readonly Rule[] => {
-      const topics = rights[action]
-      return topics === undefined
+      const topics = rights?.[action] ?? []
+      return rights === undefined
         ? []
         : [
             { permission: 'allow', action, topics },
@@ -140,7 +140,9 @@ rights_claim = "mqtt"
 `
 
 function tokenOf(claims: object): string {
-  const [head, body] = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+  const [head, body] = [{ alg: 'HS256' }, { exp: Date.now() / 1000 + 3600, ...claims }].map((part) =>
+    Buffer.from(JSON.stringify(part)).toString('base64url'),
+  )
   return `${head}.${body}.${createHmac('sha256', SECRET).update(`${head}.${body}`).digest('base64url')}`
 }
 
@@ -169,7 +171,7 @@ test(`every path to a topic is authorized alike (seed ${SEED})`, async (context)
     await server.reload(configOf(rules, aclDefault))
     const root = (await open('root', { userName: 'root', password: "root's own" })).client
     for (const name of ['ann', 'bob']) {
-      const evaluator = new Evaluator(name, rules, aclDefault, name === 'ann' ? rights : {})
+      const evaluator = new Evaluator(name, rules, aclDefault, name === 'ann' ? rights : undefined)
       const as: ConnectFields = { userName: name, password: name === 'bob' ? "bob's own" : tokenOf({ sub: name, mqtt: rights }) }
       const said = `${name}, round ${round}: ${JSON.stringify({ rules, aclDefault, rights })}`
       const { client: probe, code } = await open(name, as)

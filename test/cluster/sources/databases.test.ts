@@ -59,6 +59,8 @@ suite('databases', () => {
     for (const name of ['none', 'nobody', 'BCRYPT', '', 'a\0b', ...INJECTIONS]) assert.equal(await kind('right', name), 'refused', name)
     const [some, all] = [await access('right', 'bcrypt'), await access('right', 'argon2')]
     assert.deepEqual([some.mayPublish('a/b', 0, false), some.mayPublish('b', 0, false), all.maySubscribe('$SYS/#', 0)], [true, false, true])
+    const unlisted = await access('right', 'django')
+    assert.deepEqual([some.maySubscribe('a/b', 0), unlisted.mayPublish('a/b', 0, false)], [false, false], 'no list grants nothing')
     await client.query('ALTER TABLE mqtt_users RENAME TO other_users')
     pass(60_000)
     assert.equal(await kind('right', 'bcrypt'), 'failed')

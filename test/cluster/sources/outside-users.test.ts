@@ -18,7 +18,9 @@ const SECRET = 'the secret of the issuer'
 const BEARER = 'Bearer only-for-the-service'
 
 function tokenOf(claims: object, secret = SECRET): string {
-  const [head, body] = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+  const [head, body] = [{ alg: 'HS256' }, { exp: Date.now() / 1000 + 3600, mqtt: {}, ...claims }].map((part) =>
+    Buffer.from(JSON.stringify(part)).toString('base64url'),
+  )
   return `${head}.${body}.${createHmac('sha256', secret).update(`${head}.${body}`).digest('base64url')}`
 }
 

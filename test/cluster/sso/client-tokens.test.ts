@@ -38,7 +38,7 @@ let ports: ProtocolPorts
 before(async () => {
   issuer = await IdentityProvider.plan(scope)
   ports = await protocolPorts()
-  const config = MORE_RULES + issuer.exampleOf('operate/authentication.md').replace('expiry_required', 'leeway = "0s"\nexpiry_required')
+  const config = MORE_RULES + issuer.exampleOf('operate/authentication.md').replace('groups_claim', 'leeway = "0s"\ngroups_claim')
   const settings = [ADMIN_PASSWORD_SETTING, ...portSettings(ports)]
   node = await ServerProcess.start({ directory: temporaryDirectory(scope), config, settings, context: scope })
 })

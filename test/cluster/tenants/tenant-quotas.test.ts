@@ -5,7 +5,7 @@ import { describe, type TestContext, test } from 'node:test'
 import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from '../../../src/protocol/kafka/security/sasl.ts'
 import { eventually, until } from '../eventually.ts'
 import { WireClient } from '../kafka/wire-client.ts'
-import { fetchText, metric, untilMetric } from '../process-figures.ts'
+import { fetchText, fetchWithNames, metric, untilMetric } from '../process-figures.ts'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { AMQP, DRIVERS, KAFKA, MQTT, ROCKETMQ } from '../rules/drivers.ts'
 import type { Login } from '../rules/matrix-node.ts'
@@ -260,7 +260,8 @@ describe('quotas', () => {
       const { quotas } = (await fixture.at().api.ask('GET', '/tenants/unused/usage')) as Usage
       assert.deepEqual(new Set(quotas.map(({ used }) => used)), new Set([0]))
       await eventually(async () => assert.match((await fetchText(node, '/health/ready')).text, /stored_bytes quotas add up to/))
-      assert.doesNotMatch((await fetchText(node, '/metrics')).text, /tenant="unused"/)
+      assert.doesNotMatch((await fetchWithNames(node, '/metrics')).text, /tenant="unused"/)
+      assert.doesNotMatch((await fetchText(node, '/metrics')).text, /tenant=/)
     })
   })
 

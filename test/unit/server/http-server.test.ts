@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { describe, it, type TestContext } from 'node:test'
+import type { Context } from 'hono'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
@@ -47,6 +48,16 @@ describe('admin app', () => {
     assert.deepEqual(await ready.json(), { status: 'ready', warnings: ['engine: damage'] })
   })
 
+  it('shows the names in its warnings only to a viewer', async () => {
+    const warning = `the link 'ann's plant' of a node's archive 'lake' denies "a/b"`
+    const isViewer = async ({ req }: Context) => req.header('authorization') === 'right'
+    const app = createAdminApp({ logger: new LogRecorder(), unready: () => [], warnings: () => [warning], metrics: METRICS, isViewer })
+    const shownTo = async (headers: Record<string, string>) => await (await app.request('/health/ready', { headers })).json()
+    const withoutNames = { status: 'ready', warnings: ["the link '…' of a node's archive 'lake' denies '…'"] }
+    assert.deepEqual([await shownTo({}), await shownTo({ authorization: 'wrong' })], [withoutNames, withoutNames])
+    assert.deepEqual(await shownTo({ authorization: 'right' }), { status: 'ready', warnings: [warning] })
+  })
+
   it('says with 503 why it is not ready, and stays live', async () => {
     const { app } = adminApp(['meta: no leader', 'node: starting'])
     const response = await app.request('/health/ready')
@@ -58,7 +69,7 @@ describe('admin app', () => {
   it('serves metrics in their own content type, or not at all', async () => {
     const response = await adminApp().app.request('/metrics')
     assert.equal(response.headers.get('content-type'), METRICS.contentType)
-    assert.equal(await response.text(), 'up 1\n')
+    assert.match(await response.text(), /\nrobustmq_scrape_anonymous 1\nup 1\n$/)
     const logger = new LogRecorder()
     const without = createAdminApp({ logger, unready: () => [], metrics: undefined })
     assert.equal((await without.request('/metrics')).status, 404)

@@ -16,6 +16,21 @@ export const checkSecurity = (config: Config): readonly Conflict[] => [
   ...checkListenerNames(ACL, config.security.acl, listenerRowsOf(config)),
 ]
 
+/** The first `overridingCount` rules have a purpose without any denial: they extend RabbitMQ permissions. */
+export const hasOnlyAllowRules = (acl: readonly { readonly permission: string }[], overridingCount = 0): boolean =>
+  acl.length > overridingCount && acl.every(({ permission }) => permission === 'allow')
+
+/** Allow rules alone restrict nobody, which is rarely what their author means. `isSet`: the configuration sets security.acl_default. */
+export const checkAclDefault = ({ security }: Config, isSet: boolean): readonly Conflict[] =>
+  isSet || !hasOnlyAllowRules(security.acl)
+    ? []
+    : [
+        {
+          path: 'security.acl_default',
+          expected: `"deny", which refuses what no rule allows, or "allow", which restricts nobody, because [[${ACL}]] has only allow rules`,
+        },
+      ]
+
 export function checkDefaultUser({ defaultUser, defaultPassword, security }: Config): readonly Conflict[] {
   if (defaultUser === '')
     return defaultPassword === '' ? [] : [{ path: 'default_user', expected: 'a name, because default_password is set' }]

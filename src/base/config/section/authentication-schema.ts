@@ -125,7 +125,9 @@ const JWT = tables(
         text: 'Expected iss claim. Tokens from other issuers pass to the next source. Without another key source, the keys are found by OpenID Connect discovery.',
       }),
     ),
-    audience: optional(text({ example: 'robustmq', ...WORDS, text: 'Value that the aud claim must contain.' })),
+    audience: optional(
+      text({ example: 'robustmq', ...WORDS, text: 'Value that the aud claim must contain. If unset, tokens with that claim are refused.' }),
+    ),
     userClaim: optional(
       text({
         example: 'sub',
@@ -137,13 +139,13 @@ const JWT = tables(
       text({
         example: 'mqtt',
         ...WORDS,
-        text: 'Claim that holds permissions: {"publish": ["a/#"], "subscribe": ["b/+"], "superuser": false}, all optional. Dots select nested claims. If unset, tokens carry no permissions.',
+        text: 'Claim that holds permissions: {"publish": ["a/#"], "subscribe": ["b/+"], "superuser": false}. An omitted list grants nothing. Dots select nested claims. If unset, only the ACL rules apply.',
       }),
     ),
     rightsRequired: optional(
       boolean({
         example: true,
-        text: 'Whether to reject tokens that lack rights_claim. If unset, they are accepted with a warning, unless they have permissions in another claim.',
+        text: 'With false, a token without rights_claim is accepted, and only the ACL rules limit it. Default: true if rights_claim is set.',
       }),
     ),
     groupsClaim: optional(
@@ -165,7 +167,7 @@ const JWT = tables(
     expiryRequired: optional(
       boolean({
         example: true,
-        text: 'Whether to reject tokens that lack exp, and so never expire. If unset, they are accepted with a warning.',
+        text: 'With false, a token without exp is accepted, and never expires. Default: true.',
       }),
     ),
     leeway: optional(duration({ example: '30s', min: '0s', max: '10m', text: 'Allowed clock skew. Default: 30s.' })),

@@ -160,13 +160,7 @@ export const SECURITY = section('Client authentication and authorization.', {
     values: ['allow', 'deny'],
     reload: true,
     risk: 'access',
-    text: 'Result when no ACL rule matches.',
-  }),
-  aclDefaultForGroups: boolean({
-    default: false,
-    reload: true,
-    risk: 'access',
-    text: 'Also apply acl_default to Kafka groups, transactional ids and the groups of MQTT shared subscriptions, which are otherwise open by default.',
+    text: 'Result when no ACL rule matches, also for groups and transactional ids. Must be set explicitly if all rules are allow rules.',
   }),
   kafkaAclScope: choice({
     default: 'auto',
@@ -186,7 +180,7 @@ export const SECURITY = section('Client authentication and authorization.', {
     default: false,
     reload: true,
     risk: 'access',
-    text: 'Altering, trimming or deleting a Kafka topic needs a Kafka ACL or a rule on $kafka/manage/TOPIC. Otherwise the permissions to publish and subscribe suffice.',
+    text: 'Protect Kafka topics even while there is no ACL rule and acl_default is "allow": altering, trimming or deleting one needs a Kafka ACL or a rule on $kafka/manage/TOPIC.',
   }),
   deniedPublish: choice({
     default: 'refuse',

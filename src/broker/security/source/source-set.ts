@@ -156,7 +156,7 @@ export class SourceSet {
       rightsClaim,
       rightsRequired,
       groupsClaim,
-      expiryRequired,
+      expiryRequired = true,
       leeway: leewayMs = SOURCE_DEFAULTS.leewayMs,
     } = row
     const settings = {

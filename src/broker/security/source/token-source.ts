@@ -9,6 +9,7 @@ import {
   type ClaimRequirements,
   claimAt,
   expiryOf,
+  hasUnverifiedEmail,
   isSignedByAny,
   namesAt,
   type Token,
@@ -35,7 +36,6 @@ export interface TokenSettings extends ClaimRequirements {
   readonly rightsClaim: string | undefined
   readonly rightsRequired: boolean | undefined
   readonly groupsClaim: string | undefined
-  readonly expiryRequired: boolean | undefined
   readonly tenantClaim?: string | undefined
   /** What `tenantClaim` may name. */
   readonly tenants?: readonly string[] | undefined
@@ -55,8 +55,6 @@ export type AccountFactory = (
 ) => Extract<Verdict, { kind: 'accepted' }>
 
 const NAME_CHARACTERS_MAX = 1024
-const UNRESTRICTED = 'a token carries no permissions under rights_claim, so only the ACL rules restrict its client; see rights_required'
-const UNLIMITED = 'a token has no exp claim, so it never expires; see expiry_required'
 const OTHER_ISSUER = 'a token is ignored: its iss claim and the configured issuer differ by a trailing slash'
 const LOG_INTERVAL_MS = 600_000
 const NO_PERMISSIONS: SourcePermissions = Object.freeze({ superuser: false, rules: [] })
@@ -66,8 +64,6 @@ export class TokenSource implements UserSource {
   readonly #reader = new TokenReader()
   readonly #keys: TokenKeys
   readonly #clock: Ports['clock']
-  readonly #unrestrictedLog: RateLimitedLog
-  readonly #unlimitedLog: RateLimitedLog
   readonly #issuerLog: RateLimitedLog
   readonly #accept: AccountFactory
 
@@ -75,14 +71,12 @@ export class TokenSource implements UserSource {
     this.#settings = settings
     this.#keys = keys
     this.#clock = ports.clock
-    this.#unrestrictedLog = new RateLimitedLog(ports, 'warn', UNRESTRICTED, LOG_INTERVAL_MS)
-    this.#unlimitedLog = new RateLimitedLog(ports, 'warn', UNLIMITED, LOG_INTERVAL_MS)
     this.#issuerLog = new RateLimitedLog(ports, 'warn', OTHER_ISSUER, LOG_INTERVAL_MS)
     this.#accept = accept
   }
 
   async check({ password }: Credentials): Promise<Verdict> {
-    const { name, userClaim, groupsClaim, expiryRequired, leewayMs } = this.#settings
+    const { userClaim, groupsClaim, leewayMs } = this.#settings
     const token = await this.#reader.read(password)
     if (token === undefined || !this.#isOfIssuer(token)) return { kind: 'unknown' }
     if (!(await this.#isSigned(token))) return distrusted('is not signed by a key of its issuer')
@@ -92,16 +86,13 @@ export class TokenSource implements UserSource {
     if (typeof userName !== 'string' || userName === '' || userName.length > NAME_CHARACTERS_MAX) {
       return distrusted(`has no user name as its claim ${userClaim}`)
     }
-    const permissions = this.#permissionsOf(token, userName)
+    if ([userClaim, groupsClaim].includes('email') && hasUnverifiedEmail(token.claims)) return distrusted('has an unverified email address')
+    const permissions = this.#permissionsOf(token)
     if (typeof permissions === 'string') return distrusted(permissions)
     const groups = groupsClaim === undefined ? undefined : namesAt(token.claims, groupsClaim)
     // Ignoring a malformed claim would exempt the client from the deny rules of its groups.
     if (groupsClaim !== undefined && groups === undefined) return distrusted(`has no list of names as its claim ${groupsClaim}`)
     const expiresAtMs = expiryOf(token.claims, leewayMs)
-    if (token.claims['exp'] === undefined) {
-      if (expiryRequired === true) return distrusted('has no exp claim')
-      if (expiryRequired === undefined) this.#unlimitedLog.log({ source: name, user: userName })
-    }
     return this.#accept(userNameOf(userName), permissions, { expiresAtMs, groups })
   }
 
@@ -121,21 +112,20 @@ export class TokenSource implements UserSource {
   }
 
   /** Returns the permissions, or why the token is refused (D-1861). */
-  #permissionsOf({ claims }: Token, user: string): SourcePermissions | string {
-    const { name, rightsClaim, rightsRequired } = this.#settings
+  #permissionsOf({ claims }: Token): SourcePermissions | string {
+    const { rightsClaim, rightsRequired } = this.#settings
     const claim = rightsClaim === undefined ? undefined : claimAt(claims, rightsClaim)
     if (isJsonObject(claim)) {
       const unknown = unknownClaimKey(claim)
       return unknown === undefined
-        ? parsePermissions(claim)
+        ? parsePermissions(claim, true)
         : `has the unknown key "${unknown}" in its claim ${rightsClaim}: ${KEYS_EXPECTED}`
     }
-    if (claim !== undefined || rightsRequired === true) return `has no rights as its claim ${rightsClaim ?? '(rights_claim is not set)'}`
-    if (rightsRequired === false) return NO_PERMISSIONS
+    if (claim === undefined && rightsRequired === false) return NO_PERMISSIONS
     const found = findPermissions(claims)
-    if (rightsClaim !== undefined && found !== undefined) return `has permissions at ${found}, but rights_claim is ${rightsClaim}`
-    if (rightsClaim !== undefined || found !== undefined) this.#unrestrictedLog.log({ source: name, user, claim: rightsClaim, found })
-    return NO_PERMISSIONS
+    if (found !== undefined) return `has permissions at ${found}, but rights_claim is ${rightsClaim ?? 'not set'}`
+    if (rightsClaim === undefined && rightsRequired === undefined) return NO_PERMISSIONS
+    return `has no rights as its claim ${rightsClaim ?? '(rights_claim is not set)'}`
   }
 
   close(): void {

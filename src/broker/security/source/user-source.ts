@@ -35,8 +35,15 @@ const UNAMBIGUOUS_NAME = /^(pub|publish|subscribe|(pub|sub|publish|subscribe)(ac
 const TRUE: readonly unknown[] = [true, 1, '1', 'true', 't', 'yes']
 const FALSE: readonly unknown[] = [false, 0, '0', 'false', 'f', 'no', '', null, undefined]
 
-/** Parses 'superuser', 'publish' and 'subscribe' from a database row, HTTP response or token. Throws invalid for malformed values. */
-export function parsePermissions(given: Readonly<Record<string, unknown>>): SourcePermissions {
+/**
+ * Parses 'superuser', 'publish' and 'subscribe' from a database row, HTTP response or token. Throws invalid for malformed values. If the
+ * source `authorizes`, a list that is omitted or null grants nothing. An answer with neither key only authenticates, and leaves the
+ * permissions to the ACL.
+ */
+export function parsePermissions(
+  given: Readonly<Record<string, unknown>>,
+  authorizes = ACTIONS.some((action) => given[action] !== undefined),
+): SourcePermissions {
   const misnamed = misnamedPermission(given)
   if (misnamed !== undefined)
     throw new PlatformError(ERROR_CODES.invalid, `the source gives permissions under the unknown key "${misnamed}": ${KEYS_EXPECTED}`)
@@ -44,7 +51,7 @@ export function parsePermissions(given: Readonly<Record<string, unknown>>): Sour
   if (!TRUE.includes(superuser) && !FALSE.includes(superuser)) throw invalidValue('superuser')
   return {
     superuser: TRUE.includes(superuser),
-    rules: [...rulesFor('publish', given['publish']), ...rulesFor('subscribe', given['subscribe'])],
+    rules: authorizes ? [...rulesFor('publish', given['publish']), ...rulesFor('subscribe', given['subscribe'])] : [],
   }
 }
 
@@ -95,10 +102,9 @@ const restrictsAllActions = (given: Readonly<Record<string, unknown>>): boolean 
 export const textOf = (value: unknown): unknown =>
   !Buffer.isBuffer(value) ? value : value.length === 1 && (value[0] ?? 0) <= 1 ? value[0] : value.toString('utf8')
 
-/** Allows the listed filters and denies the rest. Without a list, other rules decide. */
+/** Allows the listed filters and denies the rest. */
 function rulesFor(action: 'publish' | 'subscribe', given: unknown): readonly AccessRule[] {
-  if (given === undefined || given === null) return []
-  const topics = listOf(textOf(given))
+  const topics = listOf(textOf(given) ?? [])
   const isFilter = (topic: unknown): topic is string => typeof topic === 'string' && isValidFilter(topic)
   if (topics === undefined || topics.length > FILTERS_MAX || !topics.every(isFilter)) throw invalidValue(action)
   const denied = new AccessRule({ permission: 'deny', action })

@@ -79,6 +79,7 @@ export const QUERY_SERVICES = Object.freeze([
   'backupReplicas',
   'backupWriter',
   'configEffects',
+  'accessBarrier',
 ] as const)
 export type QueryServiceName = (typeof QUERY_SERVICES)[number]
 

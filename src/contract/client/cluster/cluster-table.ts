@@ -42,7 +42,14 @@ export interface VersionedTable<Entry> extends Omit<SerialTable<Entry>, 'commit'
   reached(revision: number): Promise<void>
 }
 
+/** By table name. */
+export type TableRevisions = Readonly<Record<string, number>>
+
 export interface ClusterTables {
+  /** The revision of this process's latest write to each table. */
+  written(): TableRevisions
+  /** Resolves when the tables that are watched here have caught up with another node's `written`. */
+  reached(revisions: TableRevisions): Promise<void>
   /**
    * Opens a table, once per name. `name` is part of the stored format. `read` validates a parsed JSON entry; if it returns undefined,
    * the entry is logged and treated as missing.

@@ -10,7 +10,7 @@ import { keyAfter } from '#base/binary/bytes'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
+import type { ClusterTable, ClusterTables, SerialTable, TableRevisions, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { KvAction, KvClient, KvCompare, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
 import { encodeEntry, prefixOfTable, TABLE_ENTRY_VERSION } from '../../codec/table-codec.ts'
 
@@ -31,6 +31,8 @@ interface StoredEntry<Entry> {
 
 export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, VersionedTable<Entry> {
   readonly entries = new Map<string, Entry>()
+  /** The revision of the latest write through this object. Every watch of the table reports it. */
+  written: KvRevision = 0
   readonly #name: string
   readonly #read: (value: unknown) => Entry | undefined
   readonly #kv: KvClient
@@ -102,7 +104,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
       failure: [{ kind: 'get', key }],
     })
     const [found] = results
-    await this.reached(found?.kind === 'get' ? (found.item?.modRevision ?? 0) : revision)
+    await (found?.kind === 'get' ? this.reached(found.item?.modRevision ?? 0) : this.#wrote(revision))
     return succeeded
   }
 
@@ -111,19 +113,19 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   }
 
   async put(name: string, entry: Entry): Promise<void> {
-    await this.reached((await this.#kv.put(this.#keyOf(name), encodeEntry(entry))).revision)
+    await this.#wrote((await this.#kv.put(this.#keyOf(name), encodeEntry(entry))).revision)
   }
 
   async add(name: string, entry: Entry): Promise<boolean> {
     const reply = await this.#kv.compareAndSet(this.#keyOf(name), 0, encodeEntry(entry))
-    await this.reached(reply.kind === 'done' ? reply.revision : (reply.item?.modRevision ?? 0))
+    await (reply.kind === 'done' ? this.#wrote(reply.revision) : this.reached(reply.item?.modRevision ?? 0))
     return reply.kind === 'done'
   }
 
   async remove(name: string): Promise<boolean> {
     const { revision, deleted } = await this.#kv.delete(this.#keyOf(name))
     // A no-op delete returns the revision of an unrelated change, which this table's watch may never report.
-    if (deleted > 0) await this.reached(revision)
+    if (deleted > 0) await this.#wrote(revision)
     return deleted > 0
   }
 
@@ -163,6 +165,11 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
     return new Promise((resolve) => {
       this.#waiters.push({ revision, resolve })
     })
+  }
+
+  #wrote(revision: KvRevision): Promise<void> {
+    this.written = Math.max(this.written, revision)
+    return this.reached(revision)
   }
 
   #release(revision: KvRevision): void {
@@ -318,6 +325,14 @@ export class KvTables implements ClusterTables {
 
   versionedTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): VersionedTable<Entry> {
     return this.#make(name, read)
+  }
+
+  written(): TableRevisions {
+    return Object.fromEntries([...this.#tables].flatMap(([name, { written }]) => (written > 0 ? [[name, written]] : [])))
+  }
+
+  async reached(revisions: TableRevisions): Promise<void> {
+    await Promise.all(Object.entries(revisions).map(([name, revision]) => this.#tables.get(name)?.reached(revision)))
   }
 
   #make<Entry>(name: string, read: (value: unknown) => Entry | undefined): KvTable<Entry> {

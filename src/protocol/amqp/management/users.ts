@@ -88,7 +88,7 @@ async function deleteUsers({ deps }: ManagementRequest, users: readonly User[]):
   try {
     for (const { name } of users) await deps.users.remove(name)
   } finally {
-    await deps.managedSecurity.applyNow()
+    await deps.managedSecurity.applyEverywhere()
   }
   return noContent()
 }

@@ -170,11 +170,11 @@ async function previewDeletion({ ports, shared, managedSecurity, accessPreviews 
   const remaining = new Map([...managedSecurity.bindings.entries].filter(([key]) => !found.has(key)))
   const bindings = new AclBindings()
   await inTurns(ports.clock, remaining.values(), (binding) => bindings.add(binding))
-  const { allowsByDefault, allowsGroupsByDefault } = shared.scopes.security
+  const { allowsByDefault } = shared.scopes.security
   const deleted = [...found.values()]
   return [
     ...revocationEffects(deleted),
-    ...(await deletionEffects(ports.clock, { allowsByDefault, allowsGroupsByDefault, bindings }, deleted)),
+    ...(await deletionEffects(ports.clock, { allowsByDefault, bindings }, deleted)),
     ...(await accessPreviews.setBindings(remaining)),
   ]
 }
@@ -183,7 +183,7 @@ async function previewDeletion({ ports, shared, managedSecurity, accessPreviews 
 async function commit({ managedSecurity }: Deps, bindings: Bindings, action: 'create' | 'delete') {
   const changes = Array.from(bindings, ([key, binding]) => ({ key, apply: () => (action === 'create' ? binding : undefined) }))
   const refusal = (await updateTable(managedSecurity.bindings, changes)).find((outcome) => outcome !== undefined)
-  await managedSecurity.applyNow()
+  await managedSecurity.applyEverywhere()
   if (refusal === undefined) return { data: Array.from(bindings.values(), shown), meta: { total: bindings.size } }
   if (refusal.error === KAFKA_ERROR.requestTimedOut) throw new PlatformError(ERROR_CODES.outcomeUnknown, refusal.message)
   throw new PlatformError(refusal.error === KAFKA_ERROR.policyViolation ? ERROR_CODES.conflict : ERROR_CODES.invalid, refusal.message)

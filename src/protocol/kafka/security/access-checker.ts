@@ -6,7 +6,7 @@ import type { Operation } from '../service.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { decideCluster, GRANTED_BY_CLUSTER, MANAGE_PREFIX, RULE_PREFIX, resourceKindsOf } from './acl-permissions.ts'
 
-const PROTECTION = 'security.protect_kafka_topics'
+const PROTECTION = `the lack of a Kafka ACL, or of a rule that allows subscribing to ${MANAGE_PREFIX}TOPIC`
 
 const ACTIONS: Readonly<Record<string, readonly [Operation, AclResourceType, setting?: string]>> = {
   publish: ['write', 'topic'],

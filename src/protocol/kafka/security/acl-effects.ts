@@ -8,12 +8,12 @@ import { listNames } from '#contract/change/name-list'
 
 const ANYONE = Object.freeze({ clientId: '', userName: undefined, address: '' })
 
-type Policy = Pick<Security, 'bindings' | 'allowsByDefault' | 'allowsGroupsByDefault'>
+type Policy = Pick<Security, 'bindings' | 'allowsByDefault'>
 
 /** Whether the binding's resource has no ACLs under the policy, and is open for that reason. */
 function isOpen(policy: Policy, binding: AclBinding): boolean {
   const { resourceType: type } = binding
-  const isOpenByDefault = type === 'topic' ? policy.allowsByDefault : type !== 'cluster' && policy.allowsGroupsByDefault
+  const isOpenByDefault = type !== 'cluster' && policy.allowsByDefault
   return isOpenByDefault && policy.bindings.decide(ANYONE, 'read', type, sampleNameOf(binding)) === 'unbound'
 }
 

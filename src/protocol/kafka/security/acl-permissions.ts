@@ -19,7 +19,7 @@ import { type Caller, CLUSTER_NAME, type KafkaPermissions, type Operation } from
 /** The levels under which ACL rules name resources other than topics. */
 export const RULE_PREFIX = Object.freeze({ group: '$kafka/group/', transactionalId: '$kafka/transaction/' })
 
-/** The operations on a topic that security.protect_kafka_topics covers, and the levels under which a rule allows them. */
+/** The operations on a topic that reading and writing do not include, and the levels under which a rule allows them. */
 const MANAGING: ReadonlySet<Operation> = new Set(['delete', 'alter', 'alterConfigs'])
 export const MANAGE_PREFIX = '$kafka/manage/'
 
@@ -27,7 +27,7 @@ export const MANAGE_PREFIX = '$kafka/manage/'
 export const GRANTED_BY_CLUSTER: ReadonlySet<Operation> = new Set(['create', 'delete'])
 
 /** The active settings, or those of a preview. */
-type Policy = Pick<Security, 'bindings' | 'allowsByDefault' | 'allowsGroupsByDefault' | 'protectsKafkaTopics' | 'claims'>
+type Policy = Pick<Security, 'bindings' | 'allowsByDefault' | 'protectsKafkaTopics' | 'claims'>
 
 export interface PermissionDeps {
   readonly security: Policy
@@ -93,17 +93,19 @@ export function resourceKindsOf(security: Policy): ResourceKinds {
       const isAllowed = isGranted || verdict === 'allow'
       if (type !== 'topic')
         return (
-          access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ??
-          (isAllowed || (verdict === 'unbound' && security.allowsGroupsByDefault))
+          access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ?? (isAllowed || (verdict === 'unbound' && security.allowsByDefault))
         )
-      const isProtected = security.protectsKafkaTopics && MANAGING.has(operation)
-      if (isProtected && !isAllowed && access.ruleOnResource(MANAGE_PREFIX + name) !== true) return false
+      if (MANAGING.has(operation) && !isAllowed && !mayManage(security, access, name)) return false
       const isOpen = verdict === 'unbound' && security.allowsByDefault && (filter === undefined || !access.isUnlisted('read', filter))
       return applyTopicRules(access, operation, name, filter, isAllowed || isOpen)
     },
   })
   return { topic: kindOf('topic'), grantedTopic: kindOf('topic', true), group: kindOf('group'), transactionalId: kindOf('transactionalId') }
 }
+
+/** Only where nothing restricts the client does managing a topic need no permission of its own. */
+const mayManage = ({ protectsKafkaTopics }: Policy, access: Access, name: string): boolean =>
+  access.ruleOnResource(MANAGE_PREFIX + name) ?? !(protectsKafkaTopics || access.isRestricted)
 
 /** `fallback` applies where no rule matches. */
 function applyTopicRules(access: Access, operation: Operation, name: string, filter: string | undefined, fallback: boolean): boolean {
@@ -139,7 +141,7 @@ export function decideCluster(
     return true
   if (access.account?.superuser === true && operation !== 'alter' && operation !== 'alterConfigs') return true
   const verdict = verdictOf(security, access, operation, 'cluster', CLUSTER_NAME)
-  return verdict === 'allow' || (verdict === 'unbound' && operation === 'describeConfigs')
+  return verdict === 'allow' || (verdict === 'unbound' && operation === 'describeConfigs' && security.allowsByDefault)
 }
 
 const verdictOf = (

@@ -105,7 +105,7 @@ async function find({ clock, rules, bindings }: AclSources, filters: readonly Ac
   return count > ELEMENTS_MAX ? invalid(`More than ${ELEMENTS_MAX} ACLs match: name a user or a topic.`) : found
 }
 
-/** Resolves once this node enforces the changes. */
+/** Resolves once every broker enforces the changes. */
 async function commit(
   { managedSecurity, ports }: KafkaContext,
   caller: Caller,
@@ -113,8 +113,8 @@ async function commit(
   changes: readonly (TableChange<AclBinding> | Refusal)[],
 ) {
   const outcomes = await updateTable(managedSecurity.bindings, changes)
-  await managedSecurity.applyNow()
+  const unconfirmed = await orTimeout(managedSecurity.applyEverywhere())
   const count = outcomes.filter((outcome) => outcome === undefined).length
   if (count > 0) ports.logger.log('info', logLine, { count, by: caller.userName, address: caller.address })
-  return outcomes
+  return unconfirmed instanceof Refusal ? outcomes.map((outcome) => outcome ?? unconfirmed) : outcomes
 }

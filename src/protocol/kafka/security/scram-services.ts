@@ -120,8 +120,10 @@ async function alterUsers(context: KafkaContext, caller: Caller, byUser: Readonl
     ),
   )
   // Applying a change to the caller's own user disconnects it, so that is left to the table's watch, which fires after the response.
-  if (![...byUser.keys()].some((name) => userNameOf(name) === caller.userName)) await context.managedSecurity.applyNow()
-  return outcomes
+  const { managedSecurity } = context
+  const isOwn = [...byUser.keys()].some((name) => userNameOf(name) === caller.userName)
+  const unconfirmed = await orTimeout(isOwn ? managedSecurity.applyOnOthers() : managedSecurity.applyEverywhere())
+  return unconfirmed instanceof Refusal ? outcomes.map((outcome) => outcome ?? unconfirmed) : outcomes
 }
 
 /** Applies all alterations of one user, or none. A user without credentials is deleted. */

@@ -6,7 +6,7 @@ import type { OidcSettings } from '#base/config/section/oidc-schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { isSignedByAny, type Token, TokenReader, validateClaims } from '#base/token/token'
+import { isSignedByAny, namesAt, type Token, TokenReader, validateClaims } from '#base/token/token'
 import type { TokenKeys } from '#base/token/token-keys'
 import type { Claims } from './identity.ts'
 
@@ -55,14 +55,14 @@ export class AccessTokens {
   async ofLogin(text: string, clientId: string, subject: string): Promise<Claims | undefined> {
     const token = await this.#reader.read(Buffer.from(text))
     if (token?.claims['azp'] !== clientId || token.claims['sub'] !== subject) return undefined
-    return this.#problemOf(token.claims, undefined) === undefined && (await this.#isSigned(token)) ? token.claims : undefined
+    const [audience] = namesAt(token.claims, 'aud') ?? []
+    return this.#problemOf(token.claims, audience) === undefined && (await this.#isSigned(token)) ? token.claims : undefined
   }
 
   #problemOf(claims: Claims, audience: string | undefined): string | undefined {
     if (audience === '') return 'is not accepted, because admin.oidc.audience is not set'
     if (claims['iss'] !== this.#settings.issuer) return `is from another issuer${claims['ver'] === '1.0' ? ENTRA_V1_ADVICE : ''}`
-    if (claims['exp'] === undefined) return 'has no exp claim'
-    return validateClaims(claims, { audience, leewayMs: SOURCE_DEFAULTS.leewayMs }, this.#clock.realtime())
+    return validateClaims(claims, { audience, expiryRequired: true, leewayMs: SOURCE_DEFAULTS.leewayMs }, this.#clock.realtime())
   }
 
   async #isSigned(token: Token): Promise<boolean> {

@@ -4,7 +4,7 @@
 import type { OidcSettings } from '#base/config/section/oidc-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { claimAt, namesAt } from '#base/token/token'
+import { claimAt, hasUnverifiedEmail, namesAt } from '#base/token/token'
 import { type Grant, grantsOf } from './grants.ts'
 
 export type Claims = Readonly<Record<string, unknown>>
@@ -49,6 +49,7 @@ export function identityOf(sources: readonly ClaimSource[], settings: OidcSettin
     new PlatformError(ERROR_CODES.notPermitted, `${name} has no role in admin.oidc.roles: the claim ${groupsClaim} ${problem}`)
   const source = sourceOf(sources, groupsClaim)
   if (source === undefined) throw refusal(describeAbsence(sources, groupsClaim))
+  if (groupsClaim === 'email' && sources.some(({ claims }) => hasUnverifiedEmail(claims))) throw refusal('is not verified')
   const groups = namesAt(source.claims, groupsClaim)
   if (groups === undefined) throw refusal('is not a list of names')
   const grants = grantsOf(roles, groups)

@@ -29,7 +29,8 @@ async function listed(wire: WireClient, types: readonly number[], version = 1): 
 
 test('an administrator without any topic permission creates, lists and deletes topics; others see no name', async (context) => {
   const closed = 'security.acl_default=deny'
-  const node = await startKafkaNode(context, { settings: [closed, 'kafka.cluster_admins=ANONYMOUS'] })
+  const groups = 'security.acl=[{"permission":"allow","action":"subscribe","topics":["$kafka/group/+"]}]'
+  const node = await startKafkaNode(context, { settings: [closed, groups, 'kafka.cluster_admins=ANONYMOUS'] })
   const admin = await WireClient.connect(context, node.kafkaPort)
   await admin.call(CREATE_TOPICS, { topics: [{ name }, { name: 'gone' }] })
   assert.equal((await admin.call(DELETE_TOPICS, { topics: [{ name: 'gone' }] })).topics[0]?.error, 0)

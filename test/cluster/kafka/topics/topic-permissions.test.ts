@@ -25,7 +25,7 @@ const configOf = ({ reads = '"in", "own", "sensors/open/#"', ann = '{ user_name 
 users = [{ user_name = "root", password = "secret", superuser = true }, ${ann}]
 acl = [
   { permission = "deny", action = "all", topics = ["$kafka/group/billing", "denied-view"] },
-  { permission = "allow", action = "subscribe", topics = [${reads}, "closed-view"] },
+  { permission = "allow", action = "subscribe", topics = [${reads}, "closed-view", "$kafka/manage/+"] },
   { permission = "allow", action = "publish", topics = ["out", "own", "closed-view"] },
   { permission = "deny", action = "all", topics = ["#"] },
 ]

@@ -50,7 +50,7 @@ test('a full hashing queue gives no uncounted guesses at a remembered password',
 test('a valid token pays for no decoy, and a forged one does', async (context) => {
   const secret = 'a secret that only the issuer has'
   const { cost } = setUp(context, { jwt: [{ name: 'tokens', secret }] })
-  const content = ['{"alg":"HS256"}', '{"sub":"eve"}'].map((part) => Buffer.from(part).toString('base64url')).join('.')
+  const content = ['{"alg":"HS256"}', '{"sub":"eve","exp":4000000000}'].map((part) => Buffer.from(part).toString('base64url')).join('.')
   const token = (key: string): string => `${content}.${createHmac('sha256', key).update(content).digest('base64url')}`
   assert.deepEqual([await cost(token(secret), 'eve'), await cost(token('forged'), 'eve')], ['accepted 0', 'distrusted 1'])
 })

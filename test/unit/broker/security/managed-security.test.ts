@@ -11,7 +11,12 @@ async function setUp(context: TestContext) {
   const { tables } = (await createMetaNode()).service.defaultTenant
   const clock = new HandClock()
   const appliedAtMs: number[] = []
-  const managed = new ManagedSecurity(tables, clock, async () => void appliedAtMs.push(clock.nowMs))
+  const managed = new ManagedSecurity(
+    tables,
+    clock,
+    async () => void appliedAtMs.push(clock.nowMs),
+    async () => {},
+  )
   context.after(() => managed.stop())
   return { managed, clock, appliedAtMs }
 }

@@ -57,11 +57,10 @@ test('replay is allowed unless the switch or a rule on $replay forbids it', () =
   assert.deepEqual(replayable(accessOf('allow', ['+$replay/#'], { allowReplay: false })), [])
 })
 
-test('with acl_default_for_groups, a default denial admits only the groups that a rule names', () => {
+test('a default denial admits only the groups that a rule names', () => {
   const joinable = (aclDefault: 'allow' | 'deny', rest: Partial<AccessSettings>): string[] =>
     ['own', 'other'].filter((group) => accessOf(aclDefault, ['+#', '+$share/own/a/#'], rest).admitSubscription(`$share/${group}/a/1`, 1))
-  assert.deepEqual(joinable('deny', {}), ['own', 'other'])
-  assert.deepEqual(joinable('allow', { aclDefaultForGroups: true }), ['own', 'other'])
-  assert.deepEqual(joinable('deny', { aclDefaultForGroups: true }), ['own'])
-  assert.deepEqual(joinable('deny', { aclDefaultForGroups: true, deniedSubscribe: 'filter' }), ['own'])
+  assert.deepEqual(joinable('allow', {}), ['own', 'other'])
+  assert.deepEqual(joinable('deny', {}), ['own'])
+  assert.deepEqual(joinable('deny', { deniedSubscribe: 'filter' }), ['own'])
 })

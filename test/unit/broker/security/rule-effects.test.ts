@@ -12,7 +12,8 @@ import { depth } from '../../../depth.ts'
 import { configOf } from '../client/scope-rig.ts'
 
 const deps = { clock: new NodeClock(), claims: new TenantClaims(), checkers: [MQTT_ACCESS, kafkaAccess({ byName: () => undefined })] }
-const settingsOf = (security: object): SecuritySettings => securitySettings(configOf({ security }), 'default')
+const settingsOf = (security: object): SecuritySettings =>
+  securitySettings(configOf({ security: { acl_default: 'allow', ...security } }), 'default')
 const rule = (permission: string, topic: string, more: object = {}) => ({ permission, action: 'all', topics: [topic], ...more })
 const widens = async (before: SecuritySettings, after: SecuritySettings) => (await wideningEffects(deps, before, after)).length > 0
 
@@ -21,7 +22,7 @@ test('lifting a restriction widens access, and imposing it does not', async () =
     [{ acl_default: 'deny' }, {}],
     [{ acl: [rule('deny', 'a/#')] }, {}],
     [{ acl: [rule('deny', 'a/#')] }, { acl: [rule('deny', 'a/b')] }],
-    [{ acl_default: 'deny', acl: [rule('deny', '$kafka/group/#')] }, { acl_default: 'deny' }],
+    [{ acl: [rule('deny', '$kafka/group/#')] }, {}],
     [{ acl: [rule('deny', '#', { ip: ['10.0.0.0/8'] })] }, { acl: [rule('deny', '#', { ip: ['10.0.0.0/16'] })] }],
   ]) {
     const [strict, lax] = pair.map(settingsOf) as [SecuritySettings, SecuritySettings]

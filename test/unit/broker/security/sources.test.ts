@@ -18,7 +18,7 @@ const part = (value: unknown): string => Buffer.from(JSON.stringify(value)).toSt
 
 function sign(claims: Json, key: string | KeyObject = SECRET, header: Json = {}): string {
   const algorithm = typeof key === 'string' ? 'HS256' : key.asymmetricKeyType === 'ec' ? 'ES256' : 'RS256'
-  const content = `${part({ alg: algorithm, ...header })}.${part(claims)}`
+  const content = `${part({ alg: algorithm, ...header })}.${part({ exp: SOON, ...claims })}`
   const signature =
     typeof key === 'string'
       ? createHmac('sha256', key).update(content).digest()
@@ -68,7 +68,7 @@ suite('tokens', () => {
 
   test('a token is verified by signature, audience and validity period, and identifies the user', async (context) => {
     const { login, kind, lines } = newSecurity(context, { jwt: [jwt] })
-    const claims = { sub: 'meter-7', aud: ['x', 'robustmq'], exp: SOON }
+    const claims = { sub: 'meter-7', aud: ['x', 'robustmq'], exp: SOON, mqtt: {} }
     const verdict = await login(sign(claims))
     assert.ok(verdict.kind === 'accepted')
     assert.deepEqual(
@@ -108,8 +108,10 @@ suite('tokens', () => {
       [true, false, false],
     )
     assert.equal(some.maySubscribe('a/ann/1', 1), false)
-    const free = await access(sign(claims))
-    assert.deepEqual([free.mayPublish('x', 1, true), free.maySubscribe('a/#', 1)], [true, false])
+    for (const mqtt of [{}, { superuser: false }, { publish: ['a'] }, { subscribe: ['a'], publish: null }]) {
+      const client = await access(sign({ ...claims, mqtt }))
+      assert.deepEqual([client.mayPublish('x', 1, true), client.maySubscribe('x', 1)], [false, false], 'an omitted list grants nothing')
+    }
     assert.equal((await access(sign({ ...claims, mqtt: { superuser: true } }))).maySubscribe('#', 2), true)
   })
 
@@ -129,18 +131,18 @@ suite('tokens', () => {
     }
   })
 
-  test('a token without its permissions claim is refused or logged', async (context) => {
+  test('a token without its permissions claim is refused, unless rights_required is false', async (context) => {
     const tokens = [{}, { app: 'text' }, { other: { mqtt: { publish: ['a'] } } }].map((rest) =>
       sign({ sub: 'ann', aud: 'robustmq', ...rest }),
     )
-    for (const [setting, verdicts, isLogged] of [
-      [{}, 'accepted distrusted distrusted', true],
-      [{ rights_required: true }, 'distrusted distrusted distrusted', false],
-      [{ rights_required: false }, 'accepted distrusted accepted', false],
+    for (const [setting, verdicts] of [
+      [{}, 'distrusted distrusted distrusted'],
+      [{ rights_claim: undefined }, 'accepted accepted distrusted'],
+      [{ rights_required: true }, 'distrusted distrusted distrusted'],
+      [{ rights_required: false }, 'accepted distrusted accepted'],
     ] as const) {
-      const { kind, lines } = newSecurity(context, { jwt: [{ ...jwt, rights_claim: 'app.mqtt', ...setting }] })
+      const { kind } = newSecurity(context, { jwt: [{ ...jwt, rights_claim: 'app.mqtt', ...setting }] })
       assert.equal((await Promise.all(tokens.map((token) => kind(token)))).join(' '), verdicts)
-      assert.equal(lines.join().includes('carries no permissions'), isLogged)
     }
   })
 
@@ -158,14 +160,21 @@ suite('tokens', () => {
 
   test('a burst of tokens is not limited by the queue for passwords', async (context) => {
     const { kind } = newSecurity(context, { jwt: [jwt] }, { password_queue_max: 2 })
-    const token = sign({ sub: 'ann', aud: 'robustmq' })
+    const token = sign({ sub: 'ann', aud: 'robustmq', mqtt: {} })
     const names = Array.from({ length: 200 }, (_, index) => (index % 2 === 0 ? 'any' : `device-${index}`))
     assert.deepEqual(new Set(await Promise.all(names.map((name) => kind(token, name)))), new Set(['accepted']))
   })
 
-  test('a source without an audience is warned about', (context) => {
-    const { lines } = newSecurity(context, { jwt: [jwt, { name: 'open', secret: SECRET }] })
-    assert.match(lines.join('\n'), /^a JWT source has no audience.*"open"}$/)
+  test('an unverified email address is no user name', async (context) => {
+    const { kind } = newSecurity(context, { jwt: [{ name: 'tokens', secret: SECRET, user_claim: 'email' }] })
+    const verdicts = [true, undefined, false, 'false'].map((flag) => kind(sign({ email: 'ann@example.org', email_verified: flag })))
+    assert.deepEqual(await Promise.all(verdicts), ['accepted', 'accepted', 'distrusted', 'distrusted'])
+  })
+
+  test('a source without an audience refuses every token that names one', async (context) => {
+    const { kind } = newSecurity(context, { jwt: [{ name: 'tokens', secret: SECRET }] })
+    for (const aud of ['wiki', ['wiki'], [], '', null]) assert.equal(await kind(sign({ sub: 'ann', aud })), 'distrusted')
+    assert.equal(await kind(sign({ sub: 'ann' })), 'accepted')
   })
 
   test('an issuer that throttles is left alone for 30 s, and its known keys stay valid', async (context) => {
@@ -228,18 +237,12 @@ suite('tokens', () => {
     assert.match(lines.join(), /differ by a trailing slash/)
   })
 
-  test('expiry_required decides about tokens without exp, which cause a warning while it is unset', async (context) => {
+  test('a token without exp is refused, unless expiry_required is false', async (context) => {
+    const token = sign({ sub: 'ann', aud: 'robustmq', mqtt: {}, exp: undefined })
     const outcomes = []
-    for (const setting of [{}, { expiry_required: false }, { expiry_required: true }]) {
-      const { kind, lines } = newSecurity(context, { jwt: [{ ...jwt, ...setting }] })
-      assert.equal(await kind(sign({ sub: 'ann', aud: 'robustmq', exp: SOON })), 'accepted')
-      outcomes.push([await kind(sign({ sub: 'ann', aud: 'robustmq' })), /never expires/.test(lines.join())])
-    }
-    assert.deepEqual(outcomes, [
-      ['accepted', true],
-      ['accepted', false],
-      ['distrusted', false],
-    ])
+    for (const setting of [{}, { expiry_required: false }, { expiry_required: true }])
+      outcomes.push(await newSecurity(context, { jwt: [{ ...jwt, ...setting }] }).kind(token))
+    assert.deepEqual(outcomes, ['distrusted', 'accepted', 'distrusted'])
   })
 
   test('ACL rules match the groups of a token, follow its renewal, and let its will message pass', async (context) => {
@@ -248,7 +251,11 @@ suite('tokens', () => {
       { permission: 'allow', action: 'all', topics: ['plant/#'], groups: ['machines', 'guests'] },
       { permission: 'deny', action: 'all', topics: ['#'] },
     ]
-    const { guard, access, kind } = newSecurity(context, { jwt: [{ ...jwt, groups_claim: 'realm.roles' }] }, { acl })
+    const { guard, access, kind } = newSecurity(
+      context,
+      { jwt: [{ ...jwt, rights_claim: undefined, groups_claim: 'realm.roles' }] },
+      { acl },
+    )
     const tokenOf = (roles: unknown): string => sign({ sub: 'ann', aud: 'robustmq', realm: { roles } })
     const client = await access(tokenOf(['x', 'machines']))
     const allowed = (): readonly string[] => ['plant/a', 'plant/secret', 'office'].filter((topic) => client.mayPublish(topic, 1, false))
@@ -268,7 +275,7 @@ suite('tokens', () => {
 
   test('a client is disconnected when its token expires or its authentication source changes', async (context) => {
     const { guard, access, pass, reload } = newSecurity(context, { jwt: [jwt] })
-    const client = await access(sign({ sub: 'ann', aud: 'robustmq', exp: SOON }))
+    const client = await access(sign({ sub: 'ann', aud: 'robustmq', mqtt: {} }))
     assert.equal(guard.review(client), 'good')
     await reload({ jwt: [{ ...jwt, timeout: '1s' }] })
     assert.equal(guard.review(client), 'good')
@@ -339,7 +346,7 @@ suite('an HTTP authentication service', () => {
     const { access, kind, pass } = newSecurity(context, sources, { users })
     const ann = await access('any')
     assert.deepEqual(questions, [{ user_name: 'ann', password: 'any', client_id: 'c', address: '192.0.2.1' }])
-    assert.deepEqual([ann.mayPublish('b', 0, false), ann.mayPublish('c', 0, false), ann.maySubscribe('c', 0)], [true, false, true])
+    assert.deepEqual([ann.mayPublish('b', 0, false), ann.mayPublish('c', 0, false), ann.maySubscribe('c', 0)], [true, false, false])
     assert.deepEqual([await kind('built in', 'bob'), await kind('built in', 'eve')], ['accepted', 'refused'])
     await kind('any')
     assert.equal(questions.length, 3, 'what was answered is remembered')
@@ -352,8 +359,9 @@ suite('an HTTP authentication service', () => {
     const body = { result: 'allow', sub: 'u-17', subscribed: true, permissions: ['billing'], public_key: 'ab/c' }
     let requests = 0
     const url = await serve(context, () => (++requests === 2 ? 'reset' : { body }))
-    const { kind } = newSecurity(context, { http: [{ name: 'service', url }] })
+    const { kind, access } = newSecurity(context, { http: [{ name: 'service', url }] })
     assert.deepEqual([await kind('a'), await kind('a'), requests], ['accepted', 'accepted', 3])
+    assert.equal((await access('a')).maySubscribe('#', 0), true, 'without any list, the ACL decides')
   })
 
   test('that hangs, answers invalidly or is down fails only its own clients, within the timeout and with one log line a minute', async (context) => {

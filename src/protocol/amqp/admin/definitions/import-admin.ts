@@ -90,7 +90,10 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
   }
   const effects = [...(await policies.effects()), ...(await users.effects(options.allowAnonymous))]
   if (options.dryRun) report.warn('dry run', 'nothing was changed')
-  else await apply(options.allowAnonymous)
+  else {
+    await apply(options.allowAnonymous)
+    await deps.managedSecurity.applyOnOthers()
+  }
   return { data: Object.entries(report.counts).map(([kind, counts]) => ({ kind, ...counts })), warnings: [...report.warnings], effects }
 }
 

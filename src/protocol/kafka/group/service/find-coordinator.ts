@@ -36,8 +36,8 @@ async function find(
     return refusal(KAFKA_ERROR.invalidRequest, `there are no coordinators of type ${keyType}`)
   if (!isGroup && !caller.permissions.may('describe', 'transactionalId', key))
     return refusal(KAFKA_ERROR.transactionalIdAuthorizationFailed, 'the ACL rules do not allow this transactional id')
-  if (isGroup && !caller.permissions.may('describe', 'group', key))
-    return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the ACL rules do not allow this group')
+  // A group's coordinator follows from its name alone, and checks every request. librdkafka looks it up even for a consumer that only
+  // assigns itself partitions, which needs no permission on the group.
   const node = coordinator.isAvailable
     ? await withLiveBrokers(
         brokers,

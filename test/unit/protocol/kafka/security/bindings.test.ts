@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import type { AclBinding } from '#broker'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { NodeClock } from '#runtime'
+import { parsePermissions } from '../../../../../src/broker/security/source/user-source.ts'
 import { deletionEffects } from '../../../../../src/protocol/kafka/security/acl-effects.ts'
 import { AclPermissions, resourceKindsOf } from '../../../../../src/protocol/kafka/security/acl-permissions.ts'
 import { CLUSTER_NAME } from '../../../../../src/protocol/kafka/service.ts'
@@ -28,7 +29,10 @@ const rule = (permission: string, topic: string) => ({ acl: [{ permission, actio
 
 async function annWith(bindings: readonly Partial<AclBinding>[], settings: object = {}, superuser = false, admins: string[] = []) {
   const { security, open } = scopeRig(new HandClock())
-  await security.reload({ ...settingsOf({ security: settings }), bindings: bindings.map((binding) => ({ ...BASE, ...binding })) })
+  await security.reload({
+    ...settingsOf({ security: { acl_default: 'allow', ...settings } }),
+    bindings: bindings.map((binding) => ({ ...BASE, ...binding })),
+  })
   const account = { userName: 'ann', source: 'users', superuser, revision: '', stored: undefined } as const
   const scope = open('kafka', {}, account)
   const mqtt = scope.access
@@ -70,8 +74,8 @@ test('an administrator may create and delete any topic that nothing denies, for 
   assert.equal((await annWith([{ resourceType: 'cluster', name: CLUSTER_NAME, operation: 'all' }], CLOSED)).on('orders'), 'create delete')
 })
 
-test('a group is open until a binding or a rule names it', async () => {
-  assert.equal((await annWith([], CLOSED)).on('eu/#', 'group'), OPERATIONS.join(' '))
+test('by default, a group is open until a binding or a rule names it', async () => {
+  assert.equal((await annWith([])).on('eu/#', 'group'), OPERATIONS.join(' '))
   assert.equal((await annWith([{ resourceType: 'group', name: 'eu/#' }])).on('eu/#', 'group'), 'read describe')
   assert.equal((await annWith([{ resourceType: 'group', name: 'eu/#' }], rule('deny', '$kafka/group/+'))).on('eu/#', 'group'), '')
 })
@@ -102,17 +106,14 @@ test('a superuser ignores denials, but needs a grant to change the cluster', asy
   assert.equal((await annWith([], rule('allow', '$kafka/#'))).on(CLUSTER_NAME, 'cluster'), 'describeConfigs')
 })
 
-test('acl_default_for_groups closes groups and transactional ids that no rule or binding allows', async () => {
+test('a default denial closes the groups, transactional ids and cluster settings that no rule or binding allows', async () => {
   const usable = async (settings: object) => {
-    const { kafka } = await annWith([{ resourceType: 'group', name: 'bound' }], {
-      ...CLOSED,
-      ...rule('allow', '$kafka/group/ruled'),
-      ...settings,
-    })
-    return [...['bound', 'ruled', 'other'].map((name) => kafka.can('read', 'group', name)), kafka.can('write', 'transactionalId', 'tx')]
+    const { kafka } = await annWith([{ resourceType: 'group', name: 'bound' }], { ...rule('allow', '$kafka/group/ruled'), ...settings })
+    const groups = ['bound', 'ruled', 'other'].map((name) => kafka.can('read', 'group', name))
+    return [...groups, kafka.can('write', 'transactionalId', 'tx'), kafka.can('describeConfigs', 'cluster', CLUSTER_NAME)]
   }
-  assert.deepEqual(await usable({}), [true, true, true, true])
-  assert.deepEqual(await usable({ acl_default_for_groups: true }), [true, true, false, false])
+  assert.deepEqual(await usable({}), [true, true, true, true, true])
+  assert.deepEqual(await usable(CLOSED), [true, true, false, false, false])
 })
 
 test('a binding on a view of dead letters grants them, unless their origin is denied', async () => {
@@ -153,15 +154,23 @@ test('a topic with ACLs for others is closed to every protocol, unless a rule al
   assert.equal((await annWith(ofBob, rule('deny', 'a/b'))).mqtt.admitSubscription('#', 1), false)
 })
 
-test('with protect_kafka_topics, reading and writing a topic does not include changing it', async () => {
+test('reading and writing a topic does not include changing it, once anything restricts clients', async () => {
   const allowing = (...topics: string[]) => ({
     ...CLOSED,
-    protect_kafka_topics: true,
     acl: [{ permission: 'allow', action: 'all', topics }],
   })
   assert.equal((await annWith([], allowing('#'))).on('orders'), 'read write create describe describeConfigs')
   assert.equal((await annWith([{ operation: 'delete' }], allowing('#'))).on('orders'), 'read write create delete describe describeConfigs')
   assert.equal((await annWith([], allowing('#', '$kafka/manage/orders'))).on('orders'), OPERATIONS.join(' '))
+  const ofOthers = { acl: [{ permission: 'deny', action: 'all', users: ['bob'] }] }
+  for (const settings of [ofOthers, { protect_kafka_topics: true }])
+    assert.equal((await annWith([], settings)).on('orders'), 'read write create describe describeConfigs')
+  const holder = await annWith([])
+  assert.equal(holder.on('orders'), OPERATIONS.join(' '))
+  const { rules } = parsePermissions({ publish: ['orders'], subscribe: ['orders'] })
+  const outside = { origin: 'tokens', rules, expiresAtMs: Number.POSITIVE_INFINITY, groups: undefined }
+  holder.mqtt.renew({ userName: 'ann', source: 'outside', superuser: false, revision: '', stored: undefined, outside })
+  assert.equal(holder.on('orders'), 'read write create describe describeConfigs', "a token's lists restrict too")
 })
 
 test('deleting a denial, or the last ACL of a topic that is open by default, widens access', async () => {

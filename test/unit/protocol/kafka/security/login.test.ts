@@ -115,8 +115,12 @@ describe('permissions', () => {
   const permissionsOf = async (...acl: readonly object[]) => (await loggedIn(rigOf(...acl))).connection.permissions
   const DENY_REST = rule('deny', 'all', ['#'])
 
-  test('read maps to subscribe, write maps to publish, and managing needs both', async () => {
-    const permissions = await permissionsOf(rule('allow', 'subscribe', ['in', 'own']), rule('allow', 'publish', ['out', 'own']), DENY_REST)
+  test('read maps to subscribe, write maps to publish, and managing needs both and its own name', async () => {
+    const permissions = await permissionsOf(
+      rule('allow', 'subscribe', ['in', 'own', 'both', '$kafka/manage/own', '$kafka/manage/in']),
+      rule('allow', 'publish', ['out', 'own', 'both']),
+      DENY_REST,
+    )
     const of = (topic: string) =>
       [
         permissions.can('describe', 'topic', topic),
@@ -126,7 +130,7 @@ describe('permissions', () => {
       ]
         .map(Number)
         .join('')
-    assert.deepEqual(['in', 'out', 'own', 'other'].map(of), ['1100', '1010', '1111', '0000'])
+    assert.deepEqual(['in', 'out', 'both', 'own', 'other'].map(of), ['1100', '1010', '1110', '1111', '0000'])
   })
 
   test('a view needs permission for its whole filter, whatever its name', async () => {

@@ -103,6 +103,11 @@ test("a login's access token supplies groups only if it is valid for that issuer
   await assert.rejects(issuer.browserLogin(sso), /has no role/)
 })
 
+test('an unverified address has no role', async () => {
+  const { issuer, sso } = await follow('Google', { idToken: { email: ANN, email_verified: false } })
+  await assert.rejects(issuer.browserLogin(sso), /the claim email is not verified/)
+})
+
 test("userinfo never replaces the ID token's groups, and another subject's name is not used", async () => {
   const { issuer, sso } = await follow('Okta', { idToken: { groups: ['guests'] }, userinfo: { groups: OPS } })
   await assert.rejects(issuer.browserLogin(sso), /lists "guests"/)
