@@ -79,6 +79,7 @@ test('deleted queues, tenants, archived topics and external topics', { timeout: 
   await context.test('leave the archives once the points have expired', async () => {
     assert.ok(needed.some((name) => name.startsWith('intake/')) && needed.some((name) => name.includes('/logs/')), needed.join())
     await original.process.reload(configOf('1s'))
+    await eventually(() => original.api.ask('POST', '/changes/backup-keep/confirm'))
     await eventually(
       () =>
         assert.deepEqual(

@@ -98,6 +98,7 @@ test('a trial copy', OPTIONS, async (context) => {
   await writeExternal(LATER)
   await original.pack()
   await original.process.reload(configOf({ interval: '1s', keep: '1s' }))
+  await eventually(() => original.api.ask('POST', '/changes/backup-keep/confirm'))
   await eventually(() => assert.deepEqual(pathsIn(`${lake}/intake`), []))
   await original.writePoint()
   await original.process.stop()
