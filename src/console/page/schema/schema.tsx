@@ -40,7 +40,7 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
       <Outcome of={actions} />
       <Failure of={schema.failure} />
       {schema.value === null && <p class="empty">There is no schema with this name.</p>}
-      {meta?.problem !== undefined && <p class="notice warn">Payloads are not validated: {meta.problem}</p>}
+      {meta?.problem !== undefined && <p class="notice warn">This schema is unusable, so its topics refuse messages: {meta.problem}</p>}
       {meta && newest && (
         <>
           <div class="columns">

@@ -81,6 +81,6 @@ const topicsText = ({ topics, problem }: SchemaSummary) => (
         <code>{filter}</code> <span class="muted">an invalid message {labelOf(onInvalid, ON_INVALID)}</span>
       </div>
     ))}
-    {problem !== undefined && <div class="bad">Not validated: {problem}</div>}
+    {problem !== undefined && <div class="bad">Unusable: {problem}</div>}
   </>
 )
