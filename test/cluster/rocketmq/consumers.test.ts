@@ -182,6 +182,17 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await eventually(() => assert.equal(summaryOf(deliveries), '7#1 30000#1 49000#1'))
     await untilLag(api, source.topic, 0, 0)
   },
+  'a second tag filter in a group is refused until the first has left': async ({ scope, send, ...source }) => {
+    const first = await startSimple(scope, { ...source, filter: 'a' })
+    assert.deepEqual(await first.receive(1, HOUR_MS), [])
+    await send('for a', { tag: 'a' })
+    const second = await startSimple(scope, { ...source, filter: 'b' })
+    await assert.rejects(second.receive(1, HOUR_MS), /with the filter 'a'/)
+    assert.equal(summaryOf(await take(first)), 'for a#1')
+    await first.shutdown()
+    await send('for b', { tag: 'b' })
+    assert.equal(summaryOf(await eventually(() => take(second))), 'for b#1')
+  },
   'a blocked message group does not hold up others': async ({ scope, api, mqtt, ...source }) => {
     await fill(mqtt, source.topic, 11_000, (at) => ({ 'rocketmq.group': at === 9000 || at === 10_001 ? 'free' : 'blocked' }))
     const consumer = await startSimple(scope, source)

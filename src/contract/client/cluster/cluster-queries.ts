@@ -67,6 +67,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaViews',
   'viewFilters',
   'rocketmqConsumers',
+  'rocketmqTagFilters',
   'tenants',
   'tenantQuotas',
   'tenantUsage',

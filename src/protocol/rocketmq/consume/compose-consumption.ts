@@ -88,7 +88,9 @@ async function answerSettings(
   const topics = subscription.subscriptions.map(({ topic }) => readableTopic({ shared }, caller.scope, topic))
   for (const { expression } of subscription.subscriptions) tagsOf(expression)
   members.join(group, clientType === CLIENT_TYPE.pushConsumer ? 'push' : 'simple', caller)
-  members.find(group, caller.clientId)?.tagFilters.clear()
+  const member = members.find(group, caller.clientId)
+  member?.tagFilters.clear()
+  for (const name of member?.tagClaims.keys() ?? []) if (!topics.some((topic) => topic.name === name)) member?.tagClaims.delete(name)
   for (const { topic, expression } of subscription.subscriptions)
     members.noteSubscription(group, caller.clientId, topic.name, expression.expression)
   // If the metadata is unavailable, the first poll subscribes.

@@ -95,6 +95,7 @@ export class LongPoll {
     const idleUntilMs = clock.monotonic() + Math.min(waitMs, limitMs)
     const deadlineMs = clock.monotonic() + limitMs
     await this.#deps.store.subscribe(this.#subscription)
+    await this.#claimTags()
     await this.#releaseLostResponse()
     const pulls = this.#deps.pulls.begin(this.#consumer, this.#leaseMs, this.#sleeper)
     try {
@@ -124,6 +125,14 @@ export class LongPoll {
   /** Whether the push consumer is processing a last attempt, and gets nothing else meanwhile. */
   get #isPaused(): boolean {
     return this.#member?.lastAttempt.isHeld === true
+  }
+
+  /** Also for a simple consumer, whose leases do not belong to its member. */
+  #claimTags(): Promise<void> | undefined {
+    const { members } = this.#deps
+    const { group, topic } = this.#subscription
+    const member = members.find(group, this.#caller.clientId)
+    return member && members.tags.claim(member, topic.name, this.#pull.tags)
   }
 
   #findMember(): Member | undefined {

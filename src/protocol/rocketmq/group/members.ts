@@ -9,6 +9,7 @@ import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
 import { TOPICS_MAX } from './group-store.ts'
 import { LastAttempt } from './last-attempt.ts'
+import { TagAgreement, type TagClaim } from './tag-agreement.ts'
 
 export interface MemberDescription {
   readonly group: string
@@ -26,6 +27,8 @@ export interface Member extends MemberDescription {
   readonly lastAttempt: LastAttempt
   /** By topic, as last declared or polled. Only operators read these. */
   readonly tagFilters: Map<string, string>
+  /** By topic. */
+  readonly tagClaims: Map<string, TagClaim>
 }
 
 type Queries = { list(groups: readonly string[]): Promise<readonly MemberDescription[]> }
@@ -36,6 +39,7 @@ const OWNER_BYTES = 6
 const keyOf = (group: string, clientId: string): string => `${group}/${clientId}`
 
 export class Members {
+  readonly tags: TagAgreement
   readonly #context: RocketmqContext
   readonly #cluster: ClusterQueryClient<Queries>
   readonly #byStream = new WeakMap<Caller, Member>()
@@ -43,6 +47,7 @@ export class Members {
 
   constructor(context: RocketmqContext) {
     this.#context = context
+    this.tags = new TagAgreement(context, () => this.#byKey.values())
     this.#cluster = context.nodes.share<Queries>('rocketmqConsumers', {
       list: async (groups) => {
         const wanted = new Set(groups)
@@ -84,7 +89,17 @@ export class Members {
     const { clientId } = stream
     const owner = this.#context.ports.random.bytes(OWNER_BYTES).toString('base64url')
     const lastAttempt = new LastAttempt(this.#context.ports.clock)
-    const member: Member = { group, clientId, type, owner, queues: new Map(), lastResponses: new Map(), lastAttempt, tagFilters: new Map() }
+    const member: Member = {
+      group,
+      clientId,
+      type,
+      owner,
+      queues: new Map(),
+      lastResponses: new Map(),
+      lastAttempt,
+      tagFilters: new Map(),
+      tagClaims: new Map(),
+    }
     this.#byStream.set(stream, member)
     this.#byKey.set(keyOf(group, clientId), member)
     stream.whenClosed(() => this.#leave(member))

@@ -117,7 +117,7 @@ export function rocketmqConsumer(logs: LeasedLogs, isPush = false): Consumer {
     rangeQueues: logs.queues,
     fetch: async (log: number) => [batchOf(Array(await logs.read(log)).fill({ topic: 'orders', payload: String(log) }))],
   }
-  const members = new Members({ ports, engine, nodes: { share: ignore } } as never)
+  const members = new Members({ ports, engine, nodes: { share: () => ({ all: async () => ({ answers: [] }) }) } } as never)
   let close = (): void => {}
   const whenClosed = (listener: () => void): void => {
     close = listener
