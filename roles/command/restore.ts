@@ -46,7 +46,7 @@ export async function restoreNode(
   const { freeBytes } = await fillEmpty(disk, () => disk.space())
   if (part !== 'metadata' && freeBytes < bytes)
     throw new PlatformError(ERROR_CODES.diskFull, `the backup takes ${bytes} bytes, and ${dataPath} has ${freeBytes} free`)
-  return `${outcomeOf(part, dataPath)}\n${await restoreInto(disk, readChunks(file), loaded, crash, { part, purpose })}`
+  return `${outcomeOf(part, dataPath)}\n${await restoreInto(disk, readChunks(file), loaded, crash, { part, purpose, keyDisk: disk })}`
 }
 
 /** Resolves with a description of what was restored. Rejects as `restoreBackup` does. */
@@ -59,9 +59,14 @@ export async function restoreInto(
     part,
     purpose,
     otherSurvivors,
-  }: { readonly part: RestoredPart; readonly purpose: RestorePurpose; readonly otherSurvivors?: AsyncIterable<Survivor> },
+    keyDisk,
+  }: Pick<RestorePorts, 'keyDisk'> & {
+    readonly part: RestoredPart
+    readonly purpose: RestorePurpose
+    readonly otherSurvivors?: AsyncIterable<Survivor>
+  },
 ): Promise<string> {
-  const ports = restorePorts(disk, crash)
+  const ports = { ...restorePorts(disk, crash), keyDisk }
   const { report, warnings, notices } = await restoreBackup(
     ports,
     chunks,
@@ -87,6 +92,7 @@ export function restorePorts(disk: NodeDisk, crash: (reason: Error) => void): Re
   const clock = new NodeClock()
   return {
     disk,
+    keyDisk: disk,
     clock,
     random: new CryptoRandom(),
     hashing: new NodeHashing(1),

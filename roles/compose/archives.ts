@@ -8,7 +8,7 @@ import type { RecoveryPoints } from '#contract/client/kept-points'
 import type { Archives } from '#contract/client/pack-store'
 import type { ArchiveOptions } from '#engine'
 import type { MetaService } from '#meta'
-import { type ConfiguredArchives, readOnlyOnTrial } from '#storage'
+import { type ConfiguredArchives, guardArchives } from '#storage'
 import type { Migration } from '../migration/migration.ts'
 
 /** The configured archives, which the simulator replaces. */
@@ -28,7 +28,7 @@ export const archiveOptions = (
   points: RecoveryPoints,
   migration: Pick<Migration, 'wholePacksBeforeMs'>,
 ): ArchiveOptions => ({
-  archives: readOnlyOnTrial(archives, meta.restoration),
+  archives: guardArchives(archives, meta.restoration),
   restoration: meta.restoration,
   points,
   cacheDisk,

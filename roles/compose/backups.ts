@@ -29,12 +29,13 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { GroupRoutes } from '#contract/client/cluster/group-routes'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { SplitExclusion } from '#contract/client/cluster/split-exclusion'
+import { notWhileReadOnly } from '#contract/client/restoration'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import type { EngineService } from '#engine'
 import { MetaObjectCounter, type MetaService, type Roster } from '#meta'
 import type { RaftHost } from '#raft'
-import { readOnlyOnTrial } from '#storage'
+import { guardArchives } from '#storage'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { backupGroups, groupLayout, replicaLayout } from '../wiring/backup-groups.ts'
 import { aboutNode, backupsOf } from '../wiring/backup-source.ts'
@@ -94,7 +95,7 @@ export function composeBackups(
   const groups = backupGroups(config, meta, () => peersOf(ports, cluster), barrier)
   const collector = new GroupCollector(exportPorts, exporter, groups)
   const { restoration } = meta
-  const writable = readOnlyOnTrial(archives, restoration)
+  const writable = guardArchives(archives, restoration)
   const marks = new SeriesMarks(
     ports,
     nodes,
@@ -111,7 +112,7 @@ export function composeBackups(
   const clusterVersion = (): number => Math.max(VERSION_FLOOR, meta.compatibility.clusterVersion, cluster?.guard?.peers.clusterVersion ?? 0)
   const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, writable, {
     about: aboutNode(config),
-    isWriter: () => host.isLeader(GROUP.log) && !restoration.isTrial,
+    isWriter: () => host.isLeader(GROUP.log) && !restoration.isReadOnly,
     owner: () => archiving.owner(),
     mayDelete: (archive) => archiving.writer.mayDelete(archive),
     seriesMark: (archive) => marks.of(archive),
@@ -129,20 +130,24 @@ export function composeBackups(
     splits: engine.backupHolds.around(splits),
     about: () => ({ ...aboutNode(config), clusterVersion: clusterVersion() }),
     origins: () => restoration.origins,
-    isTrial: () => restoration.isTrial,
+    restoration,
     isWriter: () => cluster === undefined || cluster.roster.serving('engine')[0] === config.nodeId,
     owner: () => archiving.owner(),
     mayDelete: (archive) => archiving.writer.mayDelete(archive),
     intakeFrom: async () => (await engine.intakeEpochs?.firstNeeded()) ?? 0,
   })
   const local = localArchives(archiving, archives, snapshots, collector)
+  const paused = (): readonly string[] =>
+    restoration.isReadOnly && !restoration.isTrial && archives.all().length > 0
+      ? [notWhileReadOnly(restoration, 'nothing is archived')]
+      : []
   let isStarted = false
   const start = async (): Promise<void> => {
     isStarted = true
   }
   const reportAlarms = (alarms: Alarms): void => {
     if (!isStarted) return
-    const failures = [...archiving.warnings(), ...snapshots.warnings()]
+    const failures = [...paused(), ...archiving.warnings(), ...snapshots.warnings()]
     reportArchiveAlarms(alarms, archives, { failures, backlogs: archiving.report() }, ports.clock.realtime())
   }
   const collecting = {
@@ -158,7 +163,7 @@ export function composeBackups(
       hold,
       snapshots,
       continuous,
-      { name: 'backups', start, reportAlarms, warnings: () => archiving.origins.warnings(), stop: async () => {} },
+      { name: 'backups', start, reportAlarms, warnings: () => [...paused(), ...archiving.origins.warnings()], stop: async () => {} },
     ],
     routes: [
       ...backupsOf(ports, config, host, engine, () => isStarted, collecting),

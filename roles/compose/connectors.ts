@@ -19,6 +19,7 @@ import {
 } from '#connector'
 import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import { shortestAgeIn } from '#contract/topic/backlog-age'
 import type { MessagingEngine } from '#engine'
@@ -33,6 +34,7 @@ interface NodeServices {
   readonly nodes: ClusterQueries
   readonly searches: Searches
   readonly audit: AuditFeed
+  readonly secrets: StoredSecrets
 }
 
 export function composeConnectors(ports: Ports, config: Config, services: NodeServices, cluster: ClusterDeps | undefined) {
@@ -45,6 +47,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     kv: meta.kv,
     audit: services.audit,
     tables: meta.tables,
+    storedSecrets: services.secrets,
     liveness: cluster?.liveness,
     properties: { encode: encodeMessageProperties, decode: decodeMessageProperties },
     decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),

@@ -60,6 +60,7 @@ import { composeMessaging, type MessagingComponents, viewOf } from './messaging.
 import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
 import { composePlacement, composeRoutes, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
 import { localStorageOf, membershipChanges } from './replicas.ts'
+import { composeSecrets } from './secrets.ts'
 import { composeSettings, configFacts } from './settings.ts'
 import { composeSplitAdvisor } from './split-advisor.ts'
 import { composeSplits } from './splits.ts'
@@ -151,8 +152,11 @@ export function composeMember(
   }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
   const audit = composeAudit(ports, config, view, service, tenants)
+  const voters = (): readonly number[] => metadata.group.status().conf.voters
+  const { secrets, components: keys } = composeSecrets(ports, config, { meta: service, tenants, host, nodes, leads, voters })
   const services = {
     meta: service,
+    secrets,
     tenants,
     archives: stores.archives,
     nodes,
@@ -181,6 +185,7 @@ export function composeMember(
     audit,
     tenants,
     barrier,
+    secrets,
     agreedLimits: () => settings.agreedLimits(),
   }
   const backupLinks = { ...cluster, groupRoutes, others, roster, barrier: messaging.transactionBarrier }
@@ -206,7 +211,18 @@ export function composeMember(
   ]
   const admin = composeAdmin(ports, config, adminView, nodes, service, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.replicaModes)
-  const metaUsers = [...trust.late, backupState, audit, tenants, ...admin.access, directory, ...time, controller, ...placement.late]
+  const metaUsers = [
+    ...trust.late,
+    backupState,
+    audit,
+    tenants,
+    ...keys,
+    ...admin.access,
+    directory,
+    ...time,
+    controller,
+    ...placement.late,
+  ]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]
   const dataUsers = settings.followers.add([stores.archives, ...messaging.components]).concat(placement.survey)
   const starting = [placement.routes, metaGroups, service, ...metaUsers, settings, ...dataUsers, roster, splits]

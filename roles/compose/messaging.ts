@@ -9,6 +9,7 @@ import type { Broker, ClusterDeps, Destinations, ProtocolFactory, TenantTable } 
 import type { ChangeHolder } from '#contract/change/held-change'
 import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import { type ApiRoute, buildRoutes } from '#contract/http/route'
 import { type EngineService, storageRoutes } from '#engine'
@@ -18,6 +19,7 @@ import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import type { AuditLog } from '#server'
+import { PendingRemovals } from '../restore/pending-removals.ts'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
@@ -40,6 +42,7 @@ export interface MessagingComponents extends OtherApis {
 /** What the node has composed before its messaging. */
 export interface NodeServices {
   readonly meta: MetaService
+  readonly secrets: StoredSecrets
   readonly tenants: TenantTable
   readonly archives: NodeArchives
   readonly nodes: ClusterQueries
@@ -56,10 +59,11 @@ export function composeMessaging(
   ports: Ports,
   config: Config,
   engine: EngineService,
-  { meta, tenants, archives, nodes, barrier, alarms, audit, protocols, facts, backupState, migration }: NodeServices,
+  { meta, secrets, tenants, archives, nodes, barrier, alarms, audit, protocols, facts, backupState, migration }: NodeServices,
   cluster: ClusterDeps | undefined,
 ): MessagingComponents {
-  const common = { ports, meta, engine, nodes, barrier, audit, protocols, facts, cluster }
+  const removals = new PendingRemovals(ports, engine, meta)
+  const common = { ports, meta, secrets, removals, engine, nodes, barrier, audit, protocols, facts, cluster }
   const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)
   const stack = composeStack(config, {
     ...common,
@@ -78,7 +82,7 @@ export function composeMessaging(
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   return {
     ...stack,
-    components: [migration, ...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
+    components: [removals, migration, ...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
     routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes],
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {

@@ -25,6 +25,7 @@ import { type ClusterLinks, composeMember } from './member.ts'
 import { composeMessaging, PROTOCOLS, viewOf } from './messaging.ts'
 import { composeMeta } from './meta.ts'
 import { standalonePlacement } from './replicas.ts'
+import { composeSecrets } from './secrets.ts'
 import { configFacts } from './settings.ts'
 import { composeSplits } from './splits.ts'
 import { composeStorage } from './storage.ts'
@@ -121,8 +122,16 @@ function composeStandalone(
   )
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const audit = composeAudit(ports, config, view, meta, tenants)
+  const { secrets, components: keys } = composeSecrets(ports, config, {
+    meta,
+    tenants,
+    host,
+    nodes,
+    leads: () => true,
+    voters: () => [config.nodeId],
+  })
   const barrier = new NodeAccessBarrier(clock, nodes)
-  const services = { meta, tenants, archives, nodes, barrier, alarms, audit, protocols, backupState, facts, migration }
+  const services = { meta, secrets, tenants, archives, nodes, barrier, alarms, audit, protocols, backupState, facts, migration }
   const messaging = composeMessaging(ports, config, engine, services, undefined)
   const adminView = {
     ...viewOf(view, host, messaging),
@@ -130,6 +139,7 @@ function composeStandalone(
     audit,
     tenants,
     barrier,
+    secrets,
   }
   const splits = composeSplits(ports, meta, engine, nodes, tenants)
   const backups = composeBackups(ports, config, { host, meta, engine, archives, nodes, splits, state: backupState }, undefined)
@@ -155,6 +165,7 @@ function composeStandalone(
     audit,
     audit.retention(config, () => true),
     tenants,
+    ...keys,
     ...access,
     ...messaging.components,
     ...management,

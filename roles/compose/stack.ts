@@ -16,6 +16,7 @@ import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engin
 import type { ConfigFacts, HeldChanges, TenantChanges, TopicSettings } from '#messaging'
 import type { TenantMeta } from '#meta'
 import { Searches } from '#search'
+import type { PendingRemovals } from '../restore/pending-removals.ts'
 import type { NodeArchives } from './archives.ts'
 import { composeConnectors } from './connectors.ts'
 import { composeTopics } from './topics.ts'
@@ -28,6 +29,7 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
   /** Only `default` has archives. */
   readonly archives: NodeArchives | undefined
   readonly facts: ConfigFacts
+  readonly removals: PendingRemovals
   readonly tenantChanges: TenantChanges
   /** Those outside the stack that hold changes of this tenant. */
   readonly changeHolders: readonly ChangeHolder[]
@@ -49,7 +51,7 @@ export interface Stack {
 
 export function composeStack(
   config: Config,
-  { protocols, auditFeed, archives, facts, tenantChanges, changeHolders, ...deps }: StackDeps,
+  { protocols, auditFeed, archives, facts, removals, tenantChanges, changeHolders, ...deps }: StackDeps,
 ): Stack {
   const { ports, meta, engine, nodes, cluster } = deps
   const otherEngines = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
@@ -69,7 +71,7 @@ export function composeStack(
     quota,
   })
   const broker = new Broker({ ...deps, topics: stored, searches, isSet: facts.isSet }, config, protocols)
-  const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
+  const services = { meta, engine, broker, nodes, searches, audit: auditFeed, secrets: deps.secrets }
   const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
   const topics = composeTopics(config, { ...deps, broker, archives, facts, tenantChanges }, [changes, ...changeHolders])
   const holds = retentionHolds(engine, [broker, connectors, sites])
@@ -78,7 +80,17 @@ export function composeStack(
     topics: topics.settings,
     changes: topics.changes,
     settings: [broker.shared.messaging.views, topics.settings, connectors.definitions, sites.definitions],
-    components: [topics.handovers, connectors.connectionEvents, ...broker.components, holds, connectors, sites, searches, topics.changes],
+    components: [
+      topics.handovers,
+      connectors.connectionEvents,
+      ...broker.components,
+      holds,
+      removals.of(meta.tenant),
+      connectors,
+      sites,
+      searches,
+      topics.changes,
+    ],
     routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,

@@ -29,7 +29,7 @@ import { lazyRoutes, type RouteHints } from '../wiring/tenant-routes.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
 
 /** What the node shares with its tenants. */
-export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'audit' | 'barrier'> {
+export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'audit' | 'barrier' | 'secrets' | 'removals'> {
   readonly ports: Ports
   readonly meta: MetaService
   readonly engine: EngineService
@@ -54,7 +54,7 @@ export interface RunningTenant extends TenantInstance, TenantRoutes {
 
 export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Config): RunningTenant {
   const { id, name } = tenant
-  const { protocols, facts, barrier } = host
+  const { protocols, facts, barrier, secrets, removals } = host
   const config = tenantConfig(nodeConfig, name)
   const onStopped = new Set<() => void>()
   let isClosed = false
@@ -71,6 +71,8 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     ...own,
     protocols,
     facts,
+    secrets,
+    removals,
     auditFeed: NO_AUDIT_FEED,
     archives: undefined,
     tenantChanges: () => [],

@@ -5,6 +5,7 @@ import { formatConfigError } from '#base/config/config-error'
 import { aclDefaultErrors } from '#base/config/load'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
+import { isSame } from '#base/config/same-value'
 import type { Disk } from '#base/port/disk'
 import type { ConfigTarget } from '#server'
 import type { ConfigResult } from './configuration.ts'
@@ -44,7 +45,7 @@ export class RuntimeTarget implements ConfigTarget {
   }
 
   async apply(values: RuntimeValues): Promise<readonly string[]> {
-    if (values.version === this.#reloader.runtime.version) return []
+    if (isSame(values, this.#reloader.runtime)) return []
     await writeRuntimeValues(this.#disk, values)
     await this.#whenReadable?.(values.version)
     return this.#reloader.applyRuntime(values)

@@ -12,12 +12,17 @@ export type DataPorts = Pick<Ports, 'disk' | 'clock' | 'kv'>
 export interface RestorePorts extends Pick<Ports, 'disk' | 'clock' | 'random' | 'hashing'> {
   /** Called once, after the disk has its identity. The restore closes the store. */
   openKv(): Promise<Kv>
+  /** The directory with the key file. It differs from `disk` if the data will move there. */
+  readonly keyDisk: Ports['disk']
 }
 
 /** What a node keeps of the old cluster. */
 export type RestoredPart = 'all' | 'metadata' | 'logs'
 
-/** 'trial': the original runs on, and must not notice the copy. 'take-over': it is gone, and its connectors' identities pass to the copy. */
+/**
+ * 'plain': whatever reaches another system starts paused. 'trial': the original runs on, and must not notice the copy.
+ * 'take-over': it is gone, and its connectors' identities pass to the copy.
+ */
 export type RestorePurpose = 'plain' | 'trial' | 'take-over'
 
 export interface RestoreTarget extends DataPorts {

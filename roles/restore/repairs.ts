@@ -2,12 +2,15 @@
 // Everything that a restore changes in loaded data. A repair depends on facts and on the purpose, never on the kind of input.
 //
 // Every meta node of a restore into split roles must compute the same metadata, so for that part no repair may use the time or chance.
+import { replaceFile } from '#base/replace-file'
 import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
 import { rewindRetainedMark } from '#engine'
 import { beginExpiryHold, recordRestore, skipDelayedIds, skipProducerIds, skipSessionEpochs } from '#meta'
 import { storedMetaGroups } from '../wiring/backup-groups.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import type { RestoreFacts, RestorePurpose, RestoreTarget } from './input.ts'
+import { REMOVALS_FILE } from './pending-removals.ts'
+import { pauseConnectors } from './repair/connectors.ts'
 import { retirePacketIds } from './repair/packet-ids.ts'
 import { clampPositions, clearLinkCheckpoints } from './repair/positions.ts'
 
@@ -87,6 +90,15 @@ const KEEP_IDENTITIES: Repair = {
   apply: ({ kv }, { history }) => kv.write(history?.ids.identityPairs() ?? [], { sync: false }),
 }
 
+const PAUSE_CONNECTORS: Repair = { isNeeded: (_, purpose) => purpose === 'plain', apply: pauseConnectors }
+
+const REPEAT_REMOVALS: Repair = {
+  isNeeded: ({ isPointInTime }) => isPointInTime === true,
+  apply: async ({ disk, part }) => {
+    if (part !== 'metadata') await replaceFile(disk, REMOVALS_FILE, Buffer.alloc(0))
+  },
+}
+
 const HOLD_EXPIRY: Repair = {
   isNeeded: ({ isPointInTime }, purpose) => isPointInTime === true || purpose === 'trial',
   apply: ({ kv }, { takenAtMs }) => beginExpiryHold(kv, GROUP.metadata, takenAtMs),
@@ -96,7 +108,12 @@ const HOLD_EXPIRY: Repair = {
 const RECORD_RESTORE: Repair = {
   isNeeded: ({ history }, purpose) => history !== undefined || purpose === 'trial',
   apply: ({ kv, purpose }, { history, takenAtMs }) =>
-    recordRestore(kv, GROUP.metadata, { takenAtMs, origin: history?.ids.archiveOwner, isTrial: purpose === 'trial' }),
+    recordRestore(kv, GROUP.metadata, {
+      takenAtMs,
+      origin: history?.ids.archiveOwner,
+      isTrial: purpose === 'trial',
+      pausesArchives: purpose === 'plain',
+    }),
 }
 
 export const REPAIRS: readonly Repair[] = [
@@ -111,6 +128,8 @@ export const REPAIRS: readonly Repair[] = [
   KEEP_RECORD_IDS,
   BEGIN_LEADER_EPOCH,
   KEEP_IDENTITIES,
+  PAUSE_CONNECTORS,
+  REPEAT_REMOVALS,
   HOLD_EXPIRY,
   RECORD_RESTORE,
 ]

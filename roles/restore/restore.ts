@@ -34,7 +34,7 @@ export function restore<Report>(
       for (const repair of REPAIRS) if (repair.isNeeded(facts, purpose)) await repair.apply(target, facts)
       // The engine of a restore into split roles verifies the same metadata, and has the logs.
       const warnings = part === 'metadata' ? [] : await verifyPositions(target, facts.logs)
-      const notices = await noticesOf(target, facts)
+      const notices = await noticesOf(ports, target, facts)
       await keepPart(target, hashing, loaded)
       await kv.write([], { sync: true })
       return { report, warnings, notices }

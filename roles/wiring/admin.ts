@@ -15,6 +15,7 @@ import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ReplicaDirectory } from '#contract/client/cluster/replica-directory'
+import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { Ingest } from '#contract/http/ingest'
 import type { ManagementApi, NodeStatus } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
@@ -126,7 +127,12 @@ export interface OtherApis {
 }
 
 type ServedView = AdminView &
-  PlacementView & { readonly audit: AuditLog; readonly tenants: TenantAccounts['tenants']; readonly barrier: AccessBarrier }
+  PlacementView & {
+    readonly audit: AuditLog
+    readonly tenants: TenantAccounts['tenants']
+    readonly barrier: AccessBarrier
+    readonly secrets: StoredSecrets
+  }
 
 export interface AdminComponents {
   /** Starts first, so that health checks are answered during startup. */
@@ -262,7 +268,7 @@ const managementServers = (
 function composeProcessAdmin(
   ports: Ports,
   config: Config,
-  view: AdminView & PlacementView,
+  view: ServedView,
   nodes: ClusterQueries,
   tables: ClusterTables,
   { previewConfig }: OtherApis,
@@ -275,7 +281,7 @@ function composeProcessAdmin(
   const { nodeId, clusterName, roles, zone, engine } = config
   const { process } = view
   if (process === undefined) return { routes: [], watchers: [] }
-  const runtime = new RuntimeConfig(ports.clock, tables, process.config)
+  const runtime = new RuntimeConfig(ports.clock, tables, view.secrets, process.config)
   const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic, engine.qos0BatchTime > 0)
   const info = { ...view, ...process, nodeId, clusterName, roles, zone, resources: () => history.resources() }
   const listMembers = memberLister(nodes, info, ports.clock)
@@ -312,7 +318,7 @@ function clientAddresses({ logger }: Ports, { admin, security }: Config): (reque
   return (request) => forwardedFor.hostOf(request)
 }
 
-function accessOf(ports: Ports, config: Config, tables: ClusterTables, ofTenants: TenantAccounts, { audit }: { readonly audit: AuditLog }) {
+function accessOf(ports: Ports, config: Config, tables: ClusterTables, ofTenants: TenantAccounts, { audit, secrets }: ServedView) {
   const { clock, logger } = ports
   const { loginAttemptsMax, loginBackoffMax, passwordQueueMax } = config.security
   const throttle = new LoginThrottle(clock, {
@@ -327,6 +333,7 @@ function accessOf(ports: Ports, config: Config, tables: ClusterTables, ofTenants
     tokenLifetimeMs: tokenLifetime,
     adminPassword: password,
     ofTenants,
+    secrets,
     audit,
     byAccessToken: async (...request) => await sso?.identify(...request),
   })

@@ -96,6 +96,7 @@ export class Broker implements Component {
     this.#accessWarnings = new AccessWarnings(ports.logger.scope('security'), tenancy.kind === 'default')
     this.#managedSecurity = new ManagedSecurity(
       meta.tables,
+      deps.secrets,
       ports.clock,
       () => this.#applySecurity(),
       () => deps.barrier.awaitOthers(this.#tenantId, meta.tables),

@@ -12,6 +12,7 @@ import type { AuditRecorder } from '#contract/client/audit'
 import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -56,6 +57,7 @@ import { PacketTraces } from './trace/packet-traces.ts'
 /** What the rest of the node supplies to the broker. */
 export interface BrokerDeps {
   readonly ports: Ports
+  readonly secrets: StoredSecrets
   readonly meta: MetaClient & {
     readonly tables: ClusterTables
     readonly kv: KvClient

@@ -77,6 +77,7 @@ export {
 export { escapeLevel, IMPLIED_QOS, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './security/resource-names.ts'
 export { type AccountStatus, type LoginStep, type LoginVerdict, Security } from './security/security.ts'
 export { type SecuritySettings, securitySettings } from './security/security-settings.ts'
+export { USER_SECRETS } from './security/stored-user.ts'
 export type { Claim, TenantClaims } from './security/tenant-claims.ts'
 export { undecidedAcls } from './security/undecided-acls.ts'
 export { splitTags, type User, type UserChange, type UserService } from './security/user-service.ts'

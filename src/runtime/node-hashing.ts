@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hashing with OpenSSL. Key derivations share the thread pool with fsyncs, so only a few run at a time.
-import { createHash, createHmac, pbkdf2, scrypt, timingSafeEqual } from 'node:crypto'
+// Hashing and encryption with OpenSSL. Key derivations share the thread pool with fsyncs, so only a few run at a time.
+import { createCipheriv, createDecipheriv, createHash, createHmac, pbkdf2, scrypt, timingSafeEqual } from 'node:crypto'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
-import type { ForeignHash, HashDigest, Hashing, LegacyDigest, ScryptCost } from '#base/port/hashing'
+import { type ForeignHash, type HashDigest, type Hashing, type LegacyDigest, NONCE_BYTES, type ScryptCost } from '#base/port/hashing'
 
 /** Derivations in the thread pool at a time: each occupies a core. */
 const RUNNING_MAX = 4
+const TAG_BYTES = 16
 
 type Done<T> = (error: Error | null, result?: T) => void
 
@@ -45,6 +46,21 @@ export class NodeHashing implements Hashing {
 
   hash(digest: HashDigest | LegacyDigest, content: Buffer): Buffer {
     return createHash(digest).update(content).digest()
+  }
+
+  encrypt(key: Buffer, nonce: Buffer, content: Buffer, context: string): Buffer {
+    const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(context))
+    return Buffer.concat([nonce, cipher.update(content), cipher.final(), cipher.getAuthTag()])
+  }
+
+  decrypt(key: Buffer, bytes: Buffer, context: string): Buffer | undefined {
+    try {
+      const decipher = createDecipheriv('aes-256-gcm', key, bytes.subarray(0, NONCE_BYTES), { authTagLength: TAG_BYTES })
+      decipher.setAAD(Buffer.from(context)).setAuthTag(bytes.subarray(-TAG_BYTES))
+      return Buffer.concat([decipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()])
+    } catch {
+      return undefined
+    }
   }
 
   isEqual(a: Buffer, b: Buffer): boolean {

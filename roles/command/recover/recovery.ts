@@ -132,6 +132,7 @@ export class Recovery {
         part: 'all',
         purpose: 'take-over',
         otherSurvivors: survivors,
+        keyDisk: this.#disk,
       })
       const { nodeId, dataPath } = this.#loaded.config
       const running = others.length === 0 ? '' : `Stop the nodes of the old cluster that still run: ${others.join(', ')}.\n`

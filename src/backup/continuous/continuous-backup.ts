@@ -12,13 +12,14 @@ import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { Archive, Archives } from '#contract/client/pack-store'
+import { notWhileReadOnly, type Restoration } from '#contract/client/restoration'
 import { RetriedJob } from '../retried-job.ts'
 import { BackupObjects, type StoredManifest } from './object-names.ts'
 import { type BaseLane, type PointSource, PointWriter, type WriterPorts } from './point-writer.ts'
 
 export interface ContinuousSource extends PointSource {
   readonly archives: Archives
-  readonly isTrial: () => boolean
+  readonly restoration: Pick<Restoration, 'isTrial' | 'isReadOnly'>
   /** Whether this node is the one that writes points now. */
   readonly isWriter: () => boolean
   /** This cluster's object name prefix. */
@@ -52,7 +53,7 @@ const FAILURES: Readonly<Record<JobName, string>> = {
 }
 const LATE_ERASURE = 'continuous backup is on; archives now keep deleted and expired messages until no recovery point lists them'
 const UNENCRYPTED =
-  'backups hold all messages, password hashes and connector secrets, and the node does not encrypt them; restrict access to the archive, and encrypt its storage'
+  'backups hold all messages and password hashes, and the node does not encrypt them; restrict access to the archive, and encrypt its storage'
 
 export class ContinuousBackup implements Component {
   readonly name = 'continuous backup'
@@ -125,7 +126,7 @@ export class ContinuousBackup implements Component {
   }
 
   warnings(): readonly string[] {
-    if (!this.#isOn || !this.#isRunning || this.#source.isTrial()) return []
+    if (!this.#isOn || !this.#isRunning || this.#source.restoration.isTrial) return []
     return this.#obstacle === undefined ? this.#failures().slice(0, 1) : [this.#obstacle]
   }
 
@@ -161,7 +162,9 @@ export class ContinuousBackup implements Component {
   }
 
   get #obstacle(): string | undefined {
-    return this.#source.isTrial() ? 'a trial copy writes no backups' : undefined
+    const { restoration } = this.#source
+    if (restoration.isTrial) return 'a trial copy writes no backups'
+    return restoration.isReadOnly ? notWhileReadOnly(restoration, 'it writes no backups') : undefined
   }
 
   get #mayWrite(): boolean {

@@ -73,7 +73,7 @@ const GAP_MS_MIN = 60_000
 const GAP_DURATION_FACTOR = 20
 const RETRY_BACKOFF = { initialMs: 2_000, maxMs: 300_000 }
 const UNENCRYPTED =
-  'snapshots hold password hashes, connector secrets and retained messages, and the node does not encrypt them; restrict access to the archive, and encrypt its storage'
+  'snapshots hold password hashes and retained messages, and the node does not encrypt them; restrict access to the archive, and encrypt its storage'
 
 export class Snapshots implements Component {
   readonly name = 'snapshots'

@@ -41,6 +41,7 @@ export const FEATURES = {
     since: 13,
     text: 'A withdrawal of access waits for the confirmation of every broker. Before that, a broker that cannot confirm gets a second to apply it',
   },
+  encryptedSecrets: { since: 13, text: 'Stored secrets are [encrypted](../operate/secrets.md#stored-secrets)' },
 } as const satisfies Readonly<Record<string, Change>>
 
 /** What is true of the stored data of an installation that was created before `since`, and that no migration can change. */
@@ -49,6 +50,7 @@ export const DATA_FACTS = {
     since: 11,
     text: 'Earlier messages of Sparkplug topics are in the stripes of all other topics, so new ones go to stripes of their own',
   },
+  secretsWereClear: { since: 13, text: 'Backups from before the upgrade was finalized hold the stored secrets in clear text' },
   viewIdsFromSettings: { since: 11, text: 'The topic id of a Kafka view in the configuration file derives from its topic settings' },
 } as const satisfies Readonly<Record<string, Change>>
 

@@ -2,6 +2,7 @@
 // Decides which keys accept cluster-wide runtime overrides. Node-specific keys do not, nor do secrets, because overrides are kept in a
 // history.
 
+import { maskUrl } from '../secret/mask.ts'
 import { removalOf } from './removed-keys.ts'
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 import { nearest } from './text/nearest.ts'
@@ -55,6 +56,7 @@ const KEYS: ReadonlyMap<string, RuntimeKey> = new Map([
 ])
 
 const SINGLE_KEYS: ReadonlySet<string> = new Set(keysOf(SCHEMA).map(({ path }) => path))
+const URL_KEYS: ReadonlySet<string> = new Set(keysOf(SCHEMA).flatMap(({ path, key }) => (key.secret?.isPublicUrl ? path : [])))
 const PATHS = [...KEYS.keys()]
 const PATHS_BY_SPELLING: ReadonlyMap<string, string> = new Map(PATHS.map((path) => [canonicalName(path), path]))
 
@@ -63,6 +65,9 @@ export const isRuntimeKey = (path: string): boolean => KEYS.get(path.replace(/\[
 
 /** Whether this is the exact path of a single key that can be set at run time, and that therefore holds no secret. */
 export const isOverridable = (path: string): boolean => SINGLE_KEYS.has(path) && isRuntimeKey(path)
+
+/** An override without the credentials that a URL may have. */
+export const maskOverride = (path: string, value: string): string => (URL_KEYS.has(path) ? maskUrl(value) : value)
 
 /** Whether a change takes effect with the next start of each node. */
 export const needsRestart = (path: string): boolean => KEYS.get(path)?.needsRestart === true

@@ -3,17 +3,18 @@
 // with its configuration file.
 
 import { withTimeout } from '#base/async/deadline'
-import { readRule, readUser } from '#base/config/security-table'
+import { readRule } from '#base/config/security-table'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
-import { SIGNING_KEY } from '#base/secret/signing-key'
 import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
+import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import { ANONYMOUS_OVERRULED } from './access-warnings.ts'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
 import { importedUserOf, PERMISSIONS_ORDER, type PermissionRecord, readPermissionRecord } from './permission-record.ts'
 import { lacksAclDefault, type SecuritySettings } from './security-settings.ts'
+import { USER_SECRETS } from './stored-user.ts'
 import type { UserEntry } from './user-table.ts'
 
 /** Keys and values as in a table of the configuration file. */
@@ -66,8 +67,8 @@ export class ManagedSecurity {
   #applyingUsers: Set<string> | undefined
 
   /** `changed` applies the current state. Calls never overlap. `awaitOthers` passes the access barrier. */
-  constructor(tables: ClusterTables, clock: Clock, changed: () => Promise<void>, awaitOthers: () => Promise<void>) {
-    this.users = tables.table('mqtt-users', readStoredUser)
+  constructor(tables: ClusterTables, secrets: StoredSecrets, clock: Clock, changed: () => Promise<void>, awaitOthers: () => Promise<void>) {
+    this.users = secrets.open(tables, USER_SECRETS)
     this.permissions = tables.versionedTable('rabbitmq-permissions', readPermissionRecord)
     this.bindings = tables.serialTable('kafka-acls', readBinding)
     this.rules = tables.table(RULES_TABLE, readStoredRule)
@@ -274,13 +275,6 @@ const readFlag = (value: unknown): boolean | undefined => (typeof value === 'boo
 
 const rowOf = <Row>(reading: { readonly kind: 'read'; readonly row: Row } | { readonly kind: 'refused' }): Row | undefined =>
   reading.kind === 'read' ? reading.row : undefined
-
-function readStoredUser(value: unknown): UserEntry | undefined {
-  const { secondHash, signingKey, ...table } = value as StoredTable
-  const row = rowOf(readUser(table))
-  const hasSigningKey = typeof signingKey === 'string' && SIGNING_KEY.test(signingKey)
-  return row && { ...row, ...(typeof secondHash === 'string' && { secondHash }), ...(hasSigningKey && { signingKey }) }
-}
 
 export function readStoredRule(value: unknown): StoredRule | undefined {
   const { order, table } = value as Partial<StoredRule>

@@ -63,7 +63,7 @@ export interface NewUserOptions {
 }
 
 /** All that is stored of a password. A new password replaces all of it. */
-export type StoredCredentials = Pick<UserEntry, 'passwordHash' | 'secondHash' | 'signingKey'>
+export type StoredCredentials = Pick<UserEntry, 'passwordHash' | 'secondHash' | 'signingKey' | 'encrypted'>
 
 export interface UserServiceDeps {
   readonly ports: Pick<Ports, 'hashing' | 'random'>
@@ -171,8 +171,9 @@ export class UserService {
     const userName = userNameOf(name)
     const fresh = hasCredentials(change) ? await this.credentialsOf(change) : undefined
     const before = await this.stored(name)
-    const credentials = fresh && ((await this.#isCurrent(before, fresh, change)) ? { ...before, signingKey: fresh.signingKey } : fresh)
-    const kept = change.signingKey === false ? { ...before, signingKey: undefined } : before
+    const credentials =
+      fresh && ((await this.#isCurrent(before, fresh, change)) ? { ...before, signingKey: fresh.signingKey, encrypted: undefined } : fresh)
+    const kept = change.signingKey === false ? { ...before, signingKey: undefined, encrypted: undefined } : before
     const user = await this.store(userName, credentials ?? kept, change)
     await managed.applyEverywhere()
     return this.#describe(user, 'cluster')
@@ -249,7 +250,7 @@ export class UserService {
 
   #entryOf(
     userName: string,
-    { passwordHash, secondHash, signingKey }: StoredCredentials,
+    { passwordHash, secondHash, signingKey, encrypted }: StoredCredentials,
     { superuser = false, link = false, tags = [] }: UserChange,
   ): UserEntry {
     const conflict = this.nameConflict(userName)
@@ -261,7 +262,7 @@ export class UserService {
       ...(link && { link }),
       ...(tags.length > 0 && { tags: [...new Set(tags)] }),
     })
-    if (reading.kind === 'read') return { ...reading.row, secondHash, signingKey }
+    if (reading.kind === 'read') return { ...reading.row, secondHash, signingKey, encrypted }
     throw new RequestProblem(
       reading.problems.map(({ key, text }) => ({ field: `body.${key === 'userName' ? 'username' : key}`, message: text })),
     )

@@ -6,6 +6,7 @@ import { parseStoredPassword, type ScramPassword, type StoredPassword } from '#b
 import type { Hashing } from '#base/port/hashing'
 import { signingKeyOf } from '#base/secret/signing-key'
 import { userNameOf } from '#base/text/saslprep'
+import type { SecretEntry } from '#contract/client/cluster/stored-secrets'
 import type { WillAuthor } from '#contract/record/session'
 import { type AccessRule, includesListener, type Principal } from './access-rule.ts'
 
@@ -47,7 +48,7 @@ export type UserEntry = Config['security']['users'][number] & {
   readonly secondHash?: string | undefined
   /** Verifies RocketMQ's signatures, which a password hash cannot (D-1502). */
   readonly signingKey?: string | undefined
-}
+} & SecretEntry
 
 export type UserSettings = readonly UserEntry[]
 

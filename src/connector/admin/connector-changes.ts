@@ -1,27 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The effects of editing a connector, and the confirming and undoing of held edits.
 
-import { isSame } from '#base/config/same-value'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
 import type { ChangeHolder } from '#contract/change/held-change'
-import { type ConnectorTable, filtersOf, remoteFiltersOf, secretsOf } from '../definition/definition.ts'
-import { withoutSecrets } from '../definition/secrets.ts'
+import { type ConnectorTable, filtersOf, remoteFiltersOf } from '../definition/definition.ts'
 import { isCovered } from '../link/cursor.ts'
 import { LINK } from '../link/link-type.ts'
 import type { Connectors } from '../run/connectors.ts'
 import type { KeyedChange } from '../run/hold/connector-holds.ts'
 import { linesToRestore } from '../run/hold/filter-change.ts'
-
-/** Names the keys that get a literal secret. Only the connectors of `default` can use references instead. */
-export function secretEffects(before: ConnectorTable | undefined, after: ConnectorTable, hasReferences: boolean): readonly Effect[] {
-  const masked = withoutSecrets(after, secretsOf(String(after['type'])))
-  const keys = Object.keys(after).filter((key) => !isSame(after[key], masked[key]) && !isSame(after[key], before?.[key]))
-  const advice = hasReferences ? '; write ${env:CONNECTOR_NAME} or ${file:NAME} instead' : ''
-  const message = `any secret in ${keys.join(', ')} is stored unencrypted in the metadata, in backups and in archive snapshots${advice}`
-  return keys.length === 0 ? [] : [{ kind: 'notice', message }]
-}
 
 /** The effects of an edit, other than the loss of local filters. */
 export function settingEffects(name: string, before: ConnectorTable, after: ConnectorTable): readonly Effect[] {

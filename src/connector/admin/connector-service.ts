@@ -14,6 +14,7 @@ import type { RecordAuthor } from '#contract/record/record-author'
 import { type ConnectorTable, type Definition, filtersOf, readDefinition, secretsOf } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import { isCovered } from '../link/cursor.ts'
+import { maskedKeysOf } from '../run/connector-entries.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
@@ -22,7 +23,7 @@ import type { Edit } from '../run/hold/connector-holds.ts'
 import { selectionOf } from '../run/hold/filter-change.ts'
 import type { Totals } from '../run/progress-store.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
-import { secretEffects, settingEffects } from './connector-changes.ts'
+import { settingEffects } from './connector-changes.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
 import { definitionHints } from './rule-hints.ts'
 
@@ -135,7 +136,6 @@ export class ConnectorService {
   async effectsOfSet(name: string, given: ConnectorTable): Promise<readonly Effect[]> {
     const { before, table, definition } = await this.#validate(name, given)
     const notices = this.#hintsOf(definition, table, []).map((message): Effect => ({ kind: 'notice', message }))
-    notices.push(...secretEffects(before?.table, table, this.#connectors.secrets.allowedHosts === undefined))
     if (before === undefined) return notices
     return [
       ...notices,
@@ -160,6 +160,9 @@ export class ConnectorService {
     const nested = nest(given)
     const type = String(nested['type'])
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
+    const lost = before?.encrypted === undefined ? [] : maskedKeysOf(table)
+    if (lost.length > 0)
+      throw new PlatformError(ERROR_CODES.configInvalid, `${lost.join(', ')}: the secret cannot be decrypted; enter it again`)
     const definition = await readDefinition(name, table, this.#connectors.secrets, new LoopShare(this.#clock))
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) await this.#refuseDefects(definition)
@@ -189,7 +192,7 @@ export class ConnectorService {
     const { entries, known } = this.#connectors
     const entry = known.get(name)
     if (entry === undefined) return false
-    if (entry.isPaused !== isPaused) await entries.put(name, { isPaused, ...(!entry.isFileDefined && { table: entry.table }) })
+    if (entry.isPaused !== isPaused) await entries.put(name, { ...entries.entries.get(name), isPaused })
     else if (!isPaused) await this.#nodes.all('wake', [name])
     return true
   }

@@ -12,8 +12,9 @@ const IDENTITIES: Readonly<Record<string, { readonly setting: string; readonly s
   'kafka-source': { setting: 'group', state: 'consumer group' },
 }
 
-/** Completes "the connector NAME …". Undefined if it reaches no other system by itself. */
+/** Completes "it …". Undefined if the connector reaches no other system by itself. An empty table stands for unknown settings. */
 export function restoreNoticeOf(table: ConnectorTable): string | undefined {
+  if (table['type'] === undefined) return 'may take messages from the original, or repeat them'
   const type = String(table['type'])
   const identity = IDENTITIES[type]
   if (identity !== undefined)

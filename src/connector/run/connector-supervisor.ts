@@ -119,9 +119,9 @@ export class ConnectorSupervisor {
     return this.#owned?.run.stateOf?.(place)
   }
 
-  /** Takes effect at the next reconciliation. */
-  set(table: ConnectorTable | undefined): void {
-    if (table !== this.#table) this.#problem = undefined
+  /** Takes effect at the next reconciliation. `problem` is the configuration error for which there is no table. */
+  set(table: ConnectorTable | undefined, problem?: string): void {
+    if (table !== this.#table || table === undefined) this.#problem = problem
     this.#table = table
   }
 

@@ -14,6 +14,7 @@ import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import { KEY_FILE, type SecretEntry, type StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -39,7 +40,7 @@ import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { type ConnectionEvent, ConnectionEvents } from './connection-events.ts'
-import { type ConnectorEntry, openConnectorEntries } from './connector-entries.ts'
+import { CONNECTOR_SECRETS, type ConnectorEntry, maskedKeysOf } from './connector-entries.ts'
 import { configurationProblems, deliveryProblems, lagProblems, linkProblems } from './connector-health.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
@@ -53,7 +54,7 @@ import { BirthStore } from './sparkplug/birth-store.ts'
 import { initialProgress, requireKnownStart } from './start-offsets.ts'
 
 /** A connector that is to run, unless it is paused. */
-export interface KnownConnector {
+export interface KnownConnector extends SecretEntry {
   readonly table: ConnectorTable
   readonly isPaused: boolean
   /** Defined in the configuration file, so the API cannot change it. */
@@ -67,6 +68,7 @@ export interface ConnectorHost {
   readonly kv: KvClient
   readonly audit: AuditFeed
   readonly tables: ClusterTables
+  readonly storedSecrets: StoredSecrets
   /** Undefined on a single node. */
   readonly liveness: ClusterLiveness | undefined
   readonly properties: {
@@ -145,7 +147,7 @@ export class Connectors implements Component {
     this.#storage = defaultStorage === 'memory' ? 'segment' : defaultStorage
     this.runsHere = config.roles.includes('broker')
     this.#ownIncarnation = { node: config.nodeId, bootEpoch: 0 }
-    this.entries = openConnectorEntries(host.tables)
+    this.entries = host.storedSecrets.open(host.tables, CONNECTOR_SECRETS)
     this.progress = new ProgressStore(host.kv)
     this.births = new BirthCoverage(ports.clock, host.tables)
     this.holds = new ConnectorHolds({
@@ -322,7 +324,7 @@ export class Connectors implements Component {
     const known = new Map<string, KnownConnector>()
     for (const { name, table } of this.#file)
       known.set(name, { table: this.#sameTable(name, table), isPaused: entries.get(name)?.isPaused === true, isFileDefined: true })
-    for (const [name, { table, isPaused }] of entries) if (table !== undefined) known.set(name, { table, isPaused, isFileDefined: false })
+    for (const [name, { table, ...entry }] of entries) if (table !== undefined) known.set(name, { ...entry, table, isFileDefined: false })
     this.#known = known
     this.#fileSelections = new Map(
       [...known].flatMap(([name, { table, isFileDefined }]) =>
@@ -335,9 +337,9 @@ export class Connectors implements Component {
       if (!this.#supervisors.has(name)) this.#supervisors.set(name, new ConnectorSupervisor(name, this.#supervisorDeps()))
     for (const [name, supervisor] of this.#supervisors) {
       const entry = known.get(name)
-      supervisor.set(
-        entry === undefined || entry.isPaused || this.obstacle !== undefined || !this.#mayRun(entry.table) ? undefined : entry.table,
-      )
+      if (entry === undefined || entry.isPaused || this.obstacle !== undefined || !this.#mayRun(entry.table)) supervisor.set(undefined)
+      else if (entry.encrypted === undefined) supervisor.set(entry.table)
+      else supervisor.set(undefined, `enter ${maskedKeysOf(entry.table).join(', ')} again, or bring back the ${KEY_FILE} that decrypts it`)
     }
     if (this.#hasWork) this.#scheduleReconcile(0)
   }

@@ -79,6 +79,9 @@ export interface Presence extends Pick<Progress, 'owner'> {
 const VERSION = 1
 export const PROGRESS_PREFIX = 'connector/'
 
+/** Undefined for the key of a site, and of a connector that runs at all nodes. */
+export const connectorOfProgress = (key: string): string | undefined => /^connector\/([^/:]+)$/.exec(key)?.[1]
+
 export const NO_TOTALS: Totals = Object.freeze({ written: 0, deadLetters: 0, lost: 0 })
 
 export const addTotals = (a: Totals, b: Totals): Totals => ({

@@ -13,7 +13,7 @@ import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecoveryPoints } from '#contract/client/kept-points'
 import type { Archives } from '#contract/client/pack-store'
-import { notOnTrial, type Restoration } from '#contract/client/restoration'
+import { notWhileReadOnly, type Restoration } from '#contract/client/restoration'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
 import { PackList } from '../log/archived/pack-list.ts'
@@ -272,7 +272,8 @@ export class Archiving {
    */
   async packNow(timeoutMs: number): Promise<readonly LogId[]> {
     const { clock, logs } = this.#context
-    if (this.#options.restoration.isTrial) throw new PlatformError(ERROR_CODES.notReady, notOnTrial('it changes no archive'))
+    const { restoration } = this.#options
+    if (restoration.isReadOnly) throw new PlatformError(ERROR_CODES.notReady, notWhileReadOnly(restoration, 'it changes no archive'))
     const deadlineMs = clock.monotonic() + timeoutMs
     const ends = logs.all.map((stripe) => [stripe, stripe.machine.end] as const)
     const isDone = ({ machine: { archive, isAbandoned } }: Stripe, end: Position): boolean =>
@@ -369,10 +370,10 @@ export class Archiving {
     const { logs, archives } = this.#context
     this.#holdAll()
     const archived = logs.all.filter(({ machine }) => this.isArchived(machine))
-    const { isTrial, origins } = this.#options.restoration
+    const { isReadOnly, origins } = this.#options.restoration
     if (origins.length > 0)
       for (const archive of archives.all()) this.#startJob(`origins ${archive.name}`, () => this.origins.poll(archive))
-    if (!isTrial) this.#startJobs(archived)
+    if (!isReadOnly) this.#startJobs(archived)
     if (archived.length > 0 || !this.#plan.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)
   }
 

@@ -49,6 +49,7 @@ import { stripeHash } from '../log/topic/topic-hash.ts'
 import { AppendGate } from '../maintenance/append-gate.ts'
 import { createSpaceReclaimer } from '../maintenance/create-space-reclaimer.ts'
 import { Maintenance } from '../maintenance/maintenance.ts'
+import { RepeatedRemovals } from '../maintenance/repeated-removals.ts'
 import { ReplicaReconciler } from '../maintenance/replica-reconciler.ts'
 import { RetentionPlans } from '../maintenance/retention-plans.ts'
 import type { DiskSpaceOptions, SpaceReclaimer } from '../maintenance/space-reclaimer.ts'
@@ -60,7 +61,7 @@ import { PartitionRegistry } from '../partition/partition-registry.ts'
 import { Partitions } from '../partition/partitions.ts'
 import { SharedPartitions } from '../partition/shared/shared-partitions.ts'
 import { ClusterLogReader, readsForPeers } from '../read/cluster-log-reader.ts'
-import { awaitRetainedForPeer, LogReader } from '../read/log-reader.ts'
+import { awaitRetained, awaitRetainedForPeer, LogReader } from '../read/log-reader.ts'
 import { ResolvingReader } from '../read/resolving-reader.ts'
 import { TrialPayloads } from '../read/trial-payloads.ts'
 import { StripeSplits } from '../split/stripe-splits.ts'
@@ -112,6 +113,7 @@ export class EngineService implements Component {
   #trialPayloads: TrialPayloads | undefined
   readonly #partitionRegistry: PartitionRegistry
   readonly #compactor: Compactor
+  readonly removals: RepeatedRemovals
   readonly #growth = new LogGrowth()
   readonly #dynamicLogs: DynamicLogs
   readonly #retention: RetentionPlans
@@ -166,6 +168,7 @@ export class EngineService implements Component {
     this.#bytes = new StoredBytes(this.#table)
     this.#quotas = this.#createQuotas()
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
+    this.removals = this.#createRemovals()
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
     const archiving = {
       ...wiring,
@@ -579,7 +582,10 @@ export class EngineService implements Component {
       retainedUpTo: (log, position) => awaitRetainedForPeer(this.#table.get(log), position),
       reads: !this.#options.keepsRecords
         ? undefined
-        : readsForPeers(this.#table, new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, false)),
+        : readsForPeers(
+            this.#table,
+            new LogReader(this.#table, this.#maintenance, this.removals, this.archives, () => this.#cluster, false),
+          ),
       inMemory: memoryLogsOf(this.#table),
     })
   }
@@ -651,7 +657,7 @@ export class EngineService implements Component {
 
   #createReader(logger: Logger, queries: LogQueries): ResolvingReader {
     const cluster = this.#cluster
-    const local = new LogReader(this.#table, this.#maintenance, this.archives, () => cluster, true)
+    const local = new LogReader(this.#table, this.#maintenance, this.removals, this.archives, () => cluster, true)
     return new ResolvingReader(
       { ...this.#ports, logger },
       {
@@ -659,7 +665,7 @@ export class EngineService implements Component {
         payloads: this.payloads,
         trialPayloads: () => {
           const { external } = this.#options
-          if (external?.restoration.isTrial !== true) return undefined
+          if (external?.restoration.isReadOnly !== true) return undefined
           this.#trialPayloads ??= new TrialPayloads(this.#ports, external.archives, this.externalStores, this.payloads)
           return this.#trialPayloads
         },
@@ -679,6 +685,16 @@ export class EngineService implements Component {
     const liveEnd = (log: LogId): Position | undefined => this.#views.of(log)?.feed.liveEnd(log)
     const append: EngineClient['append'] = (log, batch, done) => this.#intake.append(log, batch, done)
     return new StripeSplits({ ...this.#ports, logger }, this.#options.splits, { ...deps, liveEnd, append })
+  }
+
+  #createRemovals(): RepeatedRemovals {
+    return new RepeatedRemovals({
+      clock: this.#ports.clock,
+      table: this.#table,
+      settleRetained: () => Promise.allSettled(this.#serving().map((stripe) => awaitRetained(stripe, stripe.machine.end))),
+      retain: (nowMs) => this.#maintenance.retain(nowMs, this.archives),
+      compact: () => this.#compactor.run(),
+    })
   }
 
   #createQueueLogs(): QueueLogs {

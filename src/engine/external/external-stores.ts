@@ -41,8 +41,8 @@ export class ExternalStores {
   /** Like `named`, but first proves that this node sees the same store as the others. Also rejects as `PackStore` and the metadata do. */
   async verified(name: string): Promise<Archive> {
     const archive = this.named(name)
-    // A trial copy only reads, and can write no marker.
-    if (this.#identity === undefined || this.#identity.restoration.isTrial || this.#verified.has(archive)) return archive
+    // A cluster that only reads can write no marker.
+    if (this.#identity === undefined || this.#identity.restoration.isReadOnly || this.#verified.has(archive)) return archive
     const own = this.#markers.get(archive) ?? newMarkerName(this.#identity.random)
     this.#markers.set(archive, own)
     const marker = (await knownMarker(this.#identity, name)) ?? (await proposeMarker(this.#identity, archive, own))

@@ -23,7 +23,7 @@ export interface IdentityDeps {
   /** A restored cluster has a new owner, and may use a copy of the store. */
   readonly owner: Pick<ArchiveOwner, 'get'>
   readonly random: Random
-  readonly restoration: Pick<Restoration, 'isTrial'>
+  readonly restoration: Pick<Restoration, 'isReadOnly'>
 }
 
 /** Names some objects that the logs refer to, and that were written to the archive by a node which had found its marker. */

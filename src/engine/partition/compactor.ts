@@ -22,7 +22,7 @@ export class Compactor {
   readonly #bytes: Counter
   /** The partitions whose erased values may remain in the write-ahead log. */
   readonly #erased = new Set<WalResidence>()
-  #isRunning = false
+  #running: Promise<void> | undefined
 
   constructor(ports: EnginePorts, registry: PartitionRegistry, maintenance: Maintenance, unpacker: Unpacker) {
     this.#ports = ports
@@ -34,14 +34,19 @@ export class Compactor {
 
   /** Starts a pass over all partitions unless one is running. The pass ends when maintenance stops. */
   start(): void {
-    if (this.#isRunning) return
-    this.#isRunning = true
-    this.#compactAll().then(
+    this.#running ??= this.#compactAll().then(
       () => {
-        this.#isRunning = false
+        this.#running = undefined
       },
       (error: Error) => this.#ports.crash(error),
     )
+  }
+
+  /** Resolves after a pass that began after the call. */
+  async run(): Promise<void> {
+    await this.#running
+    this.start()
+    await this.#running
   }
 
   async #compactAll(): Promise<void> {

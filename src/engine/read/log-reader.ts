@@ -15,10 +15,12 @@ import { readForCopy } from '../log/replica/backfill.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { Maintenance } from '../maintenance/maintenance.ts'
+import type { RepeatedRemovals } from '../maintenance/repeated-removals.ts'
 
 export class LogReader implements LogReads {
   readonly #table: LogTable
   readonly #maintenance: Maintenance
+  readonly #removals: RepeatedRemovals
   readonly #clusterNow: () => EngineCluster | undefined
   readonly #archiving: Archiving | undefined
   readonly #readsRemotely: boolean
@@ -28,6 +30,7 @@ export class LogReader implements LogReads {
   constructor(
     table: LogTable,
     maintenance: Maintenance,
+    removals: RepeatedRemovals,
     archiving: Archiving | undefined,
     cluster: () => EngineCluster | undefined,
     readsRemotely: boolean,
@@ -35,6 +38,7 @@ export class LogReader implements LogReads {
     this.#archiving = archiving
     this.#table = table
     this.#maintenance = maintenance
+    this.#removals = removals
     this.#clusterNow = cluster
     this.#readsRemotely = readsRemotely
   }
@@ -45,6 +49,8 @@ export class LogReader implements LogReads {
 
   // Returns the promise directly, because an extra `await` could make `atEnd` stale.
   read(request: ReadRequest): Promise<ReadResult> {
+    const pending = this.#removals.pendingFor(request.log)
+    if (pending !== undefined) return pending.then(() => this.read(request))
     const stripe = this.#stripeOf(request.log)
     return stripe === undefined ? Promise.resolve(this.#emptyResult(request)) : this.#readFrom(stripe.machine, request)
   }
@@ -95,6 +101,8 @@ export class LogReader implements LogReads {
   }
 
   readKey(request: KeyReadRequest): Promise<ReadResult> {
+    const pending = this.#removals.pendingFor(request.log)
+    if (pending !== undefined) return pending.then(() => this.readKey(request))
     const stripe = this.#stripeOf(request.log)
     if (stripe === undefined) return Promise.resolve(this.#emptyResult(request))
     const { machine } = stripe
@@ -109,6 +117,8 @@ export class LogReader implements LogReads {
   }
 
   async fetch(log: LogId, requested: readonly Position[]): Promise<readonly RecordBatch[]> {
+    const pending = this.#removals.pendingFor(log)
+    if (pending !== undefined) await pending
     const machine = this.#stripeOf(log)?.machine
     const positions = requested.filter((position) => position >= (machine?.tables.trim.position ?? 0))
     try {

@@ -29,6 +29,9 @@ export interface StoredPair {
   readonly value: Buffer
 }
 
+/** A write to this key discards all earlier history, and with it the earlier values of all keys. Needs the feature `encryptedSecrets`. */
+export const HISTORY_RESET_KEY = Buffer.from('history-reset')
+
 const HEAD_EMPTY: KvHead = Object.freeze({ revision: 0, blockBytes: 0, blocks: [] })
 
 export function encodeKvHead({ revision, blockBytes, blocks }: KvHead): Buffer {

@@ -9,6 +9,7 @@ export interface RestorationRow {
   readonly takenAtMs: number
   readonly origins: readonly string[]
   readonly isTrial?: true | undefined
+  readonly areArchivesPaused?: true | undefined
   /** 0.4.0 ignores a row without it. */
   readonly holds: { readonly fromMs: number }
 }
@@ -42,6 +43,10 @@ export class RestorationTable implements Restoration {
 
   get isTrial(): boolean {
     return this.row?.isTrial === true
+  }
+
+  get isReadOnly(): boolean {
+    return this.isTrial || this.row?.areArchivesPaused === true
   }
 
   get origins(): readonly string[] {

@@ -53,16 +53,19 @@ export interface RestoredData extends Pick<RestorationRow, 'takenAtMs'> {
   /** The old cluster's name in archives, if it had one. */
   readonly origin: string | undefined
   readonly isTrial: boolean
+  /** Counts only if the old cluster has used an archive. */
+  readonly pausesArchives: boolean
 }
 
 /** Replaces the row of an earlier restore in the restored store. */
-export async function recordRestore(kv: Kv, root: number, { takenAtMs, origin, isTrial }: RestoredData): Promise<void> {
+export async function recordRestore(kv: Kv, root: number, { takenAtMs, origin, isTrial, pausesArchives }: RestoredData): Promise<void> {
   const table = new RestoredTable(root, RESTORATION_TABLE)
   const before = readRestoration(await table.read(kv, RESTORATION_ROW))
   const row: RestorationRow = {
     takenAtMs,
     origins: [...(before?.origins ?? []), ...(origin === undefined ? [] : [origin])].slice(-ORIGINS_MAX),
     ...(isTrial && { isTrial }),
+    ...(pausesArchives && origin !== undefined && { areArchivesPaused: true }),
     holds: { fromMs: takenAtMs },
   }
   await kv.write([table.pairWith(RESTORATION_ROW, row)], { sync: false })

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The admin routes that show and end a trial.
+// The admin routes that show and end a trial, and that resume the archives of a restored cluster.
 import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '#contract/change/effect'
+import { notOnTrial } from '#contract/client/restoration'
 import { type ApiRoute, route, TIME } from '#contract/http/route'
 import type { RestorationTable } from './restoration-table.ts'
 
@@ -48,6 +49,22 @@ export function trialRoutes(table: RestorationTable): readonly ApiRoute[] {
       async () => {
         await requireTrial()
         await table.update((row) => ({ ...row, isTrial: undefined }))
+      },
+    ),
+    route(
+      {
+        tag: 'Storage',
+        method: 'post',
+        path: '/archives/resume',
+        summary: 'Resume archiving and backups, which a restore has paused',
+        role: 'admin',
+        risk: 'none',
+        failures: [ERROR_CODES.conflict],
+      },
+      async () => {
+        await table.upToDate()
+        if (table.isTrial) throw new PlatformError(ERROR_CODES.conflict, notOnTrial('it changes no archive'))
+        await table.update((row) => (row.areArchivesPaused ? { ...row, areArchivesPaused: undefined } : row))
       },
     ),
   ]

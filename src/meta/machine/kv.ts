@@ -13,6 +13,7 @@ import {
   encodeEvents,
   encodeKvHead,
   encodePair,
+  HISTORY_RESET_KEY,
   itemOf,
   type KvHead,
   type StoredEvent,
@@ -135,8 +136,9 @@ export class KvMachine implements Machine<KvTransaction> {
     const next = revision + 1
     const bytes = encodeEvents(events)
     const last = blocks.at(-1)
-    const fits = last !== undefined && next - last < BLOCK_REVISIONS && blockBytes + bytes.length <= BLOCK_BYTES
-    const kept = fits ? blocks : [...blocks, next].slice(-BLOCKS_MAX)
+    const isReset = events.some(({ key }) => key.equals(HISTORY_RESET_KEY))
+    const fits = !isReset && last !== undefined && next - last < BLOCK_REVISIONS && blockBytes + bytes.length <= BLOCK_BYTES
+    const kept = fits ? blocks : [...blocks, next].slice(isReset ? -1 : -BLOCKS_MAX)
     const [dropped, first] = [blocks[0], kept[0]]
     if (dropped !== undefined && first !== undefined) {
       for (let old = dropped; old < first; old++) view.delete(this.#keys.kvEvents(old))

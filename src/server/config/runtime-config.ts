@@ -3,12 +3,14 @@
 // and applies the latest on top of its configuration file.
 
 import type { Component } from '#base/component'
-import { NO_RUNTIME_VALUES, needsRestart, type RuntimeValues } from '#base/config/runtime-keys'
+import { maskOverride, NO_RUNTIME_VALUES, needsRestart, type RuntimeValues } from '#base/config/runtime-keys'
+import { isSame } from '#base/config/same-value'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ConfigChange } from '#contract/change/config-change'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { SecretEntry, SecretForm, StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { Caller } from '#contract/http/route'
 
 /** A change to one key. Null means no override. */
@@ -18,7 +20,7 @@ export interface ValueChange {
   readonly after: string | null
 }
 
-export interface ConfigVersion extends RuntimeValues {
+export interface ConfigVersion extends RuntimeValues, SecretEntry {
   readonly changedMs: number
   readonly changedBy: string
   readonly address: string
@@ -56,18 +58,37 @@ export const overriding =
 /** The length of the history. */
 const VERSIONS_MAX = 100
 
+/** Without the key, an override with credentials is absent, and the others apply. */
+export const CONFIG_SECRETS: SecretForm<ConfigVersion> = {
+  table: 'config-versions',
+  read: readVersion,
+  withoutSecrets: (entry) => ({
+    ...entry,
+    values: Object.fromEntries(Object.entries(entry.values).filter(([path, value]) => maskOverride(path, value) === value)),
+    changes: entry.changes.map(({ path, before, after }) => ({
+      path,
+      before: before && maskOverride(path, before),
+      after: after && maskOverride(path, after),
+    })),
+  }),
+  describe: (_, { values, changes }) => {
+    const paths = changes.filter(({ path, after }) => after !== null && !Object.hasOwn(values, path)).map(({ path }) => path)
+    return paths.length === 0 ? undefined : `the runtime override of ${paths.join(', ')}`
+  },
+}
+
 export class RuntimeConfig implements Component {
   readonly name = 'run-time configuration'
   readonly #clock: Clock
   readonly #versions: ClusterTable<ConfigVersion>
   readonly #target: ConfigTarget
   #applying: Promise<void> = Promise.resolve()
-  #appliedVersion: number | undefined
+  #applied: RuntimeValues | undefined
   #errors: readonly string[] = []
 
-  constructor(clock: Clock, tables: ClusterTables, target: ConfigTarget) {
+  constructor(clock: Clock, tables: ClusterTables, secrets: StoredSecrets, target: ConfigTarget) {
     this.#clock = clock
-    this.#versions = tables.table('config-versions', readVersion)
+    this.#versions = secrets.open(tables, CONFIG_SECRETS)
     this.#target = target
   }
 
@@ -142,9 +163,9 @@ export class RuntimeConfig implements Component {
 
   #applyLatest(): void {
     const newest = this.versions[0] ?? NO_RUNTIME_VALUES
-    if (newest.version === this.#appliedVersion) return
-    this.#appliedVersion = newest.version
     const { version, values } = newest
+    if (isSame(this.#applied, { version, values })) return
+    this.#applied = { version, values }
     this.#applying = this.#applying.then(async () => {
       this.#errors = await this.#target.apply({ version, values })
     })

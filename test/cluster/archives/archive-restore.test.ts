@@ -87,7 +87,7 @@ test('a cluster is restored from the archive after losing all nodes', { timeout:
   const file = `${temporaryDirectory(context)}/node.toml`
   writeFileSync(file, config)
   const restore = (directory: string, ...more: readonly string[]): Promise<CommandOutcome> =>
-    ctl('archive', 'restore', file, '--set', `data_path=${directory}`, ...more)
+    ctl('archive', 'restore', file, '--take-over', '--set', `data_path=${directory}`, ...more)
 
   const old = await startKafkaCluster(context, { config, settings: [...SETTINGS, 'engine.stripes=2'] })
   const { port } = old.cluster.process(1)

@@ -90,7 +90,7 @@ async function assertRestored(node: Endpoint, bucket: string, texts: readonly st
 
 async function restore(context: TestContext, file: string, bucket: string): Promise<KafkaNode> {
   const directory = temporaryDirectory(context)
-  await done(run(['restore', file], [`data_path=${directory}`]))
+  await done(run(['restore', file, '--take-over'], [`data_path=${directory}`]))
   return await startKafkaNode(context, { directory, settings: SETTINGS, config: configOf(bucket) })
 }
 
@@ -138,7 +138,7 @@ test('a cluster with split roles', OPTIONS, async (context) => {
   await context.test('is restored from its archive, without the unpacked messages', async (step) => {
     const directory = temporaryDirectory(step)
     writeFileSync(`${scratch}/node.toml`, config)
-    await done(run(['ctl', 'archive', 'restore', `${scratch}/node.toml`], [`data_path=${directory}`]))
+    await done(run(['ctl', 'archive', 'restore', `${scratch}/node.toml`, '--take-over'], [`data_path=${directory}`]))
     await assertRestored(await startKafkaNode(step, { directory, settings: SETTINGS, config }), bucket, [...BEFORE, 'after'])
   })
 

@@ -57,12 +57,12 @@ async function verifyRestores(context: TestContext, bucket: string, broker: Serv
       const [directory, own] = [temporaryDirectory(step), temporaryDirectory(step)]
       cpSync(bucketCopy, own, { recursive: true })
       writeFileSync(`${scratch}/node.toml`, configOf(own, KINDS))
-      await done(run(['ctl', 'archive', 'restore', `${scratch}/node.toml`], [`data_path=${directory}`]))
+      await done(run(['ctl', 'archive', 'restore', `${scratch}/node.toml`, '--take-over'], [`data_path=${directory}`]))
       await assertRestored(step, directory, own, stripes, sent.filter(isArchived))
     })
     await context.test(`a backup with ${stripes} stripes`, async (step) => {
       const directory = temporaryDirectory(step)
-      await done(run(['restore', `${scratch}/backup`], [`data_path=${directory}`]))
+      await done(run(['restore', `${scratch}/backup`, '--take-over'], [`data_path=${directory}`]))
       await assertRestored(step, directory, bucketCopy, stripes, sent)
     })
   }

@@ -20,6 +20,7 @@ export interface StartOptions {
   readonly executable?: string
   /** Added to the wall clock. */
   readonly clockOffsetMs?: number
+  readonly settings?: readonly string[]
 }
 
 export const numbered = (label: string, count = 5): readonly string[] => Array.from({ length: count }, (_, at) => `${label} ${at}`)
@@ -69,12 +70,12 @@ export class Site {
     this.api = await ConnectorApi.login(this.ports.httpPort)
   }
 
-  async spawn({ executable = EXECUTABLE, clockOffsetMs = 0 }: StartOptions = {}): Promise<ServerProcess> {
+  async spawn({ executable = EXECUTABLE, clockOffsetMs = 0, settings: more = [] }: StartOptions = {}): Promise<ServerProcess> {
     const { directory, config, ports } = this
     const shift = `const now = Date.now; Date.now = () => now() + ${clockOffsetMs}`
     const environment = clockOffsetMs === 0 ? {} : { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}` }
     const listeners = [`kafka.port=${ports.kafka}`, `amqp.port=${ports.amqp}`, `mqtt.ws_port=${ports.ws}`]
-    const settings = [...SETTINGS, ...listeners, 'kafka.initial_rebalance_delay=0s']
+    const settings = [...SETTINGS, ...listeners, 'kafka.initial_rebalance_delay=0s', ...more]
     this.process = await ServerProcess.spawn({ context: this.#context, directory, config, ports, settings, executable, environment })
     return this.process
   }

@@ -36,7 +36,7 @@ async function startBusyNode(context: TestContext, vault: string) {
       for (let points = 0; points < 2; points++) await node.untilNextPoint()
       await node.destroy()
       node = await Deployment.plan(context, 'standalone', vault)
-      await node.restoreAndStart()
+      await node.restoreAndStart('--take-over')
       await traffic.progress()
       await traffic.verify()
     },

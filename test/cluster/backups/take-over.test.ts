@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// After `restore --take-over`, sources and bridges resume the original's sessions and consumer groups. After a plain restore they do not.
+// After `restore --take-over`, sources and bridges resume the original's sessions and consumer groups. A plain restore pauses them.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { stringify } from 'smol-toml'
 import { eventually } from '../eventually.ts'
 import { temporaryDirectory } from '../server-process.ts'
-import { directoryArchive, numbered, Site } from './site.ts'
+import { directoryArchive, fingerprintOf, numbered, Site } from './site.ts'
 
 const TENANTS = ['default', 'acme']
 
 test('a restore', { timeout: 600_000 }, async (context) => {
-  const config = stringify({ archive: [directoryArchive('vault', temporaryDirectory(context))], backup: { archive: 'vault' } })
+  const vault = temporaryDirectory(context)
+  const connector = [
+    { name: 'of-file', type: 'file', filter: 'source/#', file: 'out' },
+    { name: 'local', type: 'republish', filter: 'in/#', topic: 'out' },
+  ]
+  const config = stringify({ archive: [directoryArchive('vault', vault)], backup: { archive: 'vault' }, connector })
   const file = `${temporaryDirectory(context)}/node.backup`
   const [remote, original] = [await Site.start(context), await Site.start(context, config)]
   const sent: string[] = []
@@ -72,13 +77,32 @@ test('a restore', { timeout: 600_000 }, async (context) => {
     await site.process.stop()
   })
 
-  await context.test('without a flag names each connector, and takes none of those identities', async (step) => {
+  await context.test('without a flag pauses all that reaches another system, and takes none of those identities', async (step) => {
     const site = await Site.plan(step, config)
     const report = await site.restore('restore', file)
     for (const owner of ['', ' of tenant acme'])
       for (const [name, state] of Object.entries({ source: 'session', bridge: 'session', kafka: 'consumer group' }))
-        assert.ok(report.includes(`the connector '${name}'${owner} starts a new ${state}`), report)
+        assert.ok(report.includes(`the connector '${name}'${owner} is paused: it starts a new ${state}`), report)
+    assert.match(report, /'of-file' is paused.*archiving and backups are paused/s)
+    const objects = fingerprintOf(vault)
     await site.start()
+    const statesIn = async (tenant: string) =>
+      (await site.list<{ readonly name: string; readonly state: string }>(`/connectors?tenant=${tenant}`)).map(
+        ({ name, state }) => `${name} ${state}`,
+      )
+    await eventually(async () =>
+      assert.deepEqual(await statesIn('default'), ['bridge paused', 'kafka paused', 'local running', 'of-file paused', 'source paused']),
+    )
+    assert.deepEqual(await statesIn('acme'), ['bridge paused', 'kafka paused', 'source paused'])
+    await eventually(async () => assert.match(JSON.stringify(await site.list('/alarms')), /robustmq ctl archive resume/))
+    await assert.rejects(site.ctl('backups', 'now'), /archives are paused/)
+    await assert.rejects(site.ctl('archive', 'snapshot'), /archives are paused/)
+    assert.deepEqual([await identities(), fingerprintOf(vault)], [known, objects])
+
+    await site.ctl('archive', 'resume')
+    await site.writePoint()
+    for (const tenant of TENANTS)
+      for (const name of ['source', 'bridge', 'kafka']) await site.ctl('connectors', 'resume', name, '--tenant', tenant)
     await eventually(async () => assert.equal((await identities()).length, 2 * known.length))
   })
 })

@@ -44,7 +44,7 @@ test('rolling restarts and failovers cause no new base, and the last point has e
 
   await cluster.destroy()
   serving = await Deployment.plan(context, 'standalone', directoryVault(store))
-  await serving.restoreAndStart()
+  await serving.restoreAndStart('--take-over')
   await traffic.progress()
   await traffic.verify()
 })

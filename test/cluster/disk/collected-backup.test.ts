@@ -166,7 +166,7 @@ async function archiveAndRestore(context: TestContext, { api, broker, bucket, co
 
   const [file, directory] = [`${temporaryDirectory(context)}/node.toml`, temporaryDirectory(context)]
   writeFileSync(file, config)
-  await done(run(['ctl', 'archive', 'restore', file], [`data_path=${directory}`]))
+  await done(run(['ctl', 'archive', 'restore', file, '--take-over'], [`data_path=${directory}`]))
   await assertBacklog(await ServerProcess.start({ directory, config, context }), 'cold', ARCHIVED_TOPICS)
 }
 
@@ -191,7 +191,7 @@ async function backUpAndRestore(context: TestContext, old: Fixture): Promise<voi
   await stop(load)
 
   const prepare = async (directory: string): Promise<void> =>
-    void (await done(run(['restore', file], [`data_path=${directory}`, ...SETTINGS])))
+    void (await done(run(['restore', file, '--take-over'], [`data_path=${directory}`, ...SETTINGS])))
   const { cluster, kafkaPortOf } = await startKafkaCluster(context, { nodes: 1, config, settings: SETTINGS, prepare })
   for (const state of old.states) await context.test(state.what, () => state.read(cluster.process(1).port))
 

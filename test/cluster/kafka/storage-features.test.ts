@@ -97,14 +97,14 @@ keep_local = "1s"
   await context.test('a restore from the archive has its tombstones', async (scope) => {
     const directory = temporaryDirectory(scope)
     await ctl('archive', 'snapshot')
-    await run('ctl', 'archive', 'restore', `${files}/node.toml`, '--set', `data_path=${directory}`)
+    await run('ctl', 'archive', 'restore', `${files}/node.toml`, '--take-over', '--set', `data_path=${directory}`)
     assert.deepEqual(await tableOf((await startKafkaNode(scope, { directory, config, settings })).bootstrap), expected)
   })
 
   await context.test('a restored backup reads the packs, and continues compacting', async (scope) => {
     const directory = temporaryDirectory(scope)
     await ctl('backup', `${files}/backup`)
-    await run('restore', `${files}/backup`, `${files}/node.toml`, '--set', `data_path=${directory}`)
+    await run('restore', `${files}/backup`, '--take-over', `${files}/node.toml`, '--set', `data_path=${directory}`)
     const restored = (await startKafkaNode(scope, { directory, config, settings })).bootstrap
     assert.deepEqual(await tableOf(restored), expected)
     await runKcat(restored, `-P -Z -K: -t ${topic}`, 'kept:\nadded:old\nadded:new\n')

@@ -137,7 +137,7 @@ archive = "cold"
     assert.equal(data[0]?.messages, 6, 'two records and four markers')
   })
   await old.process.kill()
-  const restore = await ServerProcess.run(['ctl', 'archive', 'restore', file, '--set', `data_path=${directory}`])
+  const restore = await ServerProcess.run(['ctl', 'archive', 'restore', file, '--take-over', '--set', `data_path=${directory}`])
   assert.equal(await restore.exited, 0, restore.stderr)
 
   const node = await startKafkaNode(context, { config, settings, directory })

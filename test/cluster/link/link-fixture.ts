@@ -112,13 +112,13 @@ export class Installation {
   async backUp(): Promise<() => Promise<void>> {
     const file = `${temporaryDirectory(this.#context)}/backup`
     await this.#run('ctl', 'backup', file, '--set', `http_port=${this.process.httpPort}`)
-    return () => this.replaceData(() => this.#run('restore', file))
+    return () => this.replaceData(() => this.#run('restore', file, '--take-over'))
   }
 
   async restoreFromArchive(): Promise<void> {
     const file = `${temporaryDirectory(this.#context)}/node.toml`
     writeFileSync(file, this.config)
-    await this.replaceData(() => this.#run('ctl', 'archive', 'restore', file))
+    await this.replaceData(() => this.#run('ctl', 'archive', 'restore', file, '--take-over'))
   }
 
   /** Stops the node, and returns a copy of its data directory. */

@@ -83,7 +83,7 @@ test('a standalone node splits its groups', SLOW, async (context) => {
   await context.test('an earlier backup restores', (inner) => verifyRestore(inner, ['restore', `${files}/before`], [1, 1], ['before']))
   await context.test('a later backup restores', (inner) => verifyRestore(inner, ['restore', `${files}/after`], [4, 3], both))
   await context.test('a snapshot in an archive restores', (inner) =>
-    verifyRestore(inner, ['ctl', 'archive', 'restore', `${files}/node.toml`], [4, 3], both, config),
+    verifyRestore(inner, ['ctl', 'archive', 'restore', `${files}/node.toml`, '--take-over'], [4, 3], both, config),
   )
 
   await context.test('the node restarts with workers, which follow further splits', async (inner) => {

@@ -267,7 +267,7 @@ test('a backup taken at a meta node restores sessions, messages and Kafka offset
   const local = [`data_path=${metaDirectory}`, `http_port=${meta.httpPort}`]
   await run('ctl', 'backup', file, ...local.flatMap((setting) => ['--set', setting]))
   const directory = temporaryDirectory(context)
-  await run('restore', file, '--set', `data_path=${directory}`)
+  await run('restore', file, '--take-over', '--set', `data_path=${directory}`)
   const restored = await startKafkaNode(context, { directory })
   assert.deepEqual(await payloads(await connect(restored, 'offline', PERSISTENT), READINGS.length), READINGS)
   assert.deepEqual(await column(restored.process, '/retained', 'topic'), ['plant/1'])

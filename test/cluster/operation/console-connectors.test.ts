@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import pg from 'pg'
-import { acceptEffects, launchChromium, logIn, openPage, openSection, untilCarried } from '../console-browser.ts'
+import { launchChromium, logIn, openPage, openSection, untilCarried } from '../console-browser.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startPostgresql } from '../sources/user-servers.ts'
 
@@ -27,7 +27,6 @@ test('an address is enough to get rows into PostgreSQL, and a wrong one is repor
   await dialog.getByLabel('Topics').fill('plant/#')
   await dialog.getByLabel('url').fill(urlWith('wrong'))
   await dialog.getByRole('button', { name: 'Add', exact: true }).click()
-  await acceptEffects(page, 'stored unencrypted')
 
   const row = page.getByRole('row', { name: 'postgresql' })
   await row.getByText('blocked').waitFor()
@@ -35,7 +34,6 @@ test('an address is enough to get rows into PostgreSQL, and a wrong one is repor
   await row.getByRole('button', { name: 'Change' }).click()
   await dialog.getByLabel('url').fill(urlWith(PASSWORD))
   await dialog.getByRole('button', { name: 'Change', exact: true }).click()
-  await acceptEffects(page, 'stored unencrypted')
   await row.getByText('running').waitFor()
 
   const publisher = await connectAsync(`mqtt://127.0.0.1:${server.port}`)

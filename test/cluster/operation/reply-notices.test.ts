@@ -26,15 +26,6 @@ test('notices', async (context) => {
     assert.match(await effectsOf(node, 'DELETE', '/tenants/acme?confirm=acme&dryRun=true'), /cannot restore one tenant alone/)
   })
 
-  await context.test("a connector's literal secret is stored unencrypted", async () => {
-    const effectsWith = (login: string) =>
-      effectsOf(node, 'PUT', '/connectors/db?dryRun=true', {
-        settings: { type: 'postgresql', filter: 'a', url: `postgresql://${login}127.0.0.1:${node.port}/db` },
-      })
-    assert.match(await effectsWith('ann:hunter2@'), /^any secret in url is stored unencrypted.*env:CONNECTOR_NAME/)
-    assert.equal(await effectsWith(''), '')
-  })
-
   await context.test('a port that is set at run time applies to every node', async () => {
     const effects = await effectsOf(node, 'PATCH', '/config?dryRun=true', { values: { 'kafka.port': '9092' } })
     assert.match(effects, /every node gets the same kafka.port/)

@@ -2,7 +2,7 @@
 // Single sign-on on one node with workers, by HTTP: who gets which role, what is refused, and what survives an outage of the issuer or a restore.
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { decodeJwt, type JWTPayload, UnsecuredJWT } from 'jose'
@@ -20,12 +20,14 @@ const scope: TestScope = { after: (end) => void ending.unshift(end) }
 let issuer: IdentityProvider
 let config: string
 let node: ServerProcess
+let dataPath: string
 
 before(async () => {
   issuer = await IdentityProvider.plan(scope)
   config = manualConfig(scope, issuer)
   const workers = ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`]
-  node = await ServerProcess.start({ directory: temporaryDirectory(scope), config, settings: [...settings, ...workers], context: scope })
+  dataPath = temporaryDirectory(scope)
+  node = await ServerProcess.start({ directory: dataPath, config, settings: [...settings, ...workers], context: scope })
 })
 
 after(async () => {
@@ -160,6 +162,7 @@ test('a restore keeps the tokens of operators, and revives no SSO session', asyn
   const backup = await fetch(`http://127.0.0.1:${node.httpPort}/api/v1/backup`, { headers: { authorization: `Bearer ${token}` } })
   const [file, directory] = [join(temporaryDirectory(context), 'backup'), temporaryDirectory(context)]
   writeFileSync(file, Buffer.from(await backup.arrayBuffer()))
+  copyFileSync(join(dataPath, 'encryption.key'), join(directory, 'encryption.key'))
   const restore = await ServerProcess.run(['restore', file, '--set', `data_path=${directory}`])
   assert.equal(await restore.exited, 0, restore.stderr)
   const restored = await ServerProcess.start({ directory, config, settings, context })

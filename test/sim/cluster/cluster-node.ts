@@ -158,6 +158,11 @@ export class ClusterNode<P extends Program> {
     return this.#disk.paths()
   }
 
+  /** Empty if there is no such file. */
+  bytesOf(path: string): Buffer {
+    return this.#disk.paths().includes(path) ? this.#disk.bytes(path) : Buffer.alloc(0)
+  }
+
   /** The reasons in the node's response to `/health/ready`. */
   get unready(): readonly string[] {
     return this.#process?.unready() ?? []

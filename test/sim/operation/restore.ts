@@ -4,6 +4,8 @@
 
 import { headOf, readBackup } from '#backup'
 import { ignoreFailure } from '#base/error'
+import { replaceFile } from '#base/replace-file'
+import { KEY_FILE } from '#contract/client/cluster/stored-secrets'
 import type { FileReply } from '#contract/http/route'
 import { restoreBackup } from '../../../roles/restore/backup-input.ts'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
@@ -112,7 +114,7 @@ async function download({ cluster: { world }, admin }: OperationContext, node: B
     }
     // A backup that fails after its first bytes ends with the error, which `--check` reports.
     for await (const _ of readBackup(streamOf(chunks)));
-    const restore: Backup['restore'] = (ports, config) => restoreBackup(ports, streamOf(chunks), () => config, 'all', 'plain')
+    const restore: Backup['restore'] = (ports, config) => restoreBackup(ports, streamOf(chunks), () => config, 'all', 'take-over')
     const common = { node, description: `a backup of node ${node.id}`, restore, fromMs }
     if ((await headOf(streamOf(chunks))).isCollected) return { ...common, toMs: world.nowMs, kind: 'collected' }
     return { ...common, toMs: capturedMs, kind: isAsItIs ? 'survivor' : 'image' }
@@ -121,21 +123,22 @@ async function download({ cluster: { world }, admin }: OperationContext, node: B
 }
 
 /** Restores onto a disk of its own. */
-export async function restoredData(
-  { cluster: { world, configuration }, random }: Pick<OperationContext, 'cluster' | 'random'>,
-  backup: Backup,
-): Promise<DataCopy> {
+export async function restoredData({ cluster, random }: Pick<OperationContext, 'cluster' | 'random'>, backup: Backup): Promise<DataCopy> {
+  const { world, configuration } = cluster
   const { node } = backup
   const incarnation = new Incarnation(0, 1)
   const disk = new SimDisk()
   const store = new SimKvStore(world, random.stream('store'), { delayMs: 0, syncDelayMs: 0 })
   const ports = {
     disk,
+    keyDisk: disk,
     clock: node.time.clock(world, incarnation, random.stream('clock')),
     random: random.stream('process'),
     hashing: new SimHashing(world, incarnation, random.stream('hashing')),
     openKv: async () => store.open(incarnation),
   }
+  // The operator has saved the key of the stored secrets.
+  await replaceFile(disk, KEY_FILE, Buffer.concat(cluster.withRole('meta').map((meta) => meta.bytesOf(KEY_FILE))))
   const { report, warnings } = await backup.restore(ports, configOf(1, asStandalone(configuration)))
   for (const { log, end, knownEnd } of report.survivor?.logs ?? []) node.note(`operator: log ${log} ends at ${end}, cursors at ${knownEnd}`)
   if (warnings.length > 0) throw new RestoreViolation('cursor', warnings.join('; '))

@@ -150,5 +150,5 @@ const backupOf = (cluster: BrokerCluster, { manifest, beganMs, completedMs, read
   toMs: completedMs,
   description: `point ${pointIdOf(manifest)}`,
   node: must(cluster.nodes()[0], 'a cluster has a node'),
-  restore: (ports, config) => restore(ports, pointInput(reader, {}, config), 'all', 'plain'),
+  restore: (ports, config) => restore(ports, pointInput(reader, {}, config), 'all', 'take-over'),
 })

@@ -3,6 +3,7 @@
 // it.
 import { createHash, createHmac } from 'node:crypto'
 import type { ForeignHash, HashDigest, Hashing, LegacyDigest, ScryptCost } from '#base/port/hashing'
+import { NodeHashing } from '../../../src/runtime/node-hashing.ts'
 import { type Incarnation, never } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
@@ -11,6 +12,8 @@ import type { World } from '../world/world.ts'
 const DERIVATION_MS = 60
 
 export class SimHashing implements Hashing {
+  readonly encrypt = NodeHashing.prototype.encrypt
+  readonly decrypt = NodeHashing.prototype.decrypt
   readonly #world: World
   readonly #incarnation: Incarnation
   readonly #random: SimRandom

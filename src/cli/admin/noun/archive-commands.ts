@@ -40,6 +40,9 @@ export const ARCHIVE_COMMANDS: readonly Command[] = [
   command('archive snapshot', 'POST /archives/snapshot', 'Archive the backlog and write a metadata snapshot', {
     columns: ARCHIVE_COLUMNS,
   }),
+  command('archive resume', 'POST /archives/resume', 'Resume archiving and backups after a restore without a flag', {
+    done: 'archiving and backups run',
+  }),
   command('archive claim', 'POST /archives/{name}/claim', 'Resume deletion after a copy of this cluster has written to an archive', {
     operands: [operand('NAME', 'path.name', 'Name of the archive')],
     done: 'this cluster is the only writer of archive {name}',

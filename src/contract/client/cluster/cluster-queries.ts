@@ -81,6 +81,7 @@ export const QUERY_SERVICES = Object.freeze([
   'backupWriter',
   'configEffects',
   'accessBarrier',
+  'encryptionKeys',
 ] as const)
 export type QueryServiceName = (typeof QUERY_SERVICES)[number]
 

@@ -45,6 +45,16 @@ export interface VersionedTable<Entry> extends Omit<SerialTable<Entry>, 'commit'
 /** By table name. */
 export type TableRevisions = Readonly<Record<string, number>>
 
+/** Converts between the entries of a table with secrets and their stored form. */
+export interface EntryCipher<Entry> {
+  mustEncrypt(entry: Entry): boolean
+  encrypt(name: string, entry: Entry): Promise<Entry>
+  /** Returns its argument if that is not encrypted, or if the key is missing. */
+  decrypt(name: string, stored: Entry): Entry
+  /** Calls `listener` when `decrypt` may succeed for more entries. Returns a function that unsubscribes. */
+  watch(listener: () => void): () => void
+}
+
 export interface ClusterTables {
   /** The revision of this process's latest write to each table. */
   written(): TableRevisions
@@ -54,7 +64,7 @@ export interface ClusterTables {
    * Opens a table, once per name. `name` is part of the stored format. `read` validates a parsed JSON entry; if it returns undefined,
    * the entry is logged and treated as missing.
    */
-  table<Entry>(name: string, read: (value: unknown) => Entry | undefined): ClusterTable<Entry>
+  table<Entry>(name: string, read: (value: unknown) => Entry | undefined, cipher?: EntryCipher<Entry>): ClusterTable<Entry>
   /** As `table`. */
   serialTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): SerialTable<Entry>
   /** As `table`. */

@@ -10,7 +10,14 @@ import { keyAfter } from '#base/binary/bytes'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { ClusterTable, ClusterTables, SerialTable, TableRevisions, VersionedTable } from '#contract/client/cluster/cluster-table'
+import type {
+  ClusterTable,
+  ClusterTables,
+  EntryCipher,
+  SerialTable,
+  TableRevisions,
+  VersionedTable,
+} from '#contract/client/cluster/cluster-table'
 import type { KvAction, KvClient, KvCompare, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
 import { encodeEntry, prefixOfTable, TABLE_ENTRY_VERSION } from '../../codec/table-codec.ts'
 
@@ -35,6 +42,8 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   written: KvRevision = 0
   readonly #name: string
   readonly #read: (value: unknown) => Entry | undefined
+  readonly #cipher: EntryCipher<Entry> | undefined
+  readonly #stopWatchingKeys: (() => void) | undefined
   readonly #kv: KvClient
   readonly #clock: Clock
   readonly #logger: Logger
@@ -57,8 +66,17 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   /** Interruptible delay between attempts at the initial load. */
   #sleeper: Sleeper | undefined
 
-  constructor(name: string, read: (value: unknown) => Entry | undefined, kv: KvClient, clock: Clock, logger: Logger) {
+  constructor(
+    name: string,
+    read: (value: unknown) => Entry | undefined,
+    kv: KvClient,
+    clock: Clock,
+    logger: Logger,
+    cipher?: EntryCipher<Entry>,
+  ) {
     this.#name = name
+    this.#cipher = cipher
+    this.#stopWatchingKeys = cipher?.watch(() => this.#decryptAgain(cipher))
     this.#read = read
     this.#kv = kv
     this.#clock = clock
@@ -113,13 +131,35 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   }
 
   async put(name: string, entry: Entry): Promise<void> {
-    await this.#wrote((await this.#kv.put(this.#keyOf(name), encodeEntry(entry))).revision)
+    const stored = this.#cipher?.mustEncrypt(entry) ? await this.#cipher.encrypt(name, entry) : entry
+    await this.#wrote((await this.#kv.put(this.#keyOf(name), encodeEntry(stored))).revision)
+    if (stored === entry && this.#cipher !== undefined) await this.#encryptLate(name, entry)
   }
 
   async add(name: string, entry: Entry): Promise<boolean> {
-    const reply = await this.#kv.compareAndSet(this.#keyOf(name), 0, encodeEntry(entry))
+    const stored = this.#cipher?.mustEncrypt(entry) ? await this.#cipher.encrypt(name, entry) : entry
+    const reply = await this.#kv.compareAndSet(this.#keyOf(name), 0, encodeEntry(stored))
     await (reply.kind === 'done' ? this.#wrote(reply.revision) : this.reached(reply.item?.modRevision ?? 0))
+    if (stored === entry && this.#cipher !== undefined && reply.kind === 'done') await this.#encryptLate(name, entry)
     return reply.kind === 'done'
+  }
+
+  /** Encryption may have begun while `written` was on its way in clear text, and the pass over all entries may have missed it. */
+  async #encryptLate(name: string, written: Entry): Promise<void> {
+    const [entry, revision] = [this.entries.get(name), this.revisionOf(name)]
+    if (entry === undefined || !this.#cipher?.mustEncrypt(written) || !this.#cipher.mustEncrypt(entry)) return
+    await this.#kv.compareAndSet(this.#keyOf(name), revision, encodeEntry(await this.#cipher.encrypt(name, entry)))
+  }
+
+  #decryptAgain(cipher: EntryCipher<Entry>): void {
+    const changed: string[] = []
+    for (const [name, before] of this.entries) {
+      const entry = cipher.decrypt(name, before)
+      if (entry === before) continue
+      this.entries.set(name, entry)
+      changed.push(name)
+    }
+    this.#notify(changed)
   }
 
   async remove(name: string): Promise<boolean> {
@@ -150,6 +190,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
 
   stop(): void {
     this.#stopped = true
+    this.#stopWatchingKeys?.()
     this.interrupt()
     this.#watch?.close()
     this.#release(Number.POSITIVE_INFINITY)
@@ -271,7 +312,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
     }
     this.#unreadable.delete(name)
     this.#revisions.set(name, modRevision)
-    this.entries.set(name, entry)
+    this.entries.set(name, this.#cipher?.decrypt(name, entry) ?? entry)
     return true
   }
 
@@ -315,8 +356,8 @@ export class KvTables implements ClusterTables {
     this.#logger = logger
   }
 
-  table<Entry>(name: string, read: (value: unknown) => Entry | undefined): ClusterTable<Entry> {
-    return this.#make(name, read)
+  table<Entry>(name: string, read: (value: unknown) => Entry | undefined, cipher?: EntryCipher<Entry>): ClusterTable<Entry> {
+    return this.#make(name, read, cipher)
   }
 
   serialTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): SerialTable<Entry> {
@@ -335,9 +376,9 @@ export class KvTables implements ClusterTables {
     await Promise.all(Object.entries(revisions).map(([name, revision]) => this.#tables.get(name)?.reached(revision)))
   }
 
-  #make<Entry>(name: string, read: (value: unknown) => Entry | undefined): KvTable<Entry> {
+  #make<Entry>(name: string, read: (value: unknown) => Entry | undefined, cipher?: EntryCipher<Entry>): KvTable<Entry> {
     assert(!this.#tables.has(name), 'each table is opened once')
-    const table = new KvTable(name, read, this.#kv, this.#clock, this.#logger)
+    const table = new KvTable(name, read, this.#kv, this.#clock, this.#logger, cipher)
     this.#tables.set(name, table as KvTable<unknown>)
     if (this.#isStopped) table.stop()
     return table

@@ -17,6 +17,7 @@ import type { Ports } from '#base/port/ports'
 import { PasswordCache } from '#base/secret/password-cache'
 import { type AuditActor, type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { Caller, CredentialUse } from '#contract/http/route'
 import { type NewSsoSession, SsoSessions } from '../sso/sso-sessions.ts'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
@@ -24,6 +25,7 @@ import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
 import { RevokedTokens } from './revoked-tokens.ts'
 import type { Accounts, TenantAccounts, TenantAccountTable } from './tenant-accounts.ts'
+import { TokenKey } from './token-key.ts'
 
 /** Throttles password guessing. */
 export interface LoginGuard {
@@ -50,7 +52,6 @@ export type Login =
 /** A valid token may lack `id`. */
 const TOKEN = z.object({ name: z.string(), revision: z.string(), expires: z.number(), id: z.string().optional() })
 const TOKEN_ID_BYTES = 12
-const TOKEN_KEY = 'token-key'
 /** The revision of a token that stands in for a node's local token. Those of operators are hexadecimal. */
 const LOCAL_REVISION = 'local'
 const SSO_REVISION = 'sso'
@@ -76,6 +77,7 @@ export interface AccessOptions {
   readonly byAccessToken?: ((token: string, address: string, use: CredentialUse) => Promise<Caller | undefined>) | undefined
   readonly audit: AuditRecorder
   readonly ofTenants: TenantAccounts
+  readonly secrets: StoredSecrets
 }
 
 interface Account<Entry> {
@@ -109,8 +111,7 @@ export class OperatorAccess implements Component {
   readonly #guard: LoginGuard
   readonly #logRefusal: LogRefusal
   readonly #options: AccessOptions
-  /** Holds the token signing key that all nodes share. */
-  readonly #secrets: ClusterTable<string>
+  readonly #tokenKey: TokenKey
   readonly #revoked: RevokedTokens
   readonly #watchers = new Set<() => void>()
   #logins = 0
@@ -128,18 +129,17 @@ export class OperatorAccess implements Component {
     this.ofTenants = options.ofTenants
     this.ssoSessions = new SsoSessions(ports, tables, this.ofTenants.tenants)
     this.#revoked = new RevokedTokens(ports.clock, tables)
-    this.#secrets = tables.table('admin-secrets', (value) => (typeof value === 'string' ? value : undefined))
+    this.#tokenKey = new TokenKey(ports, tables, options.secrets)
   }
 
   /** Resolves once requests can be authenticated. */
   async start(): Promise<void> {
-    const { random } = this.#ports
     const changed = (): void => {
       for (const watcher of this.#watchers) watcher()
     }
     this.ofTenants.watch(changed)
-    await Promise.all([this.operators, this.apiKeys, this.ssoSessions, this.#revoked, this.#secrets].map((table) => table.watch(changed)))
-    if (!this.#secrets.entries.has(TOKEN_KEY)) await this.#secrets.add(TOKEN_KEY, random.bytes(KEY_BYTES).toString('hex'))
+    await Promise.all([this.operators, this.apiKeys, this.ssoSessions, this.#revoked].map((table) => table.watch(changed)))
+    await this.#tokenKey.start(changed)
     await ensureFirstOperator(this, this.#ports, this.#options.adminPassword)
     this.#isStarted = true
   }
@@ -304,9 +304,8 @@ export class OperatorAccess implements Component {
   #readToken(token: string): z.infer<typeof TOKEN> | undefined {
     const { hashing } = this.#ports
     const [content = '', signature = ''] = token.split('.')
-    const expected = this.#sign(content)
     const given = Buffer.from(signature, 'base64url')
-    if (given.length !== expected.length || !hashing.isEqual(given, expected)) return undefined
+    if (!this.#tokenKey.verifying.some((key) => hashing.isEqual(given, hashing.hmac('sha256', key, content)))) return undefined
     const { data } = TOKEN.safeParse(JSON.parse(Buffer.from(content, 'base64url').toString()))
     return data !== undefined && data.expires * 1000 > this.now() ? data : undefined
   }
@@ -342,7 +341,7 @@ export class OperatorAccess implements Component {
   }
 
   #sign(content: string): Buffer {
-    return this.#ports.hashing.hmac('sha256', Buffer.from(this.#secrets.entries.get(TOKEN_KEY) ?? '', 'hex'), content)
+    return this.#ports.hashing.hmac('sha256', this.#tokenKey.signing, content)
   }
 
   #hashOf(secret: string): string {

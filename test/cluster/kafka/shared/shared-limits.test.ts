@@ -83,7 +83,7 @@ topic = [{ filter = "archived", archive = "cold" }, { filter = "external", stora
   writeFileSync(file, config)
   await ctl(node, 'archive', 'snapshot')
   await node.process.kill()
-  await run('ctl', 'archive', 'restore', file, '--set', `data_path=${directory}`)
+  await run('ctl', 'archive', 'restore', file, '--take-over', '--set', `data_path=${directory}`)
   const restored = await startKafkaNode(context, { directory, config })
   const empty = new TopicClient(await WireClient.connect(context, restored.kafkaPort), 'orders')
   assert.deepEqual([await empty.readAll(0), await empty.produce(0, ['new']), await empty.readAll(0)], [[], 0, ['0:new']])

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ManagedSecurity } from '../../../../src/broker/security/managed-security.ts'
+import { CLEAR_SECRETS } from '../../clear-secrets.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
 
@@ -13,6 +14,7 @@ async function setUp(context: TestContext) {
   const appliedAtMs: number[] = []
   const managed = new ManagedSecurity(
     tables,
+    CLEAR_SECRETS,
     clock,
     async () => void appliedAtMs.push(clock.nowMs),
     async () => {},

@@ -7,7 +7,7 @@ import type { Logger } from '#base/port/logger'
 import { connectorFileEdits, migrateConnectors } from '#connector'
 import type { StoredValues } from '#contract/change/file-edit'
 import { KV_LIMITS, type KvClient } from '#contract/client/kv-client'
-import { openConnectorEntries } from '../../../../src/connector/run/connector-entries.ts'
+import { CONNECTOR_SECRETS } from '../../../../src/connector/run/connector-entries.ts'
 import { HOLDS_TABLE } from '../../../../src/connector/run/hold/connector-holds.ts'
 import { readHoldEntry } from '../../../../src/connector/run/hold/filter-change.ts'
 import { configOf } from '../../broker/client/scope-rig.ts'
@@ -31,7 +31,10 @@ const holdOf = (settings: object) => {
 async function tenantStore() {
   const node = await createMetaNode()
   const { kv, tables } = node.service.openTenant(1)
-  const [entries, holds] = [openConnectorEntries(tables), tables.versionedTable(HOLDS_TABLE, readHoldEntry)]
+  const [entries, holds] = [
+    tables.table(CONNECTOR_SECRETS.table, CONNECTOR_SECRETS.read),
+    tables.versionedTable(HOLDS_TABLE, readHoldEntry),
+  ]
   await Promise.all([entries.watch(() => {}), holds.watch(() => {})])
   const lines: string[] = []
   const logger: Logger = { log: (level, _text, fields) => void lines.push(`${level} ${JSON.stringify(fields)}`), scope: () => logger }

@@ -341,7 +341,7 @@ test('a node whose archive is another store is refused, even if it was the first
     new ExternalStores(archivesOf({ lake }), {
       kv: service.kv,
       owner: { get: async () => 'plant-1' },
-      restoration: { isTrial: false },
+      restoration: { isReadOnly: false },
       random: new SimRandom(seed),
     })
   const [shared, other] = [new MemoryStore(), new MemoryStore()]

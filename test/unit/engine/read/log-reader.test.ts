@@ -7,7 +7,14 @@ import { LogReader } from '../../../../src/engine/read/log-reader.ts'
 const UNKNOWN_LOG = 7
 
 const readerWithoutLogs = (readsRemotely: boolean): LogReader =>
-  new LogReader({ get: () => undefined } as never, undefined as never, undefined, () => undefined, readsRemotely)
+  new LogReader(
+    { get: () => undefined } as never,
+    undefined as never,
+    { pendingFor: () => undefined } as never,
+    undefined,
+    () => undefined,
+    readsRemotely,
+  )
 
 test('a node tells a peer that it does not know a log yet, and never that the log is empty', async () => {
   const reader = readerWithoutLogs(false)

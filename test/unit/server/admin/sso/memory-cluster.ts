@@ -10,6 +10,7 @@ import type { ClusterTable, ClusterTables } from '#contract/client/cluster/clust
 import type { Tenant } from '#contract/client/tenant-directory'
 import { CryptoRandom, NodeHashing } from '#runtime'
 import { OperatorAccess, SingleSignOn, TenantAccounts } from '#server'
+import { CLEAR_SECRETS } from '../../../clear-secrets.ts'
 import { HandClock } from '../../../hand-clock.ts'
 import { NO_AUDIT } from '../../no-audit.ts'
 
@@ -82,6 +83,7 @@ export function newCluster() {
     const options = {
       tokenLifetimeMs: HOUR_MS,
       adminPassword: '',
+      secrets: CLEAR_SECRETS,
       ofTenants: new TenantAccounts({ table } as unknown as ClusterTables, tenants),
     }
     const access = new OperatorAccess(ports, { table } as unknown as ClusterTables, guard, () => {}, { ...options, audit: NO_AUDIT })

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes the archives read-only while the cluster is a trial copy. Their users do not try to write then, so this is the last guard.
+// Makes the archives read-only while a restored cluster must not change them. Their users do not try to write then, so this is the last guard.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Archive, Archives, PackStore } from '#contract/client/pack-store'
-import { notOnTrial, type Restoration } from '#contract/client/restoration'
+import { notWhileReadOnly, type Restoration } from '#contract/client/restoration'
 
-export function readOnlyOnTrial(archives: Archives, restoration: Pick<Restoration, 'isTrial'>): Archives {
+export function guardArchives(archives: Archives, restoration: Pick<Restoration, 'isTrial' | 'isReadOnly'>): Archives {
   // Caches and verifications go by the identity of an archive.
   const copies = new WeakMap<Archive, Archive>()
   const guarded = (archive: Archive): Archive => {
-    if (!restoration.isTrial) return archive
-    const copy = copies.get(archive) ?? { ...archive, store: readOnly(archive) }
+    if (!restoration.isReadOnly) return archive
+    const copy = copies.get(archive) ?? { ...archive, store: readOnly(archive, restoration) }
     copies.set(archive, copy)
     return copy
   }
@@ -23,10 +23,12 @@ export function readOnlyOnTrial(archives: Archives, restoration: Pick<Restoratio
   }
 }
 
-function readOnly({ name: archive, store }: Archive): PackStore {
+function readOnly({ name: archive, store }: Archive, restoration: Pick<Restoration, 'isTrial'>): PackStore {
   const refuse = (): Promise<never> =>
     Promise.reject(
-      new PlatformError(ERROR_CODES.configInvalid, notOnTrial(`it does not change archive '${archive}'`), { detail: { archive } }),
+      new PlatformError(ERROR_CODES.configInvalid, notWhileReadOnly(restoration, `it does not change archive '${archive}'`), {
+        detail: { archive },
+      }),
     )
   return {
     put: refuse,
