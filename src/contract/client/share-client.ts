@@ -34,6 +34,8 @@ export interface ShareConsumer {
   finish(log: LogId, position: Position): void
   /** Offers these records again, in order and before new ones. Finished records are skipped. */
   requeue(log: LogId, positions: readonly Position[]): void
+  /** Requeues a record that was finished on dispatch, but has not reached the member. */
+  reopen(log: LogId, position: Position): void
   /** Signals that the sink has capacity again. */
   resume(): void
   /** Exact current progress in the logs that the filter covers, optionally limited to `logs`. */

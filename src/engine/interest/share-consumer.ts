@@ -143,6 +143,11 @@ export class SharedConsumer implements ShareConsumer {
     this.#wake(state)
   }
 
+  reopen(log: LogId, position: Position): void {
+    this.#logs.get(log)?.cursor.reopen(position)
+    this.requeue(log, [position])
+  }
+
   resume(): void {
     if (this.#closed || !this.#behind) return
     this.#behind = false

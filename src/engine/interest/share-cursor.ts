@@ -50,6 +50,10 @@ export class ShareCursor {
     this.#open.delete(position)
   }
 
+  reopen(position: Position): void {
+    this.#open.add(position)
+  }
+
   requeue(positions: readonly Position[]): void {
     for (const position of positions) {
       if (!this.#open.has(position) || this.#requeued.has(position)) continue

@@ -20,6 +20,10 @@ import type { LogSet } from '../directory/durable-logs.ts'
 import { asUnsent, type HeldRecord, type Holdings, type Recall, type SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'
 import type { SharePolicy } from './share-policy.ts'
+import { UnreadableRecords } from './unreadable-records.ts'
+
+/** Whether a member has taken a record: false under backpressure, and 'denied' if it may not read it. */
+export type Offered = boolean | 'denied'
 
 /** A member whose client is connected. */
 export interface ShareMember {
@@ -36,8 +40,8 @@ export interface ShareMember {
   holds?(group: number): readonly HeldRecord[]
   /** The session has rejoined over another connection, possibly before this member's node is known to have failed. */
   replacedBy?(successor: ShareMember): void
-  /** Sends a record; returns false under backpressure. A QoS 1 or 2 delivery must be finished under `group`, possibly synchronously. */
-  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
+  /** Sends a record. A QoS 1 or 2 delivery must be finished under `group`, possibly synchronously. */
+  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): Offered
 }
 
 /** Receives events for dropped messages. */
@@ -54,6 +58,7 @@ export interface ShareServices {
     readonly droppedQueueFull: Pick<Counter, 'add'>
     readonly droppedRetention: Pick<Counter, 'add'>
     readonly droppedExpired: Pick<Counter, 'add'>
+    readonly droppedDenied: Pick<Counter, 'add'>
   }
   readonly events: ShareEvents
   /** Members whose client is connected, over all groups. */
@@ -106,6 +111,7 @@ interface MemberEntry {
 const READ_BYTES_MIN = 4 * 1024
 const READ_BYTES_MAX = 256 * 1024
 const RETRY_MS = 1_000
+const WARNING_INTERVAL_MS = 60_000
 /** Saved while no durable log matches, because a record without cursors starts at the ends of the logs. No log has this id. */
 const PLACEHOLDER_CURSOR = Object.freeze({ log: 2 ** 29, next: 0, seen: 0, inFlight: [] })
 const NO_RECORDS: readonly HeldRecord[] = Object.freeze([])
@@ -138,6 +144,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   #consumer: ShareConsumer | undefined
   /** After a takeover: records that will be read again although a member holds them (false) or has finished them (true). */
   #excluded: Map<LogId, Map<Position, boolean>> | undefined
+  #unreadable: UnreadableRecords | undefined
+  #warnedAtMs = Number.NEGATIVE_INFINITY
   #isDisplaced = false
   #isClosed = false
   readonly #dirty = new DirtyLogs()
@@ -252,6 +260,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   close(): void {
     this.#isClosed = true
     this.record = undefined
+    this.#unreadable?.stop()
     this.#consumer?.close()
   }
 
@@ -269,6 +278,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     else if (before !== member) before.replacedBy?.(member)
     this.#members = at < 0 ? this.#withMember(membership) : this.#members.with(at, membership)
     this.#recount()
+    this.#unreadable?.retry()
     this.resume()
   }
 
@@ -349,10 +359,13 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     const members = this.#members
     const count = members.length
     const first = count === 0 ? 0 : this.#first(count, batch.topics[cursor.topic] as string, cursor.publisher)
+    let denials = 0
     for (let tried = 0; tried < count; tried++) {
       const at = (first + tried) % count
       const { member, target } = members[at] as MemberEntry
-      if (!member.offer(target, log, batch, cursor, this.number)) continue
+      const offered = member.offer(target, log, batch, cursor, this.number)
+      if (offered === 'denied') denials++
+      if (offered !== true) continue
       this.#policy.taken(at)
       const qos = Math.min(target.qos, cursor.qos)
       // A QoS 2 message is completed to this client or dropped with its session [MQTT-4.8.2-4] [MQTT-4.8.2-5], so a non-persistent
@@ -361,11 +374,54 @@ export class ShareGroup implements ShareSink, JoinedGroup {
       else this.#advanced(log)
       return true
     }
+    if (denials > 0 && denials === count) return this.#setAside(log, batch, cursor)
     if (cursor.qos > 0 && this.#keepsBacklog()) return false
     this.#services.metrics.droppedQueueFull.add(1)
     this.#emitDropped('queue_full', 1, batch.topics[cursor.topic])
     this.finish(log, position)
     return true
+  }
+
+  /** Handles a record that no connected member may read. Returns false if the group must wait at it. */
+  #setAside(log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
+    const { position } = cursor
+    const topic = batch.topics[cursor.topic] as string
+    if (cursor.qos > 0 && this.#keepsBacklog()) {
+      this.#unreadable ??= new UnreadableRecords(this.#services.clock, (records) =>
+        this.abandon(records.map((one) => ({ ...one, qos: 1 }))),
+      )
+      const isAwaited = this.offlineCount > 0
+      const outcome = this.#unreadable.add(log, position, isAwaited)
+      if (outcome === 'added') {
+        this.#advanced(log)
+        return true
+      }
+      if (outcome === 'full' && isAwaited) {
+        this.#warn('a shared subscription waits for its offline members: too many messages are denied to the connected ones', topic)
+        return false
+      }
+    }
+    this.#services.metrics.droppedDenied.add(1)
+    this.#emitDropped('denied', 1, topic)
+    this.#warn('a shared subscription skips messages that none of its members may read', topic)
+    this.finish(log, position)
+    return true
+  }
+
+  #warn(message: string, topic: string): void {
+    const { clock, logger } = this.#services
+    if (clock.monotonic() - this.#warnedAtMs < WARNING_INTERVAL_MS) return
+    this.#warnedAtMs = clock.monotonic()
+    logger.log('warn', message, { share: this.shared.name, topic })
+  }
+
+  /** Dispatches a record again that a remote member may not read. */
+  redispatch(log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
+    if (cursor.qos === 0) this.offer(log, batch, cursor)
+    else {
+      this.#consumer?.reopen(log, cursor.position)
+      this.#advanced(log)
+    }
   }
 
   #first(count: number, topic: string, publisher: number): number {

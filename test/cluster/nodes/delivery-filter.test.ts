@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import mqtt from 'mqtt'
 import { must } from '#base/assert'
+import { Client } from '../../conformance/harness/client.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { metric } from '../process-figures.ts'
 
 const denying = (topic: string): string =>
   `[security]\ndenied_subscribe = "filter"\n[[security.acl]]\npermission = "deny"\naction = "subscribe"\ntopics = ["${topic}"]\n`
@@ -67,10 +67,53 @@ test('a new deny rule filters existing subscriptions and in-flight messages, and
     )
   })
 
-  const drops = await Promise.all(cluster.brokers.map((broker) => metric(broker, 'robustmq_messages_dropped_total{reason="denied"}')))
-  assert.ok(drops.reduce((sum, count) => sum + count) >= 300, String(drops))
-  const broker = must(cluster.brokers[0], 'the broker exists')
-  await broker.untilWritten('drops a message that the chosen member may not read')
-  await publisher.subscribeAsync('$share/late/a/#', { qos: 1 })
-  await broker.untilWritten('may read only part of its shared subscription')
+  await Promise.all(cluster.brokers.map((broker) => broker.reload(denying('other'))))
+  await eventually(() => assert.equal(members.flatMap(({ topics }) => topics).filter((topic) => topic === 'a/secret').length, 300))
+})
+
+test('a shared subscription dispatches a message to a member that may read it, on any node', async (context) => {
+  const config = `${denying('a/secret')}client_ids = ["denied-0", "denied-1"]\n`
+  const cluster = await MetaCluster.startLayout(context, { founders: ['meta'], joiners: ['engine'], brokers: 2 }, { config })
+  const connect = async (broker: number, clientId: string): Promise<Client> => {
+    const client = await Client.open(must(cluster.brokers[broker], 'the broker exists').port)
+    await client.connect({ clientId })
+    return client
+  }
+  const publisher = await connect(0, 'publisher')
+  const denied = [await connect(0, 'denied-0'), await connect(1, 'denied-1')]
+  const payloads = Array.from({ length: 12 }, (_, at) => String(at))
+  const publishAll = async (topic: string, qos: number): Promise<void> => {
+    for (const payload of payloads) await publisher.publish(topic, payload, { qos })
+  }
+  const receiveAll = async (member: Client): Promise<void> => {
+    const received: string[] = []
+    while (received.length < payloads.length) received.push((await member.receive()).payload)
+    assert.deepEqual(received.sort(), payloads.toSorted())
+  }
+  for (const [qos, granted] of [
+    [0, 0],
+    [1, 0],
+    [1, 1],
+    [2, 2],
+  ] as const)
+    await context.test(`at QoS ${qos}, past members with QoS ${granted}`, async () => {
+      const filter = `$share/g${qos}${granted}/a/#`
+      for (const member of denied) await member.subscribe(filter, granted)
+      const allowed = await connect(1, 'allowed')
+      await allowed.subscribe(filter, qos)
+      await publishAll('a/secret', qos)
+      await receiveAll(allowed)
+      await allowed.disconnect()
+      if (granted > 0) {
+        await publishAll('a/secret', qos)
+        const late = await connect(0, 'late')
+        await late.subscribe(filter, qos)
+        await receiveAll(late)
+        await late.disconnect()
+      }
+      for (const member of denied) {
+        assert.deepEqual(await member.drain(), [])
+        await member.unsubscribe(filter)
+      }
+    })
 })

@@ -306,12 +306,15 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
   }
 
   /** Returns false under backpressure. */
-  #offer({ member, target, qosMax }: MembershipState, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
+  #offer({ number, member, target, qosMax }: MembershipState, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
     const { position, qos, expiryMs } = cursor
     const isExpired = expiryMs !== 0 && this.#deps.hasExpired(expiryMs)
-    if (!isExpired && !member.offer(target, log, batch, cursor, this.number)) return false
+    const offered = isExpired || member.offer(target, log, batch, cursor, this.number)
+    if (offered === false) return false
+    const decline = offered === 'denied' ? this.#dispatcher?.decline : undefined
+    if (decline !== undefined) decline(number, log, copyRecord(batch, cursor))
     // No acknowledgement will follow.
-    if (qos > 0 && qosMax > 0 && (isExpired || target.qos === 0)) this.finish(log, position)
+    else if (qos > 0 && qosMax > 0 && (isExpired || offered === 'denied' || target.qos === 0)) this.finish(log, position)
     return true
   }
 

@@ -11,6 +11,7 @@ import {
   type DispatchReply,
   decodeDispatched,
   decodeReply,
+  encodeDeclined,
   encodeFinished,
   encodeJson,
   fromWire,
@@ -79,7 +80,7 @@ export class DispatchClient implements DuplexListener {
     const reply = await this.request({ call: 'join', group: group.number, name: group.shared.name, ...(unused.length > 0 && { unused }) })
     if (reply === undefined) return 'gone'
     if (reply.record === undefined) return 'refused'
-    const dispatcher = new RemoteDispatcher(this, group, reply.record)
+    const dispatcher = new RemoteDispatcher(this, group, reply.record, reply.takesDeclined === true)
     this.#dispatchers.set(group.number, dispatcher)
     return dispatcher
   }
@@ -113,6 +114,10 @@ export class DispatchClient implements DuplexListener {
       this.#isScheduled = true
       this.#clock.endOfTurn(this.#endTurn)
     }
+  }
+
+  decline(group: number, memberNumber: number, log: LogId, record: RecordBatch): void {
+    if (!this.#isEnded) this.#stream.write(encodeDeclined(group, log, memberNumber, record))
   }
 
   addRoute(memberNumber: number, group: DispatchReceiver): void {
@@ -191,9 +196,11 @@ class RemoteDispatcher implements Dispatcher {
   readonly isLocal = false
   readonly group: DispatchReceiver
   readonly recordUid: number
+  readonly decline: Dispatcher['decline']
   readonly #client: DispatchClient
 
-  constructor(client: DispatchClient, group: DispatchReceiver, recordUid: number) {
+  constructor(client: DispatchClient, group: DispatchReceiver, recordUid: number, takesDeclined: boolean) {
+    this.decline = takesDeclined ? client.decline.bind(client, group.number) : undefined
     this.#client = client
     this.group = group
     this.recordUid = recordUid

@@ -6,6 +6,7 @@ import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { DuplexListener, RpcDuplex, RpcPeer } from '#contract/client/cluster/rpc'
+import { RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { CursorSaver } from '../../consumer/cursor-saver.ts'
 import type { ShareGroup } from '../share-group.ts'
@@ -13,7 +14,18 @@ import type { ShareGroups } from '../share-groups.ts'
 import { DispatchBatcher } from './dispatch-batcher.ts'
 import { RemoteMembers, type RemoteSink } from './remote-members.ts'
 import type { NodeHoldings } from './share-recovery.ts'
-import { type DispatchReply, decodeCall, decodeFinished, encodeJson, fromWire, isJson, type MemberCall, toWire } from './share-wire.ts'
+import {
+  type DispatchReply,
+  decodeCall,
+  decodeDeclined,
+  decodeFinished,
+  encodeJson,
+  fromWire,
+  isDeclined,
+  isJson,
+  type MemberCall,
+  toWire,
+} from './share-wire.ts'
 
 export interface DispatchServerDeps {
   readonly shares: ShareGroups
@@ -153,6 +165,13 @@ class DispatchStream implements DuplexListener, RemoteSink {
       this.#onCall(decodeCall(frame))
       return
     }
+    if (isDeclined(frame)) {
+      const { group, log, batch, memberOf } = decodeDeclined(frame)
+      const record = new RecordCursor()
+      record.reset(batch)
+      for (let at = 0; record.next(); at++) this.#groups.get(group)?.decline(memberOf(at), log, batch, record, this.#services.clock)
+      return
+    }
     const resumed = new Set<RemoteMembers>()
     decodeFinished(frame, (number, log, position) => {
       const group = this.#groups.get(number)
@@ -266,7 +285,7 @@ class DispatchStream implements DuplexListener, RemoteSink {
     this.#groups.set(number, remote ?? new RemoteMembers(shares, group))
     // Earlier records must arrive before the reply, while the node still discards them.
     this.#batcher.flush()
-    this.#reply({ id, record: group.recordUid ?? 0 })
+    this.#reply({ id, record: group.recordUid ?? 0, takesDeclined: true })
   }
 
   async #save(id: number, group: ShareGroup): Promise<void> {

@@ -5,7 +5,7 @@ import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSaver } from '../../consumer/cursor-saver.ts'
 import type { Target } from '../../delivery/subscription-table.ts'
 import type { HeldRecord, SessionEpoch } from '../held-record.ts'
-import type { SessionMember, ShareGroup, ShareMember } from '../share-group.ts'
+import type { Offered, SessionMember, ShareGroup, ShareMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
 import { MemberFence } from './member-fence.ts'
 
@@ -30,6 +30,8 @@ export interface Dispatcher {
   leave(uid: number): void
   finish(log: LogId, position: Position): void
   abandon(records: readonly HeldRecord[]): void
+  /** Returns a record that the member may not read. Only a remote dispatcher needs it, and one of release 0.4.0 lacks it. */
+  readonly decline?: ((memberNumber: number, log: LogId, record: RecordBatch) => void) | undefined
   /** Keeps records for an offline session. `epoch` identifies the connection that had them, if it was a member. */
   hold(uid: number, records: readonly HeldRecord[], epoch: number | undefined): void
   left(uid: number, clientId: string): void
@@ -76,7 +78,7 @@ class LocalMember implements ShareMember {
     return this.#member.holds(this.#number)
   }
 
-  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
+  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): Offered {
     return this.#member.offer(target, log, batch, cursor, this.#number)
   }
 }

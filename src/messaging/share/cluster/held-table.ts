@@ -17,6 +17,10 @@ export class HeldTable<Value extends Holder> {
     else ofLog.set(position, holder)
   }
 
+  get(log: LogId, position: Position): Value | undefined {
+    return this.#logs.get(log)?.get(position)
+  }
+
   has(log: LogId, position: Position): boolean {
     return this.#logs.get(log)?.has(position) === true
   }

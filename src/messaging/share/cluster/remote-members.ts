@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The owner's state for one group and one remote node: that node's members and the records they hold.
+import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscriber, Target } from '../../delivery/subscription-table.ts'
 import { asUnsent, type HeldRecord, type SessionHeldRecord } from '../held-record.ts'
-import type { ShareGroup, ShareMember } from '../share-group.ts'
+import type { Offered, ShareGroup, ShareMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
+import { DeclinedRecords } from './declined-records.ts'
 import { HeldTable, type Holder } from './held-table.ts'
 import { MemberFence } from './member-fence.ts'
 
@@ -64,6 +66,8 @@ export class RemoteMember implements ShareMember, Subscriber {
   isDetached = false
   /** The session moved to another node. Records still listed here were never sent. */
   hasMoved = false
+  /** Set once the member has declined a record. */
+  declined: DeclinedRecords | undefined
 
   constructor(info: RemoteMemberInfo, parent: RemoteMembers, sink: RemoteSink, held: HeldTable<MemberHolder>) {
     this.info = info
@@ -99,9 +103,10 @@ export class RemoteMember implements ShareMember, Subscriber {
     return this.#held.records((holder) => holder.member === this)
   }
 
-  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
+  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): Offered {
     const qos = Math.min(target.qos, cursor.qos)
-    if (this.isDetached || !this.#sink.isOpen) return false
+    if (this.declined?.has(log, batch, cursor) === true) return 'denied'
+    if (this.isDetached || !this.#sink.isOpen || this.declined?.isFull === true) return false
     if (qos > 0) {
       if (this.unfinished >= this.info.window) {
         this.isBlocked = true
@@ -217,6 +222,19 @@ export class RemoteMembers {
     if (member?.isBlocked !== true || member.unfinished > member.info.window >> 1) return false
     member.isBlocked = false
     return true
+  }
+
+  /** The member may not read a record that was dispatched to it. */
+  decline(number: number, log: LogId, batch: RecordBatch, cursor: RecordCursor, clock: Clock): void {
+    const member = this.#members.get(number)
+    if (member === undefined) return
+    member.declined ??= new DeclinedRecords(clock, () => this.group.resume())
+    member.declined.add(log, batch, cursor)
+    const isHeld = this.#held.get(log, cursor.position)?.member === member
+    if (isHeld) this.#forget(log, cursor.position)
+    // A record that was dispatched above QoS 0 and is no longer held has been requeued already.
+    if (isHeld || Math.min(member.qos, cursor.qos) === 0) this.group.redispatch(log, batch, cursor)
+    this.group.resume()
   }
 
   abandon(records: readonly HeldRecord[]): void {

@@ -3,6 +3,7 @@
 //
 //   up   := kind u8 (1 call) | JSON                                             see MemberCall
 //         | kind u8 (2 finished) | (group u32, log u32, position u64) *
+//         | kind u8 (4 declined) | group u32 | dispatched                       records that their members may not read
 //   down := kind u8 (1 reply) | JSON                                            see DispatchReply
 //         | kind u8 (3 dispatched) | log u32 | count u32 | (member u32) * | record batch     one member per record
 //
@@ -21,9 +22,10 @@ import type { HeldRecord, SessionEpoch, SessionHeldRecord } from '../held-record
 export const SHARE_SERVICE = 'Share'
 export const SHARE_METHOD = { dispatch: 'seats', holdings: 'holdings', reach: 'reach' } as const
 
-const KIND = { json: 1, finished: 2, dispatched: 3 } as const
+const KIND = { json: 1, finished: 2, dispatched: 3, declined: 4 } as const
 const FINISHED_BYTES = 16
 const DISPATCHED_HEADER_BYTES = 9
+const DECLINED_HEADER_BYTES = 5
 
 /** A record in JSON: log, position, QoS. */
 export type WireRecord = readonly [log: LogId, position: Position, qos: 1 | 2]
@@ -83,6 +85,8 @@ export interface DispatchReply {
   readonly refused?: true
   /** Uid of the record of the group. */
   readonly record?: number
+  /** With `record`: the owner understands `declined` frames. Release 0.4.0 omits it. */
+  readonly takesDeclined?: true
   readonly records?: readonly WireRecord[]
 }
 
@@ -210,5 +214,19 @@ export function decodeDispatched(frame: Buffer): DispatchedBatch {
   if (batch.recordCount !== count) throw malformed()
   return { log: frame.readUInt32BE(1), batch, memberOf: (record) => frame.readUInt32BE(DISPATCHED_HEADER_BYTES + 4 * record) }
 }
+
+export const isDeclined = (frame: Buffer): boolean => frame[0] === KIND.declined
+
+export function encodeDeclined(group: number, log: LogId, memberNumber: number, record: RecordBatch): Buffer {
+  const header = Buffer.alloc(DECLINED_HEADER_BYTES, KIND.declined)
+  header.writeUInt32BE(group, 1)
+  return Buffer.concat([header, encodeDispatched(log, [memberNumber], record)])
+}
+
+/** Throws dataDamaged. */
+export const decodeDeclined = (frame: Buffer): DispatchedBatch & { readonly group: number } => ({
+  ...decodeDispatched(frame.subarray(DECLINED_HEADER_BYTES)),
+  group: frame.readUInt32BE(1),
+})
 
 const malformed = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'a message about shared subscriptions is malformed')

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Metrics and events for messages that a session does not receive.
-import type { ClientScope } from '#broker'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Loss } from '#contract/client/loss'
 import type { MqttContext } from '../context.ts'
@@ -25,16 +24,6 @@ export function reportExpired({ context, clientId }: AffectedSession, topic: str
 /** A message exceeded the client's maximum packet size. The caller has counted it. */
 export function reportTooLarge({ context, clientId }: AffectedSession): void {
   context.events.emit('messageDropped', clientId, { reason: 'too_large', count: 1 })
-}
-
-/** A shared subscription has chosen a member that may not read the message. No other member gets it. */
-export function reportDenied({ context, clientId, scope }: AffectedSession & { readonly scope: ClientScope }, topic: string): void {
-  context.metrics.droppedDenied.add(1)
-  scope.logRefusal(
-    'a shared subscription drops a message that the chosen member may not read; give all members the same permissions',
-    topic,
-  )
-  if (context.events.isOn('messageDropped')) context.events.emit('messageDropped', clientId, { reason: 'denied', topic, count: 1 })
 }
 
 const REMOVED = 'records were removed by retention before the session read them'

@@ -5,6 +5,8 @@
 import { sleep } from '#base/async/sleep'
 import { hasExpired } from '#base/clock-correction'
 import { LazyMap } from '#base/collection/lazy-map'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
 import { type Access, type ClientScope, DeliverySample, type MessageSpans, traceparentIn } from '#broker'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
@@ -40,7 +42,7 @@ import type { OutboundWindow } from '../window/outbound-window.ts'
 import type { PacketIdSweep } from '../window/packet-id-sweep.ts'
 import { ChangeQueue } from './change-queue.ts'
 import type { DestinationCache } from './destination.ts'
-import { reportDenied, reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
+import { reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
 import type { Link } from './link.ts'
 import { acknowledgePublish } from './publish-acks.ts'
 import { reportConnectedHolds } from './retention-holds.ts'
@@ -177,7 +179,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       this.consumer.postpone(log, cursor.position)
       return
     }
-    if (claim === undefined || this.#isDenied(claim, batch, cursor, 0) || this.#isExpired(batch, cursor)) {
+    if (claim === undefined || this.isDenied(claim, batch, cursor, 0) || this.#isExpired(batch, cursor)) {
       this.#pass(target, log)
       return
     }
@@ -212,12 +214,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     if (claim === undefined) return true
     if (this.#isExpired(batch, cursor)) return true
     const qos = Math.min(claim.qos, cursor.qos)
-    const isDenied = this.#isDenied(claim, batch, cursor, group)
-    // A shared subscription waits for the end of each message above QoS 0, so a denied one passes through the window.
-    if (isDenied && (group === 0 || qos === 0)) {
-      if (group !== 0) reportDenied(this, batch.topics[cursor.topic] as string)
-      return true
-    }
+    if (group === 0 && this.isDenied(claim, batch, cursor, 0)) return true
     if (qos === 0) {
       if (!this.#acceptsQos0()) return false
       this.#sendQos0(claim, log, batch, cursor)
@@ -225,14 +222,13 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     }
     if (this.outbound.full || !this.link.isBelowHighWater || this.#resends?.blocks(log) === true) return false
     const packetId = this.outbound.push(log, cursor.position, qos as 1 | 2, group)
-    if (isDenied) reportDenied(this, batch.topics[cursor.topic] as string)
-    if (isDenied || !this.#send(claim, log, batch, cursor, qos, packetId, false)) this.finish(packetId)
+    if (!this.#send(claim, log, batch, cursor, qos, packetId, false)) this.finish(packetId)
     else if (claim.offsets !== true) this.sample.sent(packetId, qos, batch, cursor)
     return true
   }
 
   /** Whether the ACL withholds the message: as a copy of a denied one, or from a subscription that it does not allow in full. */
-  #isDenied(grant: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
+  isDenied(grant: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
     return (batch.hasCopies || this.access.isFiltered) && this.#failsAccessCheck(grant, batch, cursor, group)
   }
 
@@ -559,7 +555,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
         await context.offlineSessions.leave(this.#record, keepWill)
       }
     } catch (error) {
-      context.logger.log('error', 'a session could not be closed yet', {
+      // A node that stops without a quorum logs that once, and the others close its sessions.
+      context.logger.log(isPlatformError(error, ERROR_CODES.stopping) ? 'debug' : 'error', 'a session could not be closed yet', {
         client: this.clientId,
         error: String(error),
       })

@@ -18,6 +18,7 @@ import {
   type HeldRecord,
   type JoinedGroup,
   mergeSubscriptions,
+  type Offered,
   parseShared,
   type SessionMember,
   type SharedFilter,
@@ -54,6 +55,7 @@ export interface SharingSession extends Subscriber {
   readonly sample: { forget(packetId: number): void }
   readonly held: Pick<HeldPackets, 'withdraw' | 'keep'>
   creditBytes(): number
+  isDenied(grant: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
   /** Sends a record dispatched by `group`. Returns false if the client has no capacity. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
 }
@@ -219,8 +221,10 @@ export class SharedSubscriptions implements SessionMember {
     return this.#session.creditBytes()
   }
 
-  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
-    return this.#started && !this.#session.closed && this.#session.offer(target, log, batch, cursor, group)
+  offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): Offered {
+    const session = this.#session
+    if (!this.#started || session.closed) return false
+    return session.isDenied(target, batch, cursor, group) ? 'denied' : session.offer(target, log, batch, cursor, group)
   }
 
   withdraw(group: number): void {

@@ -246,13 +246,7 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedR
     logDeniedSubscription(session, request.filter, isReplay && !access.mayReplay(request.filter, qos))
     return REASON.notAuthorized
   }
-  if (count >= context.config.subscriptionsMax) return REASON.quotaExceeded
-  if (access.isFiltered && isShared(request.filter) && !access.maySubscribe(request.filter, qos)) {
-    const warning =
-      'a member may read only part of its shared subscription, which will drop the other messages that it assigns to this member'
-    context.refusals.log(access.principal, warning, { filter: request.filter })
-  }
-  return REASON.success
+  return count >= context.config.subscriptionsMax ? REASON.quotaExceeded : REASON.success
 }
 
 /** Undefined when there are too many shared groups, or a replay's start lies in corrupt data. */

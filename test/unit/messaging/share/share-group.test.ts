@@ -10,9 +10,10 @@ import type { Session, Subscription } from '#contract/record/session'
 import type { CursorSaver, CursorSource } from '../../../../src/messaging/consumer/cursor-saver.ts'
 import { mergeSubscriptions, type Subscriber, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
 import { parseShared, type SharedFilter } from '../../../../src/messaging/share/share-filter.ts'
-import { ShareGroup, type ShareMember } from '../../../../src/messaging/share/share-group.ts'
+import { type Offered, ShareGroup, type ShareMember } from '../../../../src/messaging/share/share-group.ts'
 import { createSharePolicy } from '../../../../src/messaging/share/share-policy.ts'
 import { progressOf } from '../../../../src/messaging/share/stored-shares.ts'
+import { UNREADABLE_MAX, UNREADABLE_WAIT_MS } from '../../../../src/messaging/share/unreadable-records.ts'
 import { ManualClock } from '../../engine/engine-node.ts'
 
 const LOG = 0
@@ -29,6 +30,10 @@ class RecordingConsumer implements ShareConsumer {
 
   requeue(_log: LogId, positions: readonly Position[]): void {
     this.returned.push(...positions)
+  }
+
+  reopen(_log: LogId, position: Position): void {
+    this.returned.push(position)
   }
 
   resume(): void {
@@ -52,6 +57,7 @@ class Member implements ShareMember, Subscriber {
   readonly creditBytes = 1000
   readonly got: Position[] = []
   hasRoom = true
+  mayRead = true
 
   constructor(uid: number, persistent = false) {
     this.uid = uid
@@ -60,7 +66,8 @@ class Member implements ShareMember, Subscriber {
 
   deliver(): void {}
 
-  offer(_target: Target, _log: LogId, _batch: RecordBatch, cursor: RecordCursor): boolean {
+  offer(_target: Target, _log: LogId, _batch: RecordBatch, cursor: RecordCursor): Offered {
+    if (!this.mayRead) return 'denied'
     if (this.hasRoom) this.got.push(cursor.position)
     return this.hasRoom
   }
@@ -94,6 +101,7 @@ function createGroup() {
         droppedQueueFull: counting('queueFull'),
         droppedRetention: counting('retention'),
         droppedExpired: counting('expired'),
+        droppedDenied: { add: () => {} },
       },
       events: { isOn: () => true, tell: (_kind, _client, { share, reason, count }) => void notified.push(`${share} ${reason} ${count}`) },
       connectedMembers: { count: 0 },
@@ -126,7 +134,10 @@ function createGroup() {
     if (taken) next++
     return taken
   }
-  return { group, consumer, clock, counts, marked, offer }
+  const rewind = (): void => {
+    next = 0
+  }
+  return { group, consumer, clock, counts, marked, offer, rewind }
 }
 
 const RECORD: Session = {
@@ -139,6 +150,38 @@ const RECORD: Session = {
   disconnectedAtMs: 0,
   will: undefined,
 }
+
+suite('a record that no connected member may read', () => {
+  function createDenying() {
+    const rig = createGroup()
+    const member = new Member(1)
+    member.mayRead = false
+    rig.group.addMember(member, member.target(1))
+    return rig
+  }
+
+  for (const hasOfflineMember of [false, true]) {
+    const group = hasOfflineMember ? 'a group with an offline member' : 'any other group'
+    test(`is retried, and ${group} ${hasOfflineMember ? 'keeps' : 'then skips'} it`, async () => {
+      const { group, consumer, clock, offer, rewind } = createDenying()
+      if (hasOfflineMember) group.markOffline(2, 1)
+      assert.equal(offer(1), true)
+      await clock.pass(UNREADABLE_WAIT_MS)
+      assert.deepEqual([consumer.returned, consumer.finished], [[0], []])
+      rewind()
+      offer(1)
+      assert.deepEqual(consumer.finished, hasOfflineMember ? [] : [0])
+    })
+
+    test(`beyond the limit, ${group} ${hasOfflineMember ? 'waits at' : 'skips'} it`, () => {
+      const { group, consumer, offer } = createDenying()
+      if (hasOfflineMember) group.markOffline(2, 1)
+      for (let count = 0; count < UNREADABLE_MAX; count++) offer(1)
+      assert.equal(offer(1), !hasOfflineMember)
+      assert.deepEqual(consumer.finished, hasOfflineMember ? [] : [UNREADABLE_MAX])
+    })
+  }
+})
 
 suite('dispatch', () => {
   test('a member without capacity is skipped', () => {

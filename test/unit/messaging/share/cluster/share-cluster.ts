@@ -261,6 +261,7 @@ const METRICS = {
   droppedQueueFull: UNCOUNTED,
   droppedRetention: UNCOUNTED,
   droppedExpired: UNCOUNTED,
+  droppedDenied: UNCOUNTED,
   limits: { shared_groups: UNCOUNTED },
 }
 
