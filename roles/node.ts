@@ -131,7 +131,9 @@ export class Node {
   /** Continues past failures. A component whose start failed is also stopped, because it may hold resources. */
   async #stopAll(problems: string[]): Promise<void> {
     await Promise.allSettled([this.#starting])
-    for (const component of this.#components.slice(0, this.#startedCount).reverse()) {
+    const started = this.#components.slice(0, this.#startedCount)
+    for (const component of started) component.beginShutdown?.()
+    for (const component of started.reverse()) {
       this.#stoppingName = component.name
       try {
         await component.stop()

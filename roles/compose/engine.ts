@@ -27,7 +27,7 @@ const NO_FILES: SegmentStore = {
 /** What the engine needs to replicate its logs in a cluster. */
 export interface LogReplication {
   readonly routes: GroupRoutes
-  readonly options: Omit<EngineClusterOptions, 'routes'>
+  readonly options: Omit<EngineClusterOptions, 'routes' | 'isShuttingDown'>
   /** Fetches intact copies of corrupt entries from other nodes. */
   readonly copies: EntryCopies | undefined
   readonly reserve: DiskReserve | undefined
@@ -53,7 +53,7 @@ export function composeEngine(
   ports: Ports,
   config: Config,
   host: RaftHost,
-  meta: EngineMeta,
+  meta: EngineMeta & { readonly isShuttingDown?: boolean },
   segments: LogStore,
   shared: LogReplication | undefined,
   archives: ArchiveOptions | undefined,
@@ -90,7 +90,14 @@ export function composeEngine(
   }
   const groups = new IndependentGroups(host, ports, { firstGroup: GROUP.log, segmentBytes, keepsRecords, copies: shared?.copies })
   const files = keepsRecords ? segmentStore(host, segments) : NO_FILES
-  const engine = new EngineService(ports, options, meta, files, groups, shared && { ...shared.options, routes: routesByLog(shared.routes) })
+  const engine = new EngineService(
+    ports,
+    options,
+    meta,
+    files,
+    groups,
+    shared && { ...shared.options, isShuttingDown: () => meta.isShuttingDown === true, routes: routesByLog(shared.routes) },
+  )
   for (const { id, storage, machine } of engine.machines()) {
     // In-memory logs are local and not replicated.
     if (storage === 'memory') {

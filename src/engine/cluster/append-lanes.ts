@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes this node's batches to the local or remote leader of each log, and fails over when a leader changes.
+
 import { poll } from '#base/async/poller'
+import { STOP_PATIENCE_MS } from '#base/component'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
@@ -39,6 +41,7 @@ export interface AppendLanesOptions {
   readonly leaderOf: (log: LogId) => NodeId
   /** Called while batches wait because the known leader is missing or has refused them. */
   readonly onLeaderNeeded?: (log: LogId) => void
+  readonly isShuttingDown?: () => boolean
   readonly replicaOf: (log: LogId) => Pick<LocalReplica, 'appendNumbered'> | undefined
   /** Calls `done` when other nodes have committed the forwarded messages of these topics, or the wait times out. */
   readonly whenForwarded: (topics: readonly string[], done: () => void, log: LogId) => void
@@ -69,6 +72,8 @@ export class AppendLanes {
   #timer: Timer | undefined
   #isCalm = true
   #isStopped = false
+  /** The logs that have not answered in time during shutdown, whose further batches fail at once. */
+  #silentLogs: Set<LogId> | undefined
 
   constructor(client: RpcClient, clock: Clock, options: AppendLanesOptions) {
     this.#client = client
@@ -77,7 +82,7 @@ export class AppendLanes {
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
-    if (this.#isStopped) {
+    if (this.#isStopped || this.#silentLogs?.has(log) === true) {
       queueMicrotask(() => done({ kind: 'rejected', reason: 'stopping' }))
       return
     }
@@ -153,6 +158,11 @@ export class AppendLanes {
     this.#timer = undefined
     let isCalm = true
     for (const [log, route] of this.#busy) {
+      if (this.#options.isShuttingDown?.() === true && route.lane.hasBatchBefore(nowMs - STOP_PATIENCE_MS)) {
+        this.#silentLogs ??= new Set()
+        this.#silentLogs.add(log)
+        route.lane.abort('stopping')
+      }
       isCalm &&= !route.lacksFences && !route.lane.hasBatchBefore(nowMs - (route.lane.isHeld ? 0 : CALM_POLL_MS))
       if (route.lane.isHeld) route.refusedAtMs ??= nowMs
       const lacksLeader = nowMs - (route.refusedAtMs ?? nowMs) >= NO_LEADER_TIMEOUT_MS

@@ -47,6 +47,8 @@ export interface EngineClusterOptions {
   /** Increases with every start of this node. */
   readonly boot: number
   readonly incarnations: BrokerIncarnations
+  /** Whether the node has begun to stop, so that a log without a quorum must not hold it up. */
+  readonly isShuttingDown: () => boolean
   readonly server: RpcServer
   readonly client: RpcClient
   /** The other nodes of the cluster, as of now. */
@@ -177,6 +179,7 @@ export class EngineCluster {
       leaderOf,
       onLeaderNeeded: (log) => this.feed.refresh(log),
       replicaOf: logs.replicaOf,
+      isShuttingDown: () => this.isShuttingDown,
       whenForwarded: (topics, done, log) => this.forwarding.whenForwarded(tenantOf(logs.table.describe(log) ?? {}), topics, done),
     })
     this.forwarding = new Forwarding({ clock, metrics, counterStart }, client, logs.inMemory)
@@ -186,7 +189,14 @@ export class EngineCluster {
     this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf, zone })
     const nearHostOf = (log: LogId): NodeId | undefined => this.feed.nearSourceOf(log)
     this.#pages = new PageStreams(client, clock)
-    this.calls = new LogCalls(this.#pages, clock, { node, leaderOf, hostsOf, nearHostOf, isWanted })
+    this.calls = new LogCalls(this.#pages, clock, {
+      node,
+      leaderOf,
+      hostsOf,
+      nearHostOf,
+      isWanted,
+      isShuttingDown: () => this.isShuttingDown,
+    })
     this.reads = new RemoteReads(this.calls, clock)
     const catchUp = (hosted: readonly LogId[]): Promise<readonly LogId[]> => this.#replicas.catchUp(hosted)
     this.feedServer = new FeedServer(clock, catchUp)
@@ -384,6 +394,10 @@ export class EngineCluster {
     const deadlineMs = this.#clock.monotonic() + START_MS_MAX
     for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < deadlineMs; )
       behind = await this.#catchUp(this.#available(behind))
+  }
+
+  get isShuttingDown(): boolean {
+    return this.#options.isShuttingDown()
   }
 
   stop(): void {

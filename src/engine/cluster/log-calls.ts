@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Calls other nodes that host a log, and retries through failovers. A request may be executed more than once.
+
 import { sleep } from '#base/async/sleep'
+import { STOP_PATIENCE_MS } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -34,6 +36,7 @@ export interface LogCallsOptions {
   readonly nearHostOf?: (log: LogId) => NodeId | undefined
   /** False once retrying is pointless: the log was removed, or this node is stopping. */
   readonly isWanted: (log: LogId) => boolean
+  readonly isShuttingDown?: () => boolean
 }
 
 /** `call` is 'Service/method'. All methods reject with notReady when no node has answered in time. */
@@ -65,9 +68,10 @@ export class LogCalls {
   }
 
   async #call(log: LogId, call: string, request: Buffer, candidates: () => readonly NodeId[]): Promise<Buffer> {
-    const { node: self, leaderOf, isWanted } = this.#options
-    const deadlineMs = this.#clock.monotonic() + TOTAL_TIMEOUT_MS
-    const mayRetry = (): boolean => this.#clock.monotonic() < deadlineMs && isWanted(log)
+    const { node: self, leaderOf, isWanted, isShuttingDown } = this.#options
+    const sinceMs = this.#clock.monotonic()
+    const timeoutMs = (): number => (isShuttingDown?.() === true ? STOP_PATIENCE_MS : TOTAL_TIMEOUT_MS)
+    const mayRetry = (): boolean => this.#clock.monotonic() - sinceMs < timeoutMs() && isWanted(log)
     let reason = 'it has no leader'
     do {
       for (const node of new Set(candidates())) {

@@ -88,7 +88,8 @@ export const locatorOf = (
   node: NodeId,
   cluster: EngineCluster | undefined,
   exists: (log: LogId) => boolean,
-): Pick<SessionHost, 'leaderOf' | 'locate'> => ({
+): Pick<SessionHost, 'leaderOf' | 'locate' | 'isShuttingDown'> => ({
+  isShuttingDown: () => cluster?.isShuttingDown === true,
   leaderOf: (log) => {
     if (!exists(log)) return undefined
     if (cluster === undefined) return node

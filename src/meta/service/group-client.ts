@@ -4,9 +4,11 @@
 //
 // Commands beyond the window of outstanding entries wait here in order, where they can still be cancelled (D-2902).
 import { assert, must } from '#base/assert'
+import { withTimeout } from '#base/async/deadline'
 import type { LoopShare } from '#base/async/loop-share'
 import { WRITE_BACKLOG_BYTES_MAX } from '#base/async/write-budget'
 import { Ring } from '#base/collection/ring'
+import { STOP_PATIENCE_MS } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -92,7 +94,8 @@ export class GroupClient {
   /** Applied entries whose replies are being delivered, oldest first. */
   readonly #applied: AppliedEntry[] = []
   #stopping = false
-  #idle: (() => void) | undefined
+  #idle: Promise<void> | undefined
+  #onIdle: (() => void) | undefined
   /** Scheduled retries. They run immediately when the service stops. */
   readonly #retries = new Map<() => void, Timer>()
 
@@ -186,9 +189,24 @@ export class GroupClient {
     this.#retries.clear()
     this.#scheduleFlush()
     if (this.#inFlight === 0) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#idle = resolve
+    this.#idle ??= new Promise((resolve) => {
+      this.#onIdle = resolve
     })
+    return this.#idle
+  }
+
+  /** Probes the group while its users stop, and stops early if it has no quorum, so that their last requests fail at once. */
+  async stopWithoutQuorum(onLost: () => void): Promise<void> {
+    while (!this.#stopping) {
+      const [{ status }] = await Promise.allSettled([withTimeout(this.#clock, STOP_PATIENCE_MS, this.barrier(), stopping)])
+      if (this.#stopping) return
+      // A leader without a quorum has stepped down by now, so this one is only slow.
+      if (status === 'fulfilled' || this.leads) await new Promise<void>((resolve) => this.scheduleRetry(resolve))
+      else {
+        onLost()
+        await this.stop()
+      }
+    }
   }
 
   /** Whether the attempt had no effect for lack of a leader, and time remains. */
@@ -227,7 +245,7 @@ export class GroupClient {
   #settled(count: number): void {
     this.#inFlight -= count
     assert(this.#inFlight >= 0, 'each command is settled once')
-    if (this.#inFlight === 0) this.#idle?.()
+    if (this.#inFlight === 0) this.#onIdle?.()
   }
 
   #scheduleFlush(): void {

@@ -88,6 +88,8 @@ export class MetaService implements LogCatalogueClient, Component {
   readonly members: MemberService
   readonly versions: ClusterVersions
   readonly compatibility: Compatibility
+  /** The node has begun to stop its components. */
+  isShuttingDown = false
   readonly restoration: RestorationTable
   readonly shards: ShardGroups
   /** Used by engines in a cluster. */
@@ -190,6 +192,14 @@ export class MetaService implements LogCatalogueClient, Component {
     await this.#collectFirst()
     this.#state = 'started'
     this.#scheduleCollection()
+  }
+
+  beginShutdown(): void {
+    this.isShuttingDown = true
+    for (const group of this.#groups)
+      void group.stopWithoutQuorum(() =>
+        this.#logger.log('warn', 'stopping without a quorum: unsaved state is recovered as after a crash', { group: group.keys.group }),
+      )
   }
 
   async stop(): Promise<void> {

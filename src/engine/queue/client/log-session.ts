@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // This process's session with one queue log. It follows the log's leader, and after attaching resends the operations that were not
 // applied, the queries that were not answered, and its consumers' credit.
+
 import { Backoff } from '#base/async/backoff'
+import { STOP_PATIENCE_MS } from '#base/component'
 import { errorOf, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
@@ -38,6 +40,7 @@ export interface SessionHost {
   leaderOf(log: LogId): NodeId | undefined
   /** Called when the leader is unknown or has closed the connection. Resolves with false if the log does not exist. */
   locate(log: LogId): Promise<boolean>
+  isShuttingDown?(): boolean
   connect(leader: NodeId, client: ClientEndpoint): LeaderEndpoint
 }
 
@@ -108,8 +111,8 @@ export class LogSession {
   #connection: Connection | undefined
   /** Undefined while the session is not in use. */
   #timer: Timer | undefined
-  /** When the calls fail unless the session is attached. */
-  #deadlineMs = 0
+  /** Since when the calls have waited for the session to attach. */
+  #waitingSinceMs = 0
   #isFlushDue = false
   #isLocating = false
   #isStopped = false
@@ -231,7 +234,9 @@ export class LogSession {
     this.#pollAfter(isAttached ? POLL_MS : this.#backoff.next())
     if (isAttached) return
     if (leader === undefined) this.#locate()
-    if (this.#deps.ports.clock.monotonic() < this.#deadlineMs) return
+    const waitedMs = this.#deps.ports.clock.monotonic() - this.#waitingSinceMs
+    if (waitedMs >= STOP_PATIENCE_MS && this.#deps.isShuttingDown?.() === true) this.stop()
+    if (waitedMs < TIMEOUT_MS || this.#isStopped) return
     this.#restartDeadline()
     this.#deps.timeouts.log({ log: this.#log })
     this.#fail(`queue log ${this.#log} has no reachable leader`)
@@ -243,7 +248,7 @@ export class LogSession {
   }
 
   #restartDeadline(): void {
-    this.#deadlineMs = this.#deps.ports.clock.monotonic() + TIMEOUT_MS
+    this.#waitingSinceMs = this.#deps.ports.clock.monotonic()
   }
 
   #locate(): void {

@@ -61,6 +61,7 @@ const startNode = (
       node: 1,
       boot: 1,
       isMetaOnly: () => false,
+      isShuttingDown: () => false,
       isInZone: undefined,
       backfillRate: () => 32 * 1024 * 1024,
       incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },
