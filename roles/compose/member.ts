@@ -173,6 +173,7 @@ export function composeMember(
   const placed = { ...all, ...logViewOf(host, engine, replicas, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster, view.process?.commit)
   const restored = new RestoredCluster(clock, service.restoration)
+  if (engine) engine.onDiskPressure = () => placement.profiles.announce()
   const time = [restored, ...composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))]
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
   const upgrade = composeUpgrade(ports, config, view, service, nodes, leads)

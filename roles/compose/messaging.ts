@@ -12,7 +12,7 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import { type ApiRoute, buildRoutes } from '#contract/http/route'
-import { type EngineService, storageRoutes } from '#engine'
+import { type EngineService, storageRoutes, unreadAlarm } from '#engine'
 import type { ConfigFacts } from '#messaging'
 import { configEffects } from '#messaging'
 import type { MetaService } from '#meta'
@@ -80,9 +80,22 @@ export function composeMessaging(
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat(engine.placement))
   const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
+  const unread = unreadAlarm(
+    () => engine.unreadMonitor?.alarmingReaders,
+    (id) => tenants.numbered(id)?.name,
+  )
   return {
     ...stack,
-    components: [removals, migration, ...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
+    components: [
+      removals,
+      migration,
+      ...stack.settings,
+      engine,
+      others.instances.drained,
+      ...stack.components,
+      ...others.components,
+      unread,
+    ],
     routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes],
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {

@@ -12,7 +12,7 @@ import type { ManagementApi } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
 import type { RouteSource } from '#contract/http/route'
 import { decodeMessageProperties } from '#contract/record/message-properties'
-import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engine'
+import { clusterTopicDirectory, type MessagingEngine, topicRoutes, unreadRoute } from '#engine'
 import type { ConfigFacts, HeldChanges, TenantChanges, TopicSettings } from '#messaging'
 import type { TenantMeta } from '#meta'
 import { Searches } from '#search'
@@ -75,6 +75,7 @@ export function composeStack(
   const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
   const topics = composeTopics(config, { ...deps, broker, archives, facts, tenantChanges }, [changes, ...changeHolders])
   const holds = retentionHolds(engine, [broker, connectors, sites])
+  const unread = unreadRoute(nodes, engine, (id) => (deps.tenancy.kind === 'default' ? deps.tenancy.tenants.numbered(id)?.name : undefined))
   return {
     broker,
     topics: topics.settings,
@@ -91,7 +92,7 @@ export function composeStack(
       searches,
       topics.changes,
     ],
-    routes: [...broker.routes, () => topicRoutes(stored), ...topics.routes, ...routes],
+    routes: [...broker.routes, () => topicRoutes(stored), unread, ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,
     ingest: connectors.ingest,

@@ -74,6 +74,7 @@ const ENGINE_MECHANISMS = [
   'log/',
   'queue/',
   'queue/core/',
+  'unread/',
 ]
 
 /** Parts from lowest to highest. Each may import those of lower tiers. */
@@ -147,6 +148,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'archive/pack/', mayImport: ['log/'] },
     { part: 'cluster/', mayImport: ['interest/', 'log/'] },
     { part: 'admin/', mayImport: [] },
+    { part: 'unread/', mayImport: ['log/'] },
     { part: 'interest/', mayImport: ['log/', ''] },
     { part: 'log/', mayImport: [''] },
     { part: '', mayImport: [] },

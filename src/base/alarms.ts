@@ -20,6 +20,18 @@ export interface AlarmKind {
 export const ALARM_KINDS = Object.freeze({
   memory: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   disk: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
+  unread_messages: {
+    severity: 'warning',
+    raiseMs: 0,
+    clearMs: 3_000,
+    publicMessage: 'unread messages are filling the disk; see robustmq ctl unread list',
+  },
+  unread_refusals: {
+    severity: 'critical',
+    raiseMs: 0,
+    clearMs: 3_000,
+    publicMessage: 'publishers to some topics are refused, because unread messages fill the disk; see robustmq ctl unread list',
+  },
   slow_disk: { severity: 'critical', raiseMs: 0, clearMs: 0 },
   open_files: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   event_loop: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Free-space thresholds and file sizes. "auto" values scale with the disk, from 500 MB to 10 TB. From least to most free space:
 //
-//   full < reserve < replication pauses < appends pause < publishers pause < space is reclaimed < normal
+//   full < reserve < replication pauses < appends pause < publishers pause < history is deleted < normal
 //
 // Space is reclaimed well before backpressure starts. What remains when appends pause is for metadata, indexes and the deletion
 // itself.
@@ -15,6 +15,7 @@ const FREE_MIN_MAX = 256 * MIB
 const SEGMENTS_PER_DISK = 64
 const SEGMENT_BYTES_MIN = 4 * MIB
 const SEGMENT_BYTES_MAX = 256 * MIB
+const RESERVE_PART_MIN = 1 / 32
 const WAL_PART = 1 / 16
 const WAL_BYTES_MIN = 16 * MIB
 const WAL_BYTES_MAX = 256 * MIB
@@ -30,7 +31,7 @@ const STORE_BUFFER_MAX = 8 * MIB
 export const SPACE_AMPLIFICATION = 3
 
 export interface DiskLimits {
-  /** Below this much free space, stored messages are deleted. */
+  /** Below this much free space, history is deleted. */
   readonly reclaimBelow: number
   /** Below this, publishers get backpressure. */
   readonly publishersWaitBelow: number
@@ -78,6 +79,26 @@ export const metadataWaitsBelow = (sizeBytes: number): number => Math.floor(disk
  */
 export const compactionHeadroom = (sizeBytes: number, freeMinBytes: number, tableBytes: number): number =>
   freeMinBytes === Number.POSITIVE_INFINITY ? Math.min(FREE_MIN_MAX, tableBytes + 2 * diskLimits(sizeBytes, freeMinBytes).spareBytes) : 0
+
+/**
+ * The free space that publishers need while owed records are relocated from the log files, and afterwards. `tableBytes` includes the
+ * `copyBytes`. A file's records are copied, through RocksDB's own log, before the file is deleted.
+ */
+export function relocationFloor(sizeBytes: number, freeMinBytes: number, tableBytes: number, copyBytes: number): number {
+  const { publishersWaitBelow, appendsWaitBelow } = diskLimits(sizeBytes, freeMinBytes)
+  const stepBytes = 2 * relocationStep(sizeBytes, copyBytes)
+  return Math.max(publishersWaitBelow, compactionHeadroom(sizeBytes, freeMinBytes, tableBytes), appendsWaitBelow + stepBytes)
+}
+
+/** The most that is copied out of one file. */
+export const relocationStep = (sizeBytes: number, copyBytes: number): number =>
+  Math.min(copyBytes, SEGMENT_BYTES_MAX, sizeBytes / SEGMENTS_PER_DISK)
+
+/** The space that a backlog must leave to smaller ones, for each of its bytes: a quarter on a small disk, and 3 % from 16 GiB on. */
+export const reservePartOf = (sizeBytes: number): number => Math.max((2 * purgeMargin(sizeBytes)) / sizeBytes, RESERVE_PART_MIN)
+
+/** A smaller backlog refuses no publisher. */
+export const backlogBytesMin = (sizeBytes: number): number => purgeMargin(sizeBytes) / 8
 
 /** The RocksDB write buffer size. */
 export const storeBufferBytes = (diskBytes: number): number => {

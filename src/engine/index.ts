@@ -4,6 +4,7 @@
 export { clusterTopicDirectory } from './admin/cluster-topic-directory.ts'
 export { storageRoutes } from './admin/storage-admin.ts'
 export { topicRoutes } from './admin/topics-admin.ts'
+export { unreadAlarm, unreadRoute } from './admin/unread-admin.ts'
 export { ARCHIVE_OWNER_KEY } from './archive/archive-owner.ts'
 export type { ArchiveReport } from './archive/archive-report.ts'
 export type { ArchiveOptions } from './archive/archiving.ts'

@@ -22,8 +22,8 @@ const RAISED_CHECK_MS = 100
  */
 const MARGIN_BYTES_PER_MS = MIB
 const CHECK_MS_MIN = 20
-/** Hysteresis: the alarm clears once this multiple of the minimum is free. */
-const CLEAR_FACTOR = 1.1
+/** Hysteresis: the alarm clears this part of `limits.disk_free_min` above the minimum. */
+const CLEAR_PART = 0.1
 
 export class DiskAlarm {
   readonly full: FullDisk
@@ -135,7 +135,7 @@ export class DiskAlarm {
         free: freeBytes,
         minimum,
       })
-    } else if (this.raised && freeBytes >= minimum * CLEAR_FACTOR) {
+    } else if (this.raised && freeBytes >= minimum + publishersWaitBelow * CLEAR_PART) {
       this.#logger.log('info', 'disk alarm cleared: publishers resume', { free: freeBytes })
       this.#hold.clear()
     }

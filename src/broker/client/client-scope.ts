@@ -8,6 +8,7 @@ import { sleep } from '#base/async/sleep'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
+import type { RefusedTopics } from '#contract/client/log-intake'
 import { sizeOfWill, type Will } from '#contract/record/session'
 import { Draft, type Messaging, type OnInvalid, type OutgoingMessage, type PayloadGuard, type PublishOwner, type Shard } from '#messaging'
 import type { ClientHistory } from '../metric/client-history.ts'
@@ -25,7 +26,7 @@ import { PermissionCache, type ResourceKind } from './permission-cache.ts'
 
 /**
  * The schema's action for an invalid payload. After 'dead-letter', the draft is the dead letter, and the caller publishes it.
- * 'unavailable': the schema cannot be used, and the publisher should try again.
+ * 'unavailable': the schema cannot be used, or the topic's unread messages fill a disk. The publisher should try again.
  */
 export type PayloadVerdict = 'accept' | 'too-large' | 'unavailable' | Exclude<OnInvalid, 'count'>
 
@@ -70,6 +71,8 @@ const REFUSALS: Readonly<Partial<Record<Pause, string>>> = Object.freeze({
   rate: 'the client exceeds limits.client_message_rate or limits.client_byte_rate',
 })
 
+const UNREAD_FILLS_DISK = 'unread messages of the topic fill the disk (robustmq ctl unread list)'
+
 /** A will message up to this size is part of its login, which `connect_rate` limits. */
 const FREE_WILL_BYTES = 1024
 
@@ -92,6 +95,8 @@ export class ClientScope implements Expiring {
   /** Undefined for `default`, and for messages that were acknowledged earlier. */
   readonly #quota: TenantQuota | undefined
   readonly #accounts: RateAccounts | undefined
+  /** Undefined for messages that were acknowledged earlier. */
+  readonly #refused: RefusedTopics | undefined
   /** Undefined for operators, connectors and deferred messages, to which client ACLs do not apply. */
   #access: Access | undefined
   #permissions: PermissionCache | undefined
@@ -102,6 +107,7 @@ export class ClientScope implements Expiring {
     this.#entry = entry
     this.#client = client
     this.#quota = entry.kind === 'deferred' ? undefined : deps.quota
+    this.#refused = entry.kind === 'deferred' ? undefined : deps.publisher.refusedTopics
     this.#accounts = this.#quota?.openAccounts(access && `${entry.name} ${access.principal.userName ?? ''}`)
     this.#flow = new FlowControl(deps, client, this.#accounts)
     this.#access = access
@@ -204,6 +210,7 @@ export class ClientScope implements Expiring {
   /** Applies the ACL, the size limit, the schema and the quotas. `delayedName` is the '$delayed/…' name of a delayed publish. */
   admit(target: Shard, draft: Draft, delayedName?: string): Verdict {
     if (this.#access?.mayPublish(target.topic, draft.qos, draft.retain, delayedName) === false) return this.#deny(target, draft)
+    if (this.#refused?.hasAny === true && this.#isRefused(target, draft)) return 'unavailable'
     const isPlain = !draft.retain && delayedName === undefined && this.#quota?.storage.isFull !== true
     return isPlain ? this.validate(target, draft) : this.#admitWithQuotas(target, draft, delayedName)
   }
@@ -235,8 +242,9 @@ export class ClientScope implements Expiring {
     return this.#validate(target, draft, draft.isAcknowledged ? target.guard?.forAcknowledged : target.guard)
   }
 
-  /** `validate` for a message that is addressed to several topics. Each schema runs once, and the first refusal counts. */
+  /** `validate` for a message that is addressed to several topics, and stored in the first. Each schema runs once, and the first refusal counts. */
   validateAll(targets: readonly Shard[], draft: Draft): PayloadVerdict {
+    if (this.#refused?.hasAny === true && this.#isRefused(targets[0] as Shard, draft)) return 'unavailable'
     const applied = new Set<PayloadGuard | undefined>()
     for (const target of targets) {
       const verdict = applied.has(target.guard) ? 'accept' : this.validate(target, draft)
@@ -251,9 +259,14 @@ export class ClientScope implements Expiring {
     return this.#entry.payloadBytesMax > 0 || target.guard !== undefined
   }
 
-  /** Why the topic's schema refuses messages for now, for a caller that holds them back or answers before they are validated. */
+  /** Why the topic refuses messages for now, for a caller that holds them back or answers before they are validated. */
   obstacleTo(topic: string): string | undefined {
-    return this.target(topic).guard?.obstacle
+    return this.#refused?.has(topic, false) === true ? UNREAD_FILLS_DISK : this.target(topic).guard?.obstacle
+  }
+
+  /** Whether the partitions of a Kafka topic may store nothing more for now. */
+  refusesPartitions(topic: string): boolean {
+    return this.#refused?.has(topic, true) === true
   }
 
   /** The part of `validate` that also applies to a message without a topic. Returns the problem, if any. */
@@ -457,6 +470,14 @@ export class ClientScope implements Expiring {
 
   #closeAccounts(): void {
     if (this.#accounts !== undefined) for (const account of Object.values(this.#accounts)) account.close()
+  }
+
+  #isRefused(target: Shard, draft: Draft): boolean {
+    if (this.#refused?.has(target.topic, false) !== true || !takesStorage(target, draft)) return false
+    draft.problem = UNREAD_FILLS_DISK
+    this.#deps.limits.disk_free.add(1)
+    this.logRefusal(`a message is refused: ${UNREAD_FILLS_DISK}`, target.topic)
+    return true
   }
 
   #refuseAsFull({ topic }: Shard, draft: Draft): Verdict {

@@ -12,7 +12,7 @@ export const NOUNS_BY_TASK: ReadonlyMap<string, readonly string[]> = new Map(
     RocketMQ: 'rocketmq-topics rocketmq-groups',
     Pipelines: 'connectors links schemas',
     Access: 'access users acl-rules anonymous bans tenants operators api-keys sso-sessions audit',
-    Storage: 'topic-settings changes message-logs archive backup backups trial',
+    Storage: 'topic-settings changes unread message-logs archive backup backups trial',
     Cluster: 'nodes config cluster locate raft-groups replica-moves',
   }).map(([task, nouns]) => [task, nouns.split(' ')]),
 )

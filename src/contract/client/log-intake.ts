@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What publishers need to know about an external log, whose appends first wait for an upload.
+// What publishers need to know before they append: which topics are refused, and whether an external log's uploads keep up.
 import type { LogId } from './engine-client.ts'
 
 /** Shared by all logs of one archive, on one broker. */
@@ -12,7 +12,15 @@ export interface LogIntake {
   beforeUpload(submit: () => void): void
 }
 
+/** The topics that may store nothing more for now, because their unread messages fill a disk. */
+export interface RefusedTopics {
+  readonly hasAny: boolean
+  /** `isPartitioned`: the message would go to the partitions of a Kafka topic. */
+  has(topic: string, isPartitioned: boolean): boolean
+}
+
 export interface LogIntakes {
+  readonly refusedTopics?: RefusedTopics
   /** Undefined for a log that stores its payloads itself. The answer follows the topic settings, so callers must not keep it for long. */
   intakeOf?(log: LogId): LogIntake | undefined
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A tenant's `stored_bytes` as a limit on its topics (D-2712).
+// A tenant's `stored_bytes` as a limit on its topics.
 import type { Tenant } from '../client/tenant-directory.ts'
 
 export interface StorageQuota {

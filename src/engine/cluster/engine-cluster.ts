@@ -348,7 +348,15 @@ export class EngineCluster {
     return blockingVoters(node, voters)
   }
 
-  /** Asked by a replica that is short of space itself. Older versions drop unread messages on their own, so they count as short. */
+  /** The other nodes that refuse topics. */
+  refusingPeers(): readonly { readonly refused: DiskPressure['refused']; readonly isUp: boolean }[] {
+    return this.#options.others().flatMap((node) => {
+      const { refused = [] } = this.#options.diskPressureOf(node) ?? {}
+      return refused.length === 0 ? [] : { refused, isUp: this.forwarding.isResponsive(node) }
+    })
+  }
+
+  /** Asked by a replica that is short of space itself. */
   isQuorumShortOfSpace(log: LogId): boolean {
     const { node, diskPressureOf } = this.#options
     const voters = this.#groups.get(log)?.status().conf.voters ?? []

@@ -25,12 +25,14 @@ export interface ListenerDeps {
   readonly views: () => TenantViews
   readonly partitions: CommitListener
   readonly growth: LogGrowth
+  /** Told the size of each batch that a local replica applies. */
+  readonly onStored: (bytes: number) => void
   readonly table: () => LogTable
   /** Undefined on a standalone node. */
   readonly cluster: (() => EngineCluster) | undefined
 }
 
-export function createCommitListeners({ views, partitions, growth, table, cluster }: ListenerDeps): CommitListeners {
+export function createCommitListeners({ views, partitions, growth, onStored, table, cluster }: ListenerDeps): CommitListeners {
   const local: Required<FeedListener> = {
     onCommitted: (log, batch, writer, heldFrom) => {
       const description = table().describe(log)
@@ -53,6 +55,7 @@ export function createCommitListeners({ views, partitions, growth, table, cluste
   const stored: CommitListener = {
     onCommitted: (log, batch, writer, heldFrom) => {
       partitions.onCommitted(log, batch)
+      onStored(batch.bytes.length)
       cluster?.().feedServer.onGrown(log)
       if (cluster === undefined || table().remote(log) === undefined) local.onCommitted(log, batch, writer, heldFrom)
     },

@@ -16,6 +16,7 @@ import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { tenantOf } from '../log/tenant-name.ts'
 import { purgersOf } from '../maintenance/create-space-reclaimer.ts'
+import type { NodeUnread } from '../maintenance/create-unread.ts'
 import type { Maintenance } from '../maintenance/maintenance.ts'
 import type { RetentionPlans } from '../maintenance/retention-plans.ts'
 import type { SpaceReclaimer } from '../maintenance/space-reclaimer.ts'
@@ -28,6 +29,7 @@ export interface LifecycleDeps {
   readonly create: LogLifecycle['create']
   readonly maintenance: Maintenance
   readonly retention: RetentionPlans
+  readonly unread: NodeUnread
   readonly partitions: PartitionRegistry
   readonly sharedPartitions: () => SharedPartitions
   readonly queueLogs: QueueLogs
@@ -112,7 +114,10 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
         maintenance.add(machine, undefined, () => retention.topicLimitsOf(tenant))
       }
       if (machine.stored !== undefined)
-        diskSpace?.add({ purgers: purgersOf([machine], metricsOf), ...(files && { segments: files }) }, topic === undefined)
+        diskSpace?.add(
+          { purgers: purgersOf([machine], metricsOf, lifecycleDeps.unread), ...(files && { segments: files }) },
+          topic === undefined,
+        )
     },
     removed: (log) => {
       viewOf(log)?.feed.shares.exclude(log)

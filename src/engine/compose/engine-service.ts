@@ -11,9 +11,10 @@ import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
-import type { EngineClient, LogDescription, LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { AppendOutcome, EngineClient, LogDescription, LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { PackedFormat } from '#contract/client/partition-client'
 import { STAMP_BYTES } from '#contract/record/external-record'
+import type { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { Placements, planOf } from '#contract/topic/placement'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
@@ -48,6 +49,7 @@ import { tenantOf } from '../log/tenant-name.ts'
 import { stripeHash } from '../log/topic/topic-hash.ts'
 import { AppendGate } from '../maintenance/append-gate.ts'
 import { createSpaceReclaimer } from '../maintenance/create-space-reclaimer.ts'
+import { createUnread, type NodeUnread } from '../maintenance/create-unread.ts'
 import { Maintenance } from '../maintenance/maintenance.ts'
 import { RepeatedRemovals } from '../maintenance/repeated-removals.ts'
 import { ReplicaReconciler } from '../maintenance/replica-reconciler.ts'
@@ -65,7 +67,7 @@ import { awaitRetained, awaitRetainedForPeer, LogReader } from '../read/log-read
 import { ResolvingReader } from '../read/resolving-reader.ts'
 import { TrialPayloads } from '../read/trial-payloads.ts'
 import { StripeSplits } from '../split/stripe-splits.ts'
-import { holdSourcesOf } from '../tenant/hold-sources.ts'
+import { RefusalTracker } from '../tenant/refusal-tracker.ts'
 import { StorageQuotas, type TenantStorage } from '../tenant/storage-quotas.ts'
 import { StoredBytes } from '../tenant/stored-bytes.ts'
 import type { MessagingEngine, TenantEngine } from '../tenant/tenant-engine.ts'
@@ -73,6 +75,7 @@ import { eraseLogs } from '../tenant/tenant-erasure.ts'
 import { TenantViews } from '../tenant/tenant-views.ts'
 import { defineLifetimeQuery } from '../tenant/topic-lifetimes.ts'
 import { defineTopicQueries } from '../topic/topic-list.ts'
+import type { UnreadMonitor } from '../unread/unread-monitor.ts'
 import { type CommitListeners, createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createDynamicLogs } from './create-dynamic-logs.ts'
@@ -123,6 +126,11 @@ export class EngineService implements Component {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Undefined if disk space is not monitored. */
   readonly #diskSpace: SpaceReclaimer | undefined
+  readonly unreadMonitor: UnreadMonitor | undefined
+  /** Called when `diskPressure.refused` may have changed. */
+  onDiskPressure = (): void => {}
+  readonly #unread: NodeUnread
+  readonly #refusals: RefusalTracker
   readonly #gate = new AppendGate()
   /** Undefined on a standalone node. */
   readonly #cluster: EngineCluster | undefined
@@ -154,22 +162,26 @@ export class EngineService implements Component {
     this.payloads = new PayloadResolver({ ...ports, logger }, this.externalStores)
     this.#unpacker = new Unpacker(ports.clock)
     this.#replicaCounts = cluster?.replicas
-    this.#partitionRegistry = new PartitionRegistry(ports.kv, (tenant) => this.#retention.of(tenant).resolver)
+    this.#unread = this.#createUnread(logger)
+    this.#refusals = this.#createRefusalTracker()
+    this.#partitionRegistry = new PartitionRegistry(ports.kv, (tenant) => this.#retention.of(tenant).resolver, this.#unread.runsOf)
     const listeners = this.#createListeners(cluster !== undefined)
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
-    const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
-    this.#metricsOf = metricsOf
+    this.#metricsOf = (storage) => shares[storage].metrics
     const { table, create } = this.#createTable((log) => stripeDepsOf(shares, log, listeners.inMemory))
     this.#table = table
     this.#retentionIntervalMs = options.retentionIntervalMs
-    const holds = holdSourcesOf(this.#table, () => this.#views)
-    this.#retention = new RetentionPlans(options.topics, { ...holds, clock: ports.clock, metricsOf }, segments)
+    this.#retention = new RetentionPlans(
+      options.topics,
+      { clock: ports.clock, metricsOf: this.#metricsOf, unreadOf: this.#unread.runsOf },
+      segments,
+    )
     this.#maintenance = this.#createMaintenance(logger)
     this.#bytes = new StoredBytes(this.#table)
     this.#quotas = this.#createQuotas()
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
     this.removals = this.#createRemovals()
-    const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
+    const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf: this.#metricsOf }
     const archiving = {
       ...wiring,
       payloads: this.payloads,
@@ -178,7 +190,9 @@ export class EngineService implements Component {
       logs: () => this.#dynamicLogs,
     }
     this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
-    this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
+    const disk = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
+    this.#diskSpace = disk?.reclaimer
+    this.unreadMonitor = disk?.monitor
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches, listeners.remote)
     if (cluster !== undefined && this.#cluster !== undefined && options.keepsRecords)
@@ -228,6 +242,8 @@ export class EngineService implements Component {
   async start(): Promise<void> {
     await Promise.all(this.#unreplicated(this.#table.all).map((stripe) => stripe.whenLeading()))
     this.#cluster?.start()
+    this.#cluster?.routes.watch((log) => log === undefined && this.#refusals.update())
+    this.#refusals.update()
     await this.splits.load()
     await this.#dynamicLogs.start()
     this.splits.start()
@@ -253,7 +269,9 @@ export class EngineService implements Component {
     this.#cluster?.stop()
     for (const stripe of this.#table.all) stripe.stop()
     this.#openGate()
-    await this.#diskSpace?.stop()
+    this.#refusals.stop()
+    this.#unread.surveys.stop()
+    await Promise.all([this.unreadMonitor?.stop(), this.#diskSpace?.stop()])
     await this.#sharedPartitions.stop()
     await this.queueLogs.stop()
     await this.archives?.stop()
@@ -276,7 +294,9 @@ export class EngineService implements Component {
 
   /** Opens the view of a tenant other than the default one. Close it before opening the tenant's next view. */
   openTenant(tenant: TenantId): TenantEngine {
-    return this.#views.open(tenant)
+    const view = this.#views.open(tenant)
+    this.#refusals.update()
+    return view
   }
 
   /**
@@ -296,7 +316,7 @@ export class EngineService implements Component {
     return this.#table.holdsQueues(log)
   }
 
-  /** Call about once a second while tenants exist. The low-disk purger drops no unread message of a tenant that was never reported. */
+  /** Call about once a second while tenants exist. The low-disk purger drops no wanted message of a tenant that was never reported. */
   setTenantStorage(limits: ReadonlyMap<TenantId, TenantStorage>): void {
     this.#quotas.set(limits)
   }
@@ -353,9 +373,17 @@ export class EngineService implements Component {
     alarms.report('blocked_readers', summarize([...this.#reader.warnings(), ...this.#maintenance.blockedWarnings()]))
   }
 
+  async rollbackRisks(): Promise<readonly string[]> {
+    const isOverdue = ({ machine: { stored } }: Stripe): boolean =>
+      stored !== undefined && (stored.prefix.unreadBytes > 0 || stored.prefix.isFollowedByUnread)
+    const hasAny = this.#table.all.some(isOverdue) || this.unreadMonitor?.alarmingReaders !== undefined
+    return hasAny ? ['retention and low disk space delete the unread messages that robustmq ctl unread list shows'] : []
+  }
+
   /** What the other nodes must know about this node's disk. */
   get diskPressure(): DiskPressure {
-    return { isShort: this.#diskSpace?.isShort === true, blocksQueues: this.#diskSpace?.queueBudget.reason !== undefined }
+    const blocksQueues = this.#diskSpace?.queueBudget.reason !== undefined
+    return { isShort: this.#diskSpace?.isShort === true, blocksQueues, refused: this.unreadMonitor?.refused ?? [] }
   }
 
   /** The disk space of all logs' indexes. */
@@ -450,6 +478,7 @@ export class EngineService implements Component {
     this.splits.appends.abandon(isAffected)
     this.#cluster?.abandonAppends(isAffected)
     this.#gate.abandon(isAffected)
+    for (const { walExit } of this.#partitionRegistry.all()) walExit?.gate.abandon(isAffected)
     this.#sharedPartitions.abandonAppends(isAffected)
     this.#dynamicLogs.abandonAppends?.(isAffected)
   }
@@ -462,12 +491,21 @@ export class EngineService implements Component {
       if (remote !== undefined) this.#cluster?.appendRemotely(remote.log, batch, done)
       else if (!this.#dynamicLogs.wait(log, batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason: 'removed' }))
     } else if (stripe.machine.storage === 'memory') stripe.append(batch, done)
-    else if (this.#gate.isPaused) this.#gate.enqueue(log, batch, done)
-    else {
-      this.#diskSpace?.onAppend(batch.bytes.length)
-      if (this.#cluster === undefined) stripe.append(batch, done)
-      else this.#cluster.append(stripe.machine.log, batch, done)
+    else this.#appendToDisk(stripe, log, batch, done)
+  }
+
+  #appendToDisk(stripe: Stripe, log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
+    const exit = batch.hasPacked ? this.#partitionRegistry.walExitOf(stripe.machine.log) : undefined
+    // The partition's gate comes first, so that no later batch overtakes those that wait there.
+    const gate = exit?.gate.isPaused === true ? exit.gate : this.#gate
+    if (gate.isPaused) {
+      gate.enqueue(log, batch, done)
+      return
     }
+    this.#diskSpace?.onAppend(batch.bytes.length)
+    if (this.#cluster === undefined) stripe.append(batch, done)
+    else this.#cluster.append(stripe.machine.log, batch, done)
+    exit?.onAppended(batch, this.#appendToLog)
   }
 
   /** The local replicas, except those of logs still being created. */
@@ -498,6 +536,7 @@ export class EngineService implements Component {
       views: () => this.#views,
       partitions: this.#partitionRegistry,
       growth: this.#growth,
+      onStored: (bytes) => this.unreadMonitor?.onStored(bytes),
       table: () => this.#table,
       cluster: isClustered ? () => must(this.#cluster, 'nothing is committed during construction') : undefined,
     })
@@ -505,7 +544,8 @@ export class EngineService implements Component {
 
   #createMaintenance(logger: Logger): Maintenance {
     const { scrubbed, topicCacheBytes } = this.#options
-    const maintenance = new Maintenance(this.#retention, { ...this.#ports, logger }, this.#metricsOf, scrubbed, topicCacheBytes)
+    const ports = { ...this.#ports, logger }
+    const maintenance = new Maintenance(this.#retention, ports, this.#metricsOf, scrubbed, topicCacheBytes, this.#unread.surveys)
     for (const { machine } of this.#table.all) {
       this.#retention.of(DEFAULT_TENANT).addStripe(machine)
       maintenance.add(machine, undefined, () => this.#retention.topicLimitsOf(DEFAULT_TENANT))
@@ -560,7 +600,13 @@ export class EngineService implements Component {
         },
         setTopics: (tenant, topics) => this.#setTopics(tenant, topics),
         // Nothing is purged before the default tenant's holds are known.
-        onHoldSource: (tenant) => tenant === DEFAULT_TENANT && this.#diskSpace?.start(),
+        onHoldSource: (tenant) => {
+          if (tenant !== DEFAULT_TENANT) return
+          this.unreadMonitor?.start()
+          this.#diskSpace?.start()
+        },
+        unreadBacklogs: async () => (await this.unreadMonitor?.readers()) ?? [],
+        expectReader: (tenant, filter) => this.#unread.surveys.expectReader(tenant, filter),
         onClosed: (tenant) => this.#forgetIfUnused(tenant),
         isStopping: () => this.#stopping,
       },
@@ -600,6 +646,7 @@ export class EngineService implements Component {
         create,
         maintenance: this.#maintenance,
         retention: this.#retention,
+        unread: this.#unread,
         partitions: this.#partitionRegistry,
         sharedPartitions: () => this.#sharedPartitions,
         queueLogs: this.queueLogs,
@@ -647,6 +694,7 @@ export class EngineService implements Component {
         growth: this.#growth,
         queries,
         policyOf: (tenant, partition) => this.#partitionRegistry.policyFor(tenant, partition),
+        survey: (tenant) => this.#unread.surveys.refresh(tenant),
         logCount: () => this.#table.routes.count,
         isPaused: () => this.#gate.isPaused,
         onAppend: (bytes) => this.#diskSpace?.onAppend(bytes),
@@ -702,19 +750,45 @@ export class EngineService implements Component {
     return new QueueLogs(this.#ports, { ...deps, logs: () => this.#dynamicLogs })
   }
 
-  #createSpaceReclaimer(options: DiskSpaceOptions, logger: Logger, segments: SegmentStore): SpaceReclaimer {
+  #createSpaceReclaimer(options: DiskSpaceOptions, logger: Logger, segments: SegmentStore) {
     return createSpaceReclaimer({ ...this.#ports, logger }, options, {
       table: this.#table,
       cluster: () => this.#cluster,
       maintenance: this.#maintenance,
       segments,
       metricsOf: this.#metricsOf,
-      ...holdSourcesOf(this.#table, () => this.#views),
+      unread: this.#unread,
+      partitions: () => this.#partitionRegistry.keptSizes(),
+      onPressure: () => {
+        this.#refusals.update()
+        this.onDiskPressure()
+      },
       excessBytes: () => this.#quotas.excessBytes(),
       relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
       queueUsage: () => this.queueLogs.usage,
       pause: () => this.#gate.pause(),
       resume: () => this.#openGate(),
+    })
+  }
+
+  #createUnread(logger: Logger): NodeUnread {
+    return createUnread(
+      { ...this.#ports, logger },
+      {
+        table: () => this.#table,
+        sourceOf: (tenant) => this.#views.get(tenant)?.holdSource,
+        settingsOf: (tenant) => this.#retention.of(tenant).resolver,
+        monitor: () => this.unreadMonitor,
+      },
+    )
+  }
+
+  #createRefusalTracker(): RefusalTracker {
+    return new RefusalTracker({
+      clock: this.#ports.clock,
+      own: () => this.diskPressure.refused,
+      peers: () => this.#cluster?.refusingPeers() ?? [],
+      views: () => this.#views.all(),
     })
   }
 

@@ -16,6 +16,7 @@ import { NO_LIMITS, type TopicLimits, TopicRetention } from '../log/maintenance/
 import { type BlockedReader, BlockedReaders } from '../log/read/blocked-readers.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import type { HoldSurveys } from '../unread/hold-surveys.ts'
 import { type IndexSizePorts, IndexSizes } from './index-sizes.ts'
 import { PrefixProblems } from './prefix-problems.ts'
 
@@ -48,6 +49,7 @@ export class Maintenance {
   readonly scrubber: Scrubber
   readonly indexSizes: IndexSizes
   readonly #stripes: RetentionRound
+  readonly #surveys: Pick<HoldSurveys, 'serveRequests'>
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Stored logs only. */
   readonly #logs = new Map<LogId, MaintainedLog>()
@@ -66,7 +68,9 @@ export class Maintenance {
     metricsOf: (storage: StorageType) => StripeMetrics,
     targets: ScrubTargets,
     topicCacheBytes: number,
+    surveys: Pick<HoldSurveys, 'serveRequests'>,
   ) {
+    this.#surveys = surveys
     this.#ledgers = new LedgerCache(topicCacheBytes)
     this.#stripes = stripes
     this.#metricsOf = metricsOf
@@ -122,15 +126,27 @@ export class Maintenance {
   }
 
   /** Runs retention on all logs. `copies` first evicts archived records. */
-  retain(nowMs: number, copies?: RetentionRound): Promise<void> {
-    return this.runExclusive(async () => {
+  async retain(nowMs: number, copies?: RetentionRound): Promise<void> {
+    await this.runExclusive(async () => {
       await copies?.run(nowMs, this.isStopping)
       await this.#retain([...this.#logs.values()], this.#stripes, nowMs)
     })
+    await this.#retainSurveyed(this.#stripes, nowMs)
   }
 
   /** Runs retention on some logs. `stripes` covers those that have no round of their own. */
   async retainOnly(logs: readonly LogId[], stripes: RetentionRound, nowMs: number): Promise<void> {
+    await this.#retainLogs(logs, stripes, nowMs)
+    await this.#retainSurveyed(stripes, nowMs)
+  }
+
+  /** Continues in the logs that have stopped at records whose readers they did not know. */
+  async #retainSurveyed(stripes: RetentionRound, nowMs: number): Promise<void> {
+    const logs = await this.#surveys.serveRequests()
+    if (logs.length > 0) await this.#retainLogs(logs, stripes, nowMs)
+  }
+
+  async #retainLogs(logs: readonly LogId[], stripes: RetentionRound, nowMs: number): Promise<void> {
     const maintained = (): readonly MaintainedLog[] => logs.flatMap((log) => this.#logs.get(log) ?? [])
     await this.step(() => this.#retain(maintained(), stripes, nowMs))
   }

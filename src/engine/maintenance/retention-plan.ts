@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gives one tenant's logs the limits that its resolver states. Its stripes share the cluster's limits, and a dedicated log has its topic's.
+// The cluster's limits are defaults, and so spare the records that durable readers are owed.
 
 import type { Mutable } from '#base/mutable'
+import type { Clock } from '#base/port/clock'
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import type { TenantId } from '#contract/record/tenant'
-import { type Limit, NO_LIMIT, zeroIfNone } from '#contract/topic/limit'
+import { type Limit, zeroIfNone } from '#contract/topic/limit'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
-import { dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
+import { bytesOfPart, dropOldest, type LogPart, OldestRecords } from '../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits, UNLIMITED } from '../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { budgetOfFiles, budgetOfLogs, type SizeBudget } from '../log/maintenance/size-budget.ts'
 import { NO_LIMITS, type TopicLimits } from '../log/maintenance/topic-retention.ts'
+import type { UnreadRuns } from '../log/maintenance/unread-runs.ts'
 import type { KeptPrefix, TopicAges } from '../log/store/kept-prefix.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
-import { ConsumedTrimming, type LimitedLogs, type TrimmingDeps } from './consumed-trimming.ts'
 import type { RetentionRound } from './maintenance.ts'
 
-/** Relocating long-lived records may be slower than publishers are, and must not keep low-disk purging waiting for ever. */
+/** Relocating records may be slower than publishers are, and must not keep low-disk purging waiting for ever. */
 const RELOCATION_MS_MAX = 30_000
 
 /** Updated in place; each retention round reads the current values. */
@@ -25,26 +26,28 @@ interface DedicatedLimits extends Mutable<RetentionLimits> {
   readonly topic: string
   readonly machine: StripeMachine
   readonly files: SegmentStore | undefined
-  /** Replaces `maxBytes` if only consumed records may go. */
-  consumedBytes?: number | undefined
+}
+
+export interface RetentionDeps {
+  readonly clock: Pick<Clock, 'monotonic'>
+  readonly metricsOf: (storage: StorageType) => StripeMetrics
+  readonly unreadOf: (machine: StripeMachine) => UnreadRuns
 }
 
 export class RetentionPlan implements RetentionRound {
   /** Size limits then act on records instead of whole files, because a full tenant never finishes its current file. */
   hasExactSizes = false
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
-  readonly #clock: TrimmingDeps['clock']
-  readonly #trimming: ConsumedTrimming
+  readonly #clock: RetentionDeps['clock']
+  readonly #unreadOf: RetentionDeps['unreadOf']
   #resolver: TopicResolver | undefined
   /** The byte limit covers all stripes of a storage type together. */
   #cluster = UNLIMITED
-  /** The byte limit of the stripes removes only consumed records. */
-  #keepsUnread = false
   #topics = NO_LIMITS
   #ages: TopicAges | undefined
   readonly #prefixes = new Map<LogId, { readonly machine: StripeMachine; readonly prefix: KeptPrefix; readonly records: OldestRecords }>()
   /** The limits of each stripe. Their size is limited jointly instead. */
-  readonly #ofStripe: Mutable<RetentionLimits> = { ...UNLIMITED }
+  readonly #ofStripe: Record<'rocksdb' | 'segment', Mutable<RetentionLimits>> = { rocksdb: { ...UNLIMITED }, segment: { ...UNLIMITED } }
   readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
   readonly #rocksdbStripes = new Map<LogId, { readonly machine: StripeMachine; readonly records: OldestRecords }>()
   /** Undefined unless the segment stripes share their files. */
@@ -58,10 +61,10 @@ export class RetentionPlan implements RetentionRound {
   readonly #dedicated = new Map<LogId, DedicatedLimits>()
 
   /** Nothing is removed before `setTopics`. */
-  constructor(tenant: TenantId, deps: TrimmingDeps, segments?: SegmentStore) {
+  constructor(deps: RetentionDeps, segments?: SegmentStore) {
     this.#metricsOf = deps.metricsOf
     this.#clock = deps.clock
-    this.#trimming = new ConsumedTrimming(tenant, deps)
+    this.#unreadOf = deps.unreadOf
     this.#segments = segments
     this.#sharedFiles = segments && new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)
   }
@@ -85,21 +88,19 @@ export class RetentionPlan implements RetentionRound {
     if (resolver === this.#resolver) return
     this.#resolver = resolver
     this.#cluster = limitsOf(resolver.sharedLimit('maxAge'), resolver.sharedLimit('maxBytes'))
-    this.#keepsUnread = resolver.unreadQuota() !== undefined
     this.#topics = topicLimitsOf(resolver)
     this.#ages = topicAgesOf(resolver)
     for (const { prefix } of this.#prefixes.values()) prefix.ages = this.#ages
-    this.#ofStripe.maxAgeMs = this.#cluster.maxAgeMs
+    this.#ofStripe.rocksdb.maxAgeMs = this.#ofStripe.segment.maxAgeMs = this.#cluster.maxAgeMs
     for (const limits of this.#dedicated.values()) this.#resolve(limits)
   }
 
   /** One round for all stripes. */
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
-    if (this.#keepsUnread) await this.#trimming.run(this.#trimmedLogs(), stopped)
-    else this.#trimming.clear()
+    for (const type of ['rocksdb', 'segment'] as const) this.#ofStripe[type].isOversized = this.#isOversized(type)
     for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
     await this.#limitSize([...this.#rocksdbStripes.values()], stopped)
-    const untilMs = this.#ages?.hasLongLived ? this.#clock.monotonic() + RELOCATION_MS_MAX : Number.POSITIVE_INFINITY
+    const untilMs = this.#clock.monotonic() + RELOCATION_MS_MAX
     await this.#sharedFiles?.run(nowMs, () => stopped() || this.#clock.monotonic() > untilMs)
     const stripes = [...this.#ownFiles.values()]
     await this.#limitSize(stripes, stopped)
@@ -111,10 +112,18 @@ export class RetentionPlan implements RetentionRound {
     }
   }
 
+  /** Counts the kept prefixes too, whose unread records are the oldest. */
+  #isOversized(storage: StorageType): boolean {
+    const machines = this.#stripesOf(storage)
+    const sumOf = (part: LogPart): number => machines.reduce((sum, machine) => sum + bytesOfPart(machine, part), 0)
+    const fileBytes = storage === 'segment' ? (this.#segments?.pressure().bytes ?? 0) : 0
+    return this.#cluster.maxBytes > 0 && sumOf('all') + Math.max(0, fileBytes - sumOf('rest')) > this.#cluster.maxBytes
+  }
+
   async #limitSize(parts: readonly { readonly records: OldestRecords }[], stopped: () => boolean): Promise<void> {
     const logs = parts.map(({ records }) => records)
     const { maxBytes } = this.#cluster
-    if (maxBytes > 0 && !this.#keepsUnread) await dropOldest(logs, logs.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes, stopped)
+    if (maxBytes > 0) await dropOldest(logs, logs.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes, stopped)
   }
 
   /** Adds a stripe, which shares the limits of its storage type. `files` are its own, if it has any. */
@@ -122,16 +131,17 @@ export class RetentionPlan implements RetentionRound {
     const { log, storage } = machine
     if (storage === 'memory' || machine.stored === undefined) return
     const metrics = this.#metricsOf(storage)
-    const retention = new Retention(machine, this.#ofStripe, metrics)
+    const unread = this.#unreadOf(machine)
+    const retention = new Retention(machine, this.#ofStripe[storage], metrics, unread)
     const { prefix } = machine.stored
     prefix.ages = this.#ages
-    this.#prefixes.set(log, { machine, prefix, records: new OldestRecords(machine, metrics, 'prefix') })
+    this.#prefixes.set(log, { machine, prefix, records: new OldestRecords(machine, metrics, 'prefix', unread) })
     if (files === undefined) this.#stripes[storage].set(log, retention)
     else {
       const round = new SegmentRetention(files, new Map([[log, retention]]), () => 0)
-      this.#ownFiles.set(log, { machine, records: new OldestRecords(machine, metrics, 'rest'), round })
+      this.#ownFiles.set(log, { machine, records: new OldestRecords(machine, metrics, 'rest', unread), round })
     }
-    if (storage === 'rocksdb') this.#rocksdbStripes.set(log, { machine, records: new OldestRecords(machine, metrics, 'rest') })
+    if (storage === 'rocksdb') this.#rocksdbStripes.set(log, { machine, records: new OldestRecords(machine, metrics, 'rest', unread) })
   }
 
   /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
@@ -140,7 +150,8 @@ export class RetentionPlan implements RetentionRound {
     const limits: DedicatedLimits = { topic, machine, files: segments, ...UNLIMITED }
     this.#dedicated.set(machine.log, limits)
     this.#resolve(limits)
-    if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
+    const [metrics, unread] = [this.#metricsOf(machine.storage), this.#unreadOf(machine)]
+    if (segments === undefined) return new Retention(machine, limits, metrics, unread)
     const recordBytesMax = (): number => (this.hasExactSizes ? limits.maxBytes : 0)
     const byRecord = {
       get maxAgeMs() {
@@ -149,8 +160,11 @@ export class RetentionPlan implements RetentionRound {
       get maxBytes() {
         return recordBytesMax()
       },
+      get hasOwnSize() {
+        return limits.hasOwnSize === true
+      },
     }
-    const retention = new Retention(machine, byRecord, this.#metricsOf(machine.storage))
+    const retention = new Retention(machine, byRecord, metrics, unread)
     return new SegmentRetention(segments, new Map([[machine.log, retention]]), () => limits.maxBytes)
   }
 
@@ -166,15 +180,14 @@ export class RetentionPlan implements RetentionRound {
   /** For reports. */
   limitsOf({ log, storage }: StripeMachine): RetentionLimits {
     const dedicated = this.#dedicated.get(log)
-    if (dedicated !== undefined)
-      return { maxAgeMs: dedicated.maxAgeMs, maxBytes: zeroIfNone(dedicated.consumedBytes ?? dedicated.maxBytes) }
+    if (dedicated !== undefined) return { maxAgeMs: dedicated.maxAgeMs, maxBytes: dedicated.maxBytes }
     return storage === 'memory' ? UNLIMITED : this.#cluster
   }
 
   /** The size limit that a stripe is under, with the stripes that share it. The `budgetOf` methods return undefined without a limit. */
   async budgetOfStripes(machine: StripeMachine): Promise<SizeBudget | undefined> {
     const { maxBytes } = this.#cluster
-    if (maxBytes === 0 || this.#keepsUnread) return undefined
+    if (maxBytes === 0) return undefined
     if (machine.storage === 'rocksdb') return await budgetOfLogs(this.#stripesOf('rocksdb'), 'rest', maxBytes)
     const sharing = this.#ownFiles.has(machine.log) ? this.#ownFiles : this.#stripes.segment
     const machines = this.#stripesOf('segment').filter(({ log }) => sharing.has(log))
@@ -184,7 +197,7 @@ export class RetentionPlan implements RetentionRound {
 
   async budgetOfPrefixes(storage: StorageType): Promise<SizeBudget | undefined> {
     const { maxBytes } = this.#cluster
-    return maxBytes === 0 || this.#keepsUnread ? undefined : await budgetOfLogs(this.#stripesOf(storage), 'prefix', maxBytes)
+    return maxBytes === 0 ? undefined : await budgetOfLogs(this.#stripesOf(storage), 'prefix', maxBytes)
   }
 
   async budgetOfDedicated(log: LogId): Promise<SizeBudget | undefined> {
@@ -202,19 +215,7 @@ export class RetentionPlan implements RetentionRound {
     const [resolver, { topic }] = [this.#resolver, limits]
     if (resolver === undefined) return
     const size = resolver.localSize(topic, 'independent')
-    limits.consumedBytes = resolver.unreadQuota(topic) && size.value
-    Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), limits.consumedBytes === undefined ? size : NO_LIMIT))
-  }
-
-  #trimmedLogs(): readonly LimitedLogs[] {
-    const stripes = [this.#rocksdbStripes, this.#ownFiles].map((logs) => [...logs.values()].map(({ machine }) => machine))
-    return [
-      ...stripes.map((machines) => ({ machines, maxBytes: this.#cluster.maxBytes || NO_LIMIT.value })),
-      ...Array.from(this.#dedicated.values(), ({ machine, consumedBytes = NO_LIMIT.value }) => ({
-        machines: [machine],
-        maxBytes: consumedBytes,
-      })),
-    ]
+    Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), size), { hasOwnSize: size.source.kind !== 'default' })
   }
 }
 
@@ -223,14 +224,17 @@ const limitsOf = (age: Limit, size: Limit): RetentionLimits => ({ maxAgeMs: zero
 function topicAgesOf(resolver: TopicResolver): TopicAges {
   const defaultMs = resolver.sharedLimit('maxAge').value
   const defaults = [resolver, ...resolver.holds].map(({ policy }) => policy.inputs.defaults.maxAge)
+  const dropsOldest = resolver.policy.inputs.quota?.mode === 'drop-oldest'
+  const isSpared = (region: string): boolean =>
+    resolver.isLongLived(region) ||
+    (!dropsOldest && !Number.isFinite(Math.min(resolver.unreadAge(region, 'shared').value, resolver.size(region, 'shared').value)))
   return {
     defaultMs,
     hasLongLived: [...resolver.valuesOf('maxAge'), ...defaults].some((ageMs) => ageMs > defaultMs),
     allMs: [...new Set([...resolver.archivedAges(), ...resolver.valuesOf('keepLocal'), ...defaults])].sort((a, b) => b - a),
     basis: JSON.stringify([resolver.archivedAgeInputs(), defaultMs]),
     ageMs: (topic) => resolver.age(topic, 'shared').value,
-    areLongLived: ({ all, exact, wildcards }) =>
-      !all && resolver.regionsWithin([...exact, ...wildcards])?.every((region) => resolver.isLongLived(region)) === true,
+    areSpared: ({ all, exact, wildcards }) => resolver.regionsWithin(all ? ['#'] : [...exact, ...wildcards])?.every(isSpared) === true,
   }
 }
 

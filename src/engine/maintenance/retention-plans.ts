@@ -7,23 +7,22 @@ import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { NO_LIMITS, type TopicLimits } from '../log/maintenance/topic-retention.ts'
-import type { TrimmingDeps } from './consumed-trimming.ts'
 import type { RetentionRound } from './maintenance.ts'
-import { RetentionPlan } from './retention-plan.ts'
+import { type RetentionDeps, RetentionPlan } from './retention-plan.ts'
 
 export class RetentionPlans implements RetentionRound {
-  readonly #deps: TrimmingDeps
+  readonly #deps: RetentionDeps
   readonly #plans = new Map<TenantId, RetentionPlan>()
 
   /** `segments` are the files that the default tenant's stripes share. */
-  constructor(topics: TopicResolver, deps: TrimmingDeps, segments: SegmentStore) {
+  constructor(topics: TopicResolver, deps: RetentionDeps, segments: SegmentStore) {
     this.#deps = deps
-    this.#plans.set(DEFAULT_TENANT, new RetentionPlan(DEFAULT_TENANT, deps, segments))
+    this.#plans.set(DEFAULT_TENANT, new RetentionPlan(deps, segments))
     this.setTopics(DEFAULT_TENANT, topics)
   }
 
   of(tenant: TenantId): RetentionPlan {
-    const plan = this.#plans.get(tenant) ?? new RetentionPlan(tenant, this.#deps)
+    const plan = this.#plans.get(tenant) ?? new RetentionPlan(this.#deps)
     this.#plans.set(tenant, plan)
     return plan
   }

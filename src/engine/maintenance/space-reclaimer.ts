@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// Frees disk space when it runs low, by purging first the messages that every subscriber has read and then the oldest. Appends pause
-// only if purging cannot keep up.
+// Frees disk space when it runs low, by purging first the messages that no reader needs, and then the oldest of those that are only wanted:
+// by a reader that is not durable, or in a topic with `unread = "delete"`. Owed messages stay, and their publishers are refused instead
+// (unread/unread-monitor.ts). Appends pause only if purging cannot keep up.
 //
-// Unread messages give way only to logs that could be purged in turn, never to queues or other data that purging cannot reclaim
+// Wanted messages give way only to logs that could be purged in turn, never to queues or other data that purging cannot reclaim
 // (D-1621). In a cluster, most of a log's voters must be short of space (D-1622).
 //
 // Among several tenants, those over their quota or share come first, and the others lose only messages that were read (D-2365).
 
 import { poll } from '#base/async/poller'
-import { compactionHeadroom, diskLimits, purgeMargin, SPACE_AMPLIFICATION } from '#base/disk-limits'
+import { backlogBytesMin, compactionHeadroom, diskLimits, purgeMargin, relocationStep, SPACE_AMPLIFICATION } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
-import type { LogPurger, RetentionHolds } from '../log/maintenance/log-purger.ts'
+import type { LogPurger, PurgeGoal } from '../log/maintenance/log-purger.ts'
 import type { DiskState } from '../log/maintenance/queue-log-cleaner.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
-import type { HoldSources } from './hold-collector.ts'
+import { COMPACTED_FRACTION, type UnreadMonitor } from '../unread/unread-monitor.ts'
 import { QueueBudget } from './queue-budget.ts'
-import { RetentionHoldCache } from './retention-hold-cache.ts'
 
 const CHECK_MS = 1_000
 /** Check interval while appends are paused. */
@@ -32,22 +32,21 @@ const CHECK_BYTES_MIN = 4 * MIB
 const COMPACTION_BYTES_MAX = 1024 * MIB
 /** Purging aims for this multiple of the compaction headroom, so that blocked publishers are released. */
 const HEADROOM_FACTOR = 1.2
-/** Minimum fraction of the store to purge per compaction. */
-const COMPACTED_FRACTION = 1 / 8
 /**
- * Escalating purge levels. Unread records are relocated out of a file if they make up at most `movedFraction`; the last level drops
- * the rest. The first level treats long-lived topics as unread.
+ * Escalating purge levels. Wanted records are relocated out of a file if they make up at most `movedFraction`; the last level drops the
+ * rest. The first two treat long-lived topics as wanted.
  */
 const EFFORT = Object.freeze({
-  light: { movedFraction: 1 / 4, dropsHeld: false, sparesLongLived: true },
-  hard: { movedFraction: 3 / 4, dropsHeld: false },
-  last: { movedFraction: 3 / 4, dropsHeld: true },
+  light: { movedFraction: 1 / 4, movesOwed: false, dropsWanted: false, sparesLongLived: true },
+  isolating: { movedFraction: 1 / 4, movesOwed: true, dropsWanted: false, sparesLongLived: true },
+  hard: { movedFraction: 3 / 4, movesOwed: true, dropsWanted: false },
+  last: { movedFraction: 3 / 4, movesOwed: true, dropsWanted: true },
 })
 type Effort = (typeof EFFORT)[keyof typeof EFFORT]
-/** Limits on relocated bytes: per log, and as a fraction of the disk for all logs. */
+/** Limits on the relocated bytes that are only wanted: per log, and as a fraction of the disk for all logs. */
 const MOVED_BYTES_MAX = 64 * MIB
 const MOVED_PER_DISK = 1 / 4
-/** One check drops unread messages up to this multiple of the shortfall that droppable logs have caused. */
+/** One check drops wanted messages up to this multiple of the shortfall that droppable logs have caused. */
 const DROP_FACTOR_MAX = 2
 /** With their index and topic rows, small records take up to this multiple of their size. */
 const GROWTH_FACTOR_MAX = 8
@@ -78,7 +77,7 @@ export interface DiskSpaceOptions {
 
 export type Purger = Pick<LogPurger, 'oldestMs' | 'run'>
 
-/** A partition's consumers are unknown here, so all its messages count as unread. */
+/** A partition's future consumers are unknown, so all its messages count as wanted. */
 export interface PurgeablePartition {
   readonly purger: Purger
   /** Whether its messages may be dropped to free space. */
@@ -98,9 +97,11 @@ export interface PurgeGroup {
   readonly partition?: PurgeablePartition
 }
 
-export interface DiskSpaceDeps extends HoldSources {
+export interface DiskSpaceDeps {
   readonly clock: Clock
   readonly logger: Logger
+  readonly unread: () => Pick<UnreadMonitor, 'outlook' | 'assess' | 'hasten' | 'takeCompactable'>
+  readonly tenantOf: (log: LogId) => TenantId | undefined
   /** Runs work under the maintenance lock. */
   readonly runExclusive: <Result>(work: () => Promise<Result>) => Promise<Result>
   /** Bytes of the key-value store on the disk. */
@@ -109,9 +110,9 @@ export interface DiskSpaceDeps extends HoldSources {
   readonly storedBytesOf: (log: LogId) => number
   /** The size of the records, and of the files, of all local queue logs. */
   readonly queueUsage: () => { readonly storedBytes: number; readonly fileBytes: number }
-  /** Whether the log's other replicas allow this one to drop unread messages. */
+  /** Whether the log's other replicas allow this one to drop wanted messages. */
   readonly mayDrop: (log: LogId) => boolean
-  /** The tenants whose unread messages may be dropped, and by how much they exceed their part. Undefined if that goes for all. */
+  /** The tenants whose wanted messages may be dropped, and by how much they exceed their part. Undefined if that goes for all. */
   readonly excessBytes: () => ReadonlyMap<TenantId, number> | undefined
   /** Starts to advance the followers' retained marks, beyond which nothing can be purged. */
   readonly advanceMarks: () => void
@@ -127,7 +128,6 @@ export class SpaceReclaimer {
   readonly queueBudget: QueueBudget
   readonly #options: DiskSpaceOptions
   readonly #deps: DiskSpaceDeps
-  readonly #holds: RetentionHoldCache
   readonly #groups = new Set<PurgeGroup & { readonly purgers: Map<LogId, Purger> }>()
   readonly #rocksdbStripes = new Map<TenantId | undefined, { readonly purgers: Map<LogId, Purger> }>()
   readonly #partitions = new Map<LogId, Required<PurgeGroup>>()
@@ -136,13 +136,17 @@ export class SpaceReclaimer {
   #freeMinBytes: number
   #bytesUntilCheck = CHECK_BYTES_MIN
   #sizeBytes = 0
+  #freeBytes = 0
+  /** While owed records are relocated, appends pause below this much free space, which the copy needs. */
+  #copyFloorBytes = 0
   #timer: Timer | undefined
   #checking: Promise<void> | undefined
   #isLow = false
   #isShort = false
+  #isFull = false
   #isPaused = false
   #stopping = false
-  /** When unread messages were last removed. */
+  /** When wanted messages were last removed. */
   #lostAtMs = Number.NEGATIVE_INFINITY
   /** Since when the disk is low without anything being dropped. */
   #stalledSinceMs: number | undefined
@@ -150,7 +154,6 @@ export class SpaceReclaimer {
   constructor(options: DiskSpaceOptions, deps: DiskSpaceDeps) {
     this.#options = options
     this.#deps = deps
-    this.#holds = new RetentionHoldCache(deps.clock, deps)
     this.#freeMinBytes = options.freeMinBytes
     this.queueBudget = new QueueBudget(options.queueBytesMax, deps.logger)
   }
@@ -184,9 +187,21 @@ export class SpaceReclaimer {
     this.queueBudget.bytesMax = queueBytesMax
   }
 
+  get freeMinBytes(): number {
+    return this.#freeMinBytes
+  }
+
+  /** The size of the log files that purging can delete, and of all others. */
+  get fileBytes(): { readonly purgeable: number; readonly other: number } {
+    const bytes = { purgeable: 0, other: this.#deps.queueUsage().fileBytes }
+    for (const { segments, partition } of [...this.#groups, ...this.#partitions.values()] as readonly PurgeGroup[])
+      bytes[partition === undefined || partition.mayLose || partition.isArchived ? 'purgeable' : 'other'] += segments?.pressure().bytes ?? 0
+    return bytes
+  }
+
   /** As of the last check. */
   get state(): DiskState {
-    if (this.#isPaused) return 'full'
+    if (this.#isFull) return 'full'
     return this.#isLow ? 'low' : 'normal'
   }
 
@@ -207,7 +222,8 @@ export class SpaceReclaimer {
   }
 
   warnings(): readonly string[] {
-    return this.#isLosing ? ['disk space is low: the oldest messages are removed, read or not; enlarge the disk or reduce retention'] : []
+    const losers = 'clean sessions and topics with unread = "delete" lose their oldest unread messages'
+    return this.#isLosing ? [`disk space is low: ${losers}; enlarge the disk or reduce retention`] : []
   }
 
   /** Accounts for bytes about to be stored, and may trigger an early check. */
@@ -228,8 +244,7 @@ export class SpaceReclaimer {
   async #check(): Promise<void> {
     try {
       this.#isLow = (await this.#shortfall()) > 0
-      if (this.#isLow) await this.#deps.runExclusive(() => this.#freeSpace())
-      else this.#holds.clear()
+      if (this.#isLow) await this.#freeSpace()
     } catch (error) {
       if (!isPlatformError(error)) throw error
       this.#deps.logger.log('warn', `could not free disk space: ${messageOf(error)}`)
@@ -241,8 +256,9 @@ export class SpaceReclaimer {
     const { freeBytes, sizeBytes } = await this.#options.disk.space()
     this.#sizeBytes = sizeBytes
     const { appendsWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
+    this.#freeBytes = freeBytes
     this.#updateBackpressure(freeBytes, appendsWaitBelow)
-    const missing = this.#freeBytesWanted(this.#deps.tableBytes()) - freeBytes
+    const missing = this.#target() - freeBytes
     if (missing <= 0) this.#recordLevels(this.#levels.keys())
     this.#stalledSinceMs = missing <= 0 ? undefined : (this.#stalledSinceMs ?? this.#deps.clock.monotonic())
     if (-missing > AMPLE_MARGINS * purgeMargin(sizeBytes)) this.#isShort = false
@@ -253,7 +269,14 @@ export class SpaceReclaimer {
     return missing
   }
 
-  /** The free space below which purging starts. */
+  /** The free space below which purging starts. It includes the space to relocate owed records, but leaves half the room to the others. */
+  #target(): number {
+    const { owedBytes = 0, roomBytes = 0, floorBytes = 0, tableBytes = 0 } = this.#deps.unread().outlook ?? {}
+    const wanted = this.#freeBytesWanted(Math.max(this.#deps.tableBytes(), owedBytes > 0 && roomBytes >= 0 ? tableBytes : 0))
+    if (wanted === 0 || owedBytes === 0) return wanted
+    return Math.max(floorBytes * Number(roomBytes >= 0), wanted - owedBytes, Math.min(wanted, floorBytes + Math.max(0, roomBytes) / 2))
+  }
+
   #freeBytesWanted(tableBytes: number): number {
     const { reclaimBelow } = diskLimits(this.#sizeBytes, this.#freeMinBytes)
     if (reclaimBelow === 0) return 0
@@ -266,63 +289,81 @@ export class SpaceReclaimer {
   }
 
   #updateBackpressure(freeBytes: number, appendsWaitBelow: number): void {
-    if (freeBytes < appendsWaitBelow && !this.#isPaused) {
-      this.#isPaused = true
-      this.#deps.pause()
+    const isFull = freeBytes < appendsWaitBelow
+    if (isFull && !this.#isFull)
       this.#deps.logger.log('warn', 'the disk is full: appends are paused until space is freed', { free: freeBytes })
-    } else if (freeBytes >= appendsWaitBelow && this.#isPaused) {
-      this.#isPaused = false
-      this.#deps.resume()
-    }
+    this.#isFull = isFull
+    const mustPause = isFull || freeBytes < this.#copyFloorBytes
+    if (mustPause === this.#isPaused) return
+    this.#isPaused = mustPause
+    if (mustPause) this.#deps.pause()
+    else this.#deps.resume()
   }
 
+  /** Surveys wait for the metadata, so they run between the steps that hold the maintenance lock. */
   async #freeSpace(): Promise<void> {
-    this.#deps.advanceMarks()
-    await this.#options.reclaimLog()
-    const { holds, isNew } = await this.#holds.get()
+    const { unread, runExclusive, advanceMarks, compact } = this.#deps
+    advanceMarks()
+    await unread().assess()
+    const isFreed = await runExclusive(async () => {
+      await this.#options.reclaimLog()
+      for (const log of unread().takeCompactable()) await compact(log)
+      return await this.#purgeRead([EFFORT.light, EFFORT.isolating])
+    })
+    // An old survey overstates what is needed, so it justifies only the light levels.
+    if (isFreed || !(await unread().hasten())) return
+    await runExclusive(async () => {
+      if (await this.#purgeRead([EFFORT.light, EFFORT.isolating, EFFORT.hard])) return
+      this.#isShort = true
+      // If archiving will free the space, apply backpressure instead of dropping messages.
+      if (!(await this.#deps.relieve(await this.#shortfall()))) await this.#dropOldest()
+    })
+  }
+
+  /** Purges the messages that no reader needs. Resolves with whether nothing more is to be done. */
+  async #purgeRead(efforts: readonly Effort[]): Promise<boolean> {
     const groups = await byAge([...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.isArchived)])
     const excess = this.#deps.excessBytes()
     const isOver = (group: PurgeGroup): boolean => this.#excessOf(group, excess) > 0
     // The others wait only as long as dropping from the tenants with too much can still help.
     const isStalled = this.#deps.clock.monotonic() - (this.#stalledSinceMs ?? ALL) >= SPARE_MS
-    const sparesOthers = !isStalled && this.#losableGroups().some(isOver)
-    const others = sparesOthers ? [] : groups.filter((group) => !isOver(group))
-    if ((await this.#purgeRead(groups.filter(isOver), holds, isNew)) || (await this.#purgeRead(others, holds, isNew))) return
-    this.#isShort ||= isNew
-    // If archiving will free the space, apply backpressure instead of dropping messages.
-    const isBehind = await this.#deps.relieve(await this.#shortfall())
-    if (isNew && !isBehind) await this.#dropOldest(holds)
-  }
-
-  /** Purges the messages that every subscriber has read. Resolves with whether nothing more is to be done. */
-  async #purgeRead(groups: readonly PurgeGroup[], holds: RetentionHolds, isNew: boolean): Promise<boolean> {
-    // Cached holds overstate what is unread, so they justify only the light level.
-    for (const effort of isNew ? [EFFORT.light, EFFORT.hard] : [EFFORT.light])
-      for (const group of groups) {
-        await this.#purge(group, holds, effort)
-        if (this.#stopping) return true
-        if ((await this.#shortfall()) > 0) continue
-        this.#isShort &&= this.#isLosing
-        return true
-      }
+    const sparesOthers = !isStalled && this.#losableGroups().some((group) => isOver(group) && this.#hasUnowed(group))
+    for (const part of [groups.filter(isOver), sparesOthers ? [] : groups.filter((group) => !isOver(group))])
+      for (const effort of efforts)
+        for (const group of part) {
+          await this.#purge(group, effort)
+          if (this.#stopping) return true
+          if ((await this.#shortfall()) > 0) continue
+          this.#isShort &&= this.#isLosing
+          return true
+        }
     return false
   }
 
-  /** Drops the oldest messages, but only if that can free enough: a disk filled by other programs is no reason to lose data. */
-  async #dropOldest(holds: RetentionHolds): Promise<void> {
-    const missing = await this.#shortfall()
+  /** Whether a group may have anything to delete. */
+  #hasUnowed({ purgers }: PurgeGroup): boolean {
+    const findings = this.#deps.unread().outlook?.findings
+    return [...purgers.keys()].some((log) => findings?.get(log)?.isAllOwed !== true)
+  }
+
+  /** Drops the oldest wanted messages, but only if that can free enough: a disk filled by other programs is no reason to lose data. */
+  async #dropOldest(): Promise<void> {
+    const { owedBytes = 0, transientBytes = 0 } = this.#deps.unread().outlook ?? {}
+    const missing = (await this.#shortfall()) - Math.min(owedBytes, transientBytes)
     const { droppableBytes, causedBytes } = this.#attribute(missing)
-    if (missing <= 0 || missing > droppableBytes) return
+    if (missing <= 0 || missing > droppableBytes - owedBytes) return
+    const exhausted = new Set<PurgeGroup>()
     // The budget exceeds the shortfall because messages keep arriving, and is finite because other programs may take the space.
     for (let left = causedBytes * DROP_FACTOR_MAX; left > 0 && !this.#stopping && (await this.#shortfall()) > 0; ) {
       const excess = this.#deps.excessBytes()
-      const over = await byAge(this.#droppableGroups().filter((group) => this.#excessOf(group, excess) > 0))
+      const over = await byAge(this.#droppableGroups().filter((group) => this.#excessOf(group, excess) > 0 && !exhausted.has(group)))
       // The oldest group of the tenant with the largest excess.
       const most = over.reduce((bytes, group) => Math.max(bytes, this.#excessOf(group, excess)), 0)
       const oldest = over.find((group) => this.#excessOf(group, excess) === most)
-      const bytes = oldest === undefined ? 0 : await this.#purge(oldest, holds, EFFORT.last, { wanted: left, excess: most })
-      if (bytes === 0) return
-      this.#stalledSinceMs = undefined
+      if (oldest === undefined) return
+      const bytes = await this.#purge(oldest, EFFORT.last, { wanted: left, excess: most })
+      if (bytes === 0) exhausted.add(oldest)
+      else this.#stalledSinceMs = undefined
       left -= bytes
     }
   }
@@ -336,12 +377,12 @@ export class SpaceReclaimer {
     return excess === undefined ? ALL : (excess.get(this.#tenantOf(group)) ?? 0)
   }
 
-  /** Groups of a kind that may lose unread messages. */
+  /** Groups of a kind that may lose wanted messages. */
   #losableGroups(): readonly PurgeGroup[] {
     return [...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
   }
 
-  /** Groups whose unread messages may be dropped. */
+  /** Groups whose wanted messages may be dropped. */
   #droppableGroups(): readonly PurgeGroup[] {
     return this.#losableGroups().filter(({ purgers }) => [...purgers.keys()].every(this.#deps.mayDrop))
   }
@@ -381,45 +422,75 @@ export class SpaceReclaimer {
   }
 
   /** Purges until there is enough space or no progress; the last level takes a single step. Resolves with the bytes freed. */
-  #purge(group: PurgeGroup, holds: RetentionHolds, effort: Effort, bounds = UNBOUNDED): Promise<number> {
-    if (group.segments === undefined || group.partition?.isOldestInline === true) return this.#purgeTables(group, holds, effort, bounds)
-    return this.#purgeFiles(group, group.segments, holds, effort)
+  async #purge(group: PurgeGroup, effort: Effort, bounds = UNBOUNDED): Promise<number> {
+    const { segments } = group
+    if (segments === undefined || group.partition?.isOldestInline === true) return await this.#purgeTables(group, effort, bounds)
+    const { copyBytes, floorBytes = 0 } = this.#deps.unread().outlook ?? {}
+    const owedBytes = [...group.purgers.keys()].reduce((sum, log) => sum + (copyBytes?.get(log) ?? 0), 0)
+    const isCopying = effort.movesOwed && owedBytes > 0 && this.#isWorthCopying(segments, owedBytes)
+    if (isCopying) this.#copyFloorBytes = floorBytes
+    try {
+      return await this.#purgeFiles(
+        group,
+        segments,
+        { ...effort, movesOwed: isCopying || (effort.movesOwed && owedBytes === 0) },
+        isCopying,
+      )
+    } finally {
+      this.#copyFloorBytes = 0
+    }
   }
 
-  async #purgeFiles(group: PurgeGroup, segments: SegmentStore, holds: RetentionHolds, effort: Effort): Promise<number> {
-    const { dropsHeld } = effort
+  /** Whether the files have history behind their owed records, and the disk can take the copy. */
+  #isWorthCopying(segments: SegmentStore, owedBytes: number): boolean {
+    const size = this.#sizeBytes
+    const hasSpace = this.#freeBytes >= diskLimits(size, this.#freeMinBytes).appendsWaitBelow + relocationStep(size, owedBytes)
+    const hasRoom = (this.#deps.unread().outlook?.roomBytes ?? 0) >= 0 || owedBytes < backlogBytesMin(size)
+    return hasSpace && hasRoom && segments.pressure().bytes - owedBytes >= backlogBytesMin(size)
+  }
+
+  async #purgeFiles(
+    group: PurgeGroup,
+    segments: SegmentStore,
+    effort: Omit<PurgeGoal, 'through' | 'bytes' | 'movedBytesMax'>,
+    isCopying: boolean,
+  ): Promise<number> {
+    const purgeThrough = async (log: LogId, through: number): Promise<void> =>
+      this.#reportLoss((await group.purgers.get(log)?.run({ ...this.#goalOf(log), through, bytes: ALL, ...effort }))?.lost ?? 0)
+    // A log whose relocated records were released need not pin a file.
+    for (const log of group.purgers.keys()) if (this.#goalOf(log).findings?.released.length) await purgeThrough(log, 0)
     let freed = 0
     for (let missing = await this.#shortfall(); missing > 0 && !this.#stopping; missing = await this.#shortfall()) {
       if (segments.pressure().holders.length === 0) await segments.beginFile?.()
       // Aim for twice the shortfall, because new messages need space too.
-      const { freedBytes, holders } = segments.pressure(dropsHeld ? 0 : 2 * missing)
-      let lost = 0
-      for (const { log, through } of holders)
-        lost +=
-          (await group.purgers.get(log)?.run(holds, { through, bytes: ALL, movedBytesMax: this.#movedBytesMax(), ...effort }))?.lost ?? 0
-      this.#reportLoss(lost)
+      const { freedBytes, holders } = segments.pressure(effort.dropsWanted || isCopying ? 0 : 2 * missing)
+      for (const { log, through } of holders) await purgeThrough(log, through)
       await segments.reclaim(true)
       const step = segments.pressure().freedBytes - freedBytes
       freed += step
-      if (step === 0 || dropsHeld) break
+      if (step === 0 || effort.dropsWanted) break
     }
     return freed
   }
 
-  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHolds, effort: Effort, bounds: DropBounds): Promise<number> {
+  async #purgeTables({ purgers }: PurgeGroup, effort: Effort, bounds: DropBounds): Promise<number> {
     const missing = await this.#shortfall()
     if (missing <= 0) return 0
     const bytes = Math.max(Math.min(missing, bounds.wanted), this.#deps.tableBytes() * COMPACTED_FRACTION)
     let freed = 0
     for (const [log, purger] of purgers) {
-      const goal = { through: ALL, bytes: Math.min(bytes, bounds.excess - freed), movedBytesMax: this.#movedBytesMax(), ...effort }
+      const goal = { ...this.#goalOf(log), through: ALL, bytes: Math.min(bytes, bounds.excess - freed), ...effort }
       if (goal.bytes <= 0) break
-      const removed = await purger.run(holds, goal)
+      const removed = await purger.run(goal)
       this.#reportLoss(removed.lost)
       freed += removed.bytes
       if (removed.bytes > 0) await this.#deps.compact(log)
     }
     return freed
+  }
+
+  #goalOf(log: LogId): Pick<PurgeGoal, 'movedBytesMax' | 'findings'> {
+    return { movedBytesMax: this.#movedBytesMax(), findings: this.#deps.unread().outlook?.findings.get(log) }
   }
 
   #movedBytesMax(): number {
@@ -430,7 +501,8 @@ export class SpaceReclaimer {
 
   #reportLoss(records: number): void {
     if (records === 0) return
-    if (!this.#isLosing) this.#deps.logger.log('warn', 'disk space is low: unread messages were removed', { records })
+    if (!this.#isLosing)
+      this.#deps.logger.log('warn', 'disk space is low: unread messages that no durable reader is owed were removed', { records })
     this.#lostAtMs = this.#deps.clock.monotonic()
   }
 

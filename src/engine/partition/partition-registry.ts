@@ -2,12 +2,14 @@
 // The retention and timestamp index of each partition that is stored on this node.
 
 import type { Kv } from '#base/port/kv'
+import { isInternalTopic } from '#base/topic-filter'
 import type { LogId, PartitionName } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
+import type { UnreadRuns } from '../log/maintenance/unread-runs.ts'
 import { TimestampIndex } from '../log/search/timestamp-index.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -16,6 +18,8 @@ import { PartitionRetention } from './partition-retention.ts'
 import { WalExit } from './wal-exit.ts'
 
 export interface LocalPartition {
+  readonly tenant: TenantId
+  readonly topic: string
   readonly machine: StripeMachine
   /** Returns the partition's current retention policy. */
   readonly policy: () => PartitionRetentionPolicy | undefined
@@ -28,12 +32,14 @@ export interface LocalPartition {
 export class PartitionRegistry {
   readonly #kv: Kv
   readonly #settingsOf: (tenant: TenantId) => TopicResolver | undefined
+  readonly #unreadOf: (machine: StripeMachine) => UnreadRuns
   readonly #partitions = new Map<LogId, LocalPartition>()
   readonly #lookups = new Map<TenantId, Map<string, RetentionLookup>>()
 
   /** `settingsOf` returns undefined until a tenant's topic settings are loaded. */
-  constructor(kv: Kv, settingsOf: (tenant: TenantId) => TopicResolver | undefined) {
+  constructor(kv: Kv, settingsOf: (tenant: TenantId) => TopicResolver | undefined, unreadOf: (machine: StripeMachine) => UnreadRuns) {
     this.#kv = kv
+    this.#unreadOf = unreadOf
     this.#settingsOf = settingsOf
   }
 
@@ -54,13 +60,22 @@ export class PartitionRegistry {
   add(tenant: TenantId, stripe: Stripe, partition: PartitionName, files: SegmentStore, metrics: StripeMetrics): PartitionRetention {
     const times = new TimestampIndex(stripe.machine, this.#kv)
     const policy = (): PartitionRetentionPolicy | undefined => this.policyFor(tenant, partition)
-    const retention = new PartitionRetention(stripe, { files, times, metrics, policy })
+    const retention = new PartitionRetention(stripe, { files, times, metrics, policy, unread: this.#unreadOf(stripe.machine) })
     const mayLeave = (): boolean => {
       const settings = this.#settingsOf(tenant)?.resolve(partition.topic)
       return settings !== undefined && settings.own('storage') !== 'rocksdb'
     }
     const walExit = files.wal && new WalExit(stripe.machine, files.wal, mayLeave)
-    this.#partitions.set(stripe.machine.log, { machine: stripe.machine, policy, retention, times, files, walExit })
+    this.#partitions.set(stripe.machine.log, {
+      tenant,
+      topic: partition.topic,
+      machine: stripe.machine,
+      policy,
+      retention,
+      times,
+      files,
+      walExit,
+    })
     return retention
   }
 
@@ -72,10 +87,22 @@ export class PartitionRegistry {
     return [...this.#partitions.values()]
   }
 
+  /** The sizes of the Kafka partitions that low disk space does not shorten. */
+  keptSizes(): readonly { readonly tenant: TenantId; readonly topic: string; readonly bytes: number }[] {
+    const kept = this.all().filter(({ topic, retention }) => !isInternalTopic(topic) && !retention.mayLose && !retention.isArchived)
+    return kept.flatMap(({ tenant, topic, machine }) =>
+      machine.stored?.writer.totalBytes ? { tenant, topic, bytes: this.bytesOf(machine.log) } : [],
+    )
+  }
+
   onCommitted(log: LogId, batch: RecordBatch): void {
     const partition = this.#partitions.get(log)
     if (batch.hasPacked) partition?.times.add(batch)
     partition?.walExit?.onCommitted(batch)
+  }
+
+  walExitOf(log: LogId): WalExit | undefined {
+    return this.#partitions.get(log)?.walExit
   }
 
   retentionOf(log: LogId): PartitionRetention | undefined {

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Retention of one partition: drops the oldest chunks by age, size, trim or low disk space, then reclaims their files. Node and
-// `[[topic]]` limits do not apply (D-812).
+// `[[topic]]` limits do not apply (D-812). An age that is only the node's default spares unread records.
 
 import { must } from '#base/assert'
 import { ageCutoff } from '#base/clock-correction'
 import { isPlatformError } from '#base/error'
 import type { Position } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
-import type { PurgeGoal, RetentionHolds } from '../log/maintenance/log-purger.ts'
+import type { PurgeGoal } from '../log/maintenance/log-purger.ts'
 import { Retention, type RetentionLimits, UNLIMITED } from '../log/maintenance/retention.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { budgetOfLogs, type SizeBudget } from '../log/maintenance/size-budget.ts'
+import type { UnreadRuns } from '../log/maintenance/unread-runs.ts'
 import type { TimestampIndex } from '../log/search/timestamp-index.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeStore } from '../log/stripe-machine.ts'
@@ -31,6 +32,7 @@ export interface PartitionRetentionDeps {
   readonly files: SegmentStore
   readonly times: TimestampIndex
   readonly metrics: StripeMetrics
+  readonly unread: UnreadRuns
   /** Everything is retained while the policy is undefined. */
   readonly policy: () => PartitionRetentionPolicy | undefined
 }
@@ -39,7 +41,7 @@ export class PartitionRetention implements RetentionRound {
   readonly #stripe: Stripe
   readonly #store: StripeStore
   readonly #deps: PartitionRetentionDeps
-  readonly #limits = { maxAgeMs: 0, maxBytes: 0, keepsMaxBytes: false, keptFrom: NOWHERE }
+  readonly #limits = { maxAgeMs: 0, maxBytes: 0, keepsMaxBytes: false, keptFrom: NOWHERE, hasOwnAge: true, hasOwnSize: true }
   readonly #retention: Retention
   readonly #sizes: PayloadSizes
   /** The policy's size limit in stored bytes, as last measured. */
@@ -55,7 +57,7 @@ export class PartitionRetention implements RetentionRound {
     this.#stripe = stripe
     this.#store = must(stripe.machine.stored, 'a partition with files is stored')
     this.#deps = deps
-    this.#retention = new Retention(stripe.machine, this.#limits, deps.metrics)
+    this.#retention = new Retention(stripe.machine, this.#limits, deps.metrics, deps.unread)
     this.#sizes = new PayloadSizes(stripe.machine, this.#store)
   }
 
@@ -106,14 +108,14 @@ export class PartitionRetention implements RetentionRound {
     return this.#oldest?.isInline === true
   }
 
-  /** Used by the disk space manager. Consumers are unknown, so unarchived records count as unread. */
+  /** Used by the disk space manager. Future consumers are unknown, so unarchived records count as wanted. */
   readonly purger: Purger = {
     oldestMs: async () =>
       (this.mayLose || this.isArchived) && !this.#stripe.machine.isPartial ? await this.#oldestMs() : Number.POSITIVE_INFINITY,
-    run: async (_holds: RetentionHolds, { through, bytes, dropsHeld }: PurgeGoal) => {
+    run: async ({ through, bytes, dropsWanted }: PurgeGoal) => {
       const { machine } = this.#stripe
       const { start } = machine
-      if (!(dropsHeld && this.mayLose) && !this.isArchived) return { bytes: 0, lost: 0 }
+      if (!(dropsWanted && this.mayLose) && !this.isArchived) return { bytes: 0, lost: 0 }
       const isLoss = !this.isArchived
       await this.#store.writer.persist()
       const { storedBytes } = this.#store.writer
@@ -150,6 +152,7 @@ export class PartitionRetention implements RetentionRound {
     const { writer } = this.#store
     const keepsMaxBytes = maxBytes > KEEPS_NOTHING
     this.#limits.keptFrom = this.#keptFrom
+    this.#limits.hasOwnAge = this.#deps.policy()?.sparesUnread !== true
     // The first step leaves little to measure, however far the log exceeds its limit.
     Object.assign(this.#limits, { maxAgeMs, maxBytes: keepsMaxBytes ? maxBytes * FRAMING_FACTOR_MAX : maxBytes, keepsMaxBytes })
     await this.#retention.run(nowMs, stopped)

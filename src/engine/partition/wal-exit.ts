@@ -1,21 +1,41 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides when a partition replica leaves the write-ahead log for files of its own (D-1060). In the write-ahead log it shares every
 // fsync, but its records are written again to the key-value store, and a follower that falls far behind is sent all of them.
+import type { EngineClient } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { WalResidence } from '../log/maintenance/segment-retention.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
+import { AppendGate } from '../maintenance/append-gate.ts'
 
 /** A partition is busy if it takes this fraction of a file within the window: by default 4 MiB in 10 seconds. */
 const BUSY_FRACTION = 1 / 16
 const WINDOW_MS = 10_000
 
+/** The bytes in the current window. */
+class Window {
+  #startMs = 0
+  #bytes = 0
+
+  add(timeMs: number, bytes: number): number {
+    if (Math.abs(timeMs - this.#startMs) > WINDOW_MS) {
+      this.#startMs = timeMs
+      this.#bytes = 0
+    }
+    this.#bytes += bytes
+    return this.#bytes
+  }
+}
+
 export class WalExit {
+  /** Paused during a move that this node's own appends have started. */
+  readonly gate = new AppendGate()
   readonly #machine: StripeMachine
   readonly #wal: WalResidence
   readonly #mayLeave: () => boolean
   /** By append time, so that a replica that catches up does not look busy. */
-  #windowStartMs = 0
-  #windowBytes = 0
+  readonly #committed = new Window()
+  readonly #appended = new Window()
+  #hasHeld = false
 
   /** `mayLeave` is false for a topic whose settings ask for RocksDB. */
   constructor(machine: StripeMachine, wal: WalResidence, mayLeave: () => boolean) {
@@ -28,13 +48,21 @@ export class WalExit {
   onCommitted({ appendTimeMs, bytes }: RecordBatch): void {
     const { storesInline, stored } = this.#machine
     if (!storesInline || stored === undefined) return
-    if (Math.abs(appendTimeMs - this.#windowStartMs) > WINDOW_MS) {
-      this.#windowStartMs = appendTimeMs
-      this.#windowBytes = 0
-    }
-    this.#windowBytes += bytes.length
     const { fileBytes } = this.#wal
-    const isDue = this.#windowBytes >= fileBytes * BUSY_FRACTION || stored.writer.storedBytes >= fileBytes
+    const isDue = this.#committed.add(appendTimeMs, bytes.length) >= fileBytes * BUSY_FRACTION || stored.writer.storedBytes >= fileBytes
     if (isDue && this.#mayLeave()) void this.#wal.leave()
+  }
+
+  /**
+   * Starts the move once a producer is busy, and holds its later batches meanwhile. The rest of a burst would otherwise be stored twice,
+   * in the key-value store and among the entries that move along.
+   */
+  onAppended({ bytes }: RecordBatch, append: EngineClient['append']): void {
+    const { storesInline, clock } = this.#machine
+    if (!storesInline || this.#hasHeld) return
+    if (this.#appended.add(clock.realtime(), bytes.length) < this.#wal.fileBytes * BUSY_FRACTION || !this.#mayLeave()) return
+    this.#hasHeld = true
+    this.gate.pause()
+    void this.#wal.leave().then(() => this.gate.resume(append))
   }
 }

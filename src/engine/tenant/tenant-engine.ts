@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What one tenant's messaging stack gets of the engine.
 
+import type { ReaderBacklog } from '#contract/client/cluster/disk-pressure'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { EngineClient, LogId, StorageType } from '#contract/client/engine-client'
@@ -39,6 +40,8 @@ export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   setHoldSource(source: RetentionHoldSource): void
   /** A new durable reader starts in the past. This node's cached holds then cover the filter, until a later survey includes the reader. */
   expectReader(filter: string): void
+  /** What the tenant's readers hold on this node's disk, the largest first. `default` gets those of all tenants. */
+  unreadBacklogs(): Promise<readonly ReaderBacklog[]>
   /** Sets the topic settings, which outlast a view. Call it before the broker places its topics. */
   setTopics(topics: TopicResolver): void
 }

@@ -8,6 +8,7 @@ import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TOPIC_BYTES_MAX } from '#base/topic-filter'
+import type { ReaderBacklog } from '#contract/client/cluster/disk-pressure'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type {
   AppendOutcome,
@@ -67,6 +68,7 @@ import type { ResolvingReader } from '../read/resolving-reader.ts'
 import type { StripeSplits } from '../split/stripe-splits.ts'
 import { TopicList, type TopicQueries } from '../topic/topic-list.ts'
 import { currentLogOf, locateTopic, type TopicLocatorDeps, type TopicPlace } from '../topic/topic-locator.ts'
+import { TenantRefusals } from '../unread/refused-topics.ts'
 import { ClusterInterest, type Registration } from './cluster-interest.ts'
 import type { TenantEngine } from './tenant-engine.ts'
 import { type NodePartitions, tenantPartitions } from './tenant-partitions.ts'
@@ -101,7 +103,8 @@ export interface NodeLogs extends NodePartitions {
   readonly initialPlacements: (tenant: TenantId) => Placements
   readonly setTopics: (tenant: TenantId, topics: TopicResolver) => void
   /** Called when a tenant's retention holds have become known. */
-  readonly expectReader?: (tenant: TenantId, filter: string) => void
+  readonly unreadBacklogs: () => Promise<readonly ReaderBacklog[]>
+  readonly expectReader: (tenant: TenantId, filter: string) => void
   readonly onHoldSource: (tenant: TenantId) => void
   /** Called when a view has been closed. */
   readonly onClosed: (tenant: TenantId) => void
@@ -128,6 +131,7 @@ export class TenantView implements TenantEngine, TenantScope {
   readonly #registrations: (() => void)[] = []
   /** The result of `logs`, and the table's list from which it was made. */
   #listed: { readonly source: readonly LogDescription[]; readonly logs: readonly LogDescription[] } | undefined
+  readonly refusedTopics = new TenantRefusals()
   #holdSource: RetentionHoldSource | undefined
   #isClosed = false
 
@@ -212,8 +216,13 @@ export class TenantView implements TenantEngine, TenantScope {
     this.#node.onHoldSource(this.tenant)
   }
 
+  async unreadBacklogs(): Promise<readonly ReaderBacklog[]> {
+    const all = await this.#node.unreadBacklogs()
+    return this.tenant === DEFAULT_TENANT ? all : all.filter(({ tenant }) => tenant === this.tenant)
+  }
+
   expectReader(filter: string): void {
-    this.#node.expectReader?.(this.tenant, filter)
+    this.#node.expectReader(this.tenant, filter)
   }
 
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {

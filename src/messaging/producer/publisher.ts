@@ -37,7 +37,7 @@ const STOP_MS_MAX = 5_000
 /** The last log of a shard whose switch from memory to a stored log has failed. */
 const SWITCH_FAILED: LogId = -2
 
-type PublisherStore = Pick<ShardStore, 'append' | 'describe' | 'intakeOf' | 'lineage'>
+type PublisherStore = Pick<ShardStore, 'append' | 'describe' | 'intakeOf' | 'refusedTopics' | 'lineage'>
 
 class Lane {
   readonly log: LogId
@@ -129,6 +129,10 @@ export class Publisher {
   /** Bytes of in-flight appends, used for backpressure on all publishers. External logs are left out: they have their own budget. */
   get pendingBytes(): number {
     return this.#pendingBytes
+  }
+
+  get refusedTopics(): PublisherStore['refusedTopics'] {
+    return this.#store.refusedTopics
   }
 
   /** Whether a message would go to an external store whose last upload has failed. */

@@ -2,12 +2,14 @@
 // What placement needs to know about the members. Every node reports its roles and whether its disk is full. A node can be drained by
 // an operator, and is drained automatically during a long outage.
 
+import { CoalescedCall } from '#base/async/coalesced-call'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
-import { isPlatformError, messageOf } from '#base/error'
+import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
 import { hasLogs, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
+import { arrayOf, isBoolean, isCount, isString, objectOf } from '#base/text/json-shape'
 import { BUILD, VERSION } from '#base/version'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
@@ -78,6 +80,7 @@ export class NodeProfiles implements Component {
   /** When this node first saw each member fenced. Only the root leader keeps track. */
   #deadSinceMs: ReadonlyMap<NodeId, number> = new Map()
   readonly #rounds: PeriodicTask
+  readonly #reports = new CoalescedCall(() => this.#reportProfile())
 
   constructor(ports: Pick<Ports, 'clock' | 'logger'>, tables: ClusterTables, incarnations: NodeIncarnations, view: NodeProfilesDeps) {
     this.#ports = { ...ports, logger: ports.logger.scope('controller') }
@@ -101,6 +104,11 @@ export class NodeProfiles implements Component {
 
   async stop(): Promise<void> {
     this.#rounds.stop()
+  }
+
+  /** Reports a change at once, instead of with the next round, which also repeats a failed report. */
+  announce(): void {
+    if (this.#rounds.isRunning) void this.#reports.join().catch(ignoreFailure)
   }
 
   warnings(): readonly string[] {
@@ -149,8 +157,8 @@ export class NodeProfiles implements Component {
   }
 
   diskPressureOf(node: NodeId): DiskPressure {
-    const { isShort = false, blocksQueues = false } = this.#profiles.entries.get(String(node)) ?? {}
-    return { isShort, blocksQueues }
+    const { isShort = false, blocksQueues = false, refused = [] } = this.#profiles.entries.get(String(node)) ?? {}
+    return { isShort, blocksQueues, refused }
   }
 
   memberRoles(): MemberRoles {
@@ -261,7 +269,7 @@ export class NodeProfiles implements Component {
 
   async #round(): Promise<void> {
     try {
-      await this.#reportProfile()
+      await this.#reports.join()
       await this.#drainOffline()
     } catch (error) {
       if (!isPlatformError(error)) throw error
@@ -272,7 +280,7 @@ export class NodeProfiles implements Component {
   async #reportProfile(): Promise<void> {
     const { self, roles, isFull, keepsAll, machine, zone, metaReplicas, commit } = this.#view
     if (isBrokerNode(self)) return
-    const { isShort, blocksQueues } = this.#view.diskPressure() ?? {}
+    const { isShort, blocksQueues, refused = [] } = this.#view.diskPressure() ?? {}
     const own = {
       roles,
       ...(isFull() && { isFull: true }),
@@ -282,6 +290,7 @@ export class NodeProfiles implements Component {
       ...(metaReplicas > 0 && { metaReplicas }),
       ...(isShort === true && { isShort }),
       ...(blocksQueues === true && { blocksQueues }),
+      ...(refused.length > 0 && { refused }),
       release: VERSION,
       ...(commit !== undefined && { commit }),
       build: BUILD,
@@ -315,10 +324,11 @@ export class NodeProfiles implements Component {
 
 const ALL_ROLES: readonly string[] = ['meta', 'broker', 'engine']
 
+const isRefusedList = arrayOf(objectOf({ tenant: isCount, filter: isString, isPartitioned: isBoolean }))
+
 function readProfile(value: unknown): NodeProfile | undefined {
-  const { roles, isFull, keepsAll, machine, zone, metaReplicas, isShort, blocksQueues, release, commit, build } = (value ?? {}) as Partial<
-    Record<keyof NodeProfile, unknown>
-  >
+  const { roles, isFull, keepsAll, machine, zone, metaReplicas, isShort, blocksQueues, refused, release, commit, build } = (value ??
+    {}) as Partial<Record<keyof NodeProfile, unknown>>
   if (!Array.isArray(roles) || !roles.every((role) => typeof role === 'string')) return undefined
   return {
     roles,
@@ -329,6 +339,7 @@ function readProfile(value: unknown): NodeProfile | undefined {
     ...(typeof metaReplicas === 'number' && { metaReplicas }),
     ...(isShort === true && { isShort }),
     ...(blocksQueues === true && { blocksQueues }),
+    ...(isRefusedList(refused) && { refused: refused as DiskPressure['refused'] }),
     ...(typeof release === 'string' && { release }),
     ...(typeof commit === 'string' && { commit }),
     ...(typeof build === 'string' && { build }),

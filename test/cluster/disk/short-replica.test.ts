@@ -6,7 +6,7 @@ import { MetaCluster } from '../meta-cluster.ts'
 import { assertDelivery, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { SmallDisk } from './fault-disk.ts'
 
-const DROPPED = 'unread messages were removed'
+const DROPPED = 'is owed were removed'
 /** More than a small disk holds. */
 const MESSAGES = 1_200
 

@@ -33,7 +33,8 @@ export function composeEngineProgram(given: Ports, settings: EngineSettings, met
   })
   const engine = composeEngine(ports, configOf(settings), host, meta.forProcess(ports.clock), segments, undefined, undefined)
   engine.useFormat(NESTED_FORMAT)
-  return { components: [host, engine], engine }
+  const readers = { name: 'readers', start: async () => engine.defaultTenant.setHoldSource(async () => {}), stop: async () => {} }
+  return { components: [host, engine, readers], engine }
 }
 
 /** Uses sizes below the configurable minimums. */

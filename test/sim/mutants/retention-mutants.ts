@@ -20,8 +20,8 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>[] = [
   {
     name: 'topic-rules-default-beats-max-age-in-shared-logs',
     file: 'src/engine/log/maintenance/prefix-thinning.js',
-    from: 'ages.ageMs(topic) <= ageMs',
-    to: 'Math.min(ages.ageMs(topic), ages.defaultMs) <= ageMs',
+    from: 'isDue = ages.ageMs(topic) <= ageMs',
+    to: 'isDue = Math.min(ages.ageMs(topic), ages.defaultMs) <= ageMs',
     expected: ['lost'],
   },
   {

@@ -205,6 +205,8 @@ export class EngineNode {
     const node = new EngineNode(options)
     for (const group of node.groups.values()) await group.start()
     await node.engine.start()
+    // With a monitored disk, this would start the purging, which tests time themselves.
+    if (options.diskSpace === undefined) node.engine.defaultTenant.setHoldSource(async () => {})
     return node
   }
 
@@ -295,6 +297,7 @@ export interface SampleRecord {
   readonly sequence?: number
   readonly key?: string
   readonly epoch?: number
+  readonly expiryMs?: number
   readonly mark?: OriginMark
 }
 
@@ -308,17 +311,29 @@ const NONE = Buffer.alloc(0)
 
 export function batchOf(records: readonly SampleRecord[]): RecordBatch {
   const builder = new RecordBatchBuilder(64)
-  for (const { topic, payload = 'x', qos = 1, retain = false, publisher = 1, sequence = -1, key, epoch = 0, mark } of records) {
+  for (const {
+    topic,
+    payload = 'x',
+    qos = 1,
+    retain = false,
+    publisher = 1,
+    sequence = -1,
+    key,
+    epoch = 0,
+    expiryMs = 0,
+    mark,
+  } of records) {
     const bytes = Buffer.from(payload)
     const attributes =
       qos |
       (retain ? ATTRIBUTE.retain : 0) |
       (sequence >= 0 ? ATTRIBUTE.sequence : 0) |
       (key === undefined ? 0 : ATTRIBUTE.key) |
+      (expiryMs === 0 ? 0 : ATTRIBUTE.expiry) |
       (epoch === 0 ? 0 : ATTRIBUTE.epoch) |
       (mark === undefined ? 0 : ATTRIBUTE.mark)
     const place = [bytes, 0, bytes.length, builder.recordCount] as const
-    builder.append(builder.topic(topic), attributes, publisher, 0, sequence, NONE, ...place, Buffer.from(key ?? ''), epoch, mark)
+    builder.append(builder.topic(topic), attributes, publisher, expiryMs, sequence, NONE, ...place, Buffer.from(key ?? ''), epoch, mark)
   }
   return builder.build()
 }

@@ -14,6 +14,17 @@ export const BACKLOG_COMMANDS: readonly Command[] = [
       'MEASURED measuredAt ago',
     ),
   }),
+  command('unread list', 'GET /unread', 'List the readers whose unread messages take the most disk space', {
+    columns: columns(
+      'KIND kind',
+      'NAME name',
+      'TENANT tenant',
+      'FILTERS filters',
+      'SIZE bytes bytes',
+      'REFUSING isRefusing flag',
+      'RELEASE command',
+    ),
+  }),
   command('backlogs history', 'GET /backlogs/history', 'Show the past depth of one backlog: backlogs history queue orders', {
     operands: [
       operand('KIND', 'query.kind', 'queue, kafka-group, rocketmq-group or shared-subscription'),

@@ -8,6 +8,7 @@ import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatCount } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { type Column, Table } from '../../component/table.tsx'
+import { UnreadReaders } from './unread.tsx'
 
 const SHOWN_MAX = 300
 const COLUMNS: readonly Column<Log>[] = [
@@ -37,6 +38,7 @@ export function Logs({ api }: { readonly api: AdminApi }) {
   const logs = [...(value?.data ?? [])].sort((a, b) => b.damaged.length - a.damaged.length || a.log - b.log || a.node - b.node)
   return (
     <>
+      <UnreadReaders api={api} />
       <Failure of={failure} />
       <MissingNodes nodes={value?.meta?.missingNodes} />
       {logs.length > 0 && (

@@ -8,6 +8,7 @@ type Cause = readonly [text: string, section: string, tab?: string]
 const RESOURCES: Cause = ['resource usage', 'cluster', 'history']
 const NODES: Cause = ['nodes and groups', 'cluster']
 const ARCHIVES: Cause = ['archives', 'cluster', 'archives']
+const UNREAD: Cause = ['unread messages', 'cluster', 'logs']
 const CONNECTORS: Cause = ['connectors', 'connectors']
 const SITES: Cause = ['sites', 'sites']
 
@@ -15,6 +16,8 @@ const SITES: Cause = ['sites', 'sites']
 const CAUSES: Readonly<Record<Alarm['name'], Cause | undefined>> = {
   memory: RESOURCES,
   disk: RESOURCES,
+  unread_messages: UNREAD,
+  unread_refusals: UNREAD,
   slow_disk: RESOURCES,
   open_files: RESOURCES,
   event_loop: RESOURCES,

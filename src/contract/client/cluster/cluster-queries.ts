@@ -32,6 +32,7 @@ export const QUERY_SERVICES = Object.freeze([
   'placement',
   'replicas',
   'diskUsage',
+  'unread',
   'moveRate',
   'upgrade',
   'splits',

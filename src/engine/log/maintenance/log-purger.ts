@@ -1,74 +1,81 @@
 // SPDX-License-Identifier: Apache-2.0
-// Frees disk space by removing the records of a log that no retention hold covers, wherever they are. In a segment log a few held
-// records would pin a whole file, so they are relocated to the key-value store as inline references (reference.ts).
+// Frees disk space by removing the records of a log that no reader needs, wherever they are. In a segment log the needed records would
+// pin their file and all later ones, so they are relocated to the key-value store as inline references (reference.ts).
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
-import type { LogId, Position } from '#contract/client/engine-client'
+import type { Position } from '#contract/client/engine-client'
 import type { Series } from '../archived/series.ts'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import { sharesOf } from '../topic/topic-share.ts'
-import { rewriteChunk } from './chunk-rewrite.ts'
+import { bytesOfTopics, rewriteChunk } from './chunk-rewrite.ts'
 import { isLongLivedIn } from './prefix-thinning.ts'
+import type { RunNeeds, UnreadRuns } from './unread-runs.ts'
 
 /** Chunks changed in one write. */
 const CHUNKS_STEP = 64
-/** Up to this fraction of `movedBytesMax` is always relocated: the last few chunks of a file may consist mostly of held records. */
+/** Up to this fraction of `movedBytesMax` is always relocated: the last few chunks of a file may consist mostly of needed records. */
 const ALWAYS_MOVED_FRACTION = 1 / 256
-/** For `trim`, whose relocated records count towards a quota, and so need no limit of their own. */
-const MOSTLY_CONSUMED = { movedFraction: 0.5, movedBytesMax: 0 }
 
-/** A point-in-time view of the records that consumers still need. */
-export interface RetentionHolds {
-  /** The view says nothing about records from this position on. */
-  knownTo(log: LogId): Position
-  /** The first position of the topic that a consumer still needs; Infinity if none does. */
-  heldFrom(log: LogId, topic: string): Position
-  /** Whether a record in [from, to) is unacknowledged and may be redelivered. */
-  isInFlight(log: LogId, from: Position, to: Position): boolean
+/** What a sample of the log has found. */
+export interface Findings {
+  /** Runs that nobody needs, which an earlier scan may have had to keep. */
+  readonly released: readonly { readonly base: Position; readonly topic: string }[]
+  /** Nothing to delete was found. */
+  readonly isAllOwed: boolean
+  /** Where owed runs have expired. Only there are they read. */
+  readonly expired: { readonly from: Position; readonly to: Position } | undefined
 }
 
 export interface PurgeGoal {
   /** For a segment log, the last entry of the file to free. Other logs are purged until `bytes` are removed. */
   readonly through: number
   readonly bytes: number
-  /** Held records are relocated only if they are at most this fraction of the bytes; otherwise too little is gained. */
+  /** Needed records are relocated only if they are at most this fraction of the bytes; otherwise too little is gained. */
   readonly movedFraction: number
-  /** Relocation stops when the log has more relocated bytes than this. */
+  /** Owed records are relocated whatever their fraction, to free the files after theirs. */
+  readonly movesOwed: boolean
+  /** The most that is relocated for readers that are not durable. */
   readonly movedBytesMax: number
-  /** Drops the oldest records even if they are held. Relocated records are dropped only beyond `movedBytesMax`. */
-  readonly dropsHeld: boolean
-  /** Treats the records of long-lived topics as held, and relocates them beyond `movedBytesMax`. */
+  /** Drops the oldest records unless they are owed. Relocated records are dropped only beyond `movedBytesMax`. */
+  readonly dropsWanted: boolean
+  /** Treats the records of long-lived topics as wanted, and relocates them beyond `movedBytesMax`. */
   readonly sparesLongLived?: boolean
+  readonly findings?: Findings | undefined
 }
 
 export class LogPurger {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #metrics: StripeMetrics
+  readonly #unread: UnreadRuns
   readonly #sparesLongLived: boolean
   /** Serves the goals that spare long-lived topics, whose scans make progress of their own. */
   #sparing: LogPurger | undefined
+  /** The relocated records that are only wanted. */
   #movedBytes = 0
   /** Relocated bytes still to drop in this run, oldest first. */
   #excessBytes = 0
-  /** Only relocated or held records remain before this position. */
+  /** Only relocated or needed records remain before this position. */
   #movedTo: Position = 0
-  /** The holds against which the relocated records were last scanned. */
-  #scannedWith: RetentionHolds | undefined
-  /** Held records were dropped before this position. */
+  /** In a rocksdb log, only owed records remain before this position. */
+  #droppedTo: Position = 0
+  /** The findings that the last scan from the start has acted on. */
+  #scannedFor: Findings | undefined
+  /** Wanted records were dropped before this position. */
   #lostTo: Position = 0
   /** The log's replacement count at the last scan; a change forces a rescan. */
   #replacements = 0
-  /** The log's series at the last scan. A new one can archive records that were held. */
+  /** The log's series at the last scan. A new one can archive records that were needed. */
   #series: readonly Series[] | undefined
 
-  constructor(machine: StripeMachine, metrics: StripeMetrics, sparesLongLived = false) {
+  constructor(machine: StripeMachine, metrics: StripeMetrics, unread: UnreadRuns, sparesLongLived = false) {
     this.#sparesLongLived = sparesLongLived
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log uses disk space')
     this.#metrics = metrics
+    this.#unread = unread
   }
 
   /** When the oldest chunk was written, ms since 1970; Infinity for an empty log. */
@@ -78,50 +85,14 @@ export class LogPurger {
     return first?.appendTimeMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Resolves with the bytes removed and the number of held records among them. */
-  run(holds: RetentionHolds, goal: PurgeGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
+  /** Resolves with the bytes removed and the number of wanted records among them. */
+  run(goal: PurgeGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
     return this.#machine.replacement.runExclusive(() => {
-      if (!goal.sparesLongLived || this.#store.prefix.activeAges === undefined) return this.#run(holds, goal)
-      this.#sparing ??= new LogPurger(this.#machine, this.#metrics, true)
-      return this.#sparing.#run(holds, goal)
+      const { activeAges } = this.#store.prefix
+      if (!goal.sparesLongLived || activeAges?.hasLongLived !== true) return this.#run(goal)
+      this.#sparing ??= new LogPurger(this.#machine, this.#metrics, this.#unread, true)
+      return this.#sparing.#run(goal)
     })
-  }
-
-  /**
-   * Removes the records before `before` that no hold covers. Held records are relocated only from stretches that are mostly consumed, so
-   * that a backlog is not rewritten. Every removal is recorded, for the readers that report no hold. Not for a log with an archive.
-   */
-  trim(holds: RetentionHolds, before: Position, stopped: () => boolean): Promise<void> {
-    return this.#machine.replacement.runExclusive(async () => {
-      const mustStop = (): boolean => stopped() || this.#machine.isPartial || this.#machine.isAbandoned
-      if (mustStop()) return
-      const bound = Math.min(before, this.#bound, holds.knownTo(this.#machine.log))
-      await this.#store.writer.persist()
-      for (let from = this.#start; from < bound && !mustStop(); ) {
-        const chunks = (await this.#store.log.chunks(from, bound, CHUNKS_STEP)).filter(({ end }) => end <= bound)
-        await this.#trim(chunks, holds)
-        from = chunks.at(-1)?.end ?? bound
-      }
-      if (!mustStop()) await this.#raiseStart()
-    })
-  }
-
-  async #trim(chunks: readonly Chunk[], holds: RetentionHolds): Promise<void> {
-    const held: (readonly number[])[] = []
-    for (const chunk of chunks) held.push(await this.#heldTopicsOf(chunk, holds))
-    if (chunks.every(({ topicIds }, at) => topicIds.length > 0 && topicIds.length === held[at]?.length)) return
-    const isWorthMoving = await this.#isWorthMoving(chunks, held, MOSTLY_CONSUMED)
-    const operations: KvOperation[] = []
-    let bytes = 0
-    for (const [at, chunk] of chunks.entries()) {
-      const left = new Set(held[at])
-      const consumed = chunk.topicIds.filter((id) => !left.has(id))
-      const isInRaftLog = (chunk.extent?.count ?? 0) > 0
-      if (left.size > 0 && (isInRaftLog ? !isWorthMoving : consumed.length === 0)) continue
-      if (consumed.length > 0) await this.#recordLoss(chunk, consumed)
-      bytes += await this.#rewrite(chunk, [...left], operations)
-    }
-    await this.#write(chunks, operations, bytes)
   }
 
   async #write(chunks: readonly Chunk[], operations: readonly KvOperation[], freedBytes: number): Promise<void> {
@@ -132,22 +103,23 @@ export class LogPurger {
     await this.#store.writer.persist()
   }
 
-  async #run(holds: RetentionHolds, goal: PurgeGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
+  async #run(goal: PurgeGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
     // A partial replica stores no records, or is being backfilled.
     if (this.#machine.isPartial) return { bytes: 0, lost: 0 }
     await this.#store.writer.persist()
     let bytes = 0
     let lost = 0
-    this.#excessBytes = goal.dropsHeld && this.#movedBytes > goal.movedBytesMax ? this.#movedBytes - goal.movedBytesMax / 2 : 0
-    for (let from = this.#scanStart(holds, goal); bytes < goal.bytes; ) {
+    this.#excessBytes = goal.dropsWanted && this.#movedBytes > goal.movedBytesMax ? this.#movedBytes - goal.movedBytesMax / 2 : 0
+    for (let from = this.#scanStart(goal); bytes < goal.bytes; ) {
       const found = await this.#store.log.chunks(from, this.#bound, CHUNKS_STEP)
-      const chunks = found.filter((chunk) => this.#isEligible(chunk, holds, goal))
+      const chunks = found.filter(({ end, extent }) => end <= this.#bound && (!extent?.count || extent.first <= goal.through))
       const last = chunks.at(-1)
       if (last === undefined) break
-      const step = await this.#purge(chunks, holds, goal)
+      const step = await this.#purge(chunks, goal)
       bytes += step.bytes
       lost += step.lost
       this.#movedTo = step.to
+      if (goal.dropsWanted) this.#droppedTo = step.to
       if (step.to < last.end || chunks.length < found.length) break
       from = step.to
     }
@@ -156,28 +128,22 @@ export class LogPurger {
     return { bytes, lost }
   }
 
-  /**
-   * Chooses where to start. Relocated chunks can be numerous and tiny, so they are rescanned only when their total size is
-   * significant, and once per view of the holds.
-   */
-  #scanStart(holds: RetentionHolds, { movedBytesMax, dropsHeld }: PurgeGoal): Position {
-    const { entries, replacement, archive } = this.#machine
-    const start = this.#start
-    if (replacement.count !== this.#replacements) this.#scannedWith = undefined
-    if (archive.series !== this.#series) this.#movedTo = 0
+  /** Chooses where to start. The chunks that were kept can be numerous, so they are rescanned only if a sample has found a reason. */
+  #scanStart({ dropsWanted, findings }: PurgeGoal): Position {
+    const { entries, replacement, archive, start } = this.#machine
+    const { prefix } = this.#store
+    const scannedTo = Math.max(this.#movedTo, this.#sparesLongLived ? prefix.end : start)
+    const isRemovable = ({ base, topic }: Findings['released'][number]): boolean =>
+      base < scannedTo && !(this.#sparesLongLived && prefix.isLongLived(topic))
+    const hasFound = findings !== this.#scannedFor && findings?.released.some(isRemovable) === true
+    const isReplaced = replacement.count !== this.#replacements || (archive.series !== this.#series && this.#series !== undefined)
     this.#replacements = replacement.count
     this.#series = archive.series
-    const isScanned =
-      this.#scannedWith === holds || (this.#scannedWith !== undefined && entries !== undefined && this.#movedBytes <= movedBytesMax / 2)
-    const dropsScanned = dropsHeld && (entries === undefined || this.#excessBytes > 0)
-    if (isScanned && !dropsScanned && this.#movedTo > start) return this.#movedTo
-    this.#scannedWith = holds
-    this.#movedBytes = 0
+    if (!hasFound && !isReplaced && this.#excessBytes <= 0)
+      return dropsWanted && entries === undefined ? Math.max(start, this.#droppedTo) : scannedTo
+    this.#scannedFor = findings
+    this.#movedBytes = this.#movedTo = this.#droppedTo = 0
     return start
-  }
-
-  get #start(): Position {
-    return this.#sparesLongLived ? this.#store.prefix.end : this.#machine.start
   }
 
   /** Only records that have reached the store, the retained view and their archives may be removed. */
@@ -185,77 +151,83 @@ export class LogPurger {
     return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom)
   }
 
-  #isEligible({ end, extent }: Chunk, holds: RetentionHolds, { through, dropsHeld }: PurgeGoal): boolean {
-    if (end > this.#bound || (!dropsHeld && end > holds.knownTo(this.#machine.log))) return false
-    return extent === undefined || extent.first <= through
-  }
-
   async #purge(
-    chunks: readonly Chunk[],
-    holds: RetentionHolds,
+    found: readonly Chunk[],
     goal: PurgeGoal,
   ): Promise<{ readonly bytes: number; readonly lost: number; readonly to: Position }> {
-    const held: (readonly number[])[] = []
-    for (const chunk of chunks) held.push(await this.#heldTopicsOf(chunk, holds))
-    const { dropsHeld, movedBytesMax } = goal
-    const isFull = this.#movedBytes > movedBytesMax && !this.#sparesLongLived
-    const isWorthMoving = !isFull && (await this.#isWorthMoving(chunks, held, goal))
+    const needs = await this.#needsOf(found, goal)
+    const chunks = found.slice(0, needs.length)
+    const { movesOwed, movesWanted } = await this.#planMoves(chunks, needs, goal)
     const operations: KvOperation[] = []
     let bytes = 0
     let lost = 0
-    let to = (chunks[0] as Chunk).base
+    let to = (found[0] as Chunk).base
     for (const [at, chunk] of chunks.entries()) {
-      const ids = held[at] as readonly number[]
+      const { owed, wanted } = needs[at] as RunNeeds
       const isInRaftLog = (chunk.extent?.count ?? 0) > 0
-      const isKept = isInRaftLog ? isWorthMoving : !dropsHeld || (chunk.extent !== undefined && this.#excessBytes <= 0)
-      if (isInRaftLog && !isWorthMoving && !dropsHeld && ids.length > 0) break
+      const keepsWanted = isInRaftLog ? movesWanted : !goal.dropsWanted || (chunk.extent !== undefined && this.#excessBytes <= 0)
+      if (isInRaftLog && ((owed.length > 0 && !movesOwed) || (wanted.length > 0 && !keepsWanted && !goal.dropsWanted))) break
       to = chunk.end
-      if (!isInRaftLog && !isKept) this.#excessBytes -= chunk.bytes
-      if (!isKept && ids.length > 0) lost += await this.#recordLoss(chunk, ids)
-      const left = isKept ? ids : []
-      if (isInRaftLog || left.length < chunk.topicIds.length) bytes += await this.#rewrite(chunk, left, operations)
-      else if (chunk.extent !== undefined) this.#movedBytes += chunk.bytes
+      if (wanted.length > 0 && chunk.extent !== undefined) {
+        const wantedBytes = wanted.length === chunk.topicIds.length ? chunk.bytes : await bytesOfTopics(this.#store, chunk, wanted)
+        if (keepsWanted) this.#movedBytes += wantedBytes
+        else if (!isInRaftLog) this.#excessBytes -= wantedBytes
+      }
+      if (!keepsWanted && wanted.length > 0) lost += await this.#recordLoss(chunk, wanted)
+      const left = keepsWanted ? [...owed, ...wanted] : owed
+      if (isInRaftLog || left.length < chunk.topicIds.length) bytes += await this.#rewrite(chunk, new Set(left), operations)
     }
     if (operations.length > 0 && this.#machine.archive.series.length > 0) operations.unshift(this.#machine.archive.markEvicted(to))
     await this.#write(chunks, operations, bytes)
     return { bytes, lost, to }
   }
 
-  /** The chunk's topics that must stay. Archived records can go, because consumers read them from the archive. */
-  async #heldTopicsOf({ base, end, topicIds }: Chunk, holds: RetentionHolds): Promise<readonly number[]> {
-    const { log, archive } = this.#machine
-    const isInFlight = holds.isInFlight(log, base, end)
-    if (isInFlight && archive.series.length === 0) return topicIds
-    const names = await this.#store.dictionary.namesOf(topicIds)
-    return topicIds.filter((id) => {
-      const topic = names.get(id)
-      if (topic === undefined || archive.has(topic, base, end)) return false
-      return isInFlight || holds.heldFrom(log, topic) < end || (this.#sparesLongLived && this.#store.prefix.isLongLived(topic))
-    })
+  /** Ends before the first chunk whose readers are unknown, unless its records may be dropped anyway. */
+  async #needsOf(chunks: readonly Chunk[], { findings, dropsWanted }: PurgeGoal): Promise<readonly RunNeeds[]> {
+    const { from = 0, to = 0 } = findings?.expired ?? {}
+    const knownTo = dropsWanted ? Number.POSITIVE_INFINITY : (this.#unread.source.holds()?.knownTo(this.#machine.log) ?? 0)
+    const all: RunNeeds[] = []
+    for (const chunk of chunks) {
+      const needs = await this.#unread.of(chunk, chunk.base >= from && chunk.base < to)
+      if (!needs.isKnown || (chunk.end > knownTo && needs.wanted.length > 0)) break
+      all.push(this.#sparesLongLived ? { ...needs, wanted: await this.#withLongLived(chunk, needs) } : needs)
+    }
+    return all
   }
 
-  async #isWorthMoving(
+  async #withLongLived(chunk: Chunk, { owed, wanted }: RunNeeds): Promise<readonly number[]> {
+    const needed = new Set([...owed, ...wanted])
+    const others = await this.#store.dictionary.namesOf(chunk.topicIds.filter((id) => !needed.has(id)))
+    return [...wanted, ...[...others].flatMap(([id, topic]) => (isLongLivedIn(this.#machine, chunk, topic) ? id : []))]
+  }
+
+  /** Whether the owed and the wanted records of these chunks are worth relocating. */
+  async #planMoves(
     chunks: readonly Chunk[],
-    held: readonly (readonly number[])[],
-    { movedFraction, movedBytesMax }: Pick<PurgeGoal, 'movedFraction' | 'movedBytesMax'>,
-  ): Promise<boolean> {
-    let all = 0
-    let heldBytes = 0
+    needs: readonly RunNeeds[],
+    { movedFraction, movedBytesMax, movesOwed }: PurgeGoal,
+  ): Promise<{ readonly movesOwed: boolean; readonly movesWanted: boolean }> {
+    const bytes = { all: 0, owed: 0, wanted: 0 }
     for (const [at, chunk] of chunks.entries()) {
-      const ids = held[at] as readonly number[]
       if (chunk.extent === undefined || chunk.extent.count === 0) continue
-      all += chunk.bytes
-      if (ids.length > 0) for (const share of await sharesOf(this.#store.log, chunk, ids)) heldBytes += share.bytes
+      bytes.all += chunk.bytes
+      for (const kind of ['owed', 'wanted'] as const) {
+        const ids = (needs[at] as RunNeeds)[kind]
+        if (ids.length > 0) bytes[kind] += await bytesOfTopics(this.#store, chunk, ids)
+      }
     }
-    return heldBytes <= Math.max(movedBytesMax * ALWAYS_MOVED_FRACTION, all * movedFraction)
+    const worthwhile = Math.max(movedBytesMax * ALWAYS_MOVED_FRACTION, bytes.all * movedFraction)
+    const isFull = this.#movedBytes > movedBytesMax && !this.#sparesLongLived
+    // In a dedicated log, no history follows an owed record.
+    const isStripe = this.#store.prefix.ages !== undefined
+    return { movesOwed: (movesOwed && isStripe) || bytes.owed <= worthwhile, movesWanted: !isFull && bytes.wanted <= worthwhile }
   }
 
   /** Keeps only the topics in `left`. Returns the bytes freed. */
-  async #rewrite(chunk: Chunk, left: readonly number[], operations: KvOperation[]): Promise<number> {
-    if (!this.#sparesLongLived && this.#store.prefix.activeAges !== undefined) await this.#reportLongLived(chunk, new Set(left))
-    const bytes = await rewriteChunk(this.#store, chunk, left, operations)
-    if (chunk.extent !== undefined) this.#movedBytes += bytes
-    return Math.max(0, chunk.bytes - bytes)
+  async #rewrite(chunk: Chunk, left: ReadonlySet<number>, operations: KvOperation[]): Promise<number> {
+    if (!this.#sparesLongLived && this.#store.prefix.activeAges !== undefined) await this.#reportLongLived(chunk, left)
+    const topicIds = chunk.topicIds.filter((id) => left.has(id))
+    return Math.max(0, chunk.bytes - (await rewriteChunk(this.#store, chunk, topicIds, operations)))
   }
 
   async #reportLongLived(chunk: Chunk, left: ReadonlySet<number>): Promise<void> {
@@ -279,7 +251,7 @@ export class LogPurger {
     return count
   }
 
-  /** Advances the log's start to the first remaining chunk. Only held records are reported as lost. */
+  /** Advances the log's start to the first remaining chunk. Only wanted records are reported as lost. */
   async #raiseStart(): Promise<void> {
     const { start } = this.#machine
     const [first] = await this.#store.log.chunks(start, Number.MAX_SAFE_INTEGER, 1)
@@ -294,6 +266,8 @@ export class LogPurger {
     if (this.#machine.entries === undefined) return
     const { writer, log } = this.#store
     const written = writer.writtenIndex
-    this.#machine.releaseBefore((await log.firstEntryFrom(this.#store.prefix.end)) ?? Math.min(written, await writer.persist()) + 1)
+    this.#machine.releaseBefore(
+      (await log.firstEntryFrom(Math.max(this.#store.prefix.end, this.#movedTo))) ?? Math.min(written, await writer.persist()) + 1,
+    )
   }
 }

@@ -6,6 +6,7 @@ import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import { Retention } from './retention.ts'
+import type { UnreadRuns } from './unread-runs.ts'
 
 const CHUNKS_STEP = 256
 
@@ -17,14 +18,14 @@ export interface DroppableLog {
   dropThrough(chunk: Chunk, stopped: () => boolean): Promise<void>
 }
 
-/** The whole log, its kept prefix, or the records after that. Dropping from the 'rest' spares long-lived topics. */
+/** The whole log, the long-lived topics in its kept prefix, or the records after the prefix. Dropping from the 'rest' spares long-lived topics. */
 export type LogPart = 'all' | 'prefix' | 'rest'
 
 /** 0 for a partial replica. */
 export function bytesOfPart({ stored, isPartial }: StripeMachine, part: LogPart): number {
   if (stored === undefined || isPartial) return 0
   const { writer, prefix } = stored
-  return { all: writer.storedBytes, prefix: prefix.bytes, rest: writer.storedBytes - prefix.bytes }[part]
+  return { all: writer.storedBytes, prefix: prefix.bytes - prefix.unreadBytes, rest: writer.storedBytes - prefix.bytes }[part]
 }
 
 export class OldestRecords implements DroppableLog {
@@ -34,12 +35,13 @@ export class OldestRecords implements DroppableLog {
   readonly #part: LogPart
   readonly #retention: Retention
 
-  constructor(machine: StripeMachine, metrics: StripeMetrics, part: LogPart = 'all') {
+  /** Without `unread`, owed records are dropped too. */
+  constructor(machine: StripeMachine, metrics: StripeMetrics, part: LogPart = 'all', unread?: UnreadRuns) {
     this.#part = part
     this.#limits.dropsLongLived = part !== 'rest'
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log has retention')
-    this.#retention = new Retention(machine, this.#limits, metrics)
+    this.#retention = new Retention(machine, this.#limits, metrics, unread)
   }
 
   get bytes(): number {
@@ -51,7 +53,7 @@ export class OldestRecords implements DroppableLog {
     if (isPartial || isAbandoned) return []
     const { log, prefix } = this.#store
     const to = this.#part === 'prefix' ? prefix.end : tail.storedEnd
-    return await log.chunks(this.#part === 'rest' ? Math.max(from, prefix.end) : from, to, CHUNKS_STEP)
+    return await log.chunks(Math.max(from, { all: 0, prefix: prefix.limitedTo, rest: prefix.end }[this.#part]), to, CHUNKS_STEP)
   }
 
   async dropThrough({ end }: Chunk, stopped: () => boolean): Promise<void> {

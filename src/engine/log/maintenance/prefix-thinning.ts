@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets topics outlive the default limits of their stripe. A chunk that reaches those limits loses only the other topics, and joins the
-// kept prefix (store/kept-prefix.ts). In a segment log its remaining records are relocated, so that the file can be deleted. One cursor
-// per age then follows through the prefix, so a record is copied once and a chunk is visited once per age (D-2840).
+// Lets long-lived topics and unread records outlive the default limits of their stripe. A chunk that reaches those limits loses only its
+// other runs, and joins the kept prefix (store/kept-prefix.ts). In a segment log its remaining records are relocated, so that the file can
+// be deleted. One cursor per age then follows through the prefix, so a record is copied once and a chunk is visited once per age (D-2840).
+// Readers advance in any order, so a cyclic sweep finds the unread records that they have released.
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import { ageOf } from '#base/clock-correction'
@@ -13,10 +14,11 @@ import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import { sharesOf } from '../topic/topic-share.ts'
-import { rewriteChunk } from './chunk-rewrite.ts'
+import { bytesOfTopics, rewriteChunk } from './chunk-rewrite.ts'
+import type { RunNeeds, UnreadRuns } from './unread-runs.ts'
 
 const CHUNKS_STEP = 256
-/** Steps per round and age that may find nothing to remove. Spreads the rescan after a change of the settings over many rounds. */
+/** Steps per round and cursor that may find nothing to remove. Spreads a long scan over many rounds. */
 const IDLE_STEPS_MAX = 256
 /** The state writer's backpressure does not count the size of values, so relocation waits for it after this many bytes. */
 const FLUSH_BYTES = 1024 * 1024
@@ -25,31 +27,99 @@ const FLUSH_BYTES = 1024 * 1024
 interface Verdict {
   readonly kept: ReadonlyMap<number, string>
   readonly lost: ReadonlyMap<number, string>
+  /** The part of `kept` that is due, and stays for its readers. */
+  readonly unread: readonly number[]
 }
+
+/** Why `extend` has stopped. After 'copied', the old files should be deleted before more is relocated. */
+export type Extension = 'complete' | 'copied' | 'blocked'
 
 /** The caller holds the log's maintenance lock. */
 export class PrefixThinning {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #metrics: StripeMetrics
+  readonly #unread: UnreadRuns
   #unflushedBytes = 0
 
-  constructor(machine: StripeMachine, metrics: StripeMetrics) {
+  constructor(machine: StripeMachine, metrics: StripeMetrics, unread: UnreadRuns) {
+    this.#unread = unread
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log has retention')
     this.#metrics = metrics
   }
 
-  /** Adds the chunks that follow the prefix to it, durably. Resolves with false if one of them cannot be relocated. */
-  async extend(chunks: readonly Chunk[], ages: TopicAges, nowMs: number): Promise<boolean> {
-    let count = 0
+  /** Adds the chunks that follow the prefix to it, durably, until it has more than `bytesMax`. */
+  async extend(chunks: readonly Chunk[], ages: TopicAges, nowMs: number, bytesMax: number): Promise<Extension> {
+    let extension: Extension = 'complete'
     for (const chunk of chunks) {
-      const verdict = await this.#classify(chunk, ages, Math.max(ages.defaultMs, this.#ageOf(chunk, nowMs)))
-      if (!this.#hasRecords || !(await this.#tryThin(chunk, verdict))) break
-      count++
+      const needs = await this.#unread.of(chunk, true)
+      const verdict = await this.#classify(chunk, ages, Math.max(ages.defaultMs, this.#ageOf(chunk, nowMs)), needs)
+      const lacksSpace = verdict.unread.length > 0 && (chunk.extent?.count ?? 0) > 0 && this.#unread.source.copyBytesMax() === 0
+      if (!needs.isKnown || lacksSpace || !this.#hasRecords || !(await this.#tryThin(chunk, verdict))) extension = 'blocked'
+      else if (this.#store.prefix.bytes > bytesMax) extension = 'copied'
+      if (extension !== 'complete') break
     }
     await this.#commit()
-    return count === chunks.length
+    return extension
+  }
+
+  /** Applies the prefix's own size limit: removes all but the unread records of the chunks that end by `before`. */
+  async limit(ages: TopicAges, before: Position, stopped: () => boolean): Promise<void> {
+    const { log, prefix } = this.#store
+    const to = Math.min(before, prefix.end)
+    for (let hasMore = true; hasMore && !stopped(); ) {
+      const chunks = (await log.chunks(Math.max(prefix.limitedTo, this.#machine.start), to, CHUNKS_STEP)).filter(({ end }) => end <= to)
+      hasMore = chunks.length === CHUNKS_STEP
+      for (const chunk of chunks) {
+        const verdict = await this.#classify(chunk, ages, Number.POSITIVE_INFINITY, await this.#unread.of(chunk))
+        const early = [...verdict.lost.values()].find((topic) => isLongLivedIn(this.#machine, chunk, topic))
+        if (early !== undefined) prefix.onProblem('size', early)
+        await this.#thin(chunk, { ...verdict, unread: verdict.unread.filter((id) => prefix.isLongLived(verdict.kept.get(id) as string)) })
+        prefix.limitedTo = chunk.end
+      }
+      if (chunks.length > 0) await this.#commit()
+    }
+  }
+
+  /** Removes the unread records that have been released. `isOversized`: they are due even if they are younger than the default age. */
+  async sweep(ages: TopicAges, nowMs: number, isOversized: boolean, stopped: () => boolean): Promise<void> {
+    const { log, prefix, writer } = this.#store
+    if (prefix.unreadBytes === 0) return
+    if (this.#unread.source.holds() === undefined) return this.#unread.source.requestSurvey()
+    const operations: KvOperation[] = []
+    let hasRemoved = false
+    for (let idleSteps = 0; idleSteps < IDLE_STEPS_MAX && !stopped(); ) {
+      const chunks = await log.chunks(Math.max(prefix.sweptTo, this.#machine.start), prefix.end, CHUNKS_STEP)
+      let isIdle = true
+      for (const chunk of chunks) if (await this.#sweepChunk(chunk, ages, nowMs, isOversized)) isIdle = false
+      hasRemoved ||= !isIdle
+      if (isIdle) idleSteps++
+      if (chunks.length === CHUNKS_STEP) continue
+      prefix.endSweep(operations)
+      break
+    }
+    if (operations.length > 0) writer.add(operations, 0)
+    if (hasRemoved || operations.length > 0) await this.#commit()
+  }
+
+  /** Resolves with whether anything was removed. */
+  async #sweepChunk(chunk: Chunk, ages: TopicAges, nowMs: number, isOversized: boolean): Promise<boolean> {
+    const { prefix } = this.#store
+    const ageMs = this.#ageOf(chunk, nowMs)
+    const dueMs = chunk.end <= prefix.limitedTo ? Number.POSITIVE_INFINITY : Math.max(ageMs, isOversized ? ages.defaultMs : 0)
+    const verdict = await this.#classify(chunk, ages, dueMs, await this.#unread.of(chunk))
+    const left = [...verdict.kept].flatMap(([id, topic]) => (ages.ageMs(topic) <= Math.max(dueMs, ages.defaultMs) ? id : []))
+    prefix.passChunk(chunk, await this.#bytesOf(chunk, left))
+    if (verdict.kept.size === chunk.topicIds.length) return false
+    await this.#thin(chunk, { ...verdict, unread: [] })
+    return true
+  }
+
+  /** Never 0 for a run, because the sweep ends at 0. */
+  async #bytesOf(chunk: Chunk, topicIds: readonly number[]): Promise<number> {
+    if (topicIds.length === 0) return 0
+    return Math.max(1, topicIds.length === chunk.topicIds.length ? chunk.bytes : await bytesOfTopics(this.#store, chunk, topicIds))
   }
 
   /** Removes the expired records of the prefix that end by `bound`. */
@@ -87,9 +157,9 @@ export class PrefixThinning {
       const due = chunks.filter((chunk) => chunk.end <= range.to && this.#ageOf(chunk, nowMs) > ageMs)
       let isIdle = true
       for (const chunk of due) {
-        const verdict = await this.#classify(chunk, ages, this.#ageOf(chunk, nowMs))
+        const verdict = await this.#classify(chunk, ages, this.#ageOf(chunk, nowMs), await this.#unread.of(chunk))
         to = chunk.end
-        if (verdict.kept.size === chunk.topicIds.length) continue
+        if (verdict.kept.size === chunk.topicIds.length && verdict.unread.length === 0) continue
         await this.#thin(chunk, verdict)
         isIdle = false
       }
@@ -103,14 +173,17 @@ export class PrefixThinning {
     return ageOf(this.#machine.clock, nowMs, appendTimeMs)
   }
 
-  /** Keeps the topics that live longer than `ageMs`. */
-  async #classify({ base, end, topicIds }: Chunk, ages: TopicAges, ageMs: number): Promise<Verdict> {
+  /** Keeps the topics that live longer than `ageMs`, and the runs that are owed. */
+  async #classify({ base, end, topicIds }: Chunk, ages: TopicAges, ageMs: number, needs: RunNeeds): Promise<Verdict> {
     const [kept, lost] = [new Map<number, string>(), new Map<number, string>()]
+    const [owed, unread] = [new Set(needs.owed), [] as number[]]
     for (const [id, topic] of await this.#store.dictionary.namesOf(topicIds)) {
-      if (ages.ageMs(topic) <= ageMs) lost.set(id, topic)
+      const isDue = ages.ageMs(topic) <= ageMs
+      if (isDue && owed.has(id)) unread.push(id)
+      if (isDue && !owed.has(id)) lost.set(id, topic)
       else if (!this.#machine.archive.has(topic, base, end)) kept.set(id, topic)
     }
-    return { kept, lost }
+    return { kept, lost, unread }
   }
 
   /** The replica can become partial, or be deleted, at any time. */
@@ -136,9 +209,11 @@ export class PrefixThinning {
     const left = [...verdict.kept.keys()]
     const isUnchanged = left.length > 0 && left.length === chunk.topicIds.length && (chunk.extent?.count ?? 0) === 0
     const operations: KvOperation[] = []
+    const unreadBytes = await this.#bytesOf(chunk, verdict.unread)
     const bytes = isUnchanged ? chunk.bytes : await rewriteChunk(this.#store, chunk, left, operations)
     await this.#recordLoss(chunk, verdict)
     if (chunk.end > prefix.end) prefix.extend(chunk, bytes, operations)
+    if (unreadBytes > 0) prefix.addUnread(chunk, unreadBytes, operations)
     if (archive.series.length > 0) operations.unshift(archive.markEvicted(chunk.end))
     this.#machine.raiseStart(this.#machine.start, chunk.end)
     tail.evictStored(chunk.end)

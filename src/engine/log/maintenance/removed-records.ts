@@ -50,10 +50,10 @@ export class RemovedRecords {
     return this.#count(filters, from, to).records
   }
 
-  /** Like `count`, for a range before the start of the log. */
-  lossBefore(filters: FilterSet, from: Position, to: Position): Loss {
+  /** Like `count`, for a range before the start of the log. What the history does not cover counts as lost, unless the topics are spared. */
+  lossBefore(filters: FilterSet, from: Position, to: Position, areSpared = false): Loss {
     const { records, isExact } = this.#count(filters, from, to)
-    const unknown = Math.max(0, Math.min(to, this.#knownFrom) - from)
+    const unknown = areSpared ? 0 : Math.max(0, Math.min(to, this.#knownFrom) - from)
     return { records: Math.min(records + unknown, to - from), isExact: isExact && unknown === 0 }
   }
 

@@ -2,7 +2,8 @@
 // Removes the oldest records of one log, by age and size. The new start is made durable before the keys below it are deleted; after a
 // crash in between, the next round finds the leftovers because it scans from the first key.
 //
-// In a stripe with long-lived topics, the limits apply to the records after the kept prefix, and extend that instead (prefix-thinning.ts).
+// The limits stop at the first record that is owed to a durable reader. In a stripe with such records or with long-lived topics, they
+// apply to the records after the kept prefix, and extend that instead (prefix-thinning.ts).
 //
 // A partial replica deletes all its stored records without moving the start, because the full replicas still have them.
 
@@ -16,6 +17,7 @@ import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import { hasLeftPrefix, isLongLivedIn, PrefixThinning } from './prefix-thinning.ts'
 import { TopicExpiry } from './topic-expiry.ts'
+import type { UnreadRuns } from './unread-runs.ts'
 
 /** Chunks scanned in one step. */
 const CHUNKS_STEP = 256
@@ -23,8 +25,6 @@ const CHUNKS_STEP = 256
 const KEYS_STEP = 2048
 /** Maximum steps per round for sweeping the record key index. */
 const SWEEP_STEPS = 64
-/** A round by age yields after relocating this much, so that the old files are deleted before more is copied. */
-const RELOCATED_BYTES_MAX = 64 * 1024 * 1024
 
 export interface RetentionLimits {
   /** Records older than this are removed; 0 for no limit. */
@@ -39,6 +39,11 @@ export interface RetentionLimits {
   readonly keptFrom?: Position
   /** The limits apply to long-lived topics too. */
   readonly dropsLongLived?: boolean
+  /** The user has set this kind of limit on the topic itself, so it removes unread records too. */
+  readonly hasOwnAge?: boolean
+  readonly hasOwnSize?: boolean
+  /** The stripes are at their size limit, so the kept prefix loses each unread record as soon as it is released. */
+  readonly isOversized?: boolean
 }
 
 export const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
@@ -50,7 +55,12 @@ export class Retention {
   readonly #store: StripeStore
   readonly #limits: RetentionLimits
   readonly #metrics: StripeMetrics
-  readonly #thinning: PrefixThinning
+  readonly #unread: UnreadRuns | undefined
+  readonly #thinning: PrefixThinning | undefined
+  /** In this round, a chunk that is due has owed records. */
+  #hasMetOwed = false
+  /** This run continues a round that has yielded. */
+  #isResuming = false
   /** Chunks before this position are deleted. Scans start here to skip their tombstones. */
   #cleared: Position = 0
   /** The state is durable up to this entry. */
@@ -63,12 +73,14 @@ export class Retention {
   #replacements = 0
   #topicExpiry: TopicExpiry
 
-  constructor(machine: StripeMachine, limits: RetentionLimits, metrics: StripeMetrics) {
+  /** Without `unread`, the limits remove every record. */
+  constructor(machine: StripeMachine, limits: RetentionLimits, metrics: StripeMetrics, unread?: UnreadRuns) {
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log has retention')
     this.#limits = limits
     this.#metrics = metrics
-    this.#thinning = new PrefixThinning(machine, metrics)
+    this.#unread = unread
+    this.#thinning = unread && new PrefixThinning(machine, metrics, unread)
     this.#topicExpiry = new TopicExpiry(this.#store)
   }
 
@@ -82,12 +94,14 @@ export class Retention {
 
   async #run(nowMs: number, stopped: () => boolean, through: number): Promise<boolean> {
     this.#resetIfReplaced()
-    this.hasYielded = false
+    this.#isResuming = this.hasYielded
+    this.hasYielded = this.#hasMetOwed = false
     const { neededFrom } = this.#machine
     const { end } = this.#store.prefix
     // A backfilling replica has gaps between its records.
     if (this.#machine.tables.replicaModes.own?.mode !== 'backfilling') {
       await this.#removeAll(nowMs, stopped, through)
+      if (this.#limits.before === undefined) this.#store.prefix.isFollowedByUnread = this.#hasMetOwed
       await this.#thinAll(nowMs, () => stopped() || this.#machine.replacement.count !== this.#replacements, through)
       await this.#topicExpiry.run(this.#machine.start, this.#machine.tail.storedEnd, stopped)
       await this.#sweepKeys(stopped)
@@ -114,7 +128,7 @@ export class Retention {
       // Thinning leaves tombstones before the start too.
       const scannedTo = this.#sparedAges !== undefined && this.#machine.start <= this.#bound(false) ? this.#machine.start : 0
       const expired = await (this.#sparedAges === undefined
-        ? this.#expired(this.#limits, this.#cleared, nowMs, through)
+        ? this.#expired(this.#limits, this.#cleared, nowMs, through, this.#unread)
         : this.#expired(UNLIMITED, this.#cleared, nowMs, 0))
       const last = expired.at(-1)
       if (last !== undefined) await this.#remove(expired, last.end, dropsAll)
@@ -123,27 +137,31 @@ export class Retention {
     }
   }
 
-  /** Undefined unless the limits must spare long-lived topics. */
+  /** Undefined unless the limits must spare long-lived topics or owed records. */
   get #sparedAges(): TopicAges | undefined {
-    return this.#dropsAll || this.#limits.dropsLongLived ? undefined : this.#store.prefix.activeAges
+    const { prefix } = this.#store
+    if (this.#dropsAll || this.#limits.dropsLongLived || this.#thinning === undefined) return undefined
+    return this.#hasMetOwed ? prefix.ages : prefix.activeAges
   }
 
   async #thinAll(nowMs: number, stopped: () => boolean, through: number): Promise<void> {
     const { prefix } = this.#store
-    if (this.#sparedAges === undefined || stopped()) return
-    await this.#thinning.expire(this.#sparedAges, nowMs, this.#bound(false), stopped)
-    const mayYield = this.#machine.entries !== undefined && this.#limits.before === undefined
-    const bytesBefore = prefix.bytes
+    const [thinning, { before, dropsLongLived, isOversized = false }] = [this.#thinning, this.#limits]
+    if (thinning === undefined || stopped()) return
+    if (dropsLongLived && this.#hasMetOwed && prefix.ages !== undefined) return await thinning.limit(prefix.ages, before ?? 0, stopped)
+    if (this.#sparedAges !== undefined) await thinning.expire(this.#sparedAges, nowMs, this.#bound(false), stopped)
+    const isRegular = before === undefined && through === 0 && !this.#isResuming
+    if (isRegular && this.#sparedAges !== undefined) await thinning.sweep(this.#sparedAges, nowMs, isOversized, stopped)
+    const mayYield = this.#machine.entries !== undefined && before === undefined
+    const bytesMax = mayYield ? prefix.bytes + Math.max(1, this.#unread?.source.copyBytesMax() ?? 0) : Number.POSITIVE_INFINITY
     // The ages and the limits are read together, because the settings can change between steps.
-    for (
-      let ages: TopicAges | undefined = this.#sparedAges;
-      ages !== undefined && !stopped() && !this.hasYielded;
-      ages = this.#sparedAges
-    ) {
+    for (let ages = this.#sparedAges; ages !== undefined && !stopped(); ages = this.#sparedAges) {
       const { maxBytes } = this.#limits
       const due = await this.#expired({ ...this.#limits, maxBytes: maxBytes && maxBytes + prefix.bytes }, prefix.end, nowMs, through)
-      if (due.length === 0 || !(await this.#thinning.extend(due, ages, nowMs)) || due.length < CHUNKS_STEP) break
-      this.hasYielded = mayYield && prefix.bytes - bytesBefore > RELOCATED_BYTES_MAX
+      if (due.length === 0) return
+      const extension = await thinning.extend(due, ages, nowMs, bytesMax)
+      this.hasYielded = extension === 'copied'
+      if (extension !== 'complete' || due.length < CHUNKS_STEP) return
     }
   }
 
@@ -175,30 +193,47 @@ export class Retention {
     return keys.filter((key) => recordKeyPositionOf(key) < start || !ids.has(topicIdOfKey(key)))
   }
 
-  /** The oldest chunks that exceed a limit or are already before the log's first position. */
-  async #expired(limits: RetentionLimits, from: Position, nowMs: number, through: number): Promise<Chunk[]> {
+  /** The oldest chunks that exceed a limit or are already before the log's first position, up to the first that `unread` spares. */
+  async #expired(limits: RetentionLimits, from: Position, nowMs: number, through: number, unread?: UnreadRuns): Promise<Chunk[]> {
+    const among = (countMax: number): Promise<Chunk[]> => this.#expiredAmong(countMax, limits, from, nowMs, through, unread)
     // In most rounds of most logs, not even the first chunk is due.
-    const first = await this.#expiredAmong(1, limits, from, nowMs, through)
-    return first.length === 0 ? first : await this.#expiredAmong(CHUNKS_STEP, limits, from, nowMs, through)
+    const first = await among(1)
+    return first.length === 0 ? first : await among(CHUNKS_STEP)
   }
 
-  async #expiredAmong(countMax: number, limits: RetentionLimits, from: Position, nowMs: number, through: number): Promise<Chunk[]> {
-    const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0, keptFrom = Number.POSITIVE_INFINITY } = limits
+  async #expiredAmong(
+    countMax: number,
+    limits: RetentionLimits,
+    from: Position,
+    nowMs: number,
+    through: number,
+    unread: UnreadRuns | undefined,
+  ): Promise<Chunk[]> {
+    const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0, keptFrom = Number.POSITIVE_INFINITY, hasOwnAge, hasOwnSize } = limits
     const dropsAll = this.#dropsAll
     const bound = this.#bound(dropsAll)
     const chunks = await this.#store.log.chunks(from, bound, countMax)
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
     let count = 0
     for (const chunk of chunks) {
-      const isOld = maxAgeMs > 0 && ageOf(this.#machine.clock, nowMs, chunk.appendTimeMs) > maxAgeMs
+      const isGone = dropsAll || chunk.end <= this.#machine.first
+      const isOld = maxAgeMs > 0 && ageOf(this.#machine.clock, nowMs, chunk.appendTimeMs) > maxAgeMs && chunk.end <= keptFrom
       const isInFreedFile = chunk.extent !== undefined && chunk.extent.first <= through
-      const isExcess = bytesOver > 0 && (keepsMaxBytes !== true || bytesOver >= chunk.bytes)
-      const isOverLimit = (isOld || isExcess) && chunk.end <= keptFrom
-      if (chunk.end > bound || !(chunk.end <= Math.max(before, this.#machine.first) || dropsAll || isInFreedFile || isOverLimit)) break
+      const isExcess = bytesOver > 0 && (keepsMaxBytes !== true || bytesOver >= chunk.bytes) && chunk.end <= keptFrom
+      const isTooLarge = isExcess || isInFreedFile || chunk.end <= before
+      if (chunk.end > bound || !(isGone || isOld || isTooLarge)) break
+      const isOrdered = isGone || (isOld && hasOwnAge === true) || (isTooLarge && hasOwnSize === true)
+      if (!isOrdered && unread !== undefined && (await this.#isOwed(chunk, unread))) break
       bytesOver -= chunk.bytes
       count++
     }
     return chunks.slice(0, count)
+  }
+
+  async #isOwed(chunk: Chunk, unread: UnreadRuns): Promise<boolean> {
+    const { owed, isKnown } = await unread.of(chunk, true)
+    this.#hasMetOwed ||= owed.length > 0 && isKnown
+    return owed.length > 0
   }
 
   get #dropsAll(): boolean {

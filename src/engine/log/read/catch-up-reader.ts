@@ -264,7 +264,8 @@ export class CatchUpReader {
     if (first <= from) return { from: first }
     if (this.#log.stored === undefined) return { from: Math.min(first, Math.max(from, this.#log.tail.evictedEnd)) }
     const to = Math.min(first, Math.max(from, this.#log.missedBefore))
-    const lost = this.#log.stored.removed.lossBefore(filters, from, to)
+    const { removed, prefix } = this.#log.stored
+    const lost = removed.lossBefore(filters, from, to, prefix.ages?.areSpared(filters))
     return lost.records === 0 ? { from } : { from: to, lost }
   }
 

@@ -13,12 +13,12 @@ export interface RemovalHistory {
 
 /**
  * Completes a page that was read from `first`. To a reader that finds nothing in the kept prefix, the log starts after it, as it would
- * without long-lived topics. Where the history has no entries, every missing position counts, unless the reader has only such topics.
+ * without the prefix. Where the history has no entries, every missing position counts, unless its topics are spared.
  */
 export function withRemovals({ removed, prefix }: RemovalHistory, filters: FilterSet, first: Position, page: ReadResult): ReadResult {
   const to = Math.min(prefix.end, page.next)
-  if (first >= to || prefix.ages?.areLongLived(filters)) return withCount(page, removed.count(filters, first, page.next))
-  const { records, isExact } = removed.lossBefore(filters, first, to)
+  if (first >= to) return withCount(page, removed.count(filters, first, page.next))
+  const { records, isExact } = removed.lossBefore(filters, first, to, prefix.ages?.areSpared(filters))
   const later = removed.count(filters, to, page.next)
   const found = countBefore(page.batches, to)
   if (found > 0 || records === 0) return withCount(page, Math.min(records, to - first - found) + later, isExact)

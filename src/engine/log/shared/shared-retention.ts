@@ -8,6 +8,7 @@ import { slicesOf } from '#base/collection/slices'
 import type { Position } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
 import { recordAgeOf, type SizeBudget } from '../maintenance/size-budget.ts'
+import type { RetentionHolds } from '../maintenance/unread-runs.ts'
 import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
 import type { Chunk } from '../store/key-layout.ts'
 import type { Stripe } from '../stripe.ts'
@@ -25,6 +26,8 @@ export interface SharedRetentionDeps {
   readonly reads: SharedReads
   readonly policyOf: RetentionLookup
   readonly share: LoopShare
+  /** Surveys the tenant's readers. Resolves with undefined if that fails. */
+  readonly survey: () => Promise<RetentionHolds | undefined>
 }
 
 export class SharedRetention {
@@ -43,6 +46,7 @@ export class SharedRetention {
     const { tables, end } = this.#stripe.machine
     const limits = new Map<SharedTopic, number>()
     const trims: Trim[] = []
+    let holds: Promise<RetentionHolds | undefined> | undefined
     const commit = (): Promise<unknown> => this.#stripe.executeAsLeader(encodeTrims(trims.splice(0)))
     for (const topic of [...tables.sharedPartitions.topics.values()]) {
       await this.#deps.share.enter()
@@ -50,10 +54,14 @@ export class SharedRetention {
       if (policy === undefined) continue
       if (policy.maxBytes > 0) limits.set(topic, policy.maxBytes)
       const cutoffMs = ageCutoff(this.#stripe.machine.clock, nowMs, policy.maxAgeMs)
-      const isKept = keeperOf(policy, cutoffMs)
       for (const indexes of slicesOf(this.#dueOf(topic, policy, cutoffMs), CONCURRENT_SEARCHES)) {
+        if (policy.sparesUnread) holds ??= this.#deps.survey()
+        const surveyed = await holds
         if (stopped()) return
-        const searches = indexes.map((index) => this.#deps.reads.trimBefore({ topicId: topic.id, index }, isKept))
+        const searches = indexes.map((index) => {
+          const isOwed = policy.sparesUnread ? this.#owedRows(surveyed, topic.name, index, policy.maxAgeMs) : undefined
+          return this.#deps.reads.trimBefore({ topicId: topic.id, index }, keeperOf(policy, cutoffMs, isOwed))
+        })
         for (const trim of await Promise.all(searches)) if (trim !== undefined) trims.push(trim)
         if (trims.length >= TRIMS_PER_ENTRY) await commit()
       }
@@ -94,6 +102,15 @@ export class SharedRetention {
     return samples.flatMap((sample) => (sample === undefined ? [] : { bytes: sample.bytes, maxBytes, samples: [sample] }))
   }
 
+  /** Tells the batches from the first one on that a durable reader is owed, among those that are older than `ageMs`. */
+  #owedRows(holds: RetentionHolds | undefined, topic: string, index: number, ageMs: number): (row: BatchRow) => boolean {
+    if (holds === undefined) return () => true
+    const { log } = this.#stripe.machine
+    const from = Math.min(holds.knownTo(log), holds.owedFrom(log, topic, ageMs), holds.firstOwedRecord(log))
+    const offset = holds.owedOffset(topic, index)
+    return ({ position, count, end }) => position + count > from || end > offset
+  }
+
   #dueOf(topic: SharedTopic, { maxAgeMs, maxBytes }: PartitionRetentionPolicy, cutoffMs: number): number[] {
     const checkedEnd = this.#checked.limits.get(topic) === maxBytes ? this.#checked.end : -1
     const due: number[] = []
@@ -108,6 +125,7 @@ export class SharedRetention {
 
 /** As for other partitions, a batch exceeds the size limit only if the limit remains without it (D-1951). */
 const keeperOf =
-  ({ maxAgeMs, maxBytes }: PartitionRetentionPolicy, cutoffMs: number) =>
+  ({ maxAgeMs, maxBytes }: PartitionRetentionPolicy, cutoffMs: number, isOwed: ((row: BatchRow) => boolean) | undefined) =>
   (row: BatchRow, { bytesEnd }: PartitionState): boolean =>
-    (maxAgeMs === 0 || row.appendTimeMs >= cutoffMs) && (maxBytes === 0 || (maxBytes > KEEPS_NOTHING && bytesEnd - row.bytesEnd < maxBytes))
+    (maxAgeMs === 0 || row.appendTimeMs >= cutoffMs || isOwed?.(row) === true) &&
+    (maxBytes === 0 || (maxBytes > KEEPS_NOTHING && bytesEnd - row.bytesEnd < maxBytes))

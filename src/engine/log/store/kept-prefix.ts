@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The kept prefix of a stripe: the range that the default limits have passed, and that has only records of long-lived topics left
-// (maintenance/prefix-thinning.ts). None of them is in the Raft log. The rows only save work: without them, the prefix is rebuilt.
+// The kept prefix of a stripe: the range that the default limits have passed, and that has only records of long-lived topics and unread
+// records left (maintenance/prefix-thinning.ts). None of them is in the Raft log. The rows only save work: without them, the prefix is
+// rebuilt.
 //
-//   prefix   := end u64 | bytes u64
+//   prefix   := end u64 | bytes u64 | [unread bytes u64]
 //   progress := basis u64 | (age u64 | position u64)*
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { KvOperation } from '#base/port/kv'
@@ -20,8 +21,8 @@ export interface TopicAges {
   /** Equal for equal settings, also after a restart. */
   readonly basis: string
   ageMs(topic: string): number
-  /** Whether every matching topic is long-lived. */
-  areLongLived(filters: FilterSet): boolean
+  /** Whether the default limits spare every matching topic, at least while a durable reader needs it. */
+  areSpared(filters: FilterSet): boolean
 }
 
 /** For each age, the position before which the records of that age are removed. Valid for the settings that hash to `basis`. */
@@ -36,11 +37,18 @@ export type PrefixProblem = 'size' | 'disk' | 'unreadable'
 export class KeptPrefix {
   /** Set by the retention plan, for stripes only. */
   ages: TopicAges | undefined
+  /** The prefix's own size limit has passed the records before this position. */
+  limitedTo: Position = 0
+  /** The default limits have stopped at an owed record after the prefix, in any kind of log. */
+  isFollowedByUnread = false
   onProblem: (problem: PrefixProblem, topic: string) => void = () => {}
   readonly #log: StoredLog
   readonly #start: () => Position
   #end: Position = 0
   #bytes = 0
+  #unreadBytes = 0
+  /** The sweep in progress, and the unread bytes before its position. */
+  #sweep = { next: 0 as Position, bytes: 0 }
   #progress: ExpiryProgress | undefined
 
   constructor(log: StoredLog, start: () => Position) {
@@ -61,6 +69,15 @@ export class KeptPrefix {
     return this.isEmpty ? 0 : this.#bytes
   }
 
+  /** The part of `bytes` that stays only for its readers. Exact after a sweep, and too high in between. */
+  get unreadBytes(): number {
+    return Math.min(this.#unreadBytes, this.bytes)
+  }
+
+  get sweptTo(): Position {
+    return this.#sweep.next
+  }
+
   /** Undefined while the default limits may simply cut off the start of the log. */
   get activeAges(): TopicAges | undefined {
     return this.ages?.hasLongLived || !this.isEmpty ? this.ages : undefined
@@ -76,18 +93,20 @@ export class KeptPrefix {
     const { keys } = this.#log
     // Thinning raises `missedBefore`, so most logs need no read.
     const [prefix, progress] = missedBefore > start ? await this.#log.values([keys.keptPrefix, keys.prefixProgress]) : []
-    const [end = 0, bytes = 0] = decodeIntegers(prefix)
+    const [end = 0, bytes = 0, unreadBytes = 0] = decodeIntegers(prefix)
     const [basis, ...pairs] = decodeIntegers(progress)
     const expiredTo = new Map<number, Position>()
     for (let at = 1; at < pairs.length; at += 2) expiredTo.set(pairs[at - 1] as number, pairs[at] as Position)
     this.#end = end
     // Release 0.2.0 removes records without updating the row.
     this.#bytes = Math.min(bytes, storedBytes)
+    this.#resetUnread(unreadBytes)
     this.#progress = basis === undefined ? undefined : { basis, expiredTo }
   }
 
   /** Takes in the next chunk, of which `bytes` are left. Like the methods below, adds operations to the write that changes the chunks. */
   extend({ end }: Chunk, bytes: number, operations: KvOperation[]): void {
+    if (this.isEmpty) this.#resetUnread(0)
     this.#bytes = this.bytes + bytes
     this.#end = end
     this.#save(operations)
@@ -100,8 +119,28 @@ export class KeptPrefix {
     this.#save(operations)
   }
 
+  /** Accounts for records of a chunk that begin to stay only for their readers. */
+  addUnread({ base }: Chunk, bytes: number, operations: KvOperation[]): void {
+    this.#unreadBytes += bytes
+    if (base < this.#sweep.next) this.#sweep.bytes += bytes
+    this.#save(operations)
+  }
+
+  /** The sweep has left this many unread bytes in a chunk. */
+  passChunk({ end }: Chunk, bytes: number): void {
+    this.#sweep = { next: end, bytes: this.#sweep.bytes + bytes }
+  }
+
+  endSweep(operations: KvOperation[]): void {
+    const hasChanged = this.#sweep.bytes !== this.#unreadBytes
+    this.#unreadBytes = this.#sweep.bytes
+    this.#sweep = { next: 0, bytes: 0 }
+    if (hasChanged) this.#save(operations)
+  }
+
   clear(): readonly KvOperation[] {
     this.#end = this.#bytes = 0
+    this.#resetUnread(0)
     this.#progress = undefined
     return [this.#log.keys.keptPrefix, this.#log.keys.prefixProgress].map((key) => ({ key, value: undefined }))
   }
@@ -116,8 +155,15 @@ export class KeptPrefix {
     return { key: this.#log.keys.prefixProgress, value: encodeIntegers([basis, ...[...expiredTo].flat()]) }
   }
 
+  #resetUnread(bytes: number): void {
+    this.#unreadBytes = bytes
+    this.#sweep = { next: 0, bytes: 0 }
+    this.limitedTo = 0
+  }
+
   #save(operations: KvOperation[]): void {
-    operations.push({ key: this.#log.keys.keptPrefix, value: encodeIntegers([this.#end, this.#bytes]) })
+    const unread = this.#unreadBytes > 0 ? [this.#unreadBytes] : []
+    operations.push({ key: this.#log.keys.keptPrefix, value: encodeIntegers([this.#end, this.#bytes, ...unread]) })
   }
 }
 

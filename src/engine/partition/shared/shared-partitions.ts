@@ -30,6 +30,7 @@ import { deferCallback } from '../../log/append/append.ts'
 import type { SizeBudget } from '../../log/maintenance/size-budget.ts'
 import type { SharedRequest, SharedResult } from '../../log/shared/shared-appends.ts'
 import { encodeTopicDeletion, encodeTrims } from '../../log/shared/shared-partition-table.ts'
+import type { SharedRetentionDeps } from '../../log/shared/shared-retention.ts'
 import type { PartitionId } from '../../log/shared/shared-rows.ts'
 import type { Chunk } from '../../log/store/key-layout.ts'
 import type { Stripe } from '../../log/stripe.ts'
@@ -76,6 +77,7 @@ export interface SharedPartitionsDeps {
   readonly queries: LogQueries
   readonly policyOf: (tenant: TenantId, partition: PartitionName) => PartitionRetentionPolicy | undefined
   /** The number of logs over which a new topic is spread. */
+  readonly survey: (tenant: TenantId) => ReturnType<SharedRetentionDeps['survey']>
   readonly logCount: () => number
   /** Whether this node's disk is too full for appends. */
   readonly isPaused: () => boolean
@@ -117,7 +119,11 @@ export class SharedPartitions {
     const { policyOf, onCorrupt } = this.#deps
     const onGrown = this.#notifierOf(log)
     const deps = { ports: this.#ports, metrics, share: this.#share, policyOf: (name: PartitionName) => policyOf(tenant, name), onGrown }
-    const replica = new SharedReplica(stripe, { ...deps, onCorrupt: (position) => onCorrupt(log, position) })
+    const replica = new SharedReplica(stripe, {
+      ...deps,
+      survey: () => this.#deps.survey(tenant),
+      onCorrupt: (position) => onCorrupt(log, position),
+    })
     this.#replicas.set(log, replica)
     onGrown()
     return replica

@@ -11,7 +11,7 @@ import type { SizeBudget } from '../../log/maintenance/size-budget.ts'
 import { SharedAppends } from '../../log/shared/shared-appends.ts'
 import { SharedCleaner } from '../../log/shared/shared-cleaner.ts'
 import { SharedReads } from '../../log/shared/shared-reads.ts'
-import { SharedRetention } from '../../log/shared/shared-retention.ts'
+import { SharedRetention, type SharedRetentionDeps } from '../../log/shared/shared-retention.ts'
 import { type Chunk, keysOfLog } from '../../log/store/key-layout.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
@@ -25,6 +25,7 @@ export interface SharedReplicaDeps {
   readonly metrics: StripeMetrics
   readonly share: LoopShare
   readonly policyOf: RetentionLookup
+  readonly survey: SharedRetentionDeps['survey']
   readonly onGrown: (topicId?: string, index?: number) => void
   readonly onCorrupt: (position: Position) => void
 }
@@ -45,14 +46,14 @@ export class SharedReplica implements RetentionRound {
   #isSweepDue = false
   #isStopped = false
 
-  constructor(stripe: Stripe, { ports, metrics, share, policyOf, onGrown, onCorrupt }: SharedReplicaDeps) {
+  constructor(stripe: Stripe, { ports, metrics, share, policyOf, survey, onGrown, onCorrupt }: SharedReplicaDeps) {
     const { machine } = stripe
     this.stripe = stripe
     this.#ports = ports
     this.appends = new SharedAppends(stripe, (count) => metrics.duplicates.add(count))
     this.reads = new SharedReads(machine, onCorrupt)
     this.#cleaner = new SharedCleaner(machine, metrics)
-    this.#retention = new SharedRetention(stripe, { reads: this.reads, policyOf, share })
+    this.#retention = new SharedRetention(stripe, { reads: this.reads, policyOf, share, survey })
     this.#logRetention = new Retention(machine, UNLIMITED, metrics)
     machine.tables.sharedPartitions.listener = { onGrown, onGarbage: () => void this.#cleanings.join() }
   }

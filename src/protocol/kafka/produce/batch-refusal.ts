@@ -55,6 +55,7 @@ export const tooLargeToReplicate = (bytesMax: number): BatchRefusal =>
 export const LOG_BEHIND = retriable('too many bytes wait for the log of the partition')
 export const CUT_OFF = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'this node is cut off from its cluster')
 export const RESOURCE_ALARM = retriable('the disk or the memory of this node is nearly full')
+export const FILLS_DISK = retriable('the records of the topic fill the disk (robustmq ctl unread list)')
 export const RATE_QUOTA = retriable("earlier connections of the user have exceeded the tenant's quota message_rate or byte_rate")
 export const STORAGE_QUOTA = new BatchRefusal(KAFKA_ERROR.policyViolation, "the tenant's quota stored_bytes is reached")
 export const DEAD_LETTER_FAILED = retriable('the dead letter of an invalid record could not be stored')

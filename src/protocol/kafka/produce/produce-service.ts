@@ -29,6 +29,7 @@ import {
   BatchRefusal,
   CUT_OFF,
   EARLIER_BATCH_MISSING,
+  FILLS_DISK,
   INTERNAL_TOPIC,
   INVALID_ACKS,
   INVALID_NAME,
@@ -262,6 +263,7 @@ export class ProduceService {
     if (topic?.shared !== undefined && isTransactional(entry.batch)) return SHARED_TRANSACTION
     if (topic?.shared !== undefined && this.#deps.topics.isExternal(topic.name)) return SHARED_EXTERNAL
     if (isBlocked(call.caller)) return RESOURCE_ALARM
+    if (scopeOf(call.caller).refusesPartitions(entry.name)) return FILLS_DISK
     if (scopeOf(call.caller).pause === 'quota') return STORAGE_QUOTA
     return topic === undefined ? NO_LOG : this.#slicer.run(this.#admit(entry, topic, call))
   }

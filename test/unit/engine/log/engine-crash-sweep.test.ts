@@ -95,6 +95,7 @@ class Incarnation {
   async start(): Promise<void> {
     await this.#host.start()
     await this.engine.start()
+    this.engine.defaultTenant.setHoldSource(async () => {})
   }
 
   async stop(): Promise<void> {

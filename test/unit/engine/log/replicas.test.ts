@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { SurvivingLog } from '#engine'
 import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
+import { UnreadRuns } from '../../../../src/engine/log/maintenance/unread-runs.ts'
 import { RetentionPlan } from '../../../../src/engine/maintenance/retention-plan.ts'
 import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { batchOf } from '../engine-node.ts'
@@ -218,7 +219,9 @@ for (const storage of ['segment', 'rocksdb'] as const)
     await cluster.pass(3_000)
     for (const replica of cluster.replicas.values()) {
       const files = { pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }), reclaim: async () => {} }
-      const plan = new RetentionPlan(0, { clock: replica.clock, metricsOf: () => METRICS } as never, files)
+      const source = { holds: () => undefined, requestSurvey: () => {}, keptMs: () => undefined, copyBytesMax: () => 1 << 20 }
+      const unreadOf = () => new UnreadRuns(replica.stripe.machine, source)
+      const plan = new RetentionPlan({ clock: replica.clock, metricsOf: () => METRICS, unreadOf }, files)
       plan.addStripe(replica.stripe.machine)
       plan.setTopics(resolverOf([{ filter: 't/1', maxAge: 1_000_000 }], { maxAge: 1_000 }))
       await plan.run(replica.clock.nowMs, () => false)

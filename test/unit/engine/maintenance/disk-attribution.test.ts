@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which kinds of data may displace unread messages, on a modelled disk whose logs consist of files of one unit each.
+// Which kinds of data may displace the messages of topics with unread = "delete", on a modelled disk whose logs consist of files of one unit each.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SpaceReclaimer } from '../../../../src/engine/maintenance/space-reclaimer.ts'
@@ -52,10 +52,9 @@ class Node {
         clock,
         logger: SILENT,
         runExclusive: (work) => work(),
-        holdSources: () => new Map(),
+        unread: () => ({ outlook: undefined, assess: async () => {}, hasten: async () => true, takeCompactable: () => [] }),
         tenantOf: () => 0,
         excessBytes: () => undefined,
-        endsOf: () => new Map(),
         tableBytes: () => used.metadata * UNIT,
         storedBytesOf: (log) => (log === LOGS.topic ? used.topic : used.compacted) * UNIT,
         queueUsage: () => ({ storedBytes: used.queue * UNIT, fileBytes: used.queue * UNIT }),

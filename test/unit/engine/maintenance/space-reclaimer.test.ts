@@ -3,9 +3,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
-import { TopicPolicy } from '#contract/topic/topic-policy'
-import { TopicResolver } from '#contract/topic/topic-resolver'
-import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { batchOf, EngineNode, STORED_LOGS, settled } from '../engine-node.ts'
 
 const SIZE = 1 << 20
@@ -119,18 +116,18 @@ test('a session is told how many messages it has lost, not how many were removed
 
 test("readers' backlogs are queried less often when the query is slow", async () => {
   const disk = new SmallDisk()
-  const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
+  const node = await filled(disk, () => {})
   let asked = 0
-  node.engine.defaultTenant.setHoldSource(async () => {
+  node.engine.defaultTenant.setHoldSource(async (sink) => {
+    sink.owe({ kind: 'session', name: 'archive', release: [] }, '#', new Map())
     asked++
     node.clock.nowMs += 2_000
   })
   disk.freeBytes = SIZE / 10
   await short(node)
-  assert.equal(asked, 1)
-  await short(node)
-  await short(node)
-  assert.equal(asked, 2)
+  asked = 0
+  for (let times = 0; times < 10; times++) await short(node)
+  assert.ok(asked >= 3 && asked <= 7, `${asked} queries in 30 checks`)
 })
 
 /** Unread records in 50 chunks of a log of type rocksdb, and a reader that can move on. */
@@ -162,15 +159,29 @@ test('while space stays low, a backlog is scanned again only after its reader ha
   assert.equal(await left(), 20)
 })
 
-test('over a size limit that keeps unread records, a backlog is scanned again only after its reader has moved', async () => {
-  const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: 1_000 } })
-  const { inputs } = resolverOf([], { maxBytes: 1 }).policy
-  const quota = { bytes: SIZE, mode: 'keep-unread' } as const
-  node.engine.defaultTenant.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota })))
-  const { reader, readsWhileIdle, left } = await withBacklog(node)
-  const reads = await readsWhileIdle()
-  assert.ok(reads < 50, `${reads} rows`)
-  reader.next = 30
-  await readsWhileIdle()
-  assert.equal(await left(), 20)
+test('owed records stay however low the disk is, and are relocated to free the history behind them', async () => {
+  const disk = new SmallDisk()
+  const reader = { kind: 'session', name: 'archive', release: [] } as const
+  const node = await filled(disk, (sink) => sink.owe(reader, 'backlog', new Map()), 0)
+  for (const topic of ['backlog', 'history'])
+    for (let at = 0; at < (topic === 'backlog' ? 30 : 200); at++) {
+      await node.write(SEGMENT, [{ topic, payload: 'p'.repeat(1000) }])
+      await node.flush()
+    }
+  disk.freeBytes = SIZE / 7
+  await short(node)
+  const counts = await Promise.all(['backlog', 'history'].map(async (topic) => (await node.readAll(SEGMENT, [topic])).length))
+  assert.deepEqual([counts, node.engine.warnings()], [[30, 0], []])
+  const { refused } = node.engine.diskPressure
+  assert.deepEqual(refused, [])
+  disk.freeBytes = SIZE / 8
+  await short(node)
+  await short(node)
+  await short(node)
+  assert.deepEqual(node.engine.diskPressure.refused, [{ tenant: 0, filter: 'backlog', isPartitioned: false }])
+  assert.deepEqual(
+    (await node.engine.defaultTenant.unreadBacklogs()).map(({ name, isRefusing }) => [name, isRefusing]),
+    [['archive', true]],
+  )
+  assert.equal((await node.readAll(SEGMENT, ['backlog'])).length, 30)
 })

@@ -201,5 +201,5 @@ test('on low disk space the oldest partition with limits loses messages, but unl
   const [unknown, all, compacted, exempt, older = 0, newer] = logs.map((log) => node.engine.defaultTenant.extent(log).first)
   assert.deepEqual([unknown, all, compacted, exempt], [0, 0, 0, 0])
   assert.ok(older > 0 && (newer === 0 || older === 1200), `the oldest go first: ${older} and ${newer}`)
-  assert.match(node.engine.warnings().join(), /oldest messages are removed/)
+  assert.match(node.engine.warnings().join(), /lose their oldest unread messages/)
 })

@@ -118,6 +118,7 @@ export class Process {
   async start(): Promise<void> {
     await this.host.start()
     await this.engine.start()
+    this.engine.defaultTenant.setHoldSource(async () => {})
   }
 
   async stop(): Promise<void> {

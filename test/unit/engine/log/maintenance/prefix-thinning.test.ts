@@ -83,7 +83,20 @@ for (const [storage, log] of Object.entries(LOGS))
         [3, undefined],
       ]
       assert.deepEqual(await reportsOf(node), [[30, { records: 9, isExact: true }], ...others])
-      assert.deepEqual(await reportsOf(await node.restart()), [[30, { records: 27, isExact: false }], ...others])
+      const restarted = await node.restart()
+      assert.deepEqual(
+        await reportsOf(restarted),
+        [
+          [3, undefined],
+          [3, undefined],
+          [3, undefined],
+        ],
+        'a durable reader has lost nothing',
+      )
+      restarted.engine.defaultTenant.setTopics(
+        resolverOf([{ filter: 'long/#', maxAge: 20 * HOUR_MS }], { maxAge: HOUR_MS, unread: 'delete' }),
+      )
+      assert.deepEqual(await reportsOf(restarted), [[30, { records: 27, isExact: false }], ...others])
     })
 
     it("are not displaced by their neighbours' volume, and warn when their own exceeds the size limit", async () => {

@@ -63,9 +63,8 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       }
       await tenHours(node)
       await node.flush()
-      const raised = forks.findIndex(({ synced }) => synced)
-      assert.ok(raised >= 0)
-      assert.equal(forks[raised]?.kv.count(LOG, 'p'), 10)
+      const raised = forks.findLastIndex(({ kv }) => kv.count(LOG, 'p') === 10)
+      assert.equal(forks[raised]?.synced, true)
       for (const { kv } of forks.slice(raised)) {
         const next = await node.restart(kv)
         assert.deepEqual(next.engine.defaultTenant.extent(LOG), { first: 10, end: 20 })

@@ -13,7 +13,7 @@ import { Placements, planOf } from '#contract/topic/placement'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { ViewRegistry } from '#messaging'
 import { CryptoRandom, NodeHashing } from '#runtime'
-import { RetentionHoldTable } from '../../../../../src/engine/interest/retention-hold-table.ts'
+import { RetentionHoldTable } from '../../../../../src/engine/unread/retention-hold-table.ts'
 import { moveEffects } from '../../../../../src/messaging/view/view-placement.ts'
 import { KvTables } from '../../../../../src/meta/service/kv/kv-table.ts'
 import { KafkaViews } from '../../../../../src/protocol/kafka/topic/view/kafka-views.ts'
@@ -153,7 +153,7 @@ it("an engine holds the messages of a broker's view, also while that broker is s
   const none = Number.POSITIVE_INFINITY
   for (const from of [0, 0, none]) {
     const table = new RetentionHoldTable(new Map([[0, 10]]))
-    await report(table)
+    await report(table as never)
     assert.deepEqual([table.heldFrom(0, 's/1'), table.heldFrom(0, 'other')], [from, none])
   }
 })

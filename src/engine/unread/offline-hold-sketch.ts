@@ -3,6 +3,7 @@
 // how far each is behind in each log. Collisions only overstate what is held, so no unread record is ever taken for read (D-1023).
 import { seededHash } from '#base/binary/seeded-hash'
 import { FilterShapes } from '#base/collection/filter-shapes'
+import { hasWildcard } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 
 const FILTER_BITS = 2 ** 26
@@ -11,7 +12,7 @@ const LAG_CELLS = 2 ** 23
 const LAG_MAX = 0xffff_ffff
 /** Lags are kept for this many logs, stripes first. In other logs, a filter holds all its records. */
 const LOGS_MAX = 64
-/** Each shape costs a lookup per topic. With more, every record counts as held. */
+/** Each shape costs a lookup per topic. Filters of further shapes are not taken. */
 const SHAPES_MAX = 1_024
 
 export class OfflineHoldSketch {
@@ -26,9 +27,10 @@ export class OfflineHoldSketch {
     this.#ends = new Map(used.slice(0, LOGS_MAX))
   }
 
-  /** See `RetentionHoldSink.offline`. */
-  add(filter: string, reached: ReadonlyMap<LogId, Position>): void {
-    if (this.#shapes.size <= SHAPES_MAX) this.#shapes.add(filter)
+  /** See `RetentionHoldSink.offline`. Returns false if the caller has to keep the hold. */
+  add(filter: string, reached: ReadonlyMap<LogId, Position>): boolean {
+    if (this.#shapes.size === SHAPES_MAX && hasWildcard(filter) && !this.#shapes.hasShapeOf(filter)) return false
+    this.#shapes.add(filter)
     for (const hash of this.#hashesOf(filter)) {
       this.#filters[byteOf(hash)] = (this.#filters[byteOf(hash)] as number) | bitOf(hash)
       for (const [log, end] of this.#ends) {
@@ -36,11 +38,11 @@ export class OfflineHoldSketch {
         if (lag > this.#lagAt(hash, log)) this.#lags[cellOf(hash, log)] = lag
       }
     }
+    return true
   }
 
   /** At most the first position of the topic that is still needed; Infinity only if no filter matches. */
   heldFrom(log: LogId, topic: string): Position {
-    if (this.#shapes.size > SHAPES_MAX) return 0
     return Math.min(...this.#shapes.candidates(topic).map((filter) => this.#heldBy(filter, log)))
   }
 
