@@ -3,6 +3,7 @@
 
 import { availableParallelism } from 'node:os'
 import type { Component } from '#base/component'
+import { addedKeyRisks } from '#base/config/added-keys'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
@@ -233,7 +234,7 @@ function viewOf(
   return {
     unready: () => node.unready(),
     warnings: () => node.warnings(),
-    rollbackRisks: () => node.rollbackRisks(),
+    rollbackRisks: async () => [...addedKeyRisks(reloader.running.settings), ...(await node.rollbackRisks())],
     metrics,
     descriptors: () => ({ used: openDescriptors(), max: filesMax }),
     process: {

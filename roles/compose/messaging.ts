@@ -78,7 +78,7 @@ export function composeMessaging(
   })
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat(engine.placement))
-  const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
+  const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   const unread = unreadAlarm(
     () => engine.unreadMonitor?.alarmingReaders,

@@ -25,7 +25,6 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
-import { quotaEffects, type TopicSettings } from '#messaging'
 import { TenantRpc } from '#server'
 import { tenantTimers } from '../wiring/tenant-ports.ts'
 import { composeQuotas } from './quotas.ts'
@@ -36,7 +35,6 @@ const TENANT_EFFECTS_MAX = 20
 export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers' | 'timers' | 'routeHints'> {
   /** The broker of `default`. */
   readonly broker: Broker
-  readonly topics: TopicSettings
   readonly tenants: TenantTable
   readonly nodes: ClusterQueries
   readonly cluster: ClusterDeps | undefined
@@ -52,9 +50,8 @@ export interface ComposedTenants {
   readonly previewAccess: ConfigPreview
 }
 
-export function composeTenants(config: Config, { nodes, cluster, broker, topics, ...deps }: TenantsDeps): ComposedTenants {
+export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
   const { ports, meta, engine, tenants } = deps
-  const previewQuota = quotaEffects.bind(undefined, topics)
   const watchers: TenantHost['watchers'] = new Map()
   tenants.watch((id) => watchers.get(id)?.())
   const { exchange, monitor, logSizes } = composeQuotas(config, { ...deps, nodes, cluster })
@@ -90,7 +87,6 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     conflictOf,
     isInFile: (name) => file.has(name),
     storedBytes: usage.storedBytes,
-    previewQuota,
     creationNotices: notices.effects,
   })
   const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances]
@@ -99,7 +95,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, topics,
     eraser,
     routes: [...routes, usage.route],
     components,
-    previewConfig: (change) => tableEffects(tenants, change, previewQuota),
+    previewConfig: (change) => tableEffects(tenants, change),
     previewAccess: (change) => accessEffectsIn(instances, change),
   }
 }

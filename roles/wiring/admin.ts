@@ -2,6 +2,7 @@
 // Composes the admin HTTP server: routes, authentication and forwarding.
 
 import type { HttpBindings } from '@hono/node-server'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Component } from '#base/component'
 import { listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -149,7 +150,7 @@ export function composeAdmin(
   config: Config,
   view: ServedView,
   nodes: ClusterQueries,
-  meta: { readonly tables: ClusterTables },
+  meta: { readonly tables: ClusterTables; readonly compatibility: Compatibility },
   routes: readonly ApiRoute[],
   apis: OtherApis,
   peers: ForwardingPeers | undefined,
@@ -160,7 +161,12 @@ export function composeAdmin(
   const { audit, tenants, barrier } = view
   const ofTenants = new TenantAccounts(tables, tenants)
   eraseWith?.((id) => ofTenants.erase(id))
-  const { routes: processRoutes, watchers, status, runtime } = composeProcessAdmin(ports, config, view, nodes, tables, apis)
+  const {
+    routes: processRoutes,
+    watchers,
+    status,
+    runtime,
+  } = composeProcessAdmin(ports, config, view, nodes, tables, apis, meta.compatibility)
   // Operators, keys and logins apply as soon as their tables have them.
   barrier.follow(DEFAULT_TENANT, { tables, applied: async () => await runtime?.applied() })
   const ownRoutes = withNodeSelector(
@@ -272,6 +278,7 @@ function composeProcessAdmin(
   nodes: ClusterQueries,
   tables: ClusterTables,
   { previewConfig }: OtherApis,
+  compatibility: Compatibility,
 ): {
   readonly routes: readonly ApiRoute[]
   readonly watchers: readonly Component[]
@@ -292,7 +299,7 @@ function composeProcessAdmin(
       ...membershipRoutes(nodeId, view.openChanges),
       ...replicaRoutes(view.replicas),
       historyRoute(nodes, history, ports.clock),
-      ...configRoutes(process.settings, runtime, new ConfigEffects(process.resolveConfig, nodes, previewConfig)),
+      ...configRoutes(process.settings, runtime, new ConfigEffects(process.resolveConfig, nodes, previewConfig), compatibility),
       differences,
     ],
     watchers: [runtime, history],

@@ -35,9 +35,7 @@ import { PermissionService } from './security/permission-service.ts'
 import { type SecuritySettings, securitySettings } from './security/security-settings.ts'
 import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
-import { ExpiringBacklogs } from './service/expiring-backlogs.ts'
 import type { Operation } from './service/operation.ts'
-import { SessionBacklogs } from './service/session-backlogs.ts'
 
 export class Broker implements Component {
   readonly name = 'broker'
@@ -63,7 +61,6 @@ export class Broker implements Component {
   readonly #operation: Operation
   readonly #managedSecurity: ManagedSecurity
   readonly #accessWarnings: AccessWarnings
-  readonly #expiringBacklogs: ExpiringBacklogs
   /** Undefined on a single node. */
   readonly #lateSequences: DeferredReleases | undefined
   /** Undefined unless this broker starts and stops the node's resources. */
@@ -137,8 +134,7 @@ export class Broker implements Component {
       this.#connections.push(connections)
       return [...components, tenancy.kind === 'default' ? new ProtocolListeners(services, connections, frontend) : connections]
     }
-    this.#expiringBacklogs = this.#watchBacklogs()
-    this.components = [this.#configuration(), this, this.#expiringBacklogs, ...this.protocols.flatMap(componentsOf)]
+    this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
     const names = this.protocols.map(({ name }) => name)
     const inspectors = new Map(this.protocols.flatMap(({ name, inspector }) => (inspector ? [[name, inspector] as const] : [])))
     this.directory = new ConnectionDirectory(deps.nodes, 'connections', shared.network.connections, names, inspectors)
@@ -226,7 +222,6 @@ export class Broker implements Component {
   /** Applies topic settings to everything that is published from now on. */
   setTopics(topics: TopicResolver): void {
     this.guards.setTopics(topics)
-    this.#expiringBacklogs.topics = topics
     this.shared.messaging.router.setTopics(topics)
     for (const protocol of this.protocols) protocol.setTopics?.(topics)
     this.#warnOfMissedRules()
@@ -255,13 +250,6 @@ export class Broker implements Component {
   /** Another tenant's broker is given only its own part. */
   #ownPartOf(config: Config): Config {
     return this.#deps.tenancy.kind === 'default' ? defaultTenantConfig(config) : config
-  }
-
-  #watchBacklogs(): ExpiringBacklogs {
-    const { ports, meta, nodes, cluster } = this.#deps
-    const backlogs = new SessionBacklogs(this.shared.messaging.store, ports.clock)
-    const isResponsible = () => cluster === undefined || cluster.roster.serving('engine')[0] === nodes.self
-    return new ExpiringBacklogs({ ...ports, logger: ports.logger.scope('broker'), meta, backlogs, isResponsible })
   }
 
   #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions' | 'accessPreviews'> {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the compatibility table means for one installation. Until an upgrade is finalized, nodes write only what the release of the
 // cluster version reads, so that the upgrade can be rolled back (D-2601).
+import { PlatformError } from '../error.ts'
+import { ERROR_CODES } from '../error-code.ts'
 import { THIS_RELEASE } from './releases.ts'
 import { type Change, DATA_FACTS, type DataFact, FEATURES, type Feature, type TopicHashing } from './table.ts'
 
@@ -31,6 +33,13 @@ export class Compatibility {
   allows(feature: Feature): boolean {
     const { since }: Change = FEATURES[feature]
     return this.#versions.clusterVersion >= since
+  }
+
+  /** Throws conflict unless the feature is allowed. `subject` names what needs it. */
+  require(feature: Feature, subject: string): void {
+    if (this.allows(feature)) return
+    const remedy = 'upgrade every node, then run robustmq ctl cluster finalize, after which a rollback is impossible'
+    throw new PlatformError(ERROR_CODES.conflict, `${subject} is available once the upgrade is finalized: ${remedy}`)
   }
 
   has(fact: DataFact): boolean {

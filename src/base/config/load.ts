@@ -2,8 +2,10 @@
 // Builds the configuration from layers: defaults, file, runtime overrides, environment, command line. Later layers win. Errors from
 // all layers are reported together.
 
+import type { Compatibility } from '../compatibility/compatibility.ts'
 import { isBrokerOnly } from '../node-kind.ts'
 import { hasReference, referencesIn } from '../secret/reference.ts'
+import { type AddedKey, addedKeysIn } from './added-keys.ts'
 import { hasConfiguredLogins } from './authentication.ts'
 import { checkLists, checkRelations } from './check/check.ts'
 import { exposingKeys } from './check/listener-check.ts'
@@ -60,17 +62,19 @@ export function loadConfig(layers: ConfigLayers): LoadOutcome {
   const loader = new Loader(layers.environment?.['HOME'])
   loader.readDefaults(layers.defaults ?? {})
   if (layers.file !== undefined) loader.readFile(layers.file)
-  if (layers.runtime !== undefined) loader.readRuntime(layers.runtime)
+  if (layers.runtime !== undefined) loader.readRuntime(layers.runtime, true)
   const references = [layers.file?.text ?? '', ...(layers.settings ?? [])].flatMap(referencesIn)
   loader.readEnvironment(layers.overrides ?? layers.environment ?? {}, new Set(references.map(({ name }) => name)))
   loader.readArguments(layers.settings ?? [])
   return loader.finish(layers)
 }
 
-/** Validates each runtime override in isolation. */
-export function validateRuntimeValues(runtime: RuntimeValues): readonly ConfigError[] {
+/** Validates each new runtime override in isolation. Throws conflict if it is valid, but has to wait for the upgrade to be finalized. */
+export function validateRuntimeValues(runtime: RuntimeValues, compatibility: Pick<Compatibility, 'require'>): readonly ConfigError[] {
   const loader = new Loader(undefined)
-  loader.readRuntime(runtime)
+  loader.readRuntime(runtime, false)
+  if (loader.problems.length === 0)
+    for (const { path, feature } of loader.addedKeys) compatibility.require(feature, `a runtime override of ${path}`)
   return loader.problems
 }
 
@@ -225,9 +229,15 @@ class Loader {
     this.problems.sort((a, b) => lineOf(a) - lineOf(b))
   }
 
-  readRuntime({ version, values }: RuntimeValues): void {
-    for (const [path, text] of Object.entries(values))
-      if (removalOf(path) === undefined) this.#setText(path, text, { kind: 'runtime', version })
+  get addedKeys(): readonly AddedKey[] {
+    return addedKeysIn(this.#settings)
+  }
+
+  /** A stored override may have been written by a release that had other keys. */
+  readRuntime({ version, values }: RuntimeValues, isStored: boolean): void {
+    const first = this.problems.length
+    for (const [path, text] of Object.entries(values)) this.#setText(path, text, { kind: 'runtime', version })
+    if (isStored) this.problems.push(...this.problems.splice(first).filter(({ path }) => removalOf(path) === undefined))
   }
 
   /** `referenced`: variables that hold secrets, and so may begin with ROBUSTMQ_ without naming a key. */

@@ -37,15 +37,6 @@ export class SessionBacklogs {
     this.#share = new LoopShare(clock)
   }
 
-  /** Changes when a log grows or its start moves. It may lag. */
-  logsVersion(): string {
-    const versionOf = (log: LogId, { first, end } = this.#store.extent(log)): string => `${log}:${first}-${end}`
-    return this.#store
-      .logs()
-      .map(({ id }) => versionOf(id))
-      .join()
-  }
-
   async count(stored: StoredSession): Promise<readonly LogBacklog[]> {
     return await this.#count(stored, (ranges) => countBacklogs(this.#store, ranges, new ScanBudget(this.#clock), COUNTED_PER_LOG_MAX))
   }

@@ -6,18 +6,13 @@ import type { ConfigChange } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
 import type { Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, widening } from '#contract/http/preview'
-import { type StorageQuota, storageQuotaOf } from '#contract/topic/storage-quota'
 import { settingsOfRow } from './tenant-settings.ts'
-
-/** How a change of quota combines with the default size limit. */
-export type QuotaPreview = (before: StorageQuota | undefined, after: StorageQuota | undefined) => readonly Effect[]
 
 /** `tenant` is undefined for a new tenant. `storedBytes` resolves with undefined if the tenant's size is unknown. */
 export async function settingsEffects(
   name: string,
   tenant: Tenant | undefined,
   after: TenantSettings,
-  previewQuota: QuotaPreview,
   storedBytes: () => Promise<number | undefined>,
 ): Promise<readonly Effect[]> {
   const before = tenant?.settings
@@ -30,14 +25,6 @@ export async function settingsEffects(
   }
   if (after.onFull !== undefined && after.storedBytes === undefined)
     effects.push({ kind: 'no-effect', message: `on_full has no effect, because tenant '${name}' has no stored_bytes` })
-  const quota = storageQuotaOf({ settings: after })
-  for (const effect of previewQuota(tenant?.isUsed ? storageQuotaOf(tenant) : undefined, quota))
-    effects.push({ ...effect, message: `in tenant '${name}', ${effect.message}` })
-  if (after.keepUnread === true && quota?.mode !== 'keep-unread')
-    effects.push({
-      kind: 'no-effect',
-      message: `keep_unread has no effect unless tenant '${name}' has stored_bytes and on_full = "reject"`,
-    })
   effects.push(...switchEffects(name, tenant, after))
   const known = new Set(before?.connectorHosts)
   const hosts = after.connectorHosts?.filter((host) => !known.has(host)) ?? []
@@ -60,15 +47,9 @@ function switchEffects(name: string, tenant: Tenant | undefined, after: TenantSe
 }
 
 /** The effects of new [[tenant]] tables. A removed table changes nothing. */
-export async function tableEffects(
-  tenants: TenantDirectory,
-  { after, paths }: ConfigChange,
-  previewQuota: QuotaPreview,
-): Promise<readonly Effect[]> {
+export async function tableEffects(tenants: TenantDirectory, { after, paths }: ConfigChange): Promise<readonly Effect[]> {
   const rows = paths.includes('tenant') ? after.tenant : []
-  const effects = rows.map((row) =>
-    settingsEffects(row.name, tenants.named(row.name), settingsOfRow(row), previewQuota, async () => undefined),
-  )
+  const effects = rows.map((row) => settingsEffects(row.name, tenants.named(row.name), settingsOfRow(row), async () => undefined))
   return (await Promise.all(effects)).flat()
 }
 

@@ -27,22 +27,20 @@ const LAST_ID = '#last'
 const deletedKey = (id: TenantId): string => `#${id}`
 const READ_MS_MAX = 5_000
 
-/** These three settings are stored beside the others. */
-type StoredTenant = Tenant & Pick<TenantSettings, 'keepUnread' | 'countAllBytes' | 'exactMaxBytes'>
+/** These settings are stored beside the others. So is the `keepUnread` of release 0.4.0, which is kept for a rollback and not read. */
+type StoredTenant = Tenant & Pick<TenantSettings, 'countAllBytes' | 'exactMaxBytes'>
 type Entry = StoredTenant | TenantId
 
-const toStored = ({ settings: { keepUnread, countAllBytes, exactMaxBytes, ...settings }, ...tenant }: Tenant): StoredTenant => ({
+const toStored = ({ settings: { countAllBytes, exactMaxBytes, ...settings }, ...tenant }: Tenant): StoredTenant => ({
   ...tenant,
   settings,
-  keepUnread,
   countAllBytes,
   exactMaxBytes,
 })
-const fromStored = ({ keepUnread, countAllBytes, exactMaxBytes, ...tenant }: StoredTenant): Tenant => ({
+const fromStored = ({ countAllBytes, exactMaxBytes, ...tenant }: StoredTenant): Tenant => ({
   ...tenant,
   settings: {
     ...tenant.settings,
-    ...(keepUnread !== undefined && { keepUnread }),
     ...(countAllBytes !== undefined && { countAllBytes }),
     ...(exactMaxBytes !== undefined && { exactMaxBytes }),
   },

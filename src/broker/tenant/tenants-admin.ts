@@ -10,7 +10,7 @@ import type { Effect } from '#contract/change/effect'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, type PreviewContext, widening } from '#contract/http/preview'
 import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
-import { type QuotaPreview, settingsEffects } from './tenant-effects.ts'
+import { settingsEffects } from './tenant-effects.ts'
 import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
 
@@ -20,7 +20,6 @@ export interface TenantsAdminDeps {
   readonly conflictOf: (name: string) => string | undefined
   /** Whether this node's configuration file defines the tenant. */
   readonly isInFile: (name: string) => boolean
-  readonly previewQuota: QuotaPreview
   readonly creationNotices: readonly Effect[]
   readonly storedBytes: (id: Tenant['id']) => Promise<number>
 }
@@ -107,7 +106,7 @@ async function previewSettings(deps: TenantsAdminDeps, request: SettingsRequest,
   const tenant = deps.table.named(request.name)
   const after = settingsAfter(deps, request, tenant?.settings)
   const size = async () => tenant && (await estimate(deps.storedBytes(tenant.id)))
-  const effects = await settingsEffects(request.name, tenant, after, deps.previewQuota, size)
+  const effects = await settingsEffects(request.name, tenant, after, size)
   return tenant === undefined ? [...effects, ...deps.creationNotices] : effects
 }
 

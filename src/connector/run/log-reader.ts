@@ -125,14 +125,6 @@ export class LogReader {
     return count
   }
 
-  /** Whether retention threatens the backlog: a log has been trimmed, and the offset is in its oldest fifth. */
-  get isAtRisk(): boolean {
-    return this.progress.some(({ log, finishedUpTo }) => {
-      const { first, end } = this.#store.extent(log)
-      return first > 0 && finishedUpTo < end && (finishedUpTo - first) * 5 < end - first
-    })
-  }
-
   /** Continues reading if the buffer has capacity. */
   resume(): void {
     void this.#polls.join()

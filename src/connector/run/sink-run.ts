@@ -104,7 +104,7 @@ export interface RunServices {
   readonly retained: RetainedStore
   /** Bounds the memory of the batches that links receive. */
   readonly inflatedBatches: Semaphore
-  /** The age at which retention takes the first of the matching messages in a log. */
+  /** The age at which retention takes the first of the matching messages in a log, although it is unread. */
   readonly retentionIn: (log: LogId, filters: readonly string[]) => number
   readonly counters: RunCounters
   /** Memory for records that each connector may have now. */
@@ -278,7 +278,7 @@ export class SinkRun implements Run, ReaderOwner {
       unread: this.#reader.unread,
       oldestMs,
       isHeld: oldestMs !== undefined && progress.some(({ heldSinceMs }) => heldSinceMs === oldestMs),
-      isAtRisk: oldestMs !== undefined && (this.#reader.isAtRisk || this.#isExpiring()),
+      isAtRisk: oldestMs !== undefined && this.#isExpiring(),
     }
   }
 

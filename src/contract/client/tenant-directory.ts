@@ -27,9 +27,7 @@ export interface TenantQuotas {
 export interface TenantSettings extends TenantQuotas {
   /** What happens at `storedBytes`; 'reject' by default. */
   readonly onFull?: 'reject' | 'drop-oldest' | undefined
-  /** Whether a quota that rejects overrules the default size limit for unread messages. True by default, like the next two. */
-  readonly keepUnread?: boolean | undefined
-  /** Whether the byte quotas also cover the metadata, copies in queues, and reads over HTTP. */
+  /** Whether the byte quotas also cover the metadata, copies in queues, and reads over HTTP. True by default, like the next. */
   readonly countAllBytes?: boolean | undefined
   /** Whether the size limits of independent topics act on single records near `storedBytes`. */
   readonly exactMaxBytes?: boolean | undefined

@@ -4,15 +4,11 @@ import type { Tenant } from '../client/tenant-directory.ts'
 
 export interface StorageQuota {
   readonly bytes: number
-  /** 'keep-unread' rejects too, and exempts unread messages from the default size limit. */
+  /** 'keep-unread' is how release 0.4.0 stores 'reject' by default. Writing the same keeps the policies of a mixed cluster equal. */
   readonly mode: 'keep-unread' | 'reject' | 'drop-oldest'
 }
 
 export function storageQuotaOf({ settings }: Pick<Tenant, 'settings'>): StorageQuota | undefined {
-  const { storedBytes: bytes, onFull = 'reject', keepUnread = true } = settings
-  return bytes === undefined ? undefined : { bytes, mode: onFull === 'reject' && keepUnread ? 'keep-unread' : onFull }
+  const { storedBytes: bytes, onFull } = settings
+  return bytes === undefined ? undefined : { bytes, mode: onFull === 'drop-oldest' ? onFull : 'keep-unread' }
 }
-
-/** Whether the default size limit deletes unread messages that the quota has space for. */
-export const isUndercut = (quota: StorageQuota | undefined, defaultBytes: number): boolean =>
-  quota !== undefined && quota.mode !== 'keep-unread' && defaultBytes > 0 && quota.bytes > defaultBytes

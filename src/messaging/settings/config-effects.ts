@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a change of the runtime overrides or of a quota does to topics.
+// What a change of the runtime overrides does to topics.
 
 import type { ConfigChange } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
 import { DEFAULT_KEYS, inputsOf, type PolicyInputs, RETENTION_KEYS, type TopicDefaults } from '#contract/topic/policy-inputs'
-import type { StorageQuota } from '#contract/topic/storage-quota'
 import { toEffect } from '#contract/topic/topic-effects'
 import type { TopicSettings } from './topic-settings.ts'
 
@@ -24,16 +23,6 @@ export function configEffects(settings: TopicSettings, { after, isSet, paths }: 
     .filter(({ filters }) => filters.includes('#'))
     .map((effect) => ({ ...effect, message: `in every other tenant, unless its own settings decide, ${effect.message}` }))
   return [...settings.effectsOf(version, { ...version, file }), ...inTenants].map(toEffect)
-}
-
-/** `settings` are those of `default`, whose defaults all tenants share. The tenant itself may not be running. */
-export function quotaEffects(
-  settings: TopicSettings,
-  before: StorageQuota | undefined,
-  after: StorageQuota | undefined,
-): readonly Effect[] {
-  const { file } = settings.version
-  return settings.effectsOf(withoutRows({ ...file, quota: before }), withoutRows({ ...file, quota: after })).map(toEffect)
 }
 
 const withoutRows = (inputs: PolicyInputs) => ({ file: { ...inputs, rows: [] }, entries: [] })

@@ -44,12 +44,17 @@ interface Review extends EditOutcome {
 
 export class TopicEditor {
   readonly #storage: StorageChanges | undefined
-  readonly #meta: Pick<TenantMeta, 'topicSettings'>
+  readonly #meta: Pick<TenantMeta, 'topicSettings' | 'compatibility'>
   readonly #settings: TopicSettings | undefined
   readonly #validate: RowValidator | undefined
 
   /** A meta-only node has no `settings`. It stores a change as it is, and the engines hold its side effects when they see it. */
-  constructor(meta: Pick<TenantMeta, 'topicSettings'>, settings?: TopicSettings, validate?: RowValidator, storage?: StorageChanges) {
+  constructor(
+    meta: Pick<TenantMeta, 'topicSettings' | 'compatibility'>,
+    settings?: TopicSettings,
+    validate?: RowValidator,
+    storage?: StorageChanges,
+  ) {
     this.#storage = storage
     this.#meta = meta
     this.#settings = settings
@@ -105,6 +110,7 @@ export class TopicEditor {
   #review(name: string, edit: Edit, entries: readonly TopicEntry[], isForced: boolean): Review {
     const entry = edit(entries)
     if (entry !== undefined) this.#meta.topicSettings.check(entry, entries)
+    if (valueIn(entry?.table ?? {}, 'unread') !== undefined) this.#meta.compatibility.require('unreadSetting', 'the key unread')
     const settings = this.#settings
     if (settings === undefined) return { entry, effects: [] }
     const before = { ...settings.version, entries }

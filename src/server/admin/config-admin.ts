@@ -2,7 +2,9 @@
 // Admin routes that show a node's effective configuration and manage cluster-wide runtime overrides.
 
 import * as z from 'zod'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { validateRuntimeValues } from '#base/config/load'
+import { removalOf } from '#base/config/removed-keys'
 import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, snakeCase, tablesOf } from '#base/config/schema'
 import { SUGGESTIONS_MAX } from '#base/config/text/nearest'
@@ -60,6 +62,7 @@ export function configRoutes(
   settings: () => readonly EffectiveSetting[],
   config: RuntimeConfig,
   effects: ConfigEffects,
+  compatibility: Compatibility,
 ): readonly ApiRoute[] {
   const preview = async (edit: ValuesEdit, { isDryRun, estimate }: PreviewContext) => {
     const proposed = config.propose(edit)
@@ -78,9 +81,10 @@ export function configRoutes(
         reply: OUTCOME,
         failures: [ERROR_CODES.notReady],
         risk: 'both',
-        preview: async (request) => await preview(overriding(textsOf(request.body.values, settings())), request),
+        preview: async (request) => await preview(overriding(textsOf(request.body.values, settings(), compatibility)), request),
       },
-      async ({ body: { values }, caller }) => outcomeOf(await config.commit(overriding(textsOf(values, settings())), caller)),
+      async ({ body: { values }, caller }) =>
+        outcomeOf(await config.commit(overriding(textsOf(values, settings(), compatibility)), caller)),
     ),
     route(
       {
@@ -173,7 +177,11 @@ function requireStorable(values: Readonly<Record<string, unknown>>): void {
 }
 
 /** Validates the values and converts them to strings, by path. Throws a RequestProblem that lists the invalid ones. */
-function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly EffectiveSetting[]): ReadonlyMap<string, string | null> {
+function textsOf(
+  values: Readonly<Record<string, unknown>>,
+  settings: readonly EffectiveSetting[],
+  compatibility: Compatibility,
+): ReadonlyMap<string, string | null> {
   requireStorable(values)
   const texts = new Map<string, string | null>()
   const problems: FieldProblem[] = []
@@ -189,9 +197,9 @@ function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly E
         refuse(`${override.source} sets it on this node and takes precedence: remove it there first`)
       else {
         const text = value === null ? null : typeof value === 'string' ? value : JSON.stringify(value)
-        const errors = text === null ? [] : validateRuntimeValues({ version: 0, values: { [path]: text } })
+        const errors = text === null ? [] : validateRuntimeValues({ version: 0, values: { [path]: text } }, compatibility)
         for (const error of errors.slice(0, SUGGESTIONS_MAX))
-          refuse(`${error.value ?? error.path}: expected ${error.expected ?? 'a known key'}`)
+          refuse(`${error.value ?? error.path}: ${removalOf(error.path) ?? `expected ${error.expected ?? 'a known key'}`}`)
         texts.set(path, text)
       }
     }

@@ -78,11 +78,12 @@ test('the console shows effects before it saves, explains topics, and undoes and
   await page.getByLabel('Name', { exact: true }).fill('plant')
   await page.getByLabel('Topic filter').fill('plant/#')
   await page.getByLabel('Maximum QoS').selectOption('1')
+  await page.getByLabel('Unread messages').selectOption('keep')
   await press('Save')
   await page.getByText('inherit = true').waitFor()
   await api.ask('PATCH', '/topic-settings/plant', { settings: { model: 'independent', max_age: '60d' } })
   await api.ask('POST', '/publish', { topic: 'plant/1', payload: '21', qos: 1 })
-  const kept = { filter: 'plant/#', inherit: true, model: 'independent' }
+  const kept = { filter: 'plant/#', inherit: true, model: 'independent', unread: 'keep' }
 
   await page.reload()
   await press('Edit')

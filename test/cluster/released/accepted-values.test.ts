@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compares what today's validators accept with the previous release, which can take over until an upgrade is finalized. A key or value
-// that only today's accept needs a row in FEATURES, and then an exception here.
+// that only today's accept needs a row in FEATURES, and then one in ADDED_KEYS or an exception here.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import * as z from 'zod'
+import { ADDED_KEYS } from '#base/config/added-keys'
 import type { Kind } from '#base/config/key'
 import * as config from '#base/config/schema'
 import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
@@ -44,12 +45,13 @@ const released = <Module>(path: string): Promise<Module> =>
 
 it('the previous release accepts every configuration key and value', async () => {
   const known = kindsOf(await released<typeof config>('base/config/schema'))
-  const rejected = [...kindsOf(config)].flatMap(([path, kind]) =>
+  const kinds = [...kindsOf(config)].filter(([path]) => !(path in ADDED_KEYS))
+  const rejected = kinds.flatMap(([path, kind]) =>
     samplesOf(kind)
       .filter((sample) => kind.parse(sample) !== undefined && known.get(path)?.parse(sample) === undefined)
       .map((sample) => `${path} = ${JSON.stringify(sample)}`),
   )
-  assert.deepEqual([rejected, [...kindsOf(config).keys()].filter((path) => !known.has(path))], [[], []])
+  assert.deepEqual([rejected, kinds.map(([path]) => path).filter((path) => !known.has(path))], [[], []])
 })
 
 it('the previous release accepts every type and setting of connectors', async () => {

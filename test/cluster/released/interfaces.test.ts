@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import type { Kind } from '#base/config/key'
+import { removalOf } from '#base/config/removed-keys'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
@@ -55,7 +56,10 @@ function assertKept(context: TestContext, released: Names, today: Names): void {
   context.diagnostic(`${wanted.length} names are kept`)
 }
 
-/** Also tries the release's choices, because a value such as a former maximum can stay valid without being listed. */
+/**
+ * Leaves out the keys that are refused with their replacement. Also tries the release's choices, because a value such as a former
+ * maximum can stay valid without being listed.
+ */
 async function configurationKeys(executable: string, released: Names = []): Promise<Names> {
   const releasedWords = released.flatMap((name) => name.split(' = ').slice(1))
   const { SCHEMA, keysOf, tablesOf } = await load<typeof import('#base/config/schema')>(executable, 'src/base/config/schema')
@@ -67,9 +71,13 @@ async function configurationKeys(executable: string, released: Names = []): Prom
       .map((word) => `${path} = ${word}`),
   ]
   return [
-    ...keysOf(SCHEMA).flatMap(({ path, key }) => [...withChoices(path, key), ...(key.reload ? [`${path} reloads`] : [])]),
+    ...keysOf(SCHEMA)
+      .filter(({ path }) => removalOf(path) === undefined)
+      .flatMap(({ path, key }) => [...withChoices(path, key), ...(key.reload ? [`${path} reloads`] : [])]),
     ...tablesOf(SCHEMA).flatMap(({ path, tables }) =>
-      Object.entries(tables.columns).flatMap(([name, column]) => withChoices(`${path}.${name}`, column)),
+      Object.entries(tables.columns)
+        .filter(([name]) => removalOf(name) === undefined)
+        .flatMap(([name, column]) => withChoices(`${path}.${name}`, column)),
     ),
   ]
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A quota that rejects keeps unread messages beyond the default size limit, while consumed ones are trimmed.
+// A tenant keeps unread messages beyond the default size limit, while consumed ones are trimmed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
@@ -13,12 +13,13 @@ const PAYLOAD = Buffer.alloc(MIB / 4)
 const COUNT = 8
 const LOGS = { segment: {}, rocksdb: { storage: 'rocksdb' }, independent: { model: 'independent', storage: 'rocksdb' } }
 
-test('unread messages outlast the default limit, a suspension, a restart and a held removal of the quota', async (context) => {
+test('unread messages outlast the default limit, a suspension, a restart and a held removal of their setting', async (context) => {
   const settings = [
     `admin.password=${PASSWORD}`,
     'engine.stripes=1',
     'meta.data_groups=1',
     'engine.retention.max_bytes=1MiB',
+    'engine.retention.unread=delete',
     'engine.retention.check_interval=1s',
   ]
   const cluster = await MetaCluster.startLayout(context, { founders: ['meta'], joiners: ['engine'] }, { settings })
@@ -57,7 +58,8 @@ test('unread messages outlast the default limit, a suspension, a restart and a h
   await inTenant('POST', '/users', { username: 'ann', password: PASSWORD, allowAnonymous: false })
   await api.ask('PATCH', '/tenants/acme', { settings: { stored_bytes: '50MiB' } })
   for (const [log, keys] of Object.entries({ ...LOGS, capped: { ...LOGS.independent, max_bytes: '1MiB' } }))
-    await inTenant('PUT', `/topic-settings/${log}`, { settings: { filter: `${log}/#`, ...keys } })
+    await inTenant('PUT', `/topic-settings/${log}`, { settings: { filter: `${log}/#`, inherit: true, ...keys } })
+  await inTenant('PUT', '/topic-settings/all', { order: 1, settings: { filter: '#', unread: 'keep' } })
   const reader = await connect('reader')
   await reader.subscribeAsync('+/unread', { qos: 1 })
   await reader.endAsync()
@@ -66,14 +68,13 @@ test('unread messages outlast the default limit, a suspension, a restart and a h
   await expectKept('start')
   assert.match(JSON.stringify(await inTenant('GET', '/topics/a/explain')), /consumed-messages.*"50MiB","source":"stored_bytes/)
 
+  await inTenant('DELETE', '/topic-settings/all')
+  assert.match(JSON.stringify(await inTenant('GET', '/changes')), /topics-1.*delete unread messages, by engine.retention.unread/)
   await api.ask('PUT', '/tenants/acme/suspend')
-  const reply = await api.ask('PATCH', '/tenants/acme', { settings: { keep_unread: false } })
-  assert.match(JSON.stringify(reply), /unread messages falls from 50MiB to 1MiB[^}]*isHeld/)
   await cluster.process(2).kill()
   await (await cluster.spawnJoiner(2, 1, ['roles=engine'])).untilReady()
   await api.ask('DELETE', '/tenants/acme/suspend')
   await expectKept('restart')
-  assert.match(JSON.stringify(await inTenant('POST', '/changes/topics-1/undo')), /keep_unread = true/)
   await inTenant('POST', '/changes/topics-1/confirm')
   await untilTrimmed(unread.slice(-1))
 })

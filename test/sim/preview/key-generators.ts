@@ -76,7 +76,7 @@ export function drawColumns(random: SimRandom, path: string, preferred: readonly
 
 export const drawTopicTable = (random: SimRandom) => ({
   filter: random.pick(FILTERS),
-  ...drawColumns(random, 'topic', ['maxAge', 'maxBytes', 'maxMessages', 'orderBy', 'storage', 'model']),
+  ...drawColumns(random, 'topic', ['maxAge', 'maxBytes', 'unread', 'maxMessages', 'orderBy', 'storage', 'model']),
 })
 
 export const drawRule = (random: SimRandom) => ({

@@ -30,7 +30,7 @@ const BAN = { kind: 'username', value: 'bob' }
 
 const drawEntry = (random: SimRandom) => ({ order: random.pick([1, 100]), settings: drawTopicTable(random) })
 const drawQuotas = (random: SimRandom) => ({
-  settings: drawColumns(random, 'tenant', ['storedBytes', 'onFull', 'keepUnread', 'countAllBytes']),
+  settings: drawColumns(random, 'tenant', ['storedBytes', 'onFull', 'countAllBytes']),
 })
 const drawPatterns = (random: SimRandom) => ({ configure: '', write: random.pick(PATTERNS), read: random.pick(PATTERNS) })
 const drawPolicy = (random: SimRandom) => ({

@@ -111,12 +111,6 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     risk: 'none',
     text: 'Refuse the topic configs that only tune Apache Kafka, such as compression.type, instead of warning that they have no effect.',
   }),
-  purgeOnLowDisk: boolean({
-    default: true,
-    reload: true,
-    risk: whenSetTo(true, 'data-loss', 'low disk space deletes Kafka records before their retention ends'),
-    text: 'Whether an engine that is low on disk space deletes the oldest messages of Kafka topics before their retention ends. With false on every engine, publishers wait instead.',
-  }),
 
   // Transactions.
   transactionTimeoutMax: duration({

@@ -43,12 +43,6 @@ export const TENANTS = tables(
         text: 'At stored_bytes: "reject" new messages (the default), or "drop-oldest", which never takes from queues.',
       }),
     ),
-    keepUnread: optional(
-      boolean({
-        example: true,
-        text: 'With stored_bytes and "reject", engine.retention.max_bytes deletes only consumed messages. Default: true.',
-      }),
-    ),
     countAllBytes: optional(
       boolean({
         example: true,

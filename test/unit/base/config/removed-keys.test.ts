@@ -24,3 +24,14 @@ test('a stored override of a removed key does not keep the others from applying'
   assert.ok(outcome.kind === 'loaded')
   assert.equal(outcome.config.mqtt.maxQos, 1)
 })
+
+test('a removed key of a table is refused in the file, and skipped in a stored override', () => {
+  const tenant = [{ name: 'acme', queues: 1, keep_unread: true }]
+  const refused = loadConfig({ file: { name: 'config.toml', text: '', table: { tenant } } })
+  assert.ok(refused.kind === 'refused')
+  assert.match(refused.problems.map(formatConfigError).join(), /keep_unread: the key was removed: .* unread = "delete"/)
+
+  const loaded = loadConfig({ runtime: { version: 1, values: { tenant: JSON.stringify(tenant) } } })
+  assert.ok(loaded.kind === 'loaded')
+  assert.deepEqual(loaded.config.tenant, [{ name: 'acme', queues: 1 }])
+})

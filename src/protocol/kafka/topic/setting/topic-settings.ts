@@ -262,7 +262,8 @@ export function retentionOf(topic: ConfiguredTopic, config: Config, resolver: To
     maxAgeMs: partitions.expires ? zeroIfNone(resolver.localAge(topic.name, partitions).value) : 0,
     maxBytes: partitions.expires ? zeroIfNone(partitions.retentionBytes) : 0,
     compaction: partitions.isCompacted ? compaction : undefined,
-    ...(!config.kafka.purgeOnLowDisk && { keepsOnLowDisk: true }),
+    sparesUnread: resolver.unreadAge(topic.name, partitions).value > resolver.age(topic.name, partitions).value,
+    keepsOnLowDisk: resolver.keepsUnread(topic.name),
     ...(replicas !== undefined && revision !== undefined && { factor: { replicas, revision } }),
   }
 }

@@ -12,6 +12,7 @@ import {
   type SettingChange,
   TOPIC_SETTINGS,
 } from '../../../../../../src/protocol/kafka/topic/setting/topic-settings.ts'
+import { resolverOf } from '../../../../contract/topic/resolvers.ts'
 import { configOf } from '../topic-nodes.ts'
 
 const CONFIG = configOf('engine.retention.max_age=1h')
@@ -62,6 +63,18 @@ describe('the settings of a topic', () => {
       'cleanup.policy': 'compact',
     })
     assert.ok(changeSettings({}, [{ name: 'retention.ms', operation: 'append', value: '1' }], CONFIG) instanceof Refusal)
+  })
+
+  it('spare unread messages from the default age, and all messages from low disk space, unless unread is "delete"', () => {
+    const sparedBy = (own: Readonly<Record<string, string>>, row: object) => {
+      const resolver = resolverOf([{ filter: 't', ...row }], { maxAge: 3_600_000 })
+      const { sparesUnread, keepsOnLowDisk } = retentionOf({ name: 't', settings: own }, CONFIG, resolver)
+      return [sparesUnread, keepsOnLowDisk]
+    }
+    assert.deepEqual(sparedBy({}, {}), [true, true])
+    assert.deepEqual(sparedBy({ 'retention.ms': '3600000' }, {}), [false, true])
+    assert.deepEqual(sparedBy({}, { maxAge: 7_200_000 }), [false, true])
+    assert.deepEqual(sparedBy({}, { unread: 'delete' }), [false, false])
   })
 
   it('limit age and size only with the policy "delete"', () => {
