@@ -9,7 +9,7 @@ import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
 import { TOPICS_MAX } from './group-store.ts'
 import { LastAttempt } from './last-attempt.ts'
-import { TagAgreement, type TagClaim } from './tag-agreement.ts'
+import { type Claimant, TagAgreement } from './tag-agreement.ts'
 
 export interface MemberDescription {
   readonly group: string
@@ -17,7 +17,7 @@ export interface MemberDescription {
   readonly type: 'push' | 'simple'
 }
 
-export interface Member extends MemberDescription {
+export interface Member extends MemberDescription, Claimant {
   /** The owner of the member's leases. */
   readonly owner: string
   /** The queues in which the member may have leases. `cancelPulls` revokes the undelivered ones, which then cost no attempt. */
@@ -27,8 +27,6 @@ export interface Member extends MemberDescription {
   readonly lastAttempt: LastAttempt
   /** By topic, as last declared or polled. Only operators read these. */
   readonly tagFilters: Map<string, string>
-  /** By topic. */
-  readonly tagClaims: Map<string, TagClaim>
 }
 
 type Queries = { list(groups: readonly string[]): Promise<readonly MemberDescription[]> }

@@ -5,13 +5,18 @@ import type { ClusterQueryClient } from '#contract/client/cluster/cluster-querie
 import type { RocketmqContext } from '../context.ts'
 import { StatusError } from '../status.ts'
 import { TOPICS_MAX } from './group-store.ts'
-import type { Member } from './members.ts'
 
 /** The filter with which a member polls a topic. */
-export interface TagClaim {
+interface TagClaim {
   readonly filter: string
   /** Rejects if another member had a different filter first. */
   readonly granted: Promise<void>
+}
+
+export interface Claimant {
+  readonly group: string
+  /** By topic. */
+  readonly tagClaims: Map<string, TagClaim>
 }
 
 type Queries = { otherFilter(group: string, topic: string, filter: string): Promise<string | undefined> }
@@ -19,7 +24,7 @@ type Queries = { otherFilter(group: string, topic: string, filter: string): Prom
 export class TagAgreement {
   readonly #cluster: ClusterQueryClient<Queries>
 
-  constructor({ nodes }: RocketmqContext, members: () => Iterable<Member>) {
+  constructor({ nodes }: RocketmqContext, members: () => Iterable<Claimant>) {
     this.#cluster = nodes.share<Queries>('rocketmqTagFilters', {
       otherFilter: async (group, topic, filter) => {
         for (const member of members()) {
@@ -32,7 +37,7 @@ export class TagAgreement {
   }
 
   /** Asks the other brokers only when the member's filter is new. Of two concurrent claims, at least one sees the other. */
-  claim({ group, tagClaims }: Member, topic: string, tags: readonly string[] | undefined): Promise<void> {
+  claim({ group, tagClaims }: Claimant, topic: string, tags: readonly string[] | undefined): Promise<void> {
     const filter = tags === undefined ? '*' : [...new Set(tags)].sort().join(' || ')
     const known = tagClaims.get(topic)
     if (known?.filter === filter) return known.granted
