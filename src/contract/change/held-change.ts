@@ -2,8 +2,8 @@
 // Changes whose side effects wait until an operator confirms or undoes them.
 import type { Effect } from './effect.ts'
 
-/** The deadline in every stored hold. Only 0.4.0 reads it, which would otherwise end the hold in a mixed cluster or after a rollback. */
-export const NO_DEADLINE_MS = Date.UTC(9999, 0)
+/** The year 9999, as the deadline of every stored hold. Only 0.4.0 reads it, in a mixed cluster or after a rollback. */
+export const NO_DEADLINE_MS = 253_370_764_800_000
 
 export interface HeldChange {
   /** Unique within a tenant, and safe in a path. Starts with a word that is specific to the holder: 'topics-3'. */
