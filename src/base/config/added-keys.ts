@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keys that the previous release lacks. It does not start with one, so storing one waits until the upgrade is finalized.
+// Keys and values that the previous release lacks. It does not start with one, so storing one waits until the upgrade is finalized.
 import type { Feature } from '../compatibility/table.ts'
 import { formatSource, type Source } from './config-error.ts'
 import type { Row } from './read-tables.ts'
 import type { Setting } from './setting.ts'
 
-/** `list[].key` is a key of a list's tables. */
+/** `list[].key` is a key of a list's tables, and `key = VALUE` a new value of an existing key. */
 export const ADDED_KEYS: Readonly<Record<string, Feature>> = {
   'engine.retention.unread': 'unreadSetting',
   'topic[].unread': 'unreadSetting',
+  'security.denied_publish = "refuse"': 'refuseSetting',
 }
 
 export interface AddedKey {
@@ -17,12 +18,14 @@ export interface AddedKey {
   readonly source: Source
 }
 
-/** Those that are set, whatever their value. */
+/** Those that are set, even to their default. */
 export const addedKeysIn = (settings: ReadonlyMap<string, Setting>): readonly AddedKey[] =>
   Object.entries(ADDED_KEYS).flatMap(([path, feature]) => {
-    const [name = path, column] = path.split('[].')
+    const [key = path, addedValue] = path.split(' = ')
+    const [name = key, column] = key.split('[].')
     const { source, value } = settings.get(name) ?? {}
     if (source === undefined || source.kind === 'default') return []
+    if (addedValue !== undefined && addedValue !== JSON.stringify(value)) return []
     return column === undefined || (value as readonly Row[]).some((row) => row[column] !== undefined) ? { path, feature, source } : []
   })
 

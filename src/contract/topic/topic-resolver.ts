@@ -128,22 +128,6 @@ export class TopicResolver {
       : size
   }
 
-  /**
-   * The tenant's quota, if it exempts unread messages from the size limit of the shared logs, or of the independent log of `topic`. A former
-   * quota counts only if it let the tenant exceed that limit.
-   */
-  unreadQuota(topic?: string): Limit | undefined {
-    if (topic !== undefined && this.resolve(topic).ownLimit('maxBytes') && this.size(topic, 'independent').source.kind === 'row')
-      return undefined
-    const quotaOf = ({ inputs: { quota } }: TopicPolicy): Limit | undefined =>
-      quota?.mode === 'keep-unread' ? { value: quota.bytes, source: { kind: 'quota' } } : undefined
-    const former = this.holds.flatMap(({ id, policy, after = this.policy }) => {
-      const quota = quotaOf(after) === undefined ? quotaOf(policy) : undefined
-      return quota !== undefined && quota.value > this.policy.unmatched.defaultLimit('maxBytes').value ? { ...quota, heldBy: id } : []
-    })
-    return quotaOf(this.policy) ?? former.at(-1)
-  }
-
   /** The age at which a log removes a topic's records, which for an archived topic are copies. */
   localAge(topic: string, log: StorageModel | Partitions): Limit {
     const settings = this.resolve(topic)

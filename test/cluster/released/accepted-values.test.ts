@@ -49,7 +49,8 @@ it('the previous release accepts every configuration key and value', async () =>
   const rejected = kinds.flatMap(([path, kind]) =>
     samplesOf(kind)
       .filter((sample) => kind.parse(sample) !== undefined && known.get(path)?.parse(sample) === undefined)
-      .map((sample) => `${path} = ${JSON.stringify(sample)}`),
+      .map((sample) => `${path} = ${JSON.stringify(sample)}`)
+      .filter((value) => !(value in ADDED_KEYS)),
   )
   assert.deepEqual([rejected, kinds.map(([path]) => path).filter((path) => !known.has(path))], [[], []])
 })

@@ -23,6 +23,7 @@ test('what 0.4.0 stored with a removed key loads, and unread is stored only once
   const text = async (path: string): Promise<string> => JSON.stringify(await api.ask('GET', path))
   const override = (values: object) => api.ask('PATCH', '/config', { values })
   const waysToStore = [
+    () => override({ 'security.denied_publish': 'refuse' }),
     () => override({ 'engine.retention.unread': 'delete' }),
     () => override({ topic: [{ filter: 'a', unread: 'delete' }] }),
     () => api.ask('PUT', '/topic-settings/b', { settings: { filter: 'b', unread: 'delete' } }),
