@@ -30,6 +30,9 @@ export interface Limit {
 
 export const NO_LIMIT: Limit = Object.freeze({ value: Number.POSITIVE_INFINITY, source: { kind: 'none' } as const })
 
+/** The highest `max_age`, which stands for unlimited retention. */
+export const AGE_MS_MAX = 36_500 * 86_400_000
+
 /** `lower` and `higher` return the first of two equal limits. */
 export const lower = (a: Limit, b: Limit): Limit => (b.value < a.value ? b : a)
 export const higher = (a: Limit, b: Limit): Limit => (b.value > a.value ? b : a)

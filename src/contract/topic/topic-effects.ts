@@ -7,7 +7,7 @@ import { snakeCase } from '#base/config/schema'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect, EffectKind } from '../change/effect.ts'
 import type { StorageModel } from '../client/engine-client.ts'
-import { describeRow, describeSource, EXCEPT_UNREAD, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
+import { AGE_MS_MAX, describeRow, describeSource, EXCEPT_UNREAD, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
 import { changedFilters } from './policy-difference.ts'
 import type { PolicyRow } from './policy-inputs.ts'
 import type { LogKind, PartitionedTopic, ResolvedTopic, TopicPolicy } from './topic-policy.ts'
@@ -131,7 +131,8 @@ function ageLosses(filter: string, subject: string, log: LogKind, a: TopicResolv
     const ageOf = (resolver: TopicResolver, topic: string): number => agesIn(resolver, topic, a.resolve(topic).value('model'))[at].value
     return { olderThanMs, logs: 'others', includes: (topic) => ageOf(a, topic) === was[at].value && ageOf(b, topic) <= olderThanMs }
   }
-  return [...ofAll.map((one) => ({ ...one, loss: lossOf(0) })), ...ofUnread.map((one) => ({ ...one, loss: lossOf(1) }))]
+  const limited = is[1].value < AGE_MS_MAX ? ofUnread : []
+  return [...ofAll.map((one) => ({ ...one, loss: lossOf(0) })), ...limited.map((one) => ({ ...one, loss: lossOf(1) }))]
 }
 
 function sizeLosses(filter: string, subject: string, log: StorageModel, a: TopicResolver, b: TopicResolver): readonly Finding[] {

@@ -3,11 +3,10 @@
 import { formatDuration } from '#base/config/text/duration'
 import type { Hashing } from '#base/port/hashing'
 import { TOPIC_ENTRY_NAME_LENGTH_MAX, type TopicEntry } from '#contract/client/topic-settings-client'
+import { AGE_MS_MAX } from '#contract/topic/limit'
 import type { PartitionedTopic } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 
-/** The highest `max_age`, which stands for unlimited retention. */
-const AGE_MS_MAX = 36_500 * 86_400_000
 const NAME_PREFIX = 'kafka-age.'
 const DIGEST_BYTES = 8
 

@@ -311,6 +311,7 @@ describe('unread messages', () => {
       ],
     ])
     assert.deepEqual(unreadOf(settings, 'a/1'), [true, 30])
+    assert.deepEqual(lossesOf(await update('b', { filter: 'b/#', max_age: 'never' })), [])
     assert.deepEqual(lossesOf(await set('a', { filter: 'a/#', model: 'independent', max_age: '60d', max_bytes: '20GiB' })), [])
   })
 
