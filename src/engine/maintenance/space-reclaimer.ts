@@ -56,6 +56,8 @@ const AMPLE_MARGINS = 2
 const LOSS_WARNING_MS = 600_000
 /** How long the read messages of other tenants are spared while nothing can be dropped from those that have too much. */
 const SPARE_MS = 10_000
+/** How long appends wait for a relocation that makes no progress, for example because the readers are unknown. */
+const COPY_WAIT_MS_MAX = 10_000
 const ALL = Number.POSITIVE_INFINITY
 
 /** How many bytes of the key-value store one step should free, and how many its tenant has too much. */
@@ -137,8 +139,8 @@ export class SpaceReclaimer {
   #bytesUntilCheck = CHECK_BYTES_MIN
   #sizeBytes = 0
   #freeBytes = 0
-  /** While owed records are relocated, appends pause below this much free space, which the copy needs. */
-  #copyFloorBytes = 0
+  /** Since when appends wait for a relocation that has freed no file. */
+  #stalledCopySinceMs: number | undefined
   #timer: Timer | undefined
   #checking: Promise<void> | undefined
   #isLow = false
@@ -271,10 +273,10 @@ export class SpaceReclaimer {
 
   /** The free space below which purging starts. It includes the space to relocate owed records, but leaves half the room to the others. */
   #target(): number {
-    const { owedBytes = 0, roomBytes = 0, floorBytes = 0, tableBytes = 0 } = this.#deps.unread().outlook ?? {}
-    const wanted = this.#freeBytesWanted(Math.max(this.#deps.tableBytes(), owedBytes > 0 && roomBytes >= 0 ? tableBytes : 0))
+    const { owedBytes = 0, roomBytes = 0, floorBytes = 0, tableBytes = 0, mayCopy = false } = this.#deps.unread().outlook ?? {}
+    const wanted = this.#freeBytesWanted(Math.max(this.#deps.tableBytes(), owedBytes > 0 && mayCopy ? tableBytes : 0))
     if (wanted === 0 || owedBytes === 0) return wanted
-    return Math.max(floorBytes * Number(roomBytes >= 0), wanted - owedBytes, Math.min(wanted, floorBytes + Math.max(0, roomBytes) / 2))
+    return Math.max(mayCopy ? floorBytes : 0, wanted - owedBytes, Math.min(wanted, floorBytes + Math.max(0, roomBytes) / 2))
   }
 
   #freeBytesWanted(tableBytes: number): number {
@@ -293,7 +295,12 @@ export class SpaceReclaimer {
     if (isFull && !this.#isFull)
       this.#deps.logger.log('warn', 'the disk is full: appends are paused until space is freed', { free: freeBytes })
     this.#isFull = isFull
-    const mustPause = isFull || freeBytes < this.#copyFloorBytes
+    // New history must not take the space that the owed records before it need for their relocation.
+    const isCopyAtRisk =
+      freeBytes < (this.#deps.unread().outlook?.floorBytes ?? 0) && [...this.#groups].some((group) => this.#isWorthCopying(group))
+    const nowMs = this.#deps.clock.monotonic()
+    this.#stalledCopySinceMs = isCopyAtRisk ? (this.#stalledCopySinceMs ?? nowMs) : undefined
+    const mustPause = isFull || nowMs < (this.#stalledCopySinceMs ?? Number.NEGATIVE_INFINITY) + COPY_WAIT_MS_MAX
     if (mustPause === this.#isPaused) return
     this.#isPaused = mustPause
     if (mustPause) this.#deps.pause()
@@ -425,28 +432,23 @@ export class SpaceReclaimer {
   async #purge(group: PurgeGroup, effort: Effort, bounds = UNBOUNDED): Promise<number> {
     const { segments } = group
     if (segments === undefined || group.partition?.isOldestInline === true) return await this.#purgeTables(group, effort, bounds)
-    const { copyBytes, floorBytes = 0 } = this.#deps.unread().outlook ?? {}
-    const owedBytes = [...group.purgers.keys()].reduce((sum, log) => sum + (copyBytes?.get(log) ?? 0), 0)
-    const isCopying = effort.movesOwed && owedBytes > 0 && this.#isWorthCopying(segments, owedBytes)
-    if (isCopying) this.#copyFloorBytes = floorBytes
-    try {
-      return await this.#purgeFiles(
-        group,
-        segments,
-        { ...effort, movesOwed: isCopying || (effort.movesOwed && owedBytes === 0) },
-        isCopying,
-      )
-    } finally {
-      this.#copyFloorBytes = 0
-    }
+    const isCopying = effort.movesOwed && this.#isWorthCopying(group)
+    const movesOwed = isCopying || (effort.movesOwed && this.#copyBytesOf(group) === 0)
+    return await this.#purgeFiles(group, segments, { ...effort, movesOwed }, isCopying)
   }
 
-  /** Whether the files have history behind their owed records, and the disk can take the copy. */
-  #isWorthCopying(segments: SegmentStore, owedBytes: number): boolean {
-    const size = this.#sizeBytes
+  #copyBytesOf({ purgers }: PurgeGroup): number {
+    const { copyBytes } = this.#deps.unread().outlook ?? {}
+    return [...purgers.keys()].reduce((sum, log) => sum + (copyBytes?.get(log) ?? 0), 0)
+  }
+
+  /** Whether a group's files have history behind their owed records, and the disk can take the copy. */
+  #isWorthCopying(group: PurgeGroup): boolean {
+    const [size, owedBytes] = [this.#sizeBytes, this.#copyBytesOf(group)]
+    if (owedBytes === 0) return false
     const hasSpace = this.#freeBytes >= diskLimits(size, this.#freeMinBytes).appendsWaitBelow + relocationStep(size, owedBytes)
-    const hasRoom = (this.#deps.unread().outlook?.roomBytes ?? 0) >= 0 || owedBytes < backlogBytesMin(size)
-    return hasSpace && hasRoom && segments.pressure().bytes - owedBytes >= backlogBytesMin(size)
+    const hasRoom = this.#deps.unread().outlook?.mayCopy === true || owedBytes < backlogBytesMin(size)
+    return hasSpace && hasRoom && (group.segments?.pressure().bytes ?? 0) - owedBytes >= backlogBytesMin(size)
   }
 
   async #purgeFiles(
@@ -467,6 +469,7 @@ export class SpaceReclaimer {
       for (const { log, through } of holders) await purgeThrough(log, through)
       await segments.reclaim(true)
       const step = segments.pressure().freedBytes - freedBytes
+      if (step > 0) this.#stalledCopySinceMs = undefined
       freed += step
       if (step === 0 || effort.dropsWanted) break
     }

@@ -8,6 +8,8 @@ import type { Backlog } from './unread-usage.ts'
 
 /** Publishers resume once the room is this multiple of what has stopped them. */
 const RESUME_FACTOR = 1.25
+/** Every backlog leaves this multiple of the smallest one, since history is deleted a file at a time. */
+const RESERVE_MIN = 2
 /** More small filters of one form than this count as one, as when each device has its own. */
 const SEPARATE_FILTERS_MAX = 8
 /** A filter with less than this part of all backlogs is small. */
@@ -55,7 +57,8 @@ export function chooseRefusals(
   for (const backlog of filters) {
     const { tenant, filter, isPartitioned, bytes } = backlog
     const isDue = (candidate: RefusedFilter, part: number): boolean =>
-      bytes >= backlogBytesMin && roomBytes < bytes * reservePart * part * (refused.has(keyOf(candidate)) ? RESUME_FACTOR : 1)
+      bytes >= backlogBytesMin &&
+      roomBytes < Math.max(bytes * reservePart * part, RESERVE_MIN * backlogBytesMin) * (refused.has(keyOf(candidate)) ? RESUME_FACTOR : 1)
     const heavy = heavyTopicsOf(backlog).map((topic) => ({ tenant, filter: shortened(topic), isPartitioned }))
     const whole = { tenant, filter, isPartitioned }
     const due = isDue(whole, heavy.length === 0 ? 1 : HEAVY.reservePart) ? [whole] : heavy.filter((topic) => isDue(topic, 1))

@@ -66,6 +66,8 @@ export interface DiskOutlook {
   readonly owedBytes: number
   /** Negative if relocating the owed records would not leave publishers any space. */
   readonly roomBytes: number
+  /** The store could still be compacted after the relocation. Only trying tells whether a room near zero is enough for publishers. */
+  readonly mayCopy: boolean
   /** The size of the key-value store, and the free space that publishers need, while the owed records are relocated. */
   readonly tableBytes: number
   readonly floorBytes: number
@@ -96,7 +98,8 @@ export class UnreadMonitor {
   #isForced = false
   #sampledAtMs = 0
   #bytesUntilCheck = Number.POSITIVE_INFINITY
-  /** What was stored since the last urgent survey. */
+  /** What was stored since the sample was updated, and since the last urgent survey. */
+  #unsampledBytes = 0
   #unsurveyedBytes = Number.POSITIVE_INFINITY
   #timer: Timer | undefined
   #isRunning = false
@@ -121,7 +124,7 @@ export class UnreadMonitor {
   /** See `UnreadSource`. Undefined before the first assessment. */
   get copyBytesMax(): number | undefined {
     if (this.#sizeBytes === 0) return undefined
-    return (this.outlook?.roomBytes ?? 0) < 0 ? 0 : backlogBytesMin(this.#sizeBytes)
+    return this.outlook?.mayCopy === false ? 0 : backlogBytesMin(this.#sizeBytes)
   }
 
   start(): void {
@@ -137,6 +140,7 @@ export class UnreadMonitor {
 
   /** Accounts for a batch that a local replica has applied. */
   onStored(bytes: number): void {
+    this.#unsampledBytes += bytes
     this.#unsurveyedBytes += bytes
     this.#bytesUntilCheck -= bytes
     if (this.#bytesUntilCheck >= 0) return
@@ -215,6 +219,7 @@ export class UnreadMonitor {
     }
     this.#sampledAtMs = clock.monotonic()
     const machines = logs().map(({ machine }) => machine)
+    this.#unsampledBytes = 0
     await this.#sample.update(machines, () => !this.#isRunning)
     await this.#survey(this.#sampledTenants(), 'routine')
     let assessment = await this.#evaluate()
@@ -290,7 +295,13 @@ export class UnreadMonitor {
     this.#sizeBytes = sizeBytes
     const outlook = this.#outlookOf(usage, space)
     const filters = backlogsByFilter(usage.backlogs)
-    const limits = { roomBytes: outlook.roomBytes, reservePart: reservePartOf(sizeBytes), backlogBytesMin: backlogBytesMin(sizeBytes) }
+    // A growing backlog also has what was stored during the assessment, and each byte of it costs up to two of room.
+    const lagBytes = Math.min(this.#unsampledBytes, Math.max(0, usage.owedBytes - (this.#last?.usage.owedBytes ?? 0)))
+    const limits = {
+      roomBytes: outlook.roomBytes - 2 * lagBytes,
+      reservePart: reservePartOf(sizeBytes),
+      backlogBytesMin: backlogBytesMin(sizeBytes),
+    }
     const isEnabled = diskLimits(sizeBytes, freeMinBytes()).publishersWaitBelow > 0
     // Unknown is not empty: a tenant's refusals last until a survey ends them.
     const kept = this.refused.filter(({ tenant, isPartitioned }) => !isPartitioned && surveys.of(tenant) === undefined)
@@ -314,6 +325,7 @@ export class UnreadMonitor {
     const freeAtBest = freeBytes + transientBytes + files.purgeable - owedFileBytes + deletable
     const roomBytes = freeAtBest - floorOf(tableBytes - deletable + toCopy)
     const peakBytes = tableBytes + toCopy
-    return { owedBytes, roomBytes, tableBytes: peakBytes, floorBytes: floorOf(peakBytes), transientBytes, copyBytes, findings }
+    const mayCopy = roomBytes >= -2 * diskLimits(sizeBytes, freeMinBytes()).spareBytes
+    return { owedBytes, roomBytes, mayCopy, tableBytes: peakBytes, floorBytes: floorOf(peakBytes), transientBytes, copyBytes, findings }
   }
 }

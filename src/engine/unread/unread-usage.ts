@@ -12,6 +12,9 @@ import type { HoldSurvey } from './hold-survey.ts'
 import type { Holder } from './retention-hold-table.ts'
 import type { SampledRun } from './run-sample.ts'
 
+/** The runs of a log that one assessment reads, until it finds one that expires. Publishers go on meanwhile. */
+const EXPIRY_READS = 8
+
 /** Bytes of one topic that cannot be deleted. */
 export interface Backlog {
   readonly tenant: TenantId
@@ -51,6 +54,7 @@ export class UnreadUsage {
     const released: Findings['released'][number][] = []
     let expired: Findings['expired']
     let isAllOwed = true
+    let readsLeft = EXPIRY_READS
     for (const [at, run] of runs.entries()) {
       const { topic, bytes, chunk } = run
       const { base, end } = chunk
@@ -58,7 +62,8 @@ export class UnreadUsage {
       const isArchived = archive.has(topic, base, end)
       const isNeeded = !isArchived && (survey === undefined || survey.owedFrom(log, topic, ageMs) < end)
       const isKept = isNeeded && ageMs <= (unread.source.keptMs(topic) ?? Number.NEGATIVE_INFINITY)
-      if (isKept) run.expiryMs ??= await unread.expiryOf(chunk, run.topicId)
+      if (isKept && run.expiryMs === undefined && readsLeft-- > 0) run.expiryMs = await unread.expiryOf(chunk, run.topicId)
+      if (run.expiryMs) readsLeft = Number.POSITIVE_INFINITY
       const isExpired = isKept && hasExpired(clock, nowMs, run.expiryMs ?? 0)
       if (isExpired) expired = { from: expired?.from ?? runs[at - 1]?.chunk.base ?? 0, to: runs[at + 1]?.chunk.end ?? machine.end }
       const isInFile = (chunk.extent?.count ?? 0) > 0

@@ -23,7 +23,7 @@ const refusedAt = (backlogs: readonly Backlog[], ...rooms: number[]) =>
 
 test('the largest backlog stops first, and a tiny one never', () => {
   const backlogs = [...spread('plant/#', 20, 100), ...spread('orders/#', 20, 20), owed('alerts', 'alerts', 4)]
-  assert.deepEqual(refusedAt(backlogs, 26, 24, 4, -100), [[], ['plant/#'], ['orders/#', 'plant/#'], ['orders/#', 'plant/#']])
+  assert.deepEqual(refusedAt(backlogs, 26, 11, 9, -100), [[], ['plant/#'], ['orders/#', 'plant/#'], ['orders/#', 'plant/#']])
 })
 
 test('under a wide filter, the topic that has most of the backlog stops before the others', () => {
