@@ -161,12 +161,8 @@ export function composeAdmin(
   const { audit, tenants, barrier } = view
   const ofTenants = new TenantAccounts(tables, tenants)
   eraseWith?.((id) => ofTenants.erase(id))
-  const {
-    routes: processRoutes,
-    watchers,
-    status,
-    runtime,
-  } = composeProcessAdmin(ports, config, view, nodes, tables, apis, meta.compatibility)
+  const ofProcess = composeProcessAdmin(ports, config, view, nodes, tables, apis, meta.compatibility)
+  const { routes: processRoutes, watchers, status, runtime } = ofProcess
   // Operators, keys and logins apply as soon as their tables have them.
   barrier.follow(DEFAULT_TENANT, { tables, applied: async () => await runtime?.applied() })
   const ownRoutes = withNodeSelector(
