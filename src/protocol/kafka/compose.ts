@@ -28,6 +28,7 @@ import { Dispatcher } from './connection/dispatcher.ts'
 import { FramePool } from './connection/frame-pool.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
+import { GroupHolds } from './group/group-holds.ts'
 import { groupReaders } from './group/operator/group-readers.ts'
 import { OffsetsCollector } from './offsets-topic/offsets-collector.ts'
 import { OffsetsReader } from './offsets-topic/offsets-reader.ts'
@@ -51,7 +52,6 @@ import { topicServices } from './topic/request/topic-services.ts'
 import { topicDepsOf } from './topic/topic-deps.ts'
 import { Topics } from './topic/topics.ts'
 import { viewAdviceOf } from './topic/view/view-advice.ts'
-import { viewHolds } from './topic/view/view-holds.ts'
 import type { ClusterTransactions } from './transaction/cluster-transactions.ts'
 import { composeTransactions } from './transaction/compose-transactions.ts'
 
@@ -104,6 +104,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
   const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store })
   const groups = composeGroups(context, topicDeps, { ...records, shares })
+  const holds = new GroupHolds(context, topics)
   const transactions = composeTransactions(context, topics, groups.deps)
   const collector = groups.deps && new OffsetsCollector(groups.deps, nodes)
   const produce = produceService(context, topics, transactions.cluster)
@@ -149,7 +150,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     withRecords: recordLookup(ports, engine),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),
-    reportRetentionHolds: viewHolds(nodes, shared.messaging.views),
+    reportRetentionHolds: (sink) => holds.reportRetentionHolds(sink),
     setTopics: (resolver) => topics.setResolver(resolver),
     publishAdviceOf: (topic) => {
       const advice = viewAdviceOf(topics, topic)

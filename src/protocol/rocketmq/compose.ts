@@ -30,7 +30,7 @@ export function rocketmqProtocol(services: BrokerServices): Protocol {
     readers: { kind: 'rocketmq-group', page: (...query) => groups.progress.readersOf(groups.store.subscriptions(), ...query) },
     frontend,
     implicitViews: () => subscribedTopics(groups),
-    reportRetentionHolds: (sink) => groups.progress.reportRetentionHolds(groups.store.subscriptions(), sink),
+    reportRetentionHolds: async (sink) => groups.progress.reportRetentionHolds(await groups.store.current(), sink),
   }
 }
 

@@ -11,6 +11,7 @@ import { AUDIT_FILTER } from '#contract/client/audit'
 import type { ClusterTable } from '#contract/client/cluster/cluster-table'
 import type { KvClient } from '#contract/client/kv-client'
 import type { DurableReader, RetentionHoldSink } from '#contract/client/retention-holds'
+import { birthFiltersOf } from '#schema'
 import { type ConnectorTable, filtersOf } from '../../definition/definition.ts'
 import { connectorNameOf, type SiteEntry } from '../../hub/site-entry.ts'
 import { isCovered } from '../../link/cursor.ts'
@@ -89,7 +90,7 @@ export class ConnectorRetentionHolds {
     const { known, holds, runsHere } = this.#connectors
     const defined = new Map<string, Defined>()
     const add = (key: string, table: ConnectorTable | undefined, filters: readonly string[], release: readonly string[]): void =>
-      void defined.set(key, { reader: { ...identityOf(key, table), release }, filters })
+      void defined.set(key, { reader: { ...identityOf(key, table), release }, filters: withBirths(table, filters) })
     for (const { key, filters, settings } of holds.fileSelections) add(key, settings, filters, ['connectors', 'purge', key])
     for (const [name, { table, isFileDefined }] of known)
       if (!isFileDefined) add(name, table, filtersOf(table), ['connectors', 'delete', name])
@@ -145,6 +146,10 @@ function identityOf(key: string, table: ConnectorTable | undefined): Pick<Durabl
   if (key.startsWith(SITE_PREFIX)) return { kind: 'site', name: decodeURIComponent(key.slice(SITE_PREFIX.length)) }
   return { kind: table?.['type'] === LINK.type ? 'link' : 'connector', name: key }
 }
+
+/** Sparkplug data cannot be decoded without the births before it. */
+const withBirths = (table: ConnectorTable | undefined, filters: readonly string[]): readonly string[] =>
+  table?.['decode'] === 'sparkplug' ? [...new Set([...filters, ...filters.flatMap(birthFiltersOf)])] : filters
 
 /** The audit log has its own retention. */
 function owe(sink: RetentionHoldSink, reader: DurableReader, filter: string, places: Progress['places']): void {

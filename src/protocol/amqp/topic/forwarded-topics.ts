@@ -34,6 +34,14 @@ export class ForwardedTopics implements TopologyListener {
     this.#onChange = onChange
   }
 
+  get direct(): ReadonlyMap<TopologyObject, string> {
+    return this.#direct
+  }
+
+  get indirect(): ReadonlyMap<TopologyObject, string> {
+    return this.#indirect
+  }
+
   /** The filters whose messages may reach the queue with this uid, with repeats. */
   *filtersOf(uid: number): Iterable<string> {
     const { catalog } = this.#topology

@@ -17,6 +17,7 @@ import type { Router } from '../routing/router.ts'
 import { DELAYED_EXCHANGE_TYPE } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
 import { BindingBarrier } from './binding-barrier.ts'
+import { reportBindingHolds } from './binding-holds.ts'
 import { AMQP_PUBLISHER } from './conversion.ts'
 import { CursorStore } from './cursor-store.ts'
 import { ForwardedTopics } from './forwarded-topics.ts'
@@ -103,14 +104,11 @@ export class Forwarders implements Component {
 
   /** Uses the saved cursors, because every replica of a log reclaims its own disk space. */
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
-    const { all } = this.#topics
-    for (const description of this.#context.engine.logs()) {
-      // Partitions follow their own retention, and ignore holds.
-      if (description.partition !== undefined || description.holdsPartitions || !all.concerns(description)) continue
-      const { next = 0, lagging = [] } = (await this.#cursors.load(description.id).catch(ignoreFailure)) ?? {}
-      for (const filter of all.filters) sink.behind(filter, description.id, next)
-      for (const [uid, from] of lagging) for (const filter of this.#topics.filtersOf(uid)) sink.behind(filter, description.id, from)
-    }
+    const { engine } = this.#context
+    await this.#topology.upToDate()
+    const logs = engine.logs().flatMap((log) => (this.#topics.all.concerns(log) ? log.id : []))
+    const deps = { topology: this.#topology, topics: this.#topics, cursors: this.#cursors, share: this.#deps.share }
+    await reportBindingHolds(deps, logs, sink)
   }
 
   /** 'passed' means that the queue has the message. A message of an AMQP client reaches its queues without a forwarder. */

@@ -36,7 +36,7 @@ export const partitionsOf = (topic: KafkaTopic): readonly TopicPartition[] =>
   Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index }))
 
 /** The name includes the topic because views share their logs. */
-const queueIn = (log: LogId, topicId: string, groupId: string): RangeQueueId => ({ log, name: topicId + groupId })
+export const queueIn = (log: LogId, topicId: string, groupId: string): RangeQueueId => ({ log, name: topicId + groupId })
 
 export class SharePartitions implements ShareState {
   readonly #deps: SharePartitionDeps

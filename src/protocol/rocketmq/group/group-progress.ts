@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads how far groups have consumed their topics, for lag, delivery status and retention.
-import { ignoreFailure } from '#base/error'
 import { matches } from '#base/topic-filter'
 import { type MessagePlace, pageOfReaders, type ReaderPage } from '#contract/client/message-readers'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
-import { type ScanBudget, ViewScanner } from '#messaging'
+import type { DurableReader, RetentionHoldSink } from '#contract/client/retention-holds'
+import { QueueStarts, type ScanBudget, ViewScanner } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
-import { queueOf, type Subscription } from './group.ts'
+import { type Group, queueOf, type Subscription } from './group.ts'
+import { redriveSubscriptionOf } from './retry-topic.ts'
 
 export interface Lag {
   /** All unacknowledged messages. */
@@ -63,13 +63,21 @@ export class GroupProgress {
     )
   }
 
-  /** Holds the whole topic in a log whose progress is unavailable. */
-  async reportRetentionHolds(subscriptions: readonly Subscription[], sink: RetentionHoldSink): Promise<void> {
+  /** A group's dead letters are owed until they are redriven, unless some group consumes them, which then has its own hold. */
+  async reportRetentionHolds(groups: ReadonlyMap<string, Group>, sink: RetentionHoldSink): Promise<void> {
     const { rangeQueues } = this.#engine
-    for (const subscription of subscriptions) {
+    const starts = new QueueStarts(this.#engine)
+    const owe = async (reader: DurableReader, subscription: Subscription): Promise<void> => {
       const { filter } = subscription.topic
-      for (const log of rangeQueues.logsOf(filter))
-        sink.behind(filter, log, (await rangeQueues.progress(queueOf(subscription, log)).catch(ignoreFailure))?.start ?? 0)
+      sink.owe(reader, filter, await starts.of(rangeQueues.logsOf(filter).map((log) => queueOf(subscription, log))))
+    }
+    const consumed = new Set([...groups.values()].flatMap(({ topics }) => topics.map(({ filter }) => filter)))
+    for (const [name, { topics }] of [...groups]) {
+      const reader: DurableReader = { kind: 'rocketmq-group', name, release: ['rocketmq-groups', 'delete', name] }
+      await Promise.all(topics.map((topic) => owe(reader, { group: name, topic })))
+      const redrive = redriveSubscriptionOf(name)
+      const { filter } = redrive.topic
+      if (!consumed.has(filter)) await owe({ kind: 'dead-letters', name: filter, release: ['topics', 'delete', filter] }, redrive)
     }
   }
 }

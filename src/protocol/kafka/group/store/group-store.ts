@@ -38,10 +38,15 @@ export async function readGroup({ inRoot, inShard }: Claim): Promise<ClaimedGrou
   const values = await readMoved(inRoot, inShard)
   const record = new GroupRecord(inRoot, inShard, values)
   await record.confirm()
+  const { members, ...offsets } = contentsOf(values)
+  return { record, members: members(), ...offsets }
+}
+
+/** Decodes a group's values. The members can be large, and are decoded on demand. */
+export function contentsOf(values: ReadonlyMap<string, Buffer>) {
   const named = (prefix: string): readonly [string, Buffer][] => [...values].filter(([name]) => name.startsWith(prefix))
   return {
-    record,
-    members: membersOf(values),
+    members: () => membersOf(values),
     blocks: named(BLOCK_NAMES).map(([name, value]) => ({ ...blockOfName(name), ...decodeOffsets(value) })),
     staged: named(STAGED_NAMES).map(([name, value]) => ({ ...stagedOfName(name), ...decodeOffsets(value) })),
   }

@@ -133,6 +133,17 @@ export class KafkaViews {
     return source === undefined ? undefined : this.#logsBySource().get(source)?.id
   }
 
+  /** Changes with the stored layouts. */
+  get layoutsRevision(): number {
+    return this.#table.revision
+  }
+
+  /** By topic id. Includes the views that only another node's file has, or had. */
+  layoutsById(): ReadonlyMap<string, ViewLayout> {
+    const own = Array.from(this.#states.values(), ({ layout, view: { filter } }) => ({ ...layout, filter }))
+    return new Map([...this.#table.entries.values(), ...own].map((layout) => [layout.id, layout]))
+  }
+
   async upToDate(): Promise<void> {
     await Promise.all([this.#messaging.views.upToDate(), this.#reads.join()])
   }
@@ -258,7 +269,8 @@ export class KafkaViews {
       const logs = [...this.#logsBySource().values()].flatMap(({ id, topic }) =>
         topic !== undefined && matches(view.filter, topic) ? id : [],
       )
-      const next = extended(layout, this.#messaging.store.lineage.count, sets, logs)
+      const named = layout.filter === undefined ? { ...layout, filter: view.filter } : layout
+      const next = extended(named, this.#messaging.store.lineage.count, sets, logs)
       const revision = this.#table.revisionOf(key)
       if (next === this.#table.entries.get(key) || (revision === 0 && !this.#table.isComplete)) return
       if (await this.#table.commitIf(new Map([[key, revision]]), new Map([[key, next]]))) return

@@ -17,6 +17,8 @@ export interface ViewLayout {
   readonly id: string
   /** That of the view. */
   readonly uid?: string | undefined
+  /** For the nodes whose file lacks the view. Release 0.4.0 ignores it, and did not store it. */
+  readonly filter?: string | undefined
   /** By partition. */
   readonly sources: readonly Source[]
 }
@@ -24,7 +26,7 @@ export interface ViewLayout {
 /** Twice the most independent logs that can exist at once. A layout must fit into one value of the metadata. */
 export const VIEW_PARTITIONS_MAX = 8192
 
-const isLayout = objectOf({ id: isString, uid: optional(isString), sources: arrayOf((source) => isString(source) || isCount(source)) })
+const isLayout = objectOf({ id: isString, uid: optional(isString), filter: optional(isString), sources: arrayOf((source) => isString(source) || isCount(source)) })
 
 export const readLayout = (value: unknown): ViewLayout | undefined => (isLayout(value) ? (value as ViewLayout) : undefined)
 

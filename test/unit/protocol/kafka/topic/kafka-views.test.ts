@@ -13,11 +13,9 @@ import { Placements, planOf } from '#contract/topic/placement'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { ViewRegistry } from '#messaging'
 import { CryptoRandom, NodeHashing } from '#runtime'
-import { RetentionHoldTable } from '../../../../../src/engine/unread/retention-hold-table.ts'
 import { moveEffects } from '../../../../../src/messaging/view/view-placement.ts'
 import { KvTables } from '../../../../../src/meta/service/kv/kv-table.ts'
 import { KafkaViews } from '../../../../../src/protocol/kafka/topic/view/kafka-views.ts'
-import { viewHolds } from '../../../../../src/protocol/kafka/topic/view/view-holds.ts'
 import { HandClock } from '../../../hand-clock.ts'
 import { createMetaNode } from '../../../meta/meta-node.ts'
 import { configOf, SILENT } from './topic-nodes.ts'
@@ -141,19 +139,4 @@ it('a preview names only the views whose topics change logs', () => {
     { filter: '#', max_age: '1h' },
   ])
     assert.deepEqual(kindsOf(row), [])
-})
-
-it("an engine holds the messages of a broker's view, also while that broker is silent", async () => {
-  const replies = [
-    { answers: [{ node: 2, value: ['s/#'] }], missing: [] },
-    { answers: [], missing: [2] },
-    { answers: [{ node: 2, value: [] }], missing: [] },
-  ]
-  const report = viewHolds({ share: () => ({ all: async () => replies.shift() }) } as never, { all: () => [] })
-  const none = Number.POSITIVE_INFINITY
-  for (const from of [0, 0, none]) {
-    const table = new RetentionHoldTable(new Map([[0, 10]]))
-    await report(table as never)
-    assert.deepEqual([table.heldFrom(0, 's/1'), table.heldFrom(0, 'other')], [from, none])
-  }
 })
