@@ -56,6 +56,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     watchConnections: (listener) => {
       broker.shared.observers.events.onConnection = listener
     },
+    announceReader: broker.shared.messaging.announceReader,
     restoration: meta.restoration,
     connectionsOf: (protocol, clientId) => broker.directory.idsOf(protocol, clientId),
     scopes: broker.shared.scopes,

@@ -3,7 +3,7 @@
 
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
+import { acceptsClients, Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import type { ChangeHolder } from '#contract/change/held-change'
 import type { AuditFeed } from '#contract/client/audit'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
@@ -74,8 +74,9 @@ export function composeStack(
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed, secrets: deps.secrets }
   const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
   const topics = composeTopics(config, { ...deps, broker, archives, facts, tenantChanges }, [changes, ...changeHolders])
-  const holds = retentionHolds(engine, [broker, connectors, sites])
   const unread = unreadRoute(nodes, engine, (id) => (deps.tenancy.kind === 'default' ? deps.tenancy.tenants.numbered(id)?.name : undefined))
+  const holds = retentionHolds(engine, [broker, sites])
+  const listeners = broker.components.filter(acceptsClients)
   return {
     broker,
     topics: topics.settings,
@@ -84,9 +85,10 @@ export function composeStack(
     components: [
       topics.handovers,
       connectors.connectionEvents,
-      ...broker.components,
+      ...broker.components.filter((component) => !acceptsClients(component)),
       holds,
       removals.of(meta.tenant),
+      ...listeners,
       connectors,
       sites,
       searches,
@@ -100,7 +102,7 @@ export function composeStack(
   }
 }
 
-/** Starts after the broker, which must first load the shared subscriptions. */
+/** Starts once the protocols have loaded their readers' tables, and before clients are served. */
 const retentionHolds = (engine: MessagingEngine, holders: readonly Pick<Broker, 'reportRetentionHolds'>[]): Component => ({
   name: 'claims',
   start: async () =>

@@ -23,7 +23,7 @@ import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
 import { TENANT } from '#contract/record/session'
-import { composeMessaging, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
+import { composeMessaging, type ReaderExpecter, readerAnnouncer, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
 import type { FullDisk } from './alarm/full-disk.ts'
 import { Backlogs, SeriesBudget } from './backlog/backlogs.ts'
 import { ClientScopes } from './client/client-scopes.ts'
@@ -65,7 +65,7 @@ export interface BrokerDeps {
     readonly compatibility: Compatibility
   }
   readonly engine: ShardStore &
-    ShareClient & {
+    ShareClient & ReaderExpecter & {
       readonly partitions: PartitionClient
       readonly queues: QueueClient
       readonly rangeQueues: RangeQueueClient
@@ -196,6 +196,7 @@ export function composeShared(
       scopes.deferred.obstacleTo(message.topic) === undefined ? deferredPermissions.mayPublish('delayed', message) : 'later',
     submitDelayed: (message, owner, tag) => scopes.deferred.submit(message, owner, tag),
     guardOf: guards.guardOf,
+    announceReader: readerAnnouncer(nodes, store),
     onShareOpened: () => depths.sharedBacklogs.wake(),
     flush: () => network.flushQueue.flush(),
   })

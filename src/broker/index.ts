@@ -98,3 +98,4 @@ export { storedTenantNames, TENANTS_TABLE, TenantTable } from './tenant/tenant-t
 export { tenantRoutes } from './tenant/tenants-admin.ts'
 export type { Direction, PacketSink, PacketSummary, TracedConnection } from './trace/packet-traces.ts'
 export { clipped, fieldsText, payloadStart, type ShownFields, shownAsTheyAre } from './trace/trace-text.ts'
+export { acceptsClients } from './protocol-listeners.ts'

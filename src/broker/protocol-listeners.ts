@@ -10,7 +10,7 @@ import type { ConnectionSource } from './connection/connection-registry.ts'
 import { Acceptor, IGNORING_HANDLER } from './listener/acceptor.ts'
 import { ListenerSet } from './listener/listener-set.ts'
 import type { BrokerServices, Endpoint, Frontend } from './protocol.ts'
-import type { ProtocolConnections } from './protocol-connections.ts'
+import { ProtocolConnections } from './protocol-connections.ts'
 
 export class ProtocolListeners implements Component, ConnectionSource {
   readonly name: string
@@ -99,3 +99,7 @@ export class ProtocolListeners implements Component, ConnectionSource {
     return { ...IGNORING_HANDLER, onClose: () => this.release(channel, endpoint) }
   }
 }
+
+/** Whether clients are served once a broker's component has started. */
+export const acceptsClients = (component: Component): boolean =>
+  component instanceof ProtocolListeners || component instanceof ProtocolConnections

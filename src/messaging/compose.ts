@@ -26,6 +26,7 @@ import { type ClusterShareDeps, ClusterShares } from './share/cluster/cluster-sh
 import type { ShareEvents } from './share/share-group.ts'
 import { ShareGroups, type ShareMetrics, type ShareSettings } from './share/share-groups.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
+import type { AnnounceReader } from './consumer/reader-announcer.ts'
 import { type ViewMeta, ViewRegistry } from './view/view-registry.ts'
 
 /** The messaging services of one node, shared by all protocols. */
@@ -45,6 +46,7 @@ export interface Messaging {
   readonly saver: CursorSaver
   readonly shares: ShareRegistry
   readonly views: ViewRegistry
+  readonly announceReader: AnnounceReader
 }
 
 /** Settings that can be reloaded at runtime. */
@@ -64,6 +66,7 @@ export interface MessagingHost {
   readonly mayPublishDelayed: DelayedPermission
   readonly submitDelayed: SubmitMessage
   readonly guardOf: GuardOf
+  readonly announceReader: AnnounceReader
   readonly onShareOpened: () => void
   readonly quota: QuotaGuard | undefined
   /** Flushes buffered output to subscribers. */
@@ -117,6 +120,7 @@ export function composeMessaging(
     ),
     saver,
     shares: shareDeps === undefined ? shares : new ClusterShares(shares, meta, services, shareDeps, ports.counterStart),
+    announceReader: host.announceReader,
     views: new ViewRegistry(config, meta, router, random.stream('views')),
   }
 }

@@ -20,7 +20,7 @@ import type { ConnectorStats } from '../run/connector-supervisor.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import type { Edit } from '../run/hold/connector-holds.ts'
-import { selectionOf } from '../run/hold/filter-change.ts'
+import { backlogLoss, selectionOf } from '../run/hold/filter-change.ts'
 import type { Totals } from '../run/progress-store.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { settingEffects } from './connector-changes.ts'
@@ -182,6 +182,7 @@ export class ConnectorService {
       await holds.record(name, editOf(before, table))
       await entries.put(name, { table, isPaused: before?.isPaused ?? false })
       await this.#connectors.coverBirths()
+      if (before === undefined) await this.#connectors.announce(definition)
     } finally {
       reservation?.release()
     }
@@ -210,6 +211,20 @@ export class ConnectorService {
     const count = runner && (await this.#nodes.at(runner.node, 'replay', [name, id], REPLAY_MS))
     if (count !== undefined) return count
     throw new PlatformError(ERROR_CODES.notReady, `'${name}' does not run: resume it, and try again`)
+  }
+
+  /** What `purge` would do. Undefined when the connector does not exist. */
+  async effectsOfPurge(name: string): Promise<readonly Effect[] | undefined> {
+    const { known, holds } = this.#connectors
+    const table = known.get(name)?.table
+    return table && [backlogLoss(name, filtersOf(table), await holds.estimate(name, filtersOf(table)))]
+  }
+
+  /** Returns false when the connector does not exist. */
+  async purge(name: string): Promise<boolean> {
+    const table = this.#connectors.known.get(name)?.table
+    if (table !== undefined) await this.#connectors.purge(name, table)
+    return table !== undefined
   }
 
   async remove(name: string): Promise<boolean> {

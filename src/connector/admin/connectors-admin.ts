@@ -138,10 +138,31 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
     change('pause', 'Pause a connector; messages wait for it in the logs'),
     change('resume', 'Resume a connector, or retry immediately'),
     deleteRoute(service),
+    purgeRoute(service),
     previewRoute(service),
     ...deadLetterRoutes(service),
   ]
 }
+
+const purgeRoute = (service: ConnectorService): ApiRoute =>
+  tenantRoute(
+    {
+      ...BY_NAME,
+      method: 'delete',
+      path: '/connectors/{name}/backlog',
+      summary: 'Discard the messages that a connector has not forwarded',
+      role: 'operator',
+      risk: 'data-loss',
+      preview: async ({ params: { name } }) => {
+        const effects = await service.effectsOfPurge(name)
+        if (effects === undefined) throw unknown(name)
+        return effects
+      },
+    },
+    async ({ params: { name } }) => {
+      if (!(await service.purge(name))) throw unknown(name)
+    },
+  )
 
 function updateRoute(service: ConnectorService, found: (name: string) => Promise<z.input<typeof CONNECTOR>>): ApiRoute {
   const changed = (name: string, changes: ConnectorTable): ConnectorTable => {

@@ -14,7 +14,7 @@ import type { PartialBatches } from '../link/partial-batches.ts'
 import type { SupervisorDeps } from '../run/connector-supervisor.ts'
 import { hasEndedHold, reportGivenUp, withLinkRoutes } from '../run/hold/edited-progress.ts'
 import { LinkEnd } from '../run/link-end.ts'
-import { addTotals, isUnchanged, NO_TOTALS, type Progress, publisherOf, type SavedProgress } from '../run/progress-store.ts'
+import { addTotals, isUnchanged, NO_TOTALS, type Progress, publisherOf, rewoundFilters, type SavedProgress } from '../run/progress-store.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { SharedScan } from './shared-scan.ts'
 import { connectorNameOf } from './site-entry.ts'
@@ -49,6 +49,7 @@ export class SiteSession {
   readonly #watches = new Map<number, ReturnType<SharedScan['watch']>>()
   #saved: Progress
   #savedAtMs = 0
+  #checkedCount = 0
   #revision: KvRevision
   #isSaveDue = false
 
@@ -121,7 +122,10 @@ export class SiteSession {
       const { progress } = this
       if (hasEndedHold(this.#deps, connectorNameOf(this.peer.site), progress))
         return this.peer.connection.refuse('the hub gives up the backlog of a removed route', true)
-      if (!isUnchanged(progress, this.#saved) || clock.monotonic() - this.#savedAtMs >= IDLE_SAVE_MS) await this.#save(progress)
+      // Retention keeps skipped records until the offsets are saved.
+      const hasFinished = this.#checkedCount !== this.end.finishedCount()
+      this.#checkedCount = this.end.finishedCount()
+      if (hasFinished || !isUnchanged(progress, this.#saved) || clock.monotonic() - this.#savedAtMs >= IDLE_SAVE_MS) await this.#save(progress)
     }
   }
 
@@ -130,6 +134,7 @@ export class SiteSession {
       const revision = await this.#deps.progress.save(connectorNameOf(this.peer.site), this.#revision, progress, this.#owner)
       if (revision === undefined) return this.peer.connection.refuse('the site was removed, or has connected to another node', true)
       this.#revision = revision
+      await this.#deps.announceReader(rewoundFilters(this.#saved, progress))
       this.#saved = progress
       this.#savedAtMs = this.#deps.services.ports.clock.monotonic()
       this.end.saved(progress.link as LinkState)

@@ -11,6 +11,7 @@ import type { SourceType } from '../source/source.ts'
 import type { LastError } from './connector-status.ts'
 import { mayHold } from './log-reader.ts'
 import { retainedBefore } from './retained-before.ts'
+import { totalInputs } from './input-counts.ts'
 import type { Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
@@ -86,6 +87,10 @@ export class BridgeRun implements Run, BridgeHost {
       lost: incoming.lost + outgoing.lost,
       buffered: incoming.buffered + outgoing.buffered,
     }
+  }
+
+  finishedCount(): number {
+    return totalInputs(this.#outgoing.accounts().inputs)
   }
 
   stateOf(place: MessagePlace): ReaderState | undefined {

@@ -10,6 +10,7 @@ import type { KvRevision } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
+import type { AnnounceReader } from '#messaging'
 import { type ConnectorTable, type Definition, isAuditFilter, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
@@ -18,17 +19,20 @@ import { sourceTypeOf } from '../source/source-types.ts'
 import { AuditStore } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
 import { type EditDeps, hasEndedHold, reportGivenUp, withFilters, withLinkRoutes } from './hold/edited-progress.ts'
+import { totalInputs } from './input-counts.ts'
 import { LinkRun } from './link-run.ts'
-import { addTotals, isSameIncarnation, isUnchanged, type Progress, type ProgressStore, publisherOf, type Totals } from './progress-store.ts'
+import { addTotals, isSameIncarnation, isUnchanged, type Progress, type ProgressStore, publisherOf, rewoundFilters, type Totals } from './progress-store.ts'
 import type { LinkProgress, Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
-import { initialProgress } from './start-offsets.ts'
+import { initialProgress, startsInPast } from './start-offsets.ts'
 
 /** The ownership lease. A node that cannot confirm ownership for this long stops writing, because failover may follow. */
 const LEASE_MS = 5_000
 /** An idle connector still saves its offsets at this interval. Otherwise retention of unrelated records would count as loss. */
 const IDLE_SAVE_MS = 60_000
+/** The interval while matching records are only skipped. Retention keeps them until the offsets are saved. */
+const SKIPPED_SAVE_MS = 5_000
 /** The interval while only a link's last contact changes, which is not worth wearing an edge's flash storage. */
 const CONTACT_SAVE_MS = 900_000
 
@@ -43,6 +47,7 @@ export interface SupervisorDeps extends EditDeps {
   readonly acquireDelay: () => number
   /** Grows with each restore, whose logs may know a source by a later revision than its metadata has reached. */
   readonly epochBase: () => number
+  readonly announceReader: AnnounceReader
   readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
 }
 
@@ -58,6 +63,8 @@ interface Ownership {
   revision: KvRevision
   saved: Progress
   savedAtMs: number
+  /** The matching records that the run had finished then. */
+  savedCount: number
   confirmedAtMs: number
   rate: number
   /** The previous sample for `rate`. */
@@ -195,6 +202,7 @@ export class ConnectorSupervisor {
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
     reportGivenUp(this.#deps, this.#name, before, next)
+    if (found === undefined && startsInPast(definition)) await this.#deps.announceReader(definition.filters)
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
@@ -232,6 +240,7 @@ export class ConnectorSupervisor {
       revision,
       saved,
       savedAtMs: confirmedAtMs,
+      savedCount: 0,
       confirmedAtMs,
       rate: 0,
       counted: { atMs: confirmedAtMs, written: 0 },
@@ -259,7 +268,9 @@ export class ConnectorSupervisor {
     const key = this.#progressKey(owned.table)
     const askedAtMs = this.#nowMs()
     count(owned, askedAtMs)
-    const isIdle = owner !== undefined && isUnchanged(next, saved) && !isIdleSaveDue(next, saved, askedAtMs - owned.savedAtMs)
+    const [finished, elapsedMs] = [run.finishedCount?.() ?? totalInputs(run.accounts?.().inputs), askedAtMs - owned.savedAtMs]
+    const isDue = (finished !== owned.savedCount && elapsedMs >= SKIPPED_SAVE_MS) || isIdleSaveDue(next, saved, elapsedMs)
+    const isIdle = owner !== undefined && isUnchanged(next, saved) && !isDue
     const revision = isIdle
       ? (await this.#deps.progress.read(key))?.revision
       : await this.#deps.progress.save(key, owned.revision, next, owned.incarnation)
@@ -270,7 +281,10 @@ export class ConnectorSupervisor {
       if (isIdle) return
       owned.saved = next
       owned.savedAtMs = askedAtMs
-      if (link !== undefined) run.link?.saved(link)
+      owned.savedCount = finished
+      if (link === undefined) return
+      await this.#deps.announceReader(rewoundFilters(saved, next))
+      run.link?.saved(link)
     }
   }
 

@@ -19,10 +19,9 @@ import type { LogId, Position, StorageType } from '#contract/client/engine-clien
 import type { KvClient } from '#contract/client/kv-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { notOnTrial, type Restoration } from '#contract/client/restoration'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
-import { type IdHistory, inheritedPrefix, loadIdentity, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
+import { type AnnounceReader, type IdHistory, inheritedPrefix, loadIdentity, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
 import { birthFiltersOf } from '#schema'
 import { checkResolvedHosts } from '../definition/confinement.ts'
 import {
@@ -46,12 +45,13 @@ import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { ConnectorHolds } from './hold/connector-holds.ts'
 import type { Selection } from './hold/filter-change.ts'
-import { allCursorsOf, cursorsOf, ProgressStore, publisherOf } from './progress-store.ts'
+import { allCursorsOf, ProgressStore, publisherOf } from './progress-store.ts'
+import { purgeProgress } from './purge.ts'
 import type { RetainedStore } from './retained-before.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
 import { BirthCoverage } from './sparkplug/birth-coverage.ts'
 import { BirthStore } from './sparkplug/birth-store.ts'
-import { initialProgress, requireKnownStart } from './start-offsets.ts'
+import { initialProgress, offsetsAt, requireKnownStart, startsInPast } from './start-offsets.ts'
 
 /** A connector that is to run, unless it is paused. */
 export interface KnownConnector extends SecretEntry {
@@ -81,6 +81,7 @@ export interface ConnectorHost {
   storeAuthors(filters: readonly string[]): void
   /** Replaces the listener for connects and disconnects. */
   watchConnections(listener: ((event: ConnectionEvent) => void) | undefined): void
+  readonly announceReader: AnnounceReader
   readonly restoration: Restoration
   readonly scopes: RunServices['scopes']
   readonly quota: RunServices['quota']
@@ -258,16 +259,6 @@ export class Connectors implements Component {
     return [...this.#supervisors].flatMap(([name, supervisor]) => find(name, supervisor, nowMs))
   }
 
-  /** Reports retention holds for the records that connectors have not yet forwarded. */
-  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
-    await this.holds.reportRetentionHolds(sink)
-    for (const [name, { table }] of this.#known) {
-      if (filtersOf(table).length === 0 || exportsAudit(table)) continue
-      const saved = await this.progress.readStale(name)
-      for (const { filter, places } of saved === undefined ? [] : cursorsOf(saved.progress)) sink.offline(filter, new Map(places))
-    }
-  }
-
   /** Rejects with configInvalid if the connector is a tenant's, and one of its hosts resolves to an address that it may not reach. */
   async checkHosts(table: ConnectorTable): Promise<void> {
     const { dialer } = this.#ports.sources
@@ -281,6 +272,22 @@ export class Connectors implements Component {
     await requireKnownStart(store, definition)
     const progress = await initialProgress({ store, audit, services: { logger: this.#logger } }, definition)
     await this.progress.save(definition.name, 0, progress, this.#ownIncarnation)
+  }
+
+  /** Call it once a new connector's definition is stored. */
+  async announce(definition: Definition): Promise<void> {
+    if (startsInPast(definition)) await this.#host.announceReader(definition.filters)
+  }
+
+  /** Discards the backlog of a connector's current filters. */
+  async purge(name: string, table: ConnectorTable): Promise<void> {
+    const filters = filtersOf(table)
+    if (filters.length === 0 || exportsAudit(table))
+      throw new PlatformError(ERROR_CODES.invalid, `'${name}' reads no topics of this cluster, so it has no backlog to discard`)
+    const ends = await offsetsAt({ store: this.#host.store, services: { logger: this.#logger } }, name, filters, 'latest')
+    const backlog = await this.holds.estimate(name, filters)
+    await purgeProgress(this.progress, name, { filters, ends, backlog })
+    this.#counters.lost.add(backlog)
   }
 
   /** Deletes a connector's progress, births and origin marks. Marks that a log without a leader keeps are harmless. */
@@ -446,6 +453,7 @@ export class Connectors implements Component {
       store,
       audit: this.#host.audit,
       holds: this.holds,
+      announceReader: this.#host.announceReader,
       ...this.#ownership(),
       epochBase: () => this.#idHistory.length * EPOCHS_PER_RESTORE,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),

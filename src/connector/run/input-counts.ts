@@ -14,3 +14,6 @@ export function sumInputs(counts: readonly (InputCounts | undefined)[]): InputCo
   const sum = (key: keyof InputCounts): number => counts.reduce((total, one) => total + (one?.[key] ?? 0), 0)
   return { forwarded: sum('forwarded'), filtered: sum('filtered'), deadLettered: sum('deadLettered') }
 }
+
+export const totalInputs = (counts: InputCounts | undefined): number =>
+  counts === undefined ? 0 : counts.forwarded + counts.filtered + counts.deadLettered

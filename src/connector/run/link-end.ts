@@ -14,6 +14,7 @@ import type { KeptPayloads } from '../link/partial-batches.ts'
 import { type ConflictDeps, RetainedConflicts } from '../link/retained-conflicts.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { ReadStore } from './log-reader.ts'
+import { totalInputs } from './input-counts.ts'
 import { addTotals, NO_TOTALS, type Totals } from './progress-store.ts'
 import { retainedOf } from './retained-before.ts'
 import { RouteSender, type SenderOptions, type Session } from './route-sender.ts'
@@ -152,6 +153,11 @@ export class LinkEnd implements LinkProgress {
       oldestMs: times.length === 0 ? undefined : Math.min(...times),
       isAtRisk: all.some(({ isAtRisk }) => isAtRisk),
     }
+  }
+
+  /** See `Run`. */
+  finishedCount(): number {
+    return this.#senders.reduce((count, { run }) => count + totalInputs(run.accounts().inputs), 0)
   }
 
   stateOf(place: MessagePlace): ReaderState | undefined {

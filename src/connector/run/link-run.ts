@@ -81,6 +81,10 @@ export class LinkRun implements Run {
     return trouble === undefined ? stats : { ...stats, trouble, lastError }
   }
 
+  finishedCount(): number {
+    return this.link.finishedCount()
+  }
+
   stateOf(place: MessagePlace): ReaderState | undefined {
     return this.link.stateOf(place)
   }

@@ -108,6 +108,14 @@ export const heldCursorsOf = ({ held = [] }: Progress): readonly Cursor[] => hel
 
 export const allCursorsOf = (progress: Progress): readonly Cursor[] => [...cursorsOf(progress), ...heldCursorsOf(progress)]
 
+/** The routes that a link sends again, because its peer has lost data. */
+export function rewoundFilters({ link: before }: Progress, { link: after }: Progress): readonly string[] {
+  return (after?.routes ?? []).flatMap(({ id, filter, places }) => {
+    const reached = new Map(before?.routes.find((route) => route.id === id)?.places)
+    return places.some(([log, next]) => next < (reached.get(log) ?? 0)) ? filter : []
+  })
+}
+
 /** A connector's publisher id, from the revision that created its progress. */
 export const publisherOf = (created: KvRevision): number => SESSION_UIDS_END + created
 

@@ -51,6 +51,8 @@ export interface Run {
   stats(): RunStats
   /** Absent for bridges and links, which have no expressions. */
   accounts?(): Pick<Totals, 'inputs' | 'whereErrors'>
+  /** For a run without `accounts`: changes whenever it has finished a matching record, even by skipping it. */
+  finishedCount?(): number
   /** Absent for a source. Undefined if the run does not read the message's topic. */
   stateOf?(place: MessagePlace): ReaderState | undefined
   /** The request handler of an HTTP source. */

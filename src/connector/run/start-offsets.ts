@@ -26,6 +26,8 @@ export async function initialProgress(deps: StartDeps, definition: Definition): 
   return { owner: undefined, filters, places, totals: NO_TOTALS, isSource: source !== undefined }
 }
 
+export const startsInPast = (definition: Definition): boolean => definition.source === undefined && definition.start === 'earliest'
+
 /** With 'latest', every message published after this resolves is at or beyond the returned offsets. */
 export async function startOffsets(
   deps: StartDeps,

@@ -102,7 +102,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const topicDeps = topicDepsOf(context, topics, brokers)
   const records = composeRecords(context, topics, brokers)
   const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
-  const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store })
+  const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store, announceReader: shared.messaging.announceReader })
   const groups = composeGroups(context, topicDeps, { ...records, shares })
   const holds = new GroupHolds(context, topics)
   const transactions = composeTransactions(context, topics, groups.deps)

@@ -59,6 +59,10 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
   command('connectors redrive', 'POST /connectors/{name}/replay', 'Deliver one dead letter again, or all', {
     operands: [NAME, DEAD_LETTER_ID],
   }),
+  riskyCommand('connectors purge', 'DELETE /connectors/{name}/backlog', 'Discard the backlog of a connector or link', {
+    operands: [NAME],
+    done: 'the backlog of {name} is discarded',
+  }),
   riskyCommand('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
     operands: [NAME],
     done: 'the connector {name} is deleted',

@@ -7,9 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import type { Effect } from '#contract/change/effect'
 import type { HeldChange } from '#contract/change/held-change'
-import { AUDIT_FILTER } from '#contract/client/audit'
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
-import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type Cursor, isCovered } from '../../link/cursor.ts'
 import { type CountOptions, countBacklog } from '../backlog.ts'
@@ -163,12 +161,6 @@ export class ConnectorHolds {
     const recorded = [...this.#table.entries].flatMap(([key, { fileOf }]) => (fileOf === undefined ? [] : key))
     const names = new Set([...this.#deps.file().keys(), ...recorded])
     await Promise.all(Array.from(names, (name) => this.#followFile(name, false)))
-  }
-
-  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
-    for (const { key, change } of this.changes)
-      for (const { filter, places } of await this.#cursors(key, change.filters))
-        if (filter !== AUDIT_FILTER) sink.offline(filter, new Map(places))
   }
 
   async #followFile(name: string, isOwner: boolean): Promise<void> {

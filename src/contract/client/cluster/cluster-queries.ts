@@ -20,6 +20,7 @@ export const QUERY_SERVICES = Object.freeze([
   'sharedGroups',
   'sharedGroupDeletion',
   'sharedReaders',
+  'newReaders',
   'slowDeliveries',
   'topicTraffic',
   'topicTree',

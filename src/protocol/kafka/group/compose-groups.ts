@@ -42,7 +42,7 @@ export function composeGroups(
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
   const rewinder = new OffsetRewinder({ topics, epochs: topics.epochs, ends: lookups.ends, shared: context.partitions.shared })
   const coordinator = new Coordinator({ ...context, groupSettings, rewinder }, brokers, topics, rebalances, lookups.shares)
-  const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
+  const deps: GroupDeps = { ports, coordinator, brokers, topics, commits, announceReader: context.shared.messaging.announceReader }
   const startRound = (): LagCalculator => {
     lookups.ends.startRound()
     return new LagCalculator(topics, lookups.ends, lookups.shares)

@@ -13,6 +13,7 @@ import {
   type RangeQueueId,
   type RangeState,
 } from '#contract/client/range-queue-client'
+import type { AnnounceReader } from '#messaging'
 import type { PartitionEnds, TopicPartition } from '../fetch/partition-ends.ts'
 import type { TimeSearch } from '../fetch/time-search.ts'
 import type { ShareState } from '../group/share-state.ts'
@@ -28,6 +29,7 @@ export interface SharePartitionDeps {
   readonly ends: PartitionEnds
   readonly search: TimeSearch
   readonly settings: GroupSettings
+  readonly announceReader: AnnounceReader
 }
 
 const CONCURRENCY = 64
@@ -108,5 +110,6 @@ export class SharePartitions implements ShareState {
     if (outcome === 'deleted') throw new PlatformError(ERROR_CODES.notReady, `${name} is being deleted`)
     if (outcome === 'full')
       throw new PlatformError(ERROR_CODES.quotaExceeded, `${name} has the maximum of ${RANGE_QUEUES_MAX} share groups; delete unused ones`)
+    if (start < this.#deps.ends.ofLog(topic, index).end) await this.#deps.announceReader([topic.filter ?? topic.name])
   }
 }

@@ -119,6 +119,8 @@ async function begin(
   // Overwrite the stored positions of an earlier replay of the same filter.
   const replays = granted.some(({ subscription }) => subscription.replay === true)
   if (session.isOnDisk && replays) await session.context.saver.saveNow(session)
+  if (session.isOnDisk && replay !== undefined && replay.kind !== 'latest')
+    await session.context.announceReader(granted.map(({ subscription }) => subscription.filter))
   if (session.closed) return undefined
   emitSubscribed(session, granted)
   return { reasonCodes, feeds }

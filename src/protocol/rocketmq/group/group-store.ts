@@ -96,6 +96,7 @@ export class GroupStore implements Component {
     if (skipsStored) await this.#skipStored(subscription)
     await this.#addTopic(subscription)
     if (skipsStored) return
+    await this.#context.shared.messaging.announceReader([topic.filter])
     const advice = 'to skip the backlog, run robustmq ctl rocketmq-groups reset GROUP latest; for new groups, set rocketmq.group_start'
     ports.logger.log('info', 'a group starts at the oldest stored message', { group, topic: topic.name, advice })
   }
@@ -122,6 +123,7 @@ export class GroupStore implements Component {
     await this.#inEachLog(subscription.topic, async (log) =>
       this.#createQueue(subscription, log, await this.#positionOf(subscription, log, to), true),
     )
+    if (to !== 'latest') await this.#context.shared.messaging.announceReader([subscription.topic.filter])
   }
 
   /** Removes the row last, so that a failed deletion can be repeated. */

@@ -95,6 +95,26 @@ test('dead letters are owed until they are redriven or deleted', async () => {
   assert.deepEqual([await node.owedTo('dead-letters', 'picky'), await api.deadLetters('picky')], [[], []])
 })
 
+test('a purge releases the backlog of a running connector, which continues with later messages', async () => {
+  statuses.set('/stuck', 503)
+  await create('stuck')
+  await node.publish('stuck/1', 'a', 'b')
+  await api.until('stuck', ({ state }) => state === 'retrying')
+  await node.ctl.done('connectors purge stuck --yes')
+  assert.deepEqual(await node.owedTo('connector', 'stuck'), [])
+  await api.until('stuck', ({ state, lost }) => state === 'running' && lost === 2)
+  statuses.delete('/stuck')
+  await node.publish('stuck/1', 'c')
+  await untilOwed('connector', 'stuck', [])
+  await api.until('stuck', ({ written }) => written === 1)
+})
+
+test('the saved offsets pass the messages that `where` skips', async () => {
+  await create('choosy', { where: 'false' })
+  await node.publish('choosy/1', 'a')
+  await untilOwed('connector', 'choosy', [])
+})
+
 test('a failed read of the progress rejects', async (t) => {
   t.mock.method(node.meta.kv, 'range', () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'no leader')))
   await assert.rejects(node.holds(), /no leader/)

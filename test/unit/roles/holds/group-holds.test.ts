@@ -5,11 +5,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { Kafka } from 'kafkajs'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { until } from '../../../cluster/eventually.ts'
 import { freePort } from '../../../cluster/free-ports.ts'
-import { type HoldingNode, startHoldingNode } from './holding-node.ts'
+import { type HoldingNode, PERSISTENT, startHoldingNode } from './holding-node.ts'
 
 const noLeader = (): Promise<never> => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'no leader'))
 let node: HoldingNode
@@ -80,6 +81,31 @@ for (const model of ['independent', 'shared'])
     assert.deepEqual(await owed(), [2, 0])
   })
 
+test('only readers that start in the past or move back are announced to the engine', async (t) => {
+  const expected = t.mock.method(node.engine, 'expectReader')
+  const announced = async (work: Promise<unknown>): Promise<readonly string[]> => {
+    await work
+    const filters = new Set(expected.mock.calls.map(({ arguments: [filter] }) => filter))
+    expected.mock.resetCalls()
+    return [...filters]
+  }
+  const client = await node.connect('historian', PERSISTENT)
+  assert.deepEqual(await announced(client.subscribeAsync('live/#', { qos: 1 })), [])
+  const properties = { userProperties: { 'replay-from': 'earliest' } }
+  assert.deepEqual(await announced(client.subscribeAsync('past/#', { qos: 1, properties })), ['past/#'])
+  assert.deepEqual(await announced(ctl('rocketmq-groups reset late latest --topic news --yes')), [])
+  assert.deepEqual(await announced(ctl('rocketmq-groups reset late earliest --topic news --yes')), ['news'])
+  const put = `connectors put early type=http filter=early/# start=earliest url=http://127.0.0.1:${await freePort()}/ --yes`
+  assert.deepEqual(await announced(ctl(put)), ['early/#'])
+
+  await ctl('kafka-topics create ledger --yes')
+  const admin = new Kafka({ brokers: [`127.0.0.1:${node.ports.kafka}`], logLevel: 0 }).admin()
+  t.after(() => admin.disconnect())
+  const commit = (offset: string) => announced(admin.setOffsets({ groupId: 'books', topic: 'ledger', partitions: [{ partition: 0, offset }] }))
+  for (let count = 0; count < 3; count++) await ctl('kafka-topics publish ledger x')
+  assert.deepEqual([await commit('2'), await commit('3'), await commit('1')], [['ledger'], [], ['ledger']])
+})
+
 test("a node whose file lacks a view and a connector reports their readers' backlogs", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-holds-'))
   t.after(() => rmSync(directory, { recursive: true, force: true }))
@@ -92,6 +118,7 @@ test("a node whose file lacks a view and a connector reports their readers' back
     await first.publish('s/1', 'old')
     await first.ctl.done('kafka-groups reset audit latest --topic v --yes')
     await first.publish('s/1', 'new')
+    assert.deepEqual((await first.readerOf('connector', 'out'))?.release, ['connectors', 'purge', 'out'])
   } finally {
     await first.stop()
   }

@@ -124,6 +124,7 @@ export class LocalGroups {
         if (!(await group.confirmed())) throw failureOf(name, KAFKA_ERROR.notCoordinator)
         await Promise.all(found.map((partition) => this.#lookups.shares.reset(name, partition, partition.offset)))
       }
+      await this.#deps.announceReader(found.map(({ topic }) => topic.filter ?? topic.name))
       return found.map(({ topic, index, offset, end, lag, isLagEstimated }) => ({
         topic: topic.name,
         partition: index,

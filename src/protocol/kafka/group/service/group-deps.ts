@@ -2,6 +2,7 @@
 // Dependencies and helpers shared by the group request handlers.
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import type { AnnounceReader } from '#messaging'
 import type { Brokers } from '../../cluster/brokers.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import type { Caller } from '../../service.ts'
@@ -15,6 +16,7 @@ export interface GroupDeps {
   readonly brokers: Brokers
   readonly topics: KafkaTopics
   readonly commits: Counter
+  readonly announceReader: AnnounceReader
 }
 
 /** Authorizes a member's request and loads its group. An unknown group yields UNKNOWN_MEMBER_ID, so the client rejoins. */

@@ -76,6 +76,7 @@ export async function storeOffsets(
 ): Promise<Response> {
   const committedAtMs = deps.ports.clock.realtime()
   let freeBytes = deps.coordinator.freeBytes
+  let rewound: Set<string> | undefined
   const put = (topic: KafkaTopic | undefined, { index, offset, leaderEpoch, metadata }: Commit): KafkaError => {
     if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
     const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs, log: deps.topics.logOf(topic, index) }
@@ -89,6 +90,9 @@ export async function storeOffsets(
       return KAFKA_ERROR.invalidCommitOffsetSize
     }
     freeBytes -= growth
+    // Once a group has an offset in a topic, retention holds the partitions without one from their start.
+    if (offset < (group.offsets.get(topic.id, index)?.offset ?? 0) || !group.offsets.topics.has(topic.id))
+      rewound = (rewound ?? new Set<string>()).add(topic.filter ?? topic.name)
     destination.table().set(topic.id, index, committed)
     return KAFKA_ERROR.none
   }
@@ -109,7 +113,9 @@ export async function storeOffsets(
     })
     return { topics }
   })
-  return (await group.saved()) ? response : refuseOffsets(request, KAFKA_ERROR.notCoordinator)
+  if (!(await group.saved())) return refuseOffsets(request, KAFKA_ERROR.notCoordinator)
+  if (rewound !== undefined) await deps.announceReader([...rewound])
+  return response
 }
 
 export const refuseOffsets = ({ topics }: Offsets, error: KafkaError): Response => ({
