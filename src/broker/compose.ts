@@ -23,7 +23,15 @@ import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
 import { TENANT } from '#contract/record/session'
-import { composeMessaging, type ReaderExpecter, readerAnnouncer, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
+import {
+  composeMessaging,
+  type Messaging,
+  type ReaderExpecter,
+  readerAnnouncer,
+  type Shard,
+  type ShardSequences,
+  type ShardStore,
+} from '#messaging'
 import type { FullDisk } from './alarm/full-disk.ts'
 import { Backlogs, SeriesBudget } from './backlog/backlogs.ts'
 import { ClientScopes } from './client/client-scopes.ts'
@@ -65,7 +73,8 @@ export interface BrokerDeps {
     readonly compatibility: Compatibility
   }
   readonly engine: ShardStore &
-    ShareClient & ReaderExpecter & {
+    ShareClient &
+    ReaderExpecter & {
       readonly partitions: PartitionClient
       readonly queues: QueueClient
       readonly rangeQueues: RangeQueueClient

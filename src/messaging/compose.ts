@@ -10,6 +10,7 @@ import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ShareClient } from '#contract/client/share-client'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { CursorSaver } from './consumer/cursor-saver.ts'
+import type { AnnounceReader } from './consumer/reader-announcer.ts'
 import { RetryingReads } from './consumer/retrying-reads.ts'
 import { DelayedMessages, type DelayedPermission } from './delayed/delayed.ts'
 import { FanOutScheduler } from './delivery/fan-out-scheduler.ts'
@@ -26,7 +27,6 @@ import { type ClusterShareDeps, ClusterShares } from './share/cluster/cluster-sh
 import type { ShareEvents } from './share/share-group.ts'
 import { ShareGroups, type ShareMetrics, type ShareSettings } from './share/share-groups.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
-import type { AnnounceReader } from './consumer/reader-announcer.ts'
 import { type ViewMeta, ViewRegistry } from './view/view-registry.ts'
 
 /** The messaging services of one node, shared by all protocols. */

@@ -125,7 +125,8 @@ export class SiteSession {
       // Retention keeps skipped records until the offsets are saved.
       const hasFinished = this.#checkedCount !== this.end.finishedCount()
       this.#checkedCount = this.end.finishedCount()
-      if (hasFinished || !isUnchanged(progress, this.#saved) || clock.monotonic() - this.#savedAtMs >= IDLE_SAVE_MS) await this.#save(progress)
+      if (hasFinished || !isUnchanged(progress, this.#saved) || clock.monotonic() - this.#savedAtMs >= IDLE_SAVE_MS)
+        await this.#save(progress)
     }
   }
 

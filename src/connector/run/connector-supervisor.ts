@@ -21,7 +21,16 @@ import { BridgeRun } from './bridge-run.ts'
 import { type EditDeps, hasEndedHold, reportGivenUp, withFilters, withLinkRoutes } from './hold/edited-progress.ts'
 import { totalInputs } from './input-counts.ts'
 import { LinkRun } from './link-run.ts'
-import { addTotals, isSameIncarnation, isUnchanged, type Progress, type ProgressStore, publisherOf, rewoundFilters, type Totals } from './progress-store.ts'
+import {
+  addTotals,
+  isSameIncarnation,
+  isUnchanged,
+  type Progress,
+  type ProgressStore,
+  publisherOf,
+  rewoundFilters,
+  type Totals,
+} from './progress-store.ts'
 import type { LinkProgress, Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'

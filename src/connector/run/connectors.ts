@@ -21,7 +21,15 @@ import type { MessageProperties } from '#contract/client/message-client'
 import { notOnTrial, type Restoration } from '#contract/client/restoration'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
-import { type AnnounceReader, type IdHistory, inheritedPrefix, loadIdentity, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
+import {
+  type AnnounceReader,
+  type IdHistory,
+  inheritedPrefix,
+  loadIdentity,
+  loadIdHistory,
+  loadIdPrefix,
+  type ShardStore,
+} from '#messaging'
 import { birthFiltersOf } from '#schema'
 import { checkResolvedHosts } from '../definition/confinement.ts'
 import {

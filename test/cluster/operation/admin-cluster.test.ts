@@ -177,6 +177,19 @@ it('any node can find a client, disconnect it, end its session and stream its ev
   for (const node of NODES) await eventually(async () => assert.equal((await call(node, '/sessions/kicked')).status, 404))
 })
 
+it('any node deletes a shared subscription with its backlog, and with its members on the others', async () => {
+  const name = '$share/pool/jobs/#'
+  const [away, present, clean] = [await connect(1, 'away', true), await connect(2, 'present', true), await connect(1, 'clean')]
+  await away.subscribeAsync(name, { qos: 1 })
+  await away.endAsync()
+  for (const member of [present, clean]) await member.subscribeAsync(name, { qos: 0 })
+  await change(3, `/shared-groups/${encodeURIComponent(name)}`, 'DELETE')
+  await eventually(() => assert.deepEqual([present.connected, clean.connected], [false, false]))
+  for (const path of ['/shared-groups', `/subscriptions?filter=${encodeURIComponent(name)}`])
+    assert.deepEqual((await untilAnswer(() => get<Page<unknown>>(2, path), isWhole)).data, [])
+  assert.equal((await call(1, `/shared-groups/${encodeURIComponent(name)}`, 'DELETE')).status, 404)
+})
+
 it('messages, topics, retained messages and shared groups are listed once, whichever node is asked', async () => {
   const worker = await connect(1, 'worker')
   await worker.subscribeAsync('$share/press/orders/#', { qos: 1 })

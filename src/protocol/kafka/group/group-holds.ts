@@ -89,7 +89,8 @@ export class GroupHolds {
         }
       }
     }
-    for (const [{ name }, offsets] of lowest) await share.each(offsets.entries(), ([index, offset]) => sink.owePartition(name, index, offset))
+    for (const [{ name }, offsets] of lowest)
+      await share.each(offsets.entries(), ([index, offset]) => sink.owePartition(name, index, offset))
   }
 
   async #viewOf(layout: ViewLayout, all: ReadonlyMap<string, ViewLayout>, logOf: (source: Source) => LogId | undefined): Promise<ReadView> {

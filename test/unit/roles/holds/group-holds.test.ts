@@ -101,7 +101,8 @@ test('only readers that start in the past or move back are announced to the engi
   await ctl('kafka-topics create ledger --yes')
   const admin = new Kafka({ brokers: [`127.0.0.1:${node.ports.kafka}`], logLevel: 0 }).admin()
   t.after(() => admin.disconnect())
-  const commit = (offset: string) => announced(admin.setOffsets({ groupId: 'books', topic: 'ledger', partitions: [{ partition: 0, offset }] }))
+  const commit = (offset: string) =>
+    announced(admin.setOffsets({ groupId: 'books', topic: 'ledger', partitions: [{ partition: 0, offset }] }))
   for (let count = 0; count < 3; count++) await ctl('kafka-topics publish ledger x')
   assert.deepEqual([await commit('2'), await commit('3'), await commit('1')], [['ledger'], [], ['ledger']])
 })
@@ -110,7 +111,10 @@ test("a node whose file lacks a view and a connector reports their readers' back
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-holds-'))
   t.after(() => rmSync(directory, { recursive: true, force: true }))
   const first = await startHoldingNode(
-    ['kafka.topic=[{"name":"v","filter":"s/+"}]', `connector=[{"name":"out","type":"http","filter":"s/+","url":"http://127.0.0.1:${await freePort()}/"}]`],
+    [
+      'kafka.topic=[{"name":"v","filter":"s/+"}]',
+      `connector=[{"name":"out","type":"http","filter":"s/+","url":"http://127.0.0.1:${await freePort()}/"}]`,
+    ],
     directory,
   )
   try {

@@ -26,7 +26,12 @@ export interface ViewLayout {
 /** Twice the most independent logs that can exist at once. A layout must fit into one value of the metadata. */
 export const VIEW_PARTITIONS_MAX = 8192
 
-const isLayout = objectOf({ id: isString, uid: optional(isString), filter: optional(isString), sources: arrayOf((source) => isString(source) || isCount(source)) })
+const isLayout = objectOf({
+  id: isString,
+  uid: optional(isString),
+  filter: optional(isString),
+  sources: arrayOf((source) => isString(source) || isCount(source)),
+})
 
 export const readLayout = (value: unknown): ViewLayout | undefined => (isLayout(value) ? (value as ViewLayout) : undefined)
 

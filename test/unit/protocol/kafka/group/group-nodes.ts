@@ -178,7 +178,14 @@ export class GroupNode {
       }),
     }
     const coordinator = new Coordinator(this.context, brokers, world.topics, this.metrics.counter('rebalances', ''), NO_SHARES)
-    this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', ''), announceReader: async () => {} }
+    this.side = {
+      ports,
+      coordinator,
+      brokers,
+      topics: world.topics,
+      commits: this.metrics.counter('commits', ''),
+      announceReader: async () => {},
+    }
     this.#services = [...groupServices(this.side), findCoordinatorService(this.side, { nodeOf: async () => self })]
     const may = (_operation: string, _type: string, name: string): boolean => !this.denied.has(name)
     const permissions = { can: may, may, mayReadCopy: () => true }
