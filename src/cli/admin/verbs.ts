@@ -19,6 +19,7 @@ export const VERBS: ReadonlyMap<string, Verb> = new Map(
     set: { meaning: 'Assign a value to a single setting', methods: ['PATCH', 'PUT'] },
     unset: { meaning: 'Remove the value that was assigned to a setting', methods: ['PATCH', 'DELETE'] },
     delete: { meaning: 'Delete an item', methods: ['DELETE'], synonyms: ['rm', 'drop', 'end'] },
+    purge: { meaning: 'Discard the waiting messages of an item, and keep the item', methods: ['DELETE'] },
     remove: { meaning: 'Take a part out: a node from a cluster, a range from a log', methods: ['DELETE'] },
     cancel: { meaning: 'Stop work that is running or scheduled', methods: ['DELETE'] },
     resume: { meaning: 'Continue after a pause or a suspension', methods: ['POST', 'DELETE'] },

@@ -95,7 +95,7 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   TENANTS,
   limit('mqtt.session_expiry_max', isBroker),
   limit('mqtt.shared_persistent', isBroker, [false, true]),
-  limit('mqtt_offline_message.store_qos0', isBroker),
+  limit('mqtt_offline_message.store_qos0', isBroker, [false, true]),
   limit('mqtt_offline_message.max_age', isBroker),
   limit('mqtt_offline_message.max_messages', isBroker),
   limit('kafka.offsets_retention', servesKafka),

@@ -41,6 +41,7 @@ test('another node takes over a connector that a live node has given up, but not
       isDead: () => false,
       acquireDelay: () => 0,
       epochBase: () => 0,
+      announceReader: async () => {},
     }
     const deps = { ...cluster, holds: HOLDS, progress: storeOf(read, save), secrets: { environment: {} }, store, services }
     return new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
@@ -96,6 +97,7 @@ async function takeOver(table: Record<string, unknown>, progress: object | undef
     incarnation: () => ({ node: 1, bootEpoch: 1 }),
     acquireDelay: () => 0,
     epochBase: () => 0,
+    announceReader: async () => {},
   }
   const deps = { ...cluster, holds: HOLDS, progress: storeOf(read, save), secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
