@@ -133,7 +133,10 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
     })
     const cluster = await TenantCluster.start(layout, ['engine.stripes=2'], limited)
     for (const tenant of [HOG, NEIGHBOUR])
-      await cluster.as(tenant, cluster.host, (view) => view.setTopics(resolverOf([], { maxBytes: 10 * KIB })))
+      await cluster.as(tenant, cluster.host, (view) => {
+        view.setTopics(resolverOf([], { maxBytes: 10 * KIB }))
+        view.setHoldSource(async () => {})
+      })
     await publish(cluster, NEIGHBOUR, 'segment', range(0, 8))
     await publish(cluster, HOG, 'segment', range(0, 30))
     // A follower removes nothing before the leader's next retained mark.
@@ -141,18 +144,17 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
     assert.deepEqual([await numbersIn(cluster, NEIGHBOUR), await numbersIn(cluster, HOG)], [range(0, 8), range(21, 30)])
   })
 
-  for (const mode of ['reject', 'keep-unread'] as const)
-    it(`${layout}: the size limit of a tenant in mode '${mode}' spares a consumed topic with a longer max_age`, async () => {
-      const cluster = await TenantCluster.start(layout, ['engine.stripes=1', 'engine.retention.check_interval=1s'])
-      const { inputs } = resolverOf([{ filter: 't/0', maxAge: 2e6 }], { maxAge: 1e6, maxBytes: 10 * KIB }).policy
-      await cluster.as(HOG, cluster.host, (view) => {
-        view.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota: { bytes: KIB * KIB, mode } })))
-        view.setHoldSource(async () => {})
-      })
-      await publish(cluster, HOG, 'segment', range(0, 30))
-      await cluster.world.runFor(65_000)
-      assert.deepEqual(await numbersIn(cluster, HOG), [0, 4, 8, 12, 16, ...range(20, 30)])
+  it(`${layout}: the size limit of a tenant with a quota spares a consumed topic with a longer max_age`, async () => {
+    const cluster = await TenantCluster.start(layout, ['engine.stripes=1', 'engine.retention.check_interval=1s'])
+    const { inputs } = resolverOf([{ filter: 't/0', maxAge: 2e6 }], { maxAge: 1e6, maxBytes: 10 * KIB }).policy
+    await cluster.as(HOG, cluster.host, (view) => {
+      view.setTopics(new TopicResolver(new TopicPolicy({ ...inputs, quota: { bytes: KIB * KIB, mode: 'reject' } })))
+      view.setHoldSource(async () => {})
     })
+    await publish(cluster, HOG, 'segment', range(0, 30))
+    await cluster.world.runFor(65_000)
+    assert.deepEqual(await numbersIn(cluster, HOG), [0, 4, 8, 12, 16, ...range(20, 30)])
+  })
 
   for (const [name, quotas] of [
     ['within its quota', { [NEIGHBOUR]: { bytesMax: 512 * KIB, dropsOldest: false } }],

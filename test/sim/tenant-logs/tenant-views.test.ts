@@ -239,7 +239,10 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
       })
     }
     await setTopics(DEFAULT_TENANT, [{ filter: 'long', maxAge: 1_000 }])
-    await setTopics(GLOBEX, [{ filter: 'short', maxAge: 5_000 }])
+    await setTopics(GLOBEX, [
+      { filter: 'short', maxAge: 5_000 },
+      { filter: 'long', unread: 'delete' },
+    ])
     const leased = await cluster.as(ACME, cluster.client, async (view) => {
       const [expiring, plain] = [await view.queues.place(1), await view.queues.place(2)]
       await view.queues.create(expiring, { owner: 'test', messageTtlMs: 3_000, hasDeadLetters: true })
@@ -263,6 +266,7 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
 
     await setOwners(ACME)
     await setTopics(ACME, [])
+    await cluster.as(ACME, cluster.host, (view) => view.setHoldSource(async () => {}))
     await cluster.world.runFor(10_000)
     assert.deepEqual([...letters.values()], [[], ['expired'], []])
     assert.deepEqual(await read(ACME), [])

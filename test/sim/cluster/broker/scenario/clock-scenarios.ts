@@ -8,7 +8,13 @@ import type { Stage } from './stage.ts'
 
 const MONTH_MS = 30 * 86_400_000
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at % 2}/${at}`)
-const RETENTION = ['engine.retention.max_age=7d', 'engine.retention.max_bytes=1GiB', 'engine.retention.check_interval=1s']
+/** Unread messages that are kept would survive a wrong age too. */
+const RETENTION = [
+  'engine.retention.unread=delete',
+  'engine.retention.max_age=7d',
+  'engine.retention.max_bytes=1GiB',
+  'engine.retention.check_interval=1s',
+]
 /** Shorter than the scenarios that use it, so that only the vote protects the data. */
 const SHORT_HOLD = 'meta.clock_jump_hold=3s'
 /** After any hold, a running clock's jump is a correction that ages no data, which would hide a wrong vote. */

@@ -101,7 +101,12 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
   },
   {
     name: 'retention removes what a client has not read, and the client comes back at another node',
-    settings: ['engine.default_storage=rocksdb', 'engine.retention.max_age=5s', 'engine.retention.check_interval=1s'],
+    settings: [
+      'engine.default_storage=rocksdb',
+      'engine.retention.unread=delete',
+      'engine.retention.max_age=5s',
+      'engine.retention.check_interval=1s',
+    ],
     play: async (stage) => {
       const [here, there] = stage.cluster.nodes() as [BrokerNode, BrokerNode]
       const before = new CompetingClients(stage, 't/#', [here])
