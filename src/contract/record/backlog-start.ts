@@ -18,6 +18,6 @@ export function reachedBy(subscription: Subscription, cursors: readonly Cursor[]
   return reached
 }
 
-/** Whether a denied subscription can keep its backlog. A shared or exclusive one must make way for other clients at once. */
-export const canSuspend = ({ holder, expirySeconds }: Session, { filter, exclusive }: Subscription): boolean =>
-  holder === undefined && expirySeconds > 0 && exclusive !== true && !filter.startsWith('$share/')
+/** Whether a denied subscription can keep its backlog. An exclusive one must make way for other clients at once. */
+export const canSuspend = ({ holder, expirySeconds }: Session, { exclusive }: Subscription): boolean =>
+  holder === undefined && expirySeconds > 0 && exclusive !== true

@@ -250,6 +250,11 @@ export class ShareGroups implements ShareRegistry {
     return [...member.groups]
   }
 
+  keepForStoredMembers(name: string): void {
+    const group = this.named(name)
+    if (group !== undefined) this.#parking.track(group)
+  }
+
   /** Like `left`, but adds one group to those already registered. */
   leftGroup(group: ShareGroup, uid: number, clientId: string): void {
     this.left(uid, clientId, new Set([...this.returned(uid), group]))

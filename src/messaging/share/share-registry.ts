@@ -38,6 +38,11 @@ export interface ShareRegistry {
   pin(shared: SharedFilter, persistent: boolean): Promise<JoinedGroup | undefined>
   /** Cluster only: fetches the records that a pinned group holds for a resuming session. */
   recall?(group: JoinedGroup, session: SessionEpoch): Promise<void>
+  /**
+   * Keeps a group's backlog for a stored member that resumes without it. Not needed in a cluster, where the owner hears only of the
+   * groups that a session recalls.
+   */
+  keepForStoredMembers?(name: string): void
   /** Releases a pin once the subscribe operation has succeeded or failed. */
   unpin(group: JoinedGroup, persistent: boolean, subscribed: Subscribed): void
   /** Removes a member that unsubscribed or whose session ended with its connection. */

@@ -60,6 +60,24 @@ suite('pending messages', () => {
     assert.deepEqual(await back.drain(), [])
   })
 
+  test('a shared subscription keeps its backlog while its only member is denied', async (context) => {
+    const options = { directory: temporaryDirectory(context), config: '', context }
+    const server = await ServerProcess.start(options)
+    const member = await connect(server, 'member', PERSISTENT)
+    await member.subscribe('$share/g/jobs', 1)
+    await member.disconnect()
+    const writer = await connect(server, 'writer')
+    await writer.publish('jobs', 'before', { qos: 1 })
+    await server.reload(rule('deny', 'subscribe', '$share/#'))
+    const denied = await connect(server, 'member', PERSISTENT)
+    await writer.publish('jobs', 'meanwhile', { qos: 1 })
+    assert.deepEqual(await denied.drain(), [])
+    await server.kill()
+    const restarted = await ServerProcess.start(options)
+    const back = await connect(restarted, 'member', PERSISTENT)
+    assert.deepEqual([(await back.receive()).payload, (await back.receive()).payload], ['before', 'meanwhile'])
+  })
+
   test('an in-flight message is redelivered if the current subscription still permits its topic', async (context) => {
     const server = await start(context, rule('allow', 'subscribe', 'a/#', 'qos = [2]') + rule('deny', 'subscribe', 'a/#'))
     const reader = await connect(server, 'reader', PERSISTENT)

@@ -60,7 +60,9 @@ async function withdraw(
     access,
     denied.filter((one) => !isKept(one)),
   )
-  const suspended = denied.filter(isKept).map((one): Subscription => ({ ...one, since: backlogStartOf(one, cursors), isSuspended: true }))
+  // A shared subscription's backlog belongs to its group, in which the session stays an offline member.
+  const sinceOf = (one: Subscription): Subscription['since'] => (isShared(one.filter) ? one.since : backlogStartOf(one, cursors))
+  const suspended = denied.filter(isKept).map((one): Subscription => ({ ...one, since: sinceOf(one), isSuspended: true }))
   if (suspended.length === 0) return suspended
   const { clientId, userName, address } = access.principal
   const details = { user: userName, count: suspended.length, first: suspended[0]?.filter }

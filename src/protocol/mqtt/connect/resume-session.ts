@@ -59,6 +59,7 @@ export async function resumeSession(
     session.goLive()
     if (present) {
       session.restore(cursors, concerned, mayHoldUnknownIds && isFirstAfterRestore)
+      for (const { filter } of suspended) context.shares.keepForStoredMembers?.(filter)
       session.shared.rejoin(memberships)
       const unfinished = own.filter(({ retainedAfter }) => retainedAfter !== undefined)
       const feeds = unfinished.map((subscription) => feedFor(session, subscription, concerned))
