@@ -49,6 +49,7 @@ export type RuleSettings = Config['security']['acl'][number]
 
 const ALL_QOS = 0b111
 const PLACEHOLDER = /%[cu]/g
+const BEFORE_FIRST_LEVEL = /^(\$share\/[^/]*\/|\$exclusive\/)?$/
 const MODE_PREFIX = /^\$(share|exclusive|delayed)(\/|$)/
 /** Dots separate the levels of a queue's or exchange's name, so a rule may write them either way. */
 const DOTTED_NAME = /^(\$amqp\/[^/]*\/[^/]*\/)(.*)/s
@@ -152,7 +153,12 @@ function fillInAllowed(topic: string, { clientId, userName }: Principal, isMulti
   let fits = true
   const filled = topic.replace(PLACEHOLDER, (placeholder, at: number) => {
     const value = (placeholder === '%c' ? clientId : userName) ?? ''
-    if (value === '' || (isMultiLevel ? /[+#]/ : /[+#/]/).test(value) || (at === 0 && value.startsWith('$'))) fits = false
+    if (
+      value === '' ||
+      (isMultiLevel ? /[+#]/ : /[+#/]/).test(value) ||
+      (value.startsWith('$') && BEFORE_FIRST_LEVEL.test(topic.slice(0, at)))
+    )
+      fits = false
     return value
   })
   return fits ? filled : undefined

@@ -176,7 +176,13 @@ function decidesSubscribe(
 ): boolean {
   if (!concernsSubscribe(rule, qos)) return false
   if (rule.exact !== undefined) return rule.exact.some((pattern) => isSame(pattern.levels, pattern.hasModePrefix ? whole : levels))
-  return rule.patterns?.some((pattern) => relation(pattern.levels, pattern.hasModePrefix ? whole : levels)) ?? true
+  const fits = ({ levels: written, hasModePrefix }: TopicPattern): boolean => {
+    if (!hasModePrefix) return relation(written, levels)
+    // Behind a prefix too, only an allow rule that spells it out grants a first level that begins with '$'.
+    const isSpelledOut = !levels[0]?.startsWith('$') || written[whole.length - levels.length] === levels[0]
+    return (isSpelledOut || !rule.allows) && relation(written, whole)
+  }
+  return rule.patterns?.some(fits) ?? true
 }
 
 const isSame = (a: FilterLevels, b: FilterLevels): boolean => covers(a, b) && covers(b, a)

@@ -133,7 +133,6 @@ function mqttOperation(random: Seeded, user: string, clientId: string): Operatio
       excuse: new RegExp(excuses.join('|')),
       run: (client) => client.subscribeAsync(filter, { qos: 1 }),
     }
-  if (!filter.includes('/')) excuses.push('one-level topic .* is refused')
   return {
     text: `publish to ${filter}`,
     excuse: new RegExp(excuses.join('|')),

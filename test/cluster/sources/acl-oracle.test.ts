@@ -194,8 +194,9 @@ test(`every path to a topic is authorized alike (seed ${SEED})`, async (context)
       for (const filter of new Set(Array.from({ length: 5 }, () => randomFilter(LEVELS)))) {
         const qos = random.below(2)
         const expected = evaluator.maySubscribe(filter, qos) ? qos : REFUSED
-        for (const way of ['$share/g/', '$exclusive/', ''])
-          assert.deepEqual(await probe.subscribe(way + filter, qos), [expected], `${way}${filter} ${qos}; ${said}`)
+        // No rule names a group, so the default decides about joining one.
+        for (const [way, code] of Object.entries({ '$share/g/': aclDefault ? expected : REFUSED, '$exclusive/': expected, '': expected }))
+          assert.deepEqual(await probe.subscribe(way + filter, qos), [code], `${way}${filter} ${qos}; ${said}`)
         await probe.unsubscribe(filter, `$share/g/${filter}`, `$exclusive/${filter}`)
         assert.deepEqual(await probe.subscribe(filter, qos, EARLIEST), [expected], `replay ${filter} ${qos}; ${said}`)
         await probe.unsubscribe(filter)

@@ -53,7 +53,9 @@ export function translateAcl(path: string, text: string, options: AclOptions, re
   warnOfDenials(rules, report)
   warnOfGrants(path, rules, version, report)
   const covered = coverDollarTopics(rules, report)
-  return [...covered, ...(covered.some(matchesEverything) ? [] : [catchAll(path, true)])].flatMap(tablesOf)
+  // A node refuses allow rules alone, unless its default is explicit.
+  const isComplete = covered.some(matchesEverything) && covered.some(({ isDenial }) => isDenial)
+  return [...covered, ...(isComplete ? [] : [catchAll(path, true)])].flatMap(tablesOf)
 }
 
 const catchAll = (at: string, isDenial: boolean): Rule => ({ at, isDenial, clients: [{}], action: 'all', filters: undefined, exact: [] })

@@ -41,7 +41,7 @@ export function translateAcls(listeners: readonly Listener[], source: SourceFile
     const group = open.filter((other) => other.aclFile === aclFile && other.isUserNameId === isUserNameId)
     if (group[0] !== listener) return []
     const scope = { listeners: group.length === listeners.length ? undefined : group.map(({ name }) => name) }
-    if (aclFile === undefined) return [{ ...ACCESS_TYPES.get('readwrite'), ...scope }]
+    if (aclFile === undefined) return [{ ...ACCESS_TYPES.get('readwrite'), ...scope }, ...rulesOf([inAnyGroup({ filter: '#' })], scope)]
     const file = parseAclFile(aclFile, source)
     const patterns = file.patterns.map((entry) => (isUserNameId ? { ...entry, filter: entry.filter.replaceAll('%c', '%u') } : entry))
     const hasUserPattern = patterns.some(({ filter }) => filter.includes('%u'))
@@ -53,15 +53,20 @@ export function translateAcls(listeners: readonly Listener[], source: SourceFile
         )
     const exclusions = [{ user_regex: WILDCARD }, ...(isUserNameId ? [] : [{ client_id_regex: WILDCARD }])]
     return [
-      ...rulesOf(file.anonymous, { anonymous: true, ...scope }),
-      ...[...file.users].flatMap(([name, entries]) => rulesOf(entries, { users: [name], ...scope })),
+      ...rulesOf(withGroups(file.anonymous), { anonymous: true, ...scope }),
+      ...[...file.users].flatMap(([name, entries]) => rulesOf(withGroups(entries), { users: [name], ...scope })),
       ...(patterns.length === 0 ? [] : exclusions.map((exclusion) => ({ ...ACCESS_TYPES.get('deny'), ...exclusion, ...scope }))),
-      ...rulesOf(patterns, scope),
+      ...rulesOf(withGroups(patterns), scope),
     ]
   })
 }
 
-const rulesOf = (entries: readonly Entry[], conditions: Table): readonly Table[] =>
+/** Mosquitto lets a reader join any shared subscription, whereas a default of deny admits only the groups that a rule names. */
+const inAnyGroup = ({ filter }: Pick<Entry, 'filter'>) => ({ access: 'read', filter: `$share/+/${filter}` })
+
+const withGroups = (entries: readonly Entry[]) => [...entries, ...entries.filter(({ access }) => access.startsWith('read')).map(inAnyGroup)]
+
+const rulesOf = (entries: readonly Pick<Entry, 'access' | 'filter'>[], conditions: Table): readonly Table[] =>
   [...ACCESS_TYPES].flatMap(([type, rule]) => {
     const topics = new Set(entries.filter(({ access }) => access === type).map(({ filter }) => filter))
     const isMultiLevel = type !== 'deny' && [...topics].some((filter) => PLACEHOLDER.test(filter))

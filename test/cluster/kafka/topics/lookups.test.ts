@@ -43,7 +43,10 @@ test('an administrator without any topic permission creates, lists and deletes t
 
   await node.process.stop()
   const other = await startKafkaNode(context, { directory: node.directory, settings: [closed] })
-  assert.deepEqual(await listed(await WireClient.connect(context, other.kafkaPort), [RESOURCE.topic]), [])
+  assert.deepEqual(
+    await listed(await WireClient.connect(context, other.kafkaPort), [RESOURCE.topic]),
+    KAFKA_ERROR.clusterAuthorizationFailed,
+  )
 })
 
 test('the highest timestamp is that of a remaining message, wherever the log is cut', async (context) => {

@@ -64,3 +64,12 @@ test('a default denial admits only the groups that a rule names', () => {
   assert.deepEqual(joinable('deny', {}), ['own'])
   assert.deepEqual(joinable('deny', { deniedSubscribe: 'filter' }), ['own'])
 })
+
+test("a rule on a group grants no topic that begins with '$', unless it spells it out", () => {
+  const admits = (rule: string): boolean => accessOf('deny', [rule]).admitSubscription('$share/g/$SYS/#', 1)
+  assert.deepEqual(['+$share/#', '+$share/g/#', '+$share/g/+/#', '+$share/g/$SYS/#'].map(admits), [false, false, false, true])
+  const list = new AccessList({ acl: [{ permission: 'allow', action: 'subscribe', topics: ['$share/+/%c/#'] }], aclDefault: 'deny' })
+  const ownTopics = (clientId: string): boolean =>
+    new Access(list, { clientId, userName: undefined, address: '' }, undefined).admitSubscription(`$share/g/${clientId}/#`, 1)
+  assert.deepEqual(['meter', '$SYS'].map(ownTopics), [true, false])
+})

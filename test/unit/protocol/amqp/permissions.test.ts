@@ -84,11 +84,11 @@ test('other protocols get the topics of amq.topic and nothing else', () => {
   assert.equal(accessOf(String.raw`^(amq\.topic|inbox)$`).maySubscribe('plant/#', 1), false)
 })
 
-test('only a user who may configure everything may both write and read a Kafka topic, which allows deleting it', () => {
-  const limited = accessOf('.*', { configure: '^mqtt-' })
-  assert.deepEqual([limited.ruleOnSubscribe('orders', 1), limited.ruleOnPublish('orders', 1)], [true, false])
-  assert.deepEqual([limited.mayPublish('plant/line', 1, false), mayPublishKey({ access: limited }, 'orders')], [true, true])
-  assert.equal(accessOf('.*').ruleOnPublish('orders', 1), true)
+test('permissions grant writing and reading a Kafka topic, but never managing it', () => {
+  for (const access of [accessOf('.*', { configure: '^mqtt-' }), accessOf('.*')]) {
+    assert.deepEqual([access.ruleOnSubscribe('orders', 1), access.ruleOnPublish('orders', 1)], [true, true])
+    assert.equal(access.ruleOnResource('$kafka/manage/orders'), false)
+  }
 })
 
 test('a user who is limited to localhost has neither permissions nor tags elsewhere', () => {

@@ -12,8 +12,6 @@ const RESOURCE_OPERATIONS: Readonly<Record<Permission, string>> = {
 }
 const KEY_OPERATIONS = { write: 'publishing with routing keys', read: 'binding and subscribing with keys' } as const
 
-/** Begins with a literal word and a dot, so every key that it matches has several words. */
-const DOTTED_PREFIX = /^\^[\w-]+\\\.(?![*?{])[^|]*$/
 const NAMES_SHOWN_MAX = 10
 
 export class PermissionWarnings {
@@ -76,12 +74,6 @@ export class PermissionWarnings {
     const [mayWrite, mayRead] = (['write', 'read'] as const).map((permission) => grants.allows(permission, TOPIC_VHOST, TOPIC_EXCHANGE))
     if (mayWrite || mayRead) this.#topicUsers.push(userName)
     if (!isEmpty(patterns.write) && !(mayWrite && patternOf(keys?.write ?? '.*').matchesAll)) this.#limitedPublishers.push(userName)
-    const hasOneWordKeys = keys === undefined || ![keys.write, keys.read].some((source) => isEmpty(source) || DOTTED_PREFIX.test(source))
-    if (mayWrite && mayRead && hasOneWordKeys && !isEmpty(patterns.configure) && !patternOf(patterns.configure).matchesAll)
-      this.#warn(
-        userName,
-        "over MQTT, publishing to a one-level topic that the client may also subscribe to is refused, because that would allow deleting the Kafka topic of this name; configure '.*' allows both",
-      )
   }
 
   #warn(user: string, text: string): void {
