@@ -146,7 +146,8 @@ allow_anonymous true\npassword_file ${passwords}\nacl_file ${acl}\ninclude_dir $
 
   const { stdout: config, stderr } = await runImport(0, 'mosquitto', conf)
   assert.deepEqual(stderr.match(/[\w.]+:\d+(?=: warning)/g), ['acl:18', 'acl:19', 'mosquitto.conf:2'])
-  await ServerProcess.start({ directory: temporaryDirectory(context), config, context })
+  // Mosquitto acknowledges and drops what an MQTT 3 client may not publish.
+  await ServerProcess.start({ directory: temporaryDirectory(context), config, context, settings: ['security.denied_publish=ignore'] })
   const imported = await exercise(context, clients)
   await eventually(async () => assert.deepEqual(await imported.snapshot(), expected), { timeoutMs: 20_000 })
 
