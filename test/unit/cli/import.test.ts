@@ -146,7 +146,7 @@ connection a\naddress h\nremote_clientid id\nbridge_protocol_version mqttv50\nno
     assert.deepEqual(config.security.users, [{ userName: 'ann', passwordHash: hash('A') }])
     assert.deepEqual(
       config.security.acl.map(({ topics }) => topics),
-      [['x/+'], ['"\u00a0\\'], undefined, ['own/%u']],
+      [['x/+'], ['"\u00a0\\', '$share/+/"\u00a0\\'], undefined, ['own/%u'], ['$share/+/own/%u']],
     )
     assert.deepEqual(warnings, ['/a:1', '/a:3', '/a:6', '/m:5', '/p:2', '/p:4', '/p:5'])
     assert.doesNotMatch(err, /hunter2/)
