@@ -91,13 +91,8 @@ export class Broker implements Component {
         : tenancy.node
     this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
     this.#accessWarnings = new AccessWarnings(ports.logger.scope('security'), tenancy.kind === 'default')
-    this.#managedSecurity = new ManagedSecurity(
-      meta.tables,
-      deps.secrets,
-      ports.clock,
-      () => this.#applySecurity(),
-      () => deps.barrier.awaitOthers(this.#tenantId, meta.tables),
-    )
+    const awaitOthers = (): Promise<void> => deps.barrier.awaitOthers(this.#tenantId, meta.tables)
+    this.#managedSecurity = new ManagedSecurity(meta.tables, deps.secrets, ports.clock, () => this.#applySecurity(), awaitOthers)
     if (this.#ownNode !== undefined) this.node.security.hasSignatureLogins = () => this.#managedSecurity.hasSignatureLogins
     const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
       logger,
