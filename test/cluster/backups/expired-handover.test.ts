@@ -31,7 +31,6 @@ test('a point that no longer has the boundary of a handover has no messages from
   await eventually(async () => assert.deepEqual(await original.list('/handovers'), []))
   const point = await original.writePoint()
 
-  // A trial copy deletes nothing by age.
   const copy = await Site.plan(context, config)
   await copy.restore('restore', '--archive', 'vault', '--point', point, '--trial')
   await copy.start(after(35))

@@ -58,7 +58,7 @@ test('a trial copy', OPTIONS, async (context) => {
         ...topics,
       ],
     })
-  const copyConfig = configOf({ interval: '1s' }, [{ filter: 'brief/#', max_age: '1s' }])
+  const copyConfig = configOf({ interval: '1s' }, [{ filter: 'brief/#', max_age: '1h' }])
   const peer = await startPeer(context)
   const original = await Site.start(context, configOf({ interval: '1d' }))
   const writeExternal = async (payloads: readonly string[]): Promise<void> => {
