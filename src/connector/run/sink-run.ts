@@ -66,6 +66,8 @@ export interface SourceScope extends MarkedScope {
   readonly submit: SubmitMessage
   /** Why the topic's schema refuses messages for now. */
   obstacleTo(topic: string): string | undefined
+  /** Why the payload is too large, if it is. */
+  checkSize(payloadBytes: number, topic: string): string | undefined
 }
 
 export interface RunServices {

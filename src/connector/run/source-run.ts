@@ -2,6 +2,7 @@
 // A source connector running on this node: keeps the source connected and publishes the messages it receives.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { NOT_RETAINED } from '#broker'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { Ingest } from '#contract/http/ingest'
@@ -230,6 +231,9 @@ export class SourceRun implements Run {
       const { topic, payload, qos, retain, properties } = source.publishedAs(settings, message, frame.identity)
       if (payload.length > messageBytesMax)
         throw new PlatformError(ERROR_CODES.tooLarge, `a message of ${payload.length} bytes is too large`)
+      // The sender of any other source cannot be told, so the message becomes a dead letter.
+      const sizeProblem = this.ingest === undefined ? this.#scope.checkSize(payload.length, topic) : undefined
+      if (sizeProblem !== undefined) throw new PlatformError(ERROR_CODES.invalid, sizeProblem)
       const headers = frame.encode(properties)
       const { expirySeconds } = message
       const expiryMs = expirySeconds === undefined ? 0 : ports.clock.realtime() + expirySeconds * 1000
@@ -241,7 +245,20 @@ export class SourceRun implements Run {
       const qosFloor = this.ingest === undefined ? 1 : 0
       if (this.ingest === undefined && this.#scope.obstacleTo(topic) !== undefined) this.#blockedTopic = topic
       const isAcknowledged = receiver.refused === undefined
-      const outgoing = { topic, qos, qosFloor, retain, publisher, expiryMs, sequence, headers, payload, author, isAcknowledged } as const
+      const outgoing = {
+        topic,
+        qos,
+        qosFloor,
+        retain,
+        mustRetain: this.ingest !== undefined,
+        publisher,
+        expiryMs,
+        sequence,
+        headers,
+        payload,
+        author,
+        isAcknowledged,
+      } as const
       return this.#scope.submit(outgoing, owner, tag)
     } catch (error) {
       if (!isPlatformError(error)) throw error
@@ -287,6 +304,8 @@ export class SourceRun implements Run {
 /** The error of a permanent rejection; otherwise undefined. */
 function refusalOf(outcome: AppendOutcome): PlatformError | undefined {
   if (outcome.kind !== 'rejected' || TRANSIENT_REASONS.includes(outcome.reason)) return undefined
+  if (outcome === NOT_RETAINED)
+    return new PlatformError(ERROR_CODES.quotaExceeded, 'a message was not stored: a limit on retained messages is reached')
   const reason = outcome.reason === 'invalid' ? outcome.problem : outcome.reason
   return new PlatformError(ERROR_CODES.invalid, `a message was not stored: ${reason}`)
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Client } from '../../conformance/harness/client.ts'
 import { encodePublish, type PublishFields, type Version } from '../../conformance/harness/wire.ts'
-import { PASSWORD } from '../connector-api.ts'
+import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { ctlOf } from '../node-ctl.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -83,6 +83,22 @@ test('a client that keeps resending is served until a delayed close, and an alar
   const readiness = await (await fetch(`http://127.0.0.1:${server.httpPort}/health/ready`)).text()
   assert.match(readiness, /MQTT 3 clients send refused messages/)
   assert.doesNotMatch(readiness, /meter-7|closed\/a/)
+})
+
+test('HTTP ingest refuses a message that it cannot retain', async (context) => {
+  const { httpPort } = await start(context)
+  const api = await ConnectorApi.login(httpPort)
+  const headers = { authorization: `Bearer meter:${await api.createKey('meter', 'ingest')}` }
+  const statuses: number[] = []
+  for (const name of ['first', 'second']) {
+    await api.set(name, { type: 'http-source', topic: name, retain: true })
+    await api.until(name, ({ state }) => state === 'running')
+    statuses.push((await fetch(`http://127.0.0.1:${httpPort}/ingest/${name}`, { method: 'POST', headers, body: 'x' })).status)
+  }
+  assert.deepEqual(
+    statuses.map((status) => (status < 300 ? 'stored' : status)),
+    ['stored', 429],
+  )
 })
 
 test('at the retained limit, a message from before a restart is replaced at the first attempt', async (context) => {
