@@ -27,7 +27,7 @@ const NO_FILES: SegmentStore = {
 /** What the engine needs to replicate its logs in a cluster. */
 export interface LogReplication {
   readonly routes: GroupRoutes
-  readonly options: Omit<EngineClusterOptions, 'routes' | 'isShuttingDown'>
+  readonly options: Omit<EngineClusterOptions, 'routes' | 'isShuttingDown' | 'compatibility'>
   /** Fetches intact copies of corrupt entries from other nodes. */
   readonly copies: EntryCopies | undefined
   readonly reserve: DiskReserve | undefined
@@ -96,7 +96,12 @@ export function composeEngine(
     meta,
     files,
     groups,
-    shared && { ...shared.options, isShuttingDown: () => meta.isShuttingDown === true, routes: routesByLog(shared.routes) },
+    shared && {
+      ...shared.options,
+      compatibility: meta.compatibility,
+      isShuttingDown: () => meta.isShuttingDown === true,
+      routes: routesByLog(shared.routes),
+    },
   )
   for (const { id, storage, machine } of engine.machines()) {
     // In-memory logs are local and not replicated.

@@ -66,6 +66,6 @@ export interface EngineMachine extends LogDescription {
 /** With undefined `tables`, the stripes cannot be split. */
 export type EngineMeta = Pick<MetaClient, 'retain'> &
   LogCatalogueClient & {
-    readonly compatibility: Pick<Compatibility, 'topicHashing'>
+    readonly compatibility: Pick<Compatibility, 'topicHashing' | 'allows'>
     readonly tables: SplitOptions['tables'] | undefined
   }

@@ -37,6 +37,8 @@ export interface Change {
 
 /** What the floor's release would stop at, ignore or undo. A feature is off until the cluster version has reached `since`. */
 export const FEATURES = {
+  conditionalOpen: { since: 13, text: 'An MQTT CONNECT that commits late cannot replace the session that its client has opened since' },
+  willBarrier: { since: 13, text: 'A reconnecting MQTT client waits until every node has delivered its will message' },
   accessBarrier: {
     since: 13,
     text: 'A withdrawal of access waits for the confirmation of every broker. Before that, a broker that cannot confirm gets a second to apply it',

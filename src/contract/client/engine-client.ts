@@ -241,6 +241,8 @@ export interface EngineClient {
    * mark the log has.
    */
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void
+  /** Resolves when every node has delivered the topic's records that were appended to `log`, or after about a second. */
+  whenDelivered(topic: string, log: LogId): Promise<void>
   /** Drops the appends that wait for a leader. Their publishers have failed over, and these records must not follow their newer ones. */
   abandonAppends(): void
   /**

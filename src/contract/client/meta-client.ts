@@ -22,6 +22,11 @@ export interface OpenSessionRequest extends SessionKey {
   /** Lets the session keep several pending will messages. Needs `openOwnSession` and the feature `willQueues`. */
   readonly queuesWills?: boolean
   /**
+   * The epoch of the session that the caller has read, or 0 for none. The open rejects with `conflict` if it finds another. Needs
+   * `openOwnSession` and the feature `conditionalOpen`.
+   */
+  readonly seenEpoch?: number
+  /**
    * The client has no session, and no other node or call can open one meanwhile. `openOwnSession` may then store the session up to a
    * second later, or never, if a crash would end it without a trace. The indexes of `DutyClient` lag accordingly.
    */

@@ -4,7 +4,8 @@
 
 import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
-import { isPlatformError, PlatformError } from '#base/error'
+import type { Compatibility } from '#base/compatibility/compatibility'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
 import type { Clock, Timer } from '#base/port/clock'
@@ -49,6 +50,7 @@ export interface EngineClusterOptions {
   readonly incarnations: BrokerIncarnations
   /** Whether the node has begun to stop, so that a log without a quorum must not hold it up. */
   readonly isShuttingDown: () => boolean
+  readonly compatibility: Pick<Compatibility, 'allows'>
   readonly server: RpcServer
   readonly client: RpcClient
   /** The other nodes of the cluster, as of now. */
@@ -182,7 +184,7 @@ export class EngineCluster {
       isShuttingDown: () => this.isShuttingDown,
       whenForwarded: (topics, done, log) => this.forwarding.whenForwarded(tenantOf(logs.table.describe(log) ?? {}), topics, done),
     })
-    this.forwarding = new Forwarding({ clock, metrics, counterStart }, client, logs.inMemory)
+    this.forwarding = new Forwarding({ clock, metrics, counterStart }, client, logs.inMemory, (log) => this.#catchUpIfKnown(log))
     const peers = (): readonly NodeId[] => this.#peers().filter((peer) => !isBrokerNode(peer))
     this.#lag = new ReplicaLag(client, clock, { node, groups: this.#groups, peers, onChange: () => this.feed.reviewSources() })
     const zone = isInZone && { includes: isInZone, laggingOf: this.#lag.of.bind(this.#lag) }
@@ -440,6 +442,18 @@ export class EngineCluster {
   /** Waits until this node has everything committed to the available logs before the call. Resolves with those that timed out. */
   async catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
     return await this.#catchUp(this.#available(logs))
+  }
+
+  /** Resolves when the nodes with subscribers of the topic have delivered what was appended to the log, or on timeout. */
+  async whenDelivered(tenant: TenantId, topic: string, log: LogId): Promise<void> {
+    if (this.#logs.table.describe(log)?.storage === 'memory')
+      return await new Promise((done) => this.forwarding.whenForwarded(tenant, [topic], done))
+    const asksPeers = this.#options.compatibility.allows('willBarrier')
+    await Promise.all([this.#catchUpIfKnown(log), asksPeers && this.forwarding.whenDelivered(tenant, topic, log)])
+  }
+
+  async #catchUpIfKnown(log: LogId): Promise<void> {
+    if (this.has(log)) await this.catchUp([log]).catch(ignoreFailure)
   }
 
   /** Like `catchUp`, but also resolves with the unavailable logs, for which it does not wait. */

@@ -8,7 +8,15 @@ import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/clus
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
-import { confirmedChange, decodeForwarderFrame, encodeChange, encodeProbing, type FilterChange } from './forwarding-wire.ts'
+import {
+  confirmedChange,
+  decodeForwarderFrame,
+  encodeChange,
+  encodeProbing,
+  encodeSyncing,
+  type FilterChange,
+  type Syncing,
+} from './forwarding-wire.ts'
 
 export const FORWARDING_STREAM = 'pass'
 
@@ -29,6 +37,8 @@ export interface ForwardingSink {
   take(source: ForwardingSource, log: LogId, batch: RecordBatch): void
   /** Calls `done` when every batch received so far is committed. */
   whenCommitted(done: () => void): void
+  /** Resolves when this node has delivered what a stored log has committed, or on timeout. */
+  catchUp(log: LogId): Promise<unknown>
 }
 
 export class ForwardingSource implements DuplexListener {
@@ -117,6 +127,7 @@ export class ForwardingSource implements DuplexListener {
     if (message.kind === 'batch') this.#sink.take(this, message.log, message.batch)
     else if (message.kind === 'wanted') this.#onConfirmed(confirmedChange(message.change, this.#change))
     else if (message.kind === 'probe') this.#echo(message.number)
+    else if ('log' in message) void this.#sync(message)
     else this.#forgetOvertaken(message.number)
   }
 
@@ -137,6 +148,12 @@ export class ForwardingSource implements DuplexListener {
     const confirmed = this.#waiters.filter(({ change }) => change <= upToChange)
     this.#waiters = this.#waiters.filter(({ change }) => change > upToChange)
     for (const { done } of confirmed) done()
+  }
+
+  async #sync({ number, log }: Syncing): Promise<void> {
+    const stream = this.#stream
+    await this.#sink.catchUp(log)
+    if (this.#stream === stream && !this.#isClosed) stream?.write(encodeSyncing({ kind: 'synced', number, log }))
   }
 
   #echo(probe: number): void {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Forwards locally published, unstored messages to one peer that has subscribers for them.
 
+import { waitAtMost } from '#base/async/deadline'
 import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
@@ -11,12 +12,21 @@ import type { TenantId } from '#contract/record/tenant'
 import { PeerInterest } from '../interest/peer-interest.ts'
 import { tenantOfMemoryLog } from '../log/tenant-name.ts'
 import { BatchFilter } from './batch-filter.ts'
-import { decodeSubscriberFrame, encodeBatch, encodeConfirmation, encodeProbing, type FilterChange } from './forwarding-wire.ts'
+import {
+  decodeSubscriberFrame,
+  encodeBatch,
+  encodeConfirmation,
+  encodeProbing,
+  encodeSyncing,
+  type FilterChange,
+} from './forwarding-wire.ts'
 
 /** Queue limit for a slow peer. Further messages are dropped, because forwarding is best effort. */
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024
 /** How long a stored message waits for the peer to commit earlier forwarded ones. Well below the election timeout. */
 const ECHO_MS_MAX = 500
+/** How long a will message waits for the peer to deliver it. */
+const SYNC_MS_MAX = 1_000
 
 interface Waiter {
   readonly probe: number
@@ -41,6 +51,9 @@ export class ForwardingTarget implements DuplexListener {
   #waiters: Waiter[] = []
   /** An echo timed out. Nothing waits for the peer until it has answered all probes. */
   #isLate = false
+  #sync = 0
+  /** The unanswered syncs by number, oldest first. */
+  readonly #syncs = new Map<number, { readonly sinceMs: number; readonly done: () => void }>()
 
   constructor(stream: RpcDuplex, clock: Clock, dropped: Counter, onEnd: (target: ForwardingTarget) => void) {
     this.#stream = stream
@@ -79,11 +92,26 @@ export class ForwardingTarget implements DuplexListener {
     })
   }
 
+  /** Resolves when the peer has delivered what the stored log has committed, or on timeout. Nothing waits behind an overdue request. */
+  async whenDelivered(log: LogId): Promise<void> {
+    const nowMs = this.#clock.monotonic()
+    const [oldest] = this.#syncs.values()
+    if (oldest !== undefined && nowMs - oldest.sinceMs >= SYNC_MS_MAX) return
+    const number = ++this.#sync
+    const synced = new Promise<void>((done) => this.#syncs.set(number, { sinceMs: nowMs, done }))
+    // The request may bypass the queue, which has only unstored messages.
+    this.#stream.write(encodeSyncing({ kind: 'sync', number, log }))
+    await waitAtMost(this.#clock, SYNC_MS_MAX, synced)
+  }
+
   onMessage(frame: Buffer): void {
     const message = decodeSubscriberFrame(frame)
     if ('filters' in message) this.#change(message)
     else if (message.kind === 'probe') this.#send(encodeProbing('echo', message.number))
-    else {
+    else if ('log' in message) {
+      this.#syncs.get(message.number)?.done()
+      this.#syncs.delete(message.number)
+    } else {
       this.#echo = message.number
       if (this.#echo === this.#probe) this.#isLate = false
       this.#release(this.#echo)
@@ -109,6 +137,7 @@ export class ForwardingTarget implements DuplexListener {
 
   onEnd(): void {
     this.#release(this.#probe)
+    for (const { done } of this.#syncs.values()) done()
     this.#onEnd(this)
   }
 

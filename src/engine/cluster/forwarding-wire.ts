@@ -9,6 +9,8 @@
 //             | probing
 //   probing  := kind u8 (5 probe) | number u48                                                 since cluster version 5; each side counts its own
 //             | kind u8 (6 echo) | number u48                                                  answers the probes up to this one
+//   syncing  := kind u8 (7 sync) | number u48 | log u32                                        from the forwarding node; feature `willBarrier`
+//             | kind u8 (8 synced) | number u48 | log u32                                      what that stored log had by then is delivered
 //
 // The forwarding node queues its probes and echoes behind earlier batches. The subscribing node echoes a probe after committing those
 // batches. A change number wraps around, and its confirmation repeats it. Integers are big-endian.
@@ -21,10 +23,11 @@ import { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { qualified, unqualified } from '../log/tenant-name.ts'
 
-const KIND = { adds: 1, drops: 2, wanted: 3, batch: 4, probe: 5, echo: 6 } as const
+const KIND = { adds: 1, drops: 2, wanted: 3, batch: 4, probe: 5, echo: 6, sync: 7, synced: 8 } as const
 const HEADER_BYTES = 5
 const TENANT_BYTES = 6
 const PROBE_NUMBER_BYTES = 6
+const SYNCING_BYTES = 11
 
 export interface FilterChange {
   readonly kind: 'adds' | 'drops'
@@ -38,8 +41,15 @@ export interface Probing {
   readonly number: number
 }
 
+export interface Syncing {
+  readonly kind: 'sync' | 'synced'
+  readonly number: number
+  readonly log: LogId
+}
+
 export type ForwarderFrame =
   | Probing
+  | Syncing
   | { readonly kind: 'wanted'; readonly change: number }
   | { readonly kind: 'batch'; readonly log: LogId; readonly batch: RecordBatch }
 
@@ -59,7 +69,8 @@ export function encodeChange({ kind, change, filters }: FilterChange): Buffer {
 }
 
 /** Throws dataDamaged. */
-export const decodeSubscriberFrame = (frame: Buffer): FilterChange | Probing => decodeProbing(frame) ?? decodeChange(frame)
+export const decodeSubscriberFrame = (frame: Buffer): FilterChange | Probing | Syncing =>
+  decodeProbing(frame) ?? decodeSyncing(frame) ?? decodeChange(frame)
 
 function decodeChange(frame: Buffer): FilterChange {
   const kind = frame[0] === KIND.adds ? 'adds' : 'drops'
@@ -99,6 +110,20 @@ function decodeProbing(frame: Buffer): Probing | undefined {
   return { kind: frame[0] === KIND.probe ? 'probe' : 'echo', number: frame.readUIntBE(1, PROBE_NUMBER_BYTES) }
 }
 
+export function encodeSyncing({ kind, number, log }: Syncing): Buffer {
+  const bytes = Buffer.allocUnsafe(SYNCING_BYTES)
+  bytes[0] = KIND[kind]
+  bytes.writeUInt32BE(log, bytes.writeUIntBE(number, 1, PROBE_NUMBER_BYTES))
+  return bytes
+}
+
+/** Undefined for a frame of another kind. */
+function decodeSyncing(frame: Buffer): Syncing | undefined {
+  if (frame.length !== SYNCING_BYTES || (frame[0] !== KIND.sync && frame[0] !== KIND.synced)) return undefined
+  const kind = frame[0] === KIND.sync ? 'sync' : 'synced'
+  return { kind, number: frame.readUIntBE(1, PROBE_NUMBER_BYTES), log: frame.readUInt32BE(1 + PROBE_NUMBER_BYTES) }
+}
+
 export function encodeBatch(log: LogId, batch: RecordBatch): Gathered {
   const writer = withHeaderSpace(HEADER_BYTES, batch.seal().bytes)
   writeHeader(writer.small, KIND.batch, log)
@@ -107,7 +132,7 @@ export function encodeBatch(log: LogId, batch: RecordBatch): Gathered {
 
 /** A QoS 0 batch is a view of the frame; others are copied, because their log retains them. Throws dataDamaged and dataVersion. */
 export function decodeForwarderFrame(frame: Buffer): ForwarderFrame {
-  const probing = decodeProbing(frame)
+  const probing = decodeProbing(frame) ?? decodeSyncing(frame)
   if (probing !== undefined) return probing
   if (frame.length < HEADER_BYTES) throw malformed()
   const number = frame.readUInt32BE(1)

@@ -33,6 +33,7 @@ export class Forwarding {
   readonly #counterStart: number
   readonly #client: RpcClient
   readonly #logs: MemoryLogs
+  readonly #catchUp: ForwardingSink['catchUp']
   readonly #dropped: Counter
   /** The source of each uncommitted forwarded batch. */
   readonly #uncommitted = new Map<RecordBatch, ForwardingSource>()
@@ -41,7 +42,13 @@ export class Forwarding {
   readonly filters = new LocalFilters()
   readonly serve: DuplexHandler
 
-  constructor({ clock, metrics, counterStart }: Pick<Ports, 'clock' | 'metrics' | 'counterStart'>, client: RpcClient, logs: MemoryLogs) {
+  constructor(
+    { clock, metrics, counterStart }: Pick<Ports, 'clock' | 'metrics' | 'counterStart'>,
+    client: RpcClient,
+    logs: MemoryLogs,
+    catchUp: ForwardingSink['catchUp'],
+  ) {
+    this.#catchUp = catchUp
     this.#clock = clock
     this.#counterStart = counterStart
     this.#client = client
@@ -74,6 +81,7 @@ export class Forwarding {
         this.#logs.appendForwarded(log, batch, () => this.#uncommitted.delete(batch))
       },
       whenCommitted: (done) => this.#logs.whenCommitted(done),
+      catchUp: (log) => this.#catchUp(log),
     }
     for (const node of nodes) {
       if (!this.#sources.has(node)) this.#sources.set(node, new ForwardingSource(this.#client, node, this.#clock, sink, this.#counterStart))
@@ -101,6 +109,11 @@ export class Forwarding {
       if (waits.length === 0) done()
       else void Promise.all(waits).then(done)
     })
+  }
+
+  /** Resolves when the peers with subscribers of the topic have delivered what its stored log has committed, or on timeout. */
+  async whenDelivered(tenant: TenantId, topic: string, log: LogId): Promise<void> {
+    await Promise.all([...this.#targets].flatMap((target) => (target.wants(tenant, topic) ? target.whenDelivered(log) : [])))
   }
 
   /** Called when a stored batch marked as following forwarded messages is committed. Only writers that support probes set the mark. */

@@ -358,6 +358,10 @@ export class TenantView implements TenantEngine, TenantScope {
     this.#interest?.remove(filter)
   }
 
+  async whenDelivered(topic: string, log: LogId): Promise<void> {
+    await this.#node.cluster?.whenDelivered(this.tenant, topic, this.own(log))
+  }
+
   hasSubscribers(topic: string): boolean {
     const { interest, shares } = this.feed
     return interest.wants(topic) || shares.wantsAny([topic]) || this.#node.cluster?.forwarding.isWanted(this.tenant, topic) === true

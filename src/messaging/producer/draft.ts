@@ -24,6 +24,8 @@ export interface OutgoingMessage {
   readonly payload: Buffer
   /** Reported if the payload fails schema validation, and stored if a connector needs it. */
   readonly author?: MessageAuthor | undefined
+  /** See `Draft.isAlwaysStored`. */
+  readonly isAlwaysStored?: boolean
   /** See `Draft.mark`. */
   readonly mark?: OriginMark | undefined
   /** See `Draft.isAcknowledged`. */
@@ -50,6 +52,8 @@ export class Draft {
   sequence = -1
   /** If not 0, the log drops the message once it has the will message of the connection with this epoch. */
   willEpoch = 0
+  /** Takes the durable log even at QoS 0, unless the topic's settings rule that out. */
+  isAlwaysStored = false
   /** A marked message is stored whatever its QoS, and only once. A log in memory ignores the mark. */
   mark: OriginMark | undefined = undefined
   headers = EMPTY
@@ -79,13 +83,15 @@ export class Draft {
     draft.end = payload.length
     draft.author = author
     draft.mark = message.mark
+    draft.isAlwaysStored = message.isAlwaysStored === true
     draft.isAcknowledged = message.isAcknowledged === true
     return draft
   }
 
   /** The log that stores the message, unless it has to follow an earlier one elsewhere. */
   logIn(shard: Shard): LogId {
-    return this.retain ? shard.retained : shard.logFor(this.mark === undefined ? this.qos : 1)
+    if (this.retain) return shard.retained
+    return shard.logFor(this.mark === undefined && !(this.isAlwaysStored && shard.maxQos > 0) ? this.qos : 1)
   }
 
   /** Whether the record has no attribute but its QoS. */

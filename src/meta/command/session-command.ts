@@ -37,6 +37,7 @@ export interface OpenCommand {
   readonly claim: SessionClaim | undefined
   readonly memory?: MemoryOpen
   readonly queuesWills?: boolean
+  readonly seenEpoch?: number
 }
 
 export interface CloseCommand {
@@ -112,7 +113,7 @@ export interface OpenReply {
   readonly subscriptions: readonly Buffer[]
 }
 
-/** The session is in memory, and not in the epoch that the command expects. Nothing was changed. */
+/** The session is not in the epoch that the command expects. Nothing was changed. */
 export interface OutdatedOpen {
   readonly outdated: true
 }
@@ -135,8 +136,10 @@ export function openOwnSession(
   writer.flag(insteadOf !== undefined)
   if (insteadOf !== undefined) writer.text(insteadOf)
   // Optional, so that other opens stay readable for earlier releases.
-  if (request.memory !== undefined) writer.flag(request.memory.holds).uint64(request.memory.previousEpoch)
-  if (request.queuesWills === true) writer.flag(true)
+  const { memory, queuesWills = false, seenEpoch } = request
+  if (memory !== undefined || seenEpoch !== undefined) writer.flag(memory?.holds ?? false).uint64(memory?.previousEpoch ?? 0)
+  if (queuesWills || seenEpoch !== undefined) writer.flag(queuesWills)
+  if (seenEpoch !== undefined) writer.uint64(seenEpoch)
   return { type: COMMAND.openOwnSession, body: writer.take() }
 }
 
@@ -211,9 +214,10 @@ function decodeFields(type: number, key: SessionKey, reader: FieldReader): Sessi
       const open = decodeOpen(key, reader)
       const user = reader.flag() ? readUser(reader) : undefined
       const claim = { user, insteadOf: reader.flag() ? reader.text() : undefined }
-      // The two optional parts differ in length.
+      // The first two optional parts differ in length, and the third comes only after both.
       const memory = reader.remaining > 1 && { memory: { holds: reader.flag(), previousEpoch: reader.uint64() } }
-      return { ...open, claim, ...memory, ...(reader.remaining > 0 && { queuesWills: reader.flag() }) }
+      const queuesWills = reader.remaining > 0 && { queuesWills: reader.flag() }
+      return { ...open, claim, ...memory, ...queuesWills, ...(reader.remaining > 0 && { seenEpoch: reader.uint64() }) }
     }
     case COMMAND.reserveEpochs:
       return { kind: 'reserve', key, count: reader.uint32() }

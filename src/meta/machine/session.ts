@@ -230,8 +230,9 @@ function filtersOf(command: SessionCommand): readonly Buffer[] {
   return 'filters' in command ? command.filters : NONE
 }
 
-/** Whether the broker has planned the open for another state of a memory session. A client's own clean start needs no state. */
-function isOutdated({ memory, cleanStart }: OpenCommand, { holder, epoch }: StoredSession): boolean {
+/** Whether the broker has planned the open for another state of the session. A client's own clean start needs no memory state. */
+function isOutdated({ memory, cleanStart, seenEpoch }: OpenCommand, { holder, epoch }: StoredSession): boolean {
+  if (seenEpoch !== undefined && seenEpoch !== epoch) return true
   const expected = memory?.previousEpoch ?? 0
   return expected === 0 ? holder !== undefined && !cleanStart : expected !== epoch
 }

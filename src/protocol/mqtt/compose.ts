@@ -99,8 +99,14 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
   const settings = settingsOf(config())
   const { topicLevelsMax } = settings
   const sessions = new SessionRegistry()
-  const wills = new WillPublisher(scopes.deferred, producerSequences, durableLogs, meta, clock, ({ clientId }, will) =>
-    scopes.deferredPermissions.mayPublish('will', { ...will, clientId }),
+  const wills = new WillPublisher(
+    scopes.deferred,
+    producerSequences,
+    durableLogs,
+    meta,
+    clock,
+    ({ clientId }, will) => scopes.deferredPermissions.mayPublish('will', { ...will, clientId }),
+    cluster && store,
   )
   // A session's sequences outlive the session while one of its delayed messages is being published.
   const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids, () => producerSequences.forget(uids)) }
@@ -120,6 +126,7 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     security,
     handOvers: services.handOvers,
     quota: shared.quota,
+    compatibility: meta.compatibility,
     meta,
     clock,
     logger,

@@ -2,6 +2,7 @@
 // The services and settings that all MQTT connections of a node share.
 
 import type { BufferPool } from '#base/binary/buffer-pool'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -44,6 +45,7 @@ export interface MqttContext
   /** Undefined in a tenant other than `default`. */
   readonly handOvers: HandOvers | undefined
   readonly meta: MetaClient
+  readonly compatibility: Compatibility
   readonly clock: Clock
   readonly logger: Logger
   readonly random: Random

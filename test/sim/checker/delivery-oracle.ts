@@ -338,8 +338,6 @@ export class DeliveryOracle implements ClientObserver {
   #checkOrder(client: string, delivered: DeliveredMessage, tracked: Tracked): void {
     const { message, repeats, wanted } = tracked
     if (message.delaySeconds !== undefined) return
-    // Any node may publish a will message, and an unstored one is not ordered with those that other nodes have stored.
-    if (message.qos === 0 && this.#server.mayLag && this.#wills.has(message)) return
     const wasWanted = wanted.some((lifetime) => lifetime.client === client && isOwed(lifetime))
     if (repeats > 0 && (!wasWanted || this.fates.mayBeDeleted(message) || this.#lifetimes.mayBeOver(message, this.#nowMs()))) return
     // An unstored message may still be in flight from the publisher's previous node.

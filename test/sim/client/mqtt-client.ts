@@ -15,7 +15,6 @@ import type { ClientObserver, ConnectionEnd, Qos, ServerHistory, TestMessage } f
 import { ClientOutbound, type OutboundOptions } from './client-outbound.ts'
 
 export const EXPIRY_NEVER_SECONDS = 0xffffffff
-const SESSION_TAKEN_OVER = 0x8e
 
 export interface MqttClientOptions extends OutboundOptions {
   readonly id: string
@@ -92,8 +91,6 @@ export class MqttClient {
   #needsCleanStart = false
   /** Until this time, an unanswered CONNECT may still create a persistent session, even after a later CONNECT to another node. */
   #lateConnectUntilMs = 0
-  /** Until this time, an unanswered CONNECT with Clean Start may still replace the session. */
-  #lateCleanStartUntilMs = 0
   #will: Will | undefined
   #deathsSeen = 0
   #confirmedMs = 0
@@ -306,7 +303,6 @@ export class MqttClient {
         this.#unsubscribed(packet.messageId ?? 0)
         break
       case 'disconnect':
-        if (packet.reasonCode === SESSION_TAKEN_OVER && this.#world.nowMs < this.#lateCleanStartUntilMs) this.#needsCleanStart = true
         break
       default:
         this.#violated(`a server does not send ${packet.cmd}`)
@@ -475,10 +471,8 @@ export class MqttClient {
     this.#connection = undefined
     this.#state = 'offline'
     this.#requests.clear()
-    if (state === 'connecting' && this.#sessionOutlives && this.#server.mayLag) {
+    if (state === 'connecting' && this.#sessionOutlives && this.#server.mayLag)
       this.#lateConnectUntilMs = this.#world.nowMs + LATE_CONNECT_MS
-      if (this.#cleanStart) this.#lateCleanStartUntilMs = this.#lateConnectUntilMs
-    }
     if (state === 'connecting') this.#serverSession = this.#serverSessionUnanswered
     else {
       this.#confirmedMs = connection.confirmedMs

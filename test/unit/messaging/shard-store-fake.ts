@@ -168,6 +168,8 @@ export class FakeShardStore extends LocalLogs implements ShardStore {
 
   abandonAppends(): void {}
 
+  async whenDelivered(): Promise<void> {}
+
   async forget(): Promise<void> {}
 
   async unreleased(): Promise<readonly { sequence: number; log: LogId }[]> {

@@ -42,7 +42,6 @@ async function setUp(version: 4 | 5 = 5) {
     world,
     client,
     oracle,
-    server,
     step,
     /** Sends CONNECT, and resolves with its Clean Start flag. */
     async connect(cleanStart: boolean, will?: Will): Promise<boolean | undefined> {
@@ -53,8 +52,6 @@ async function setUp(version: 4 | 5 = 5) {
       const connack = generate({ cmd: 'connack', sessionPresent, returnCode: 0, reasonCode: 0 }, { protocolVersion: version })
       return step(() => latest().channel.write(connack), incarnation)
     },
-    takeOver: () =>
-      step(() => latest().channel.write(generate({ cmd: 'disconnect', reasonCode: 0x8e }, { protocolVersion: 5 })), incarnation),
     drop: () => step(() => client.drop('reset')),
   }
 }
@@ -89,23 +86,6 @@ for (const [what, cleanStart, offlineMs, startsClean] of [
     await drop()
     assert.equal(await connect(false), startsClean)
   })
-
-it('in a cluster, a session that is taken over after an unanswered clean start may have been replaced', async () => {
-  for (const cleanStart of [true, false]) {
-    const { server, connect, accept, takeOver, drop } = await setUp()
-    server.mayLag = true
-    await connect(true)
-    await accept(false)
-    await drop()
-    await connect(cleanStart)
-    await drop()
-    await connect(false)
-    await accept(!cleanStart)
-    await takeOver()
-    await drop()
-    assert.equal(await connect(false), cleanStart)
-  }
-})
 
 it('an MQTT 3.1.1 server may publish the will in spite of DISCONNECT only if a PUBLISH before it was unanswered', async () => {
   const deliverWill = async (publishes: boolean): Promise<void> => {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Handles CONNECT (MQTT 5 section 3.1): checks the packet, then opens or takes over the session in the meta service and resumes it.
 
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Access, ClientScope, LoginClient, Principal, ScopeClient } from '#broker'
 import { type ExpirySeconds, type Session, TENANT, type Will } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
@@ -26,6 +28,14 @@ export interface Accepted {
   /** The connection stops it when it ends. */
   readonly overdueWill: OverdueWill | undefined
 }
+
+interface ConnectingClient extends LoginClient {
+  /** The client has closed its side, and has sent nothing after CONNECT. */
+  readonly isSilent: boolean
+}
+
+/** A client may have moved to another node while its session was being read for this long. */
+const SLOW_READ_MS = 1_000
 
 /** Random bytes in a server-assigned client id. */
 const CLIENT_ID_RANDOM_BYTES = 12
@@ -140,18 +150,34 @@ export async function openSession(
   packet: ConnectPacket,
   scope: ClientScope,
   listener: string,
-  client: LoginClient,
+  client: ConnectingClient,
 ): Promise<Accepted | number | 'left'> {
-  const { meta, quota } = context
-  const stored = await meta.sessionRecord({ tenant: TENANT, clientId: scope.principal.clientId })
-  if (client.hasLeft) return 'left'
-  const reservation = stored === undefined && quota !== undefined ? await quota.reserve('sessions') : undefined
-  if (quota !== undefined && reservation?.count === 0) return refuseForQuota(context, scope.principal, quota.refuse('sessions'))
-  try {
-    return (await openOver(stored, context, link, packet, scope, listener, client)) ?? REASON.clientIdentifierNotValid
-  } finally {
-    reservation?.release()
+  const { meta, quota, clock } = context
+  const sinceMs = clock.monotonic()
+  for (let isOvertaken = false; ; isOvertaken = true) {
+    const stored = await meta.sessionRecord({ tenant: TENANT, clientId: scope.principal.clientId })
+    if (client.hasLeft) return 'left'
+    if (context.membership !== undefined && stored !== undefined) {
+      // The client may have given up on this node, and opened that session through another (D-3924).
+      const isSlow = clock.monotonic() - sinceMs >= SLOW_READ_MS
+      const endsSession = stored.expirySeconds > 0 && (packet.cleanStart || packet.sessionExpirySeconds === 0)
+      if (endsSession ? isOvertaken || isSlow || client.isSilent : isOvertaken && isSlow) return refuseAsLate(context, scope.principal)
+    }
+    const reservation = stored === undefined && quota !== undefined ? await quota.reserve('sessions') : undefined
+    if (quota !== undefined && reservation?.count === 0) return refuseForQuota(context, scope.principal, quota.refuse('sessions'))
+    try {
+      return (await openOver(stored, context, link, packet, scope, listener, client)) ?? REASON.clientIdentifierNotValid
+    } catch (error) {
+      if (!isPlatformError(error, ERROR_CODES.conflict) || stored?.holder !== undefined) throw error
+    } finally {
+      reservation?.release()
+    }
   }
+}
+
+function refuseAsLate({ refusals }: MqttContext, principal: Principal): number {
+  refusals.refused(principal, 'a client is refused: a later connection may have opened its session', { user: principal.userName })
+  return REASON.serverUnavailable
 }
 
 /** Returns undefined if the stored session belongs to another user. */
@@ -188,6 +214,7 @@ async function openOver(
     expirySeconds,
     will,
     queuesWills: true,
+    ...(context.membership !== undefined && context.compatibility.allows('conditionalOpen') && { seenEpoch: stored?.epoch ?? 0 }),
     nowMs,
     // A quota counts the stored sessions, and only those get a disconnect event after a crash.
     isFirst:

@@ -145,6 +145,10 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     return (!login.isProbe && this.#reader.keptBytes === 0) || this.#context.clock.monotonic() - login.sinceMs >= SLOW_LOGIN_MS
   }
 
+  get isSilent(): boolean {
+    return this.#isInputOver && this.#reader.keptBytes === 0
+  }
+
   get cannotRetry(): boolean {
     if (!this.#isInputOver || this.#login === undefined) return false
     this.#login.hasPublished ??= countPackets(PACKET.publish, this.unread) > 0

@@ -116,6 +116,7 @@ export class OfflineSessions {
   async leave(session: Session, keepWill: boolean): Promise<boolean> {
     const leaving: Disconnect = { session, keepWill, nowMs: this.#meta.duties.clock.now() }
     try {
+      if (keepWill && this.#cluster !== undefined) await this.#publishUnstoredWill(session)
       const closed = await this.#storeClose(leaving)
       if (closed === undefined) return false
       const due = closed.pendingWill?.will ?? (willDueMs(closed) === IMMEDIATELY ? closed.will : undefined)
@@ -125,6 +126,17 @@ export class OfflineSessions {
       this.#closeLater(leaving)
       throw error
     }
+  }
+
+  /**
+   * The will message of a memory topic leaves its session before it is published. So it is published while the session is still open,
+   * and a takeover waits for this node.
+   */
+  async #publishUnstoredWill(session: Session): Promise<void> {
+    const { will, expirySeconds, epoch } = session
+    if (will === undefined || (will.delaySeconds > 0 && expirySeconds > 0) || this.#wills.isDurable(will)) return
+    const stored = await this.#meta.sessionRecord(session)
+    if (stored?.epoch === epoch && stored.pendingWill === undefined) await this.waitBriefly(will, this.#publishWill(session, will))
   }
 
   /**

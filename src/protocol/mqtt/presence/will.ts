@@ -2,6 +2,9 @@
 // Publishes each will message once. For a durable log it is appended with a sequence number, then removed from the session, and then
 // the sequence is released; after a crash in between, the repeated append is deduplicated. An in-memory log cannot deduplicate across
 // a crash, so there the message is removed first, and is delivered at most once.
+//
+// In a cluster, a will message takes the durable log even at QoS 0, and stays in its session until every node has delivered it. The
+// client's next CONNACK waits for that, so its new messages cannot overtake the will message (D-3921).
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -22,6 +25,8 @@ export class WillPublisher {
   readonly #meta: Pick<MetaClient, 'takeWill'>
   readonly #clock: Clock
   readonly #mayFire: WillPermission
+  /** Undefined on a standalone node. */
+  readonly #cluster: Pick<ShardStore, 'whenDelivered'> | undefined
 
   constructor(
     scope: Pick<ClientScope, 'target' | 'submit' | 'obstacleTo'>,
@@ -30,7 +35,9 @@ export class WillPublisher {
     meta: Pick<MetaClient, 'takeWill'>,
     clock: Clock,
     mayFire: WillPermission,
+    cluster?: Pick<ShardStore, 'whenDelivered'>,
   ) {
+    this.#cluster = cluster
     this.#scope = scope
     this.#store = store
     this.#durableLogs = durableLogs
@@ -44,17 +51,17 @@ export class WillPublisher {
     const obstacle = this.#scope.obstacleTo(will.topic)
     if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.notReady, `the will on '${will.topic}' waits: ${obstacle}`)
     if (!(await this.#mayFire(session, will))) await this.#take(session)
-    else if (this.#isDurable(this.logOf(will))) {
-      const log = await this.#append(session, will)
+    else if (this.isDurable(will)) {
+      const log = await this.#deliver(session, will)
       if (await this.#take(session)) await this.#release(session, log)
     } else if (await this.#take(session)) {
-      await this.#release(session, await this.#append(session, will))
+      await this.#release(session, await this.#deliver(session, will))
     }
   }
 
   logOf({ topic, qos, retain }: Will): LogId {
     const shard = this.#scope.target(topic)
-    return retain ? shard.retained : shard.logFor(Math.min(qos, shard.maxQos))
+    return retain ? shard.retained : shard.logFor(Math.min(this.#cluster === undefined ? qos : 1, shard.maxQos))
   }
 
   /** Returns false if it was already removed. */
@@ -66,12 +73,19 @@ export class WillPublisher {
     return this.#store.release(session.uid, sequenceOf(session), log)
   }
 
-  #isDurable(log: LogId): boolean {
+  isDurable(will: Will): boolean {
+    const log = this.logOf(will)
     // A log that is still being created has no description yet, but is always durable.
     return log >= PROVISIONAL_LOGS || this.#durableLogs.has(log)
   }
 
   /** Resolves with the log that stores the message. */
+  async #deliver(session: Session, will: Will): Promise<LogId> {
+    const log = await this.#append(session, will)
+    await this.#cluster?.whenDelivered(will.topic, log >= PROVISIONAL_LOGS ? this.logOf(will) : log)
+    return log
+  }
+
   #append(session: Session, will: Will): Promise<LogId> {
     const { topic, qos, retain, headers, payload, messageExpirySeconds } = will
     const expiryMs = messageExpirySeconds === undefined ? 0 : this.#clock.realtime() + messageExpirySeconds * 1000
@@ -83,7 +97,7 @@ export class WillPublisher {
       }
       const author = { clientId: session.clientId, address: '', ...will.author }
       const message = { topic, qos, retain, publisher: session.uid, expiryMs, sequence: sequenceOf(session), headers, payload, author }
-      const log = this.#scope.submit({ ...message, qosFloor: 0 }, { published }, 0)
+      const log = this.#scope.submit({ ...message, qosFloor: 0, isAlwaysStored: this.#cluster !== undefined }, { published }, 0)
     })
   }
 }

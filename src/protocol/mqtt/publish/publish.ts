@@ -32,6 +32,8 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
     const answer = answerVerdict(session, publish, verdict)
     if (answer !== undefined) return answer
   }
+  // The will messages of a cluster are stored, so this one shares their log. The sender is not refused for that.
+  if (draft.willEpoch !== 0) draft.isAlwaysStored = session.record.will?.topic === destination.shard.topic
   if (verdict !== 'dead-letter') context.metrics.messagesReceived.add(qos, draft.end - draft.start)
   if (qos > 0 || destination.delaySeconds > 0) return store(session, publish, destination, draft)
   session.scope.publish(destination.shard, draft, undefined, -1)
@@ -72,6 +74,7 @@ function draftOf(session: SessionCore, publish: PublishView, destination: Destin
   draft.expiryMs = messageExpirySeconds < 0 ? 0 : clock.realtime() + messageExpirySeconds * 1000
   draft.sequence = qos === 2 ? publish.packetId : -1
   draft.willEpoch = willEpochOf(session, destination)
+  draft.isAlwaysStored = false
   draft.headers = publish.headers
   // The messages of a chunk share their buffer, and storing it costs a write barrier.
   if (draft.bytes !== publish.bytes) draft.bytes = publish.bytes

@@ -64,8 +64,13 @@ async function setUp() {
     source = listener
     return up
   }
-  const sender = new Forwarding({ clock, metrics: METRICS, counterStart: 0 }, {} as RpcClient, new Logs())
-  const receiver = new Forwarding({ clock, metrics: METRICS, counterStart: 0 }, { duplex } as RpcClient, logs)
+  const sender = new Forwarding({ clock, metrics: METRICS, counterStart: 0 }, {} as RpcClient, new Logs(), async () => {})
+  const receiver = new Forwarding(
+    { clock, metrics: METRICS, counterStart: 0 },
+    { duplex } as RpcClient,
+    logs,
+    () => new Promise<void>((done) => logs.steps.push(done)),
+  )
   const target = sender.serve(down, { nodeId: 2, bootEpoch: 1 })
   const delivered: string[] = []
   logs.onCommitted = (batch) => {
@@ -97,6 +102,25 @@ async function setUp() {
   await carry()
   return { clock, sender, receiver, target, down, logs, delivered, carry, settle, follow }
 }
+
+test('a will message waits until the peers with subscribers have caught up with its log, but not for a silent one', async () => {
+  const { clock, sender, logs, carry, settle } = await setUp()
+  const done: string[] = []
+  const ask = (name: string, topic = 't/a'): void => void sender.whenDelivered(DEFAULT_TENANT, topic, 2).then(() => done.push(name))
+  ask('wanted')
+  ask('unwanted', 'other')
+  await carry()
+  assert.deepEqual(done, ['unwanted'])
+  logs.commit()
+  await settle()
+  await carry()
+  assert.deepEqual(done, ['unwanted', 'wanted'])
+  ask('unanswered')
+  clock.advance(1_000)
+  ask('behind it')
+  await settle()
+  assert.equal(done.length, 4)
+})
 
 test('a stored batch waits until the peer has committed earlier forwarded messages, even behind a full stream', async () => {
   const { sender, target, down, logs, delivered, carry, follow } = await setUp()

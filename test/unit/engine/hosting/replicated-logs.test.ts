@@ -62,6 +62,7 @@ const startNode = (
       boot: 1,
       isMetaOnly: () => false,
       isShuttingDown: () => false,
+      compatibility: { allows: () => true },
       isInZone: undefined,
       backfillRate: () => 32 * 1024 * 1024,
       incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },

@@ -122,6 +122,8 @@ export class ModelShardStore extends LocalLogs implements ShardStore {
 
   abandonAppends(): void {}
 
+  async whenDelivered(): Promise<void> {}
+
   async forget(publishers: readonly number[]): Promise<void> {
     for (const known of this.#unreleased) if (publishers.includes(Number(known.split('/')[0]))) this.#unreleased.delete(known)
   }

@@ -13,6 +13,19 @@ import { A, B, client, createMetaNode, cursor, NOW_MS, opening, subscription, wi
 const FENCED = { kind: 'fenced' }
 const DONE = { kind: 'done' }
 
+it('an open changes nothing if the session is no longer in the epoch that its broker has seen', async () => {
+  const meta = (await createMetaNode()).service.defaultTenant
+  const open = async (fields: Parameters<typeof opening>[1]) => {
+    const opened = await meta.openOwnSession(opening('c', fields), { user: undefined, insteadOf: undefined })
+    assert.ok('session' in opened)
+    return opened.session
+  }
+  const first = await open({ seenEpoch: 0 })
+  const moved = await open({ owner: B, seenEpoch: first.epoch, queuesWills: true })
+  for (const seenEpoch of [0, first.epoch]) await assert.rejects(open({ cleanStart: true, seenEpoch }), { code: ERROR_CODES.conflict })
+  assert.deepEqual(await meta.sessionRecord(client('c')), moved)
+})
+
 describe('opening a memory session', () => {
   const ANONYMOUS = { user: undefined, insteadOf: undefined }
   const CONFLICT = { code: ERROR_CODES.conflict }
