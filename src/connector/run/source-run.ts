@@ -2,7 +2,6 @@
 // A source connector running on this node: keeps the source connected and publishes the messages it receives.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { NOT_RETAINED } from '#broker'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { Ingest } from '#contract/http/ingest'
@@ -304,8 +303,8 @@ export class SourceRun implements Run {
 /** The error of a permanent rejection; otherwise undefined. */
 function refusalOf(outcome: AppendOutcome): PlatformError | undefined {
   if (outcome.kind !== 'rejected' || TRANSIENT_REASONS.includes(outcome.reason)) return undefined
-  if (outcome === NOT_RETAINED)
-    return new PlatformError(ERROR_CODES.quotaExceeded, 'a message was not stored: a limit on retained messages is reached')
+  if (outcome.reason === 'limit')
+    return new PlatformError(ERROR_CODES.quotaExceeded, 'a message was not stored: a limit on retained messages or logs is reached')
   const reason = outcome.reason === 'invalid' ? outcome.problem : outcome.reason
   return new PlatformError(ERROR_CODES.invalid, `a message was not stored: ${reason}`)
 }

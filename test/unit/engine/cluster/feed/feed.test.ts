@@ -71,6 +71,8 @@ function connectTo(service: () => RpcService, feed: Pipe): RpcClient {
 const LARGE_DISKS = { isFull: () => false, diskPressureOf: () => undefined }
 const UNCHANGING_DIRECTORY = { addLog: async () => {}, removeLog: async () => {}, upToDate: async () => {} }
 
+const RUNNING_NODE = { isMetaOnly: () => false, isShuttingDown: () => false, compatibility: { allows: () => true } }
+
 async function setUp(tailBytes = 1 << 20) {
   const clock = new ManualClock()
   const feed = new Pipe()
@@ -81,9 +83,7 @@ async function setUp(tailBytes = 1 << 20) {
   const clusterOf = (node: number): EngineClusterOptions => ({
     node,
     boot: 1,
-    isMetaOnly: () => false,
-    isShuttingDown: () => false,
-    compatibility: { allows: () => true },
+    ...RUNNING_NODE,
     isInZone: undefined,
     backfillRate: () => 32 * 1024 * 1024,
     incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },

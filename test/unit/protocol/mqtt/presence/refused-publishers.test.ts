@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RefusedPublishers } from '../../../../../src/protocol/mqtt/publish/refused-publishers.ts'
+import { RefusedPublishers } from '../../../../../src/protocol/mqtt/presence/refused-publishers.ts'
 
 test('repeated closes are delayed up to 30 s, and forgotten with their alarm a minute after the last', () => {
   let nowMs = 0
