@@ -34,13 +34,14 @@ const COMPACTION_BYTES_MAX = 1024 * MIB
 const HEADROOM_FACTOR = 1.2
 /**
  * Escalating purge levels. Wanted records are relocated out of a file if they make up at most `movedFraction`; the last level drops the
- * rest. The first two treat long-lived topics as wanted.
+ * rest, and beside a refused backlog also those that were relocated. The first two treat long-lived topics as wanted.
  */
 const EFFORT = Object.freeze({
   light: { movedFraction: 1 / 4, movesOwed: false, dropsWanted: false, sparesLongLived: true },
   isolating: { movedFraction: 1 / 4, movesOwed: true, dropsWanted: false, sparesLongLived: true },
   hard: { movedFraction: 3 / 4, movesOwed: true, dropsWanted: false },
   last: { movedFraction: 3 / 4, movesOwed: true, dropsWanted: true },
+  besideBacklog: { movedFraction: 3 / 4, movesOwed: true, dropsWanted: true, movedBytesMax: 0 },
 })
 type Effort = (typeof EFFORT)[keyof typeof EFFORT]
 /** Limits on the relocated bytes that are only wanted: per log, and as a fraction of the disk for all logs. */
@@ -102,7 +103,7 @@ export interface PurgeGroup {
 export interface DiskSpaceDeps {
   readonly clock: Clock
   readonly logger: Logger
-  readonly unread: () => Pick<UnreadMonitor, 'outlook' | 'assess' | 'hasten' | 'takeCompactable'>
+  readonly unread: () => Pick<UnreadMonitor, 'outlook' | 'assess' | 'hasten' | 'takeCompactable' | 'refused'>
   readonly tenantOf: (log: LogId) => TenantId | undefined
   /** Runs work under the maintenance lock. */
   readonly runExclusive: <Result>(work: () => Promise<Result>) => Promise<Result>
@@ -314,7 +315,7 @@ export class SpaceReclaimer {
     await unread().assess()
     const isFreed = await runExclusive(async () => {
       await this.#options.reclaimLog()
-      for (const log of unread().takeCompactable()) await compact(log)
+      for (const log of unread().takeCompactable(this.#isAtFloor)) await compact(log)
       return await this.#purgeRead([EFFORT.light, EFFORT.isolating])
     })
     // An old survey overstates what is needed, so it justifies only the light levels.
@@ -360,19 +361,30 @@ export class SpaceReclaimer {
     const { droppableBytes, causedBytes } = this.#attribute(missing)
     if (missing <= 0 || missing > droppableBytes - owedBytes) return
     const exhausted = new Set<PurgeGroup>()
+    const [effort, budget] = this.#hasRefusedBacklog ? [EFFORT.besideBacklog, missing] : [EFFORT.last, causedBytes]
     // The budget exceeds the shortfall because messages keep arriving, and is finite because other programs may take the space.
-    for (let left = causedBytes * DROP_FACTOR_MAX; left > 0 && !this.#stopping && (await this.#shortfall()) > 0; ) {
+    for (let left = budget * DROP_FACTOR_MAX; left > 0 && !this.#stopping && (await this.#shortfall()) > 0; ) {
       const excess = this.#deps.excessBytes()
       const over = await byAge(this.#droppableGroups().filter((group) => this.#excessOf(group, excess) > 0 && !exhausted.has(group)))
       // The oldest group of the tenant with the largest excess.
       const most = over.reduce((bytes, group) => Math.max(bytes, this.#excessOf(group, excess)), 0)
       const oldest = over.find((group) => this.#excessOf(group, excess) === most)
       if (oldest === undefined) return
-      const bytes = await this.#purge(oldest, EFFORT.last, { wanted: left, excess: most })
+      const bytes = await this.#purge(oldest, effort, { wanted: left, excess: most })
       if (bytes === 0) exhausted.add(oldest)
       else this.#stalledSinceMs = undefined
       left -= bytes
     }
+  }
+
+  /** The room that a refused backlog has left to other publishers includes all wanted and deleted records, so these must really go. */
+  get #hasRefusedBacklog(): boolean {
+    return this.#deps.unread().refused.some(({ isPartitioned }) => !isPartitioned)
+  }
+
+  /** Whether those other publishers are paused, or about to be. */
+  get #isAtFloor(): boolean {
+    return this.#hasRefusedBacklog && this.#freeBytes < (this.#deps.unread().outlook?.floorBytes ?? 0) + backlogBytesMin(this.#sizeBytes)
   }
 
   #tenantOf({ purgers }: PurgeGroup): TenantId | undefined {
@@ -459,8 +471,9 @@ export class SpaceReclaimer {
   ): Promise<number> {
     const purgeThrough = async (log: LogId, through: number): Promise<void> =>
       this.#reportLoss((await group.purgers.get(log)?.run({ ...this.#goalOf(log), through, bytes: ALL, ...effort }))?.lost ?? 0)
-    // A log whose relocated records were released need not pin a file.
-    for (const log of group.purgers.keys()) if (this.#goalOf(log).findings?.released.length) await purgeThrough(log, 0)
+    // A log whose relocated records were released, or must go, need not pin a file.
+    for (const log of group.purgers.keys())
+      if ('movedBytesMax' in effort || this.#goalOf(log).findings?.released.length) await purgeThrough(log, 0)
     let freed = 0
     for (let missing = await this.#shortfall(); missing > 0 && !this.#stopping; missing = await this.#shortfall()) {
       if (segments.pressure().holders.length === 0) await segments.beginFile?.()

@@ -174,10 +174,11 @@ export class UnreadMonitor {
   }
 
   /** The segment logs whose deleted records take enough of the key-value store for a compaction, which the caller then runs. */
-  takeCompactable(): readonly LogId[] {
+  takeCompactable(isUrgent: boolean): readonly LogId[] {
     const { garbage } = this.#sample
     const bytes = [...garbage.values()].reduce((sum, one) => sum + one, 0)
-    if (bytes < Math.max(backlogBytesMin(this.#sizeBytes), this.#deps.tableBytes() * COMPACTED_FRACTION)) return []
+    const bytesMin = backlogBytesMin(this.#sizeBytes)
+    if (bytes < (isUrgent ? bytesMin / 4 : Math.max(bytesMin, this.#deps.tableBytes() * COMPACTED_FRACTION))) return []
     const logs = [...garbage.keys()]
     garbage.clear()
     return logs

@@ -2,6 +2,7 @@
 // Which kinds of data may displace the messages of topics with unread = "delete", on a modelled disk whose logs consist of files of one unit each.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { RefusedFilter } from '#contract/client/cluster/disk-pressure'
 import { SpaceReclaimer } from '../../../../src/engine/maintenance/space-reclaimer.ts'
 import { SILENT } from '../../protocol/kafka/topic/topic-nodes.ts'
 import { ManualClock, settled } from '../engine-node.ts'
@@ -18,6 +19,7 @@ class Node {
   readonly used: Record<Kind, number> = { topic: 0, compacted: 0, queue: 0, metadata: 0 }
   dropped = 0
   isQuorumShort = true
+  refused: readonly RefusedFilter[] = []
   reclaimer = this.#start()
 
   async restart(): Promise<void> {
@@ -52,7 +54,13 @@ class Node {
         clock,
         logger: SILENT,
         runExclusive: (work) => work(),
-        unread: () => ({ outlook: undefined, assess: async () => {}, hasten: async () => true, takeCompactable: () => [] }),
+        unread: () => ({
+          outlook: undefined,
+          assess: async () => {},
+          hasten: async () => true,
+          takeCompactable: () => [],
+          refused: this.refused,
+        }),
         tenantOf: () => 0,
         excessBytes: () => undefined,
         tableBytes: () => used.metadata * UNIT,
@@ -105,6 +113,15 @@ for (const kind of ['compacted', 'metadata'] as const)
     await node.write(20, kind, 'topic')
     assert.deepEqual([node.used.topic, node.dropped, node.isPaused], [150, 0, true])
   })
+
+test('beside a refused backlog, such messages go whatever has caused the shortage, since they were counted as room', async () => {
+  const node = new Node()
+  await node.write(150, 'topic')
+  await node.write(300, 'compacted')
+  node.refused = [{ tenant: 0, filter: 'owed/#', isPartitioned: false }]
+  await node.write(5)
+  assert.deepEqual([node.used.topic + node.used.compacted, node.isPaused], [240, false])
+})
 
 test('topics that fill the disk keep flowing beside other data and across restarts, and a queue cannot squeeze them', async () => {
   const node = new Node()
