@@ -215,7 +215,8 @@ export class RetentionPlan implements RetentionRound {
     const [resolver, { topic }] = [this.#resolver, limits]
     if (resolver === undefined) return
     const size = resolver.localSize(topic, 'independent')
-    Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), size), { hasOwnSize: size.source.kind !== 'default' })
+    const hasOwnSize = resolver.unreadSize(topic, 'independent').value <= size.value
+    Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), size), { hasOwnSize })
   }
 }
 
