@@ -127,6 +127,7 @@ export class HoldSurvey implements RetentionHolds {
   }
 
   owedOffset(topic: string, index: number): number {
+    if (this.#expected.matches(topic)) return 0
     return Math.min(...this.#sets.map(({ offsets }) => offsets.get(topic)?.get(index) ?? NOT_HELD))
   }
 
