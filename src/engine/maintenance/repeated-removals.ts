@@ -15,12 +15,17 @@ export interface RemovalDeps {
   readonly compact: () => Promise<void>
 }
 
+/** A tenant that has not asked for its pass this long after the last one is suspended, or cannot start. */
+const COPY_DELAY_MS_MAX = 60_000
+
 export class RepeatedRemovals {
   readonly #deps: RemovalDeps
   readonly #done = new Set<TenantId>()
   readonly #gates = new Map<TenantId, { readonly opened: Promise<void>; readonly open: () => void }>()
   /** Undefined unless removals are to be repeated. */
   #pointMs: number | undefined
+  /** Monotonic. Infinity before the end of the first pass, and during later ones. */
+  #idleSinceMs = Number.POSITIVE_INFINITY
   #running: Promise<void> = Promise.resolve()
   /** The pass that has not begun yet. Tenants that start together share it. */
   #next: Promise<void> | undefined
@@ -48,6 +53,11 @@ export class RepeatedRemovals {
     return gate.opened
   }
 
+  /** Whether a new replica must wait, because it would copy removed records and serve them. */
+  delaysCopyOf(log: LogId): boolean {
+    return this.pendingFor(log) !== undefined && this.#deps.clock.monotonic() < this.#idleSinceMs + COPY_DELAY_MS_MAX
+  }
+
   /** Call once the engine has the tenant's settings and can ask its readers. Resolves with whether this has completed the last tenant. */
   async repeat(tenant: TenantId): Promise<boolean> {
     const pointMs = this.#pointMs
@@ -69,8 +79,10 @@ export class RepeatedRemovals {
 
   async #pass(pointMs: number): Promise<void> {
     const { clock, settleRetained, retain, compact } = this.#deps
+    this.#idleSinceMs = Number.POSITIVE_INFINITY
     await settleRetained()
     await retain(Math.min(pointMs, expiryTime(clock)))
     await compact()
+    this.#idleSinceMs = clock.monotonic()
   }
 }

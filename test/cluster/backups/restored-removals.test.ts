@@ -4,9 +4,12 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { stringify } from 'smol-toml'
+import { ConnectorApi } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { runKcat } from '../kafka/kcat.ts'
 import { temporaryDirectory } from '../server-process.ts'
+import { publishAll, readStored } from '../transform/transform-fixture.ts'
+import { Deployment } from './deployment.ts'
 import { directoryArchive, numbered, Site } from './site.ts'
 
 const TENANTS = ['default', 'acme']
@@ -50,4 +53,24 @@ test('a restored point has repeated its removals before it serves', { timeout: 6
       assert.deepEqual(await site.stored('kept/a'), numbered('kept'))
       await until(() => !existsSync(`${site.directory}/removals-pending`))
     })
+})
+
+test('no replica of a trial copy in split roles has the history that the default limits had removed', {
+  timeout: 600_000,
+}, async (context) => {
+  const archive = [directoryArchive('vault', temporaryDirectory(context))]
+  const tables = `engine.retention.max_age = "1s"\n${stringify({ archive, backup: { archive: 'vault', interval: '1d' } })}`
+  const cluster = await Deployment.start(context, 'split', tables)
+  const storedAt = async (node: number): Promise<number> =>
+    (await readStored(await eventually(() => ConnectorApi.login(cluster.process(node).httpPort)), 'history/#')).length
+  await cluster.writePoint()
+  await publishAll(
+    cluster.process().port,
+    numbered('history').map((payload, at) => [`history/${at}`, payload]),
+  )
+  for (const node of [3, 4]) await eventually(async () => assert.equal(await storedAt(node), 0))
+  await cluster.writePoint()
+  await cluster.destroy()
+  await cluster.restoreAndStart('--trial')
+  for (const node of [3, 4, 5]) assert.equal(await storedAt(node), 0, `node ${node}`)
 })
