@@ -8,6 +8,8 @@ import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 
 interface AgreedKey {
   readonly path: string
+  /** The name of its votes and agreed value. It changes with the default, so that releases with different defaults do not disagree. */
+  readonly storedName?: string
   /** Whether a node with this configuration has a vote. Other nodes follow. */
   readonly isVoter: (config: Config) => boolean
 }
@@ -28,6 +30,8 @@ export interface ListKey extends AgreedKey {
   /** Returns the part of the list that must be equal, as JSON values. */
   readonly read: (config: Config) => readonly object[]
 }
+
+export const storedNameOf = ({ path, storedName }: AgreedKey): string => storedName ?? path
 
 const NAMES: ReadonlyMap<string, readonly string[]> = new Map(
   [...keysOf(SCHEMA), ...tablesOf(SCHEMA)].map(({ path, names }) => [path, names]),
@@ -98,7 +102,7 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('mqtt_offline_message.store_qos0', isBroker, [false, true]),
   limit('mqtt_offline_message.max_age', isBroker),
   limit('mqtt_offline_message.max_messages', isBroker),
-  limit('kafka.offsets_retention', servesKafka),
+  { ...limit('kafka.offsets_retention', servesKafka), storedName: 'kafka.offsets_retention@13' },
   limit('kafka.transactional_id_expiry', servesKafka),
   limit('rocketmq.transaction_timeout', servesRocketmq),
 ]

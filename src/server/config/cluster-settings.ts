@@ -12,7 +12,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import { KV_LIMITS } from '#contract/client/kv-client'
-import { AGREED_KEYS, isEngine, type LimitKey, type ListKey, TOPICS } from './agreed-keys.ts'
+import { AGREED_KEYS, isEngine, type LimitKey, type ListKey, storedNameOf, TOPICS } from './agreed-keys.ts'
 import { decide, nextVote, type Poll, unanimousValue, type Vote } from './agreement.ts'
 import { ConfigFollowers } from './config-followers.ts'
 import { type EffectiveSettings, effectiveSettings, type KeyState } from './effective-settings.ts'
@@ -158,7 +158,7 @@ export class ClusterSettings implements Component {
     const undrained = members.filter((node) => !drained.includes(node))
     const hasAllEngines = this.#view.engines().length > 0 && this.#silentEngines().length === 0
     this.#states = [...this.#ownVotes].map(([key, configured]) => {
-      const { value: agreed, rows } = this.#agreed.entries.get(key.path) ?? {}
+      const { value: agreed, rows } = this.#agreed.entries.get(storedNameOf(key)) ?? {}
       const storedVote = (node: NodeId): Vote | undefined => voteIn(this.#ballots.entries.get(String(node)), key)
       const own = nextVote(storedVote(self), configured, agreed)
       const votesOf = (nodes: readonly NodeId[]): readonly Vote[] =>
@@ -208,7 +208,7 @@ export class ClusterSettings implements Component {
 
   async #vote(): Promise<void> {
     const name = String(this.#own.nodeId)
-    const ballot = Object.fromEntries(this.#states.filter(({ key }) => this.#isVoter(key)).map(({ key, own }) => [key.path, own]))
+    const ballot = Object.fromEntries(this.#states.filter(({ key }) => this.#isVoter(key)).map(({ key, own }) => [storedNameOf(key), own]))
     if (!isSame(ballot, this.#ballots.entries.get(name) ?? {})) await this.#ballots.put(name, ballot)
   }
 
@@ -219,8 +219,9 @@ export class ClusterSettings implements Component {
       return value !== poll.agreed && value === own.value && this.#isVoter(key)
     })
     if (decided.length === 0) return
-    const revisions = new Map(decided.map(({ key: { path } }) => [path, this.#agreed.revisionOf(path)]))
-    if (!(await this.#agreed.commitIf(revisions, new Map(decided.map((state) => [state.key.path, this.#entryOf(state)]))))) return
+    const entries = new Map(decided.map((state) => [storedNameOf(state.key), this.#entryOf(state)]))
+    const revisions = new Map([...entries.keys()].map((name) => [name, this.#agreed.revisionOf(name)]))
+    if (!(await this.#agreed.commitIf(revisions, entries))) return
     for (const { key, poll } of decided)
       if (poll.agreed !== undefined) this.#logger.log('info', 'the cluster agreed on a new value', { key: key.path })
   }
@@ -250,7 +251,7 @@ export class ClusterSettings implements Component {
 /** An engine whose version lacks a key acts on its default, and so votes for that. */
 function voteIn(ballot: Ballot | undefined, key: LimitKey | ListKey): Vote | undefined {
   const isImplied = key.kind === 'limit' && key.isVoter === isEngine && ballot?.[TOPICS.path] !== undefined
-  return ballot?.[key.path] ?? (isImplied ? { value: String(key.default), origin: 'default' } : undefined)
+  return ballot?.[storedNameOf(key)] ?? (isImplied ? { value: String(key.default), origin: 'default' } : undefined)
 }
 
 const isObject = (value: unknown): value is Readonly<Record<string, unknown>> => typeof value === 'object' && value !== null

@@ -188,7 +188,7 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     text: 'Heartbeat interval for members with group.protocol=consumer, capped at a third of the session timeout.',
   }),
   offsetsRetention: duration({
-    default: '7d',
+    default: '3650d',
     min: '1m',
     max: '3650d',
     reload: true,

@@ -269,10 +269,19 @@ describe('committed offsets', () => {
     assert.deepEqual([await committed(one), await world.storedKeys()], [-1, [1, 1]])
   })
 
-  it('expire seven days after the last member has left, or when no member reads their topic', async () => {
+  it('outlast a year without members by default', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    await commit(one, 5)
+    world.clock.realtime = () => world.clock.nowMs + 365 * DAY_MS
+    await world.pass(120_000)
+    assert.equal(await committed(one), 5)
+  })
+
+  it('expire kafka.offsets_retention after the last member has left, or when no member reads their topic', async () => {
     const world = await GroupWorld.create()
     world.topics.create('unread', 1)
-    const one = await world.node(1, ['kafka.consumer_session_timeout=1h'])
+    const one = await world.node(1, ['kafka.consumer_session_timeout=1h', 'kafka.offsets_retention=7d'])
     const sender = { ...OUTSIDER, memberId: 'm', generation: (await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).epoch }
     for (const name of ['t', 'unread']) await commit(one, 5, sender, name)
     let daysMs = 0
