@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster drops unread messages for lack of space only if most replicas lack it.
+// With `unread = "delete"`, a cluster drops unread messages for lack of space only if most replicas lack it.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MetaCluster } from '../meta-cluster.ts'
@@ -14,7 +14,7 @@ test('one small disk drops nothing, and two drop the oldest messages', { timeout
   const [second, third] = [SmallDisk.mount(context, 512), SmallDisk.mount(context, 96)]
   if (second === undefined || third === undefined) return context.skip('mounting a file system needs root')
   const cluster = await MetaCluster.start(context, {
-    settings: ['roles=meta,broker,engine', 'engine.stripes=1', 'engine.segment_bytes=4MiB'],
+    settings: ['roles=meta,broker,engine', 'engine.stripes=1', 'engine.segment_bytes=4MiB', 'engine.retention.unread=delete'],
     settingsOf: (id) => (id === 1 ? [] : [`data_path=${(id === 2 ? second : third).directory}`]),
   })
   const { port } = cluster.process(1)
