@@ -14,7 +14,7 @@ export interface RecordedHolds {
   /** The holds of readers that are not durable. */
   readonly needed: FilterHold[]
   readonly neededRecords: RecordedHolds['owedRecords']
-  /** Of each cached part. */
+  /** The inputs of each cached part. */
   readonly inputs: (readonly unknown[])[]
 }
 

@@ -18,7 +18,7 @@ export interface AddedKey {
   readonly source: Source
 }
 
-/** Those that are set, even to their default. */
+/** The added keys that are set, even to their default. */
 export const addedKeysIn = (settings: ReadonlyMap<string, Setting>): readonly AddedKey[] =>
   Object.entries(ADDED_KEYS).flatMap(([path, feature]) => {
     const [key = path, addedValue] = path.split(' = ')

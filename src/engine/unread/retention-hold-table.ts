@@ -15,7 +15,7 @@ export const NOT_HELD = Number.POSITIVE_INFINITY
 const CACHED_MAX = 65_536
 /** Further filters go into the sketch. */
 export const EXACT_FILTERS_MAX = 20_000
-/** Of the readers that share a filter, those that are furthest behind are named. */
+/** How many of the readers that share a filter are named, starting with the one furthest behind. */
 const NAMED_READERS_MAX = 8
 
 type Positions = ReadonlyMap<LogId, Position>

@@ -98,11 +98,11 @@ export class UnreadRuns {
   /** The latest expiry time in a run; 0 if a record has none. */
   async expiryOf(chunk: Chunk, id: number): Promise<number> {
     let latestMs = 0
-    const lasting = await this.#withRecord(chunk, [id], ({ expiryMs }) => {
+    const unlimited = await this.#withRecord(chunk, [id], ({ expiryMs }) => {
       latestMs = Math.max(latestMs, expiryMs)
       return expiryMs === 0
     })
-    return lasting.length > 0 ? 0 : latestMs
+    return unlimited.length > 0 ? 0 : latestMs
   }
 
   #owedFrom(holds: RetentionHolds, topic: string, ageMs: number): Position {
