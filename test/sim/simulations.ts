@@ -37,6 +37,7 @@ export const SIMULATIONS = {
   partitions: { share: 12, load: async () => seedRunner((await import('./partition/partition-simulation.ts')).PartitionSimulation) },
   settings: { share: 12, load: async () => seedRunner((await import('./settings/settings-simulation.ts')).SettingsSimulation) },
   retention: { share: 12, load: async () => seedRunner((await import('./retention/retention-simulation.ts')).RetentionSimulation) },
+  unread: { share: 6, load: async () => seedRunner((await import('./retention/unread/unread-simulation.ts')).UnreadSimulation) },
   previews: { share: 12, load: async () => seedRunner((await import('./preview/preview-simulation.ts')).PreviewSimulation) },
   stalls: { share: 12, load: async () => seedRunner((await import('./replica/stall-simulation.ts')).StallSimulation) },
   returns: { share: 12, load: async () => seedRunner((await import('./replica/return-simulation.ts')).ReturnSimulation) },

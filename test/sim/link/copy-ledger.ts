@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks that the copies which a rule and a link make equal the stored inputs, topic by topic. Input n has the payload `[n,-n]`.
 import { must } from '#base/assert'
+import type { Stored } from '../client/stored-messages.ts'
 import type { RestorePoint, TopicDeletion } from '../operation/operation.ts'
 
 export const INPUT_TOPICS: readonly string[] = [1, 2, 3, 4, 5, 6].map((topic) => `in/${topic}`)
@@ -21,9 +22,6 @@ export class CopyViolation extends Error {
     this.checker = checker
   }
 }
-
-/** Payloads by topic. */
-export type Stored = ReadonlyMap<string, readonly string[]>
 
 interface Input {
   readonly topic: string

@@ -3,13 +3,12 @@
 // half of the runs the stripes are split too.
 
 import { must } from '#base/assert'
-import { groupBy } from '#base/collection/group-by'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
-import { PageReader } from '#contract/client/page-reader'
 import type { MessagingEngine } from '#engine'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { ClientConnection } from '../client/client-connection.ts'
+import { readAll, type Stored } from '../client/stored-messages.ts'
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS, WorkloadRun } from '../cluster/broker/workload-run.ts'
@@ -22,7 +21,7 @@ import { SplitOperator } from '../stripe-split/split-operator.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
-import { COPIES, CopyLedger, CopyViolation, INPUT_TOPICS, type Stored } from './copy-ledger.ts'
+import { COPIES, CopyLedger, CopyViolation, INPUT_TOPICS } from './copy-ledger.ts'
 import { type Dialler, withLinks } from './link-ports.ts'
 
 const WS_PORT_OFFSET = 30_000
@@ -266,25 +265,4 @@ export class LinkSimulation {
     await this.world.reaches(5 * ROUND_MS, 50, () => stored !== undefined)
     return stored
   }
-}
-
-/** Replay offsets give each topic's order across its logs. */
-async function readAll(engine: MessagingEngine, filters: readonly string[]): Promise<Stored> {
-  const records: { topic: string; payload: string; offset: number }[] = []
-  const logs = engine.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : id))
-  await engine.partitions.catchUp(logs)
-  for (const log of logs)
-    for (let from = 0, atEnd = false; !atEnd; ) {
-      const page = await engine.read({ log, from, filters, bytesMax: 1 << 20 })
-      for (const reader = new PageReader(page.batches); reader.next(from); ) {
-        const payload = reader.batch.bytes.toString('utf8', reader.record.payloadStart, reader.record.end)
-        records.push({ topic: reader.topic, payload, offset: engine.lineage.boundaries.offsetOf(log, reader.record.position) })
-      }
-      ;({ next: from, atEnd } = page)
-    }
-  const byTopic = groupBy(
-    records.sort((a, b) => a.offset - b.offset),
-    ({ topic }) => topic,
-  )
-  return new Map(Array.from(byTopic, ([topic, ofTopic]) => [topic, ofTopic.map(({ payload }) => payload)]))
 }

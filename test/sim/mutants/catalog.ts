@@ -26,6 +26,7 @@ import { RETENTION_MUTANTS } from './retention-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SHORTCUT_MUTANTS } from './shortcut-mutants.ts'
 import { STRIPE_SPLIT_MUTANTS } from './stripe-split-mutants.ts'
+import { UNREAD_MUTANTS } from './unread-mutants.ts'
 import { UPGRADE_MUTANTS } from './upgrade-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
@@ -39,6 +40,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ARCHIVE_MUTANTS,
   ...PARTITION_MUTANTS,
   ...RETENTION_MUTANTS,
+  ...UNREAD_MUTANTS,
   ...PREVIEW_MUTANTS,
   ...SETTINGS_MUTANTS,
   ...STRIPE_SPLIT_MUTANTS,

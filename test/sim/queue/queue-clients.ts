@@ -67,10 +67,8 @@ export class QueueClients {
 
   /** Resolves when all clients have finished after `stop`. */
   async run(): Promise<void> {
-    const { disks, consumed, hasWatcher } = this.#configuration
-    // Forwarding is exactly once only while the source keeps its messages.
-    const usesTopics = disks !== 'small'
-    const publish: Work<void> = (client, name) => this.#publish(client, name, usesTopics ? [...TARGETS, 'topic'] : TARGETS)
+    const { consumed, hasWatcher } = this.#configuration
+    const publish: Work<void> = (client, name) => this.#publish(client, name, [...TARGETS, 'topic'])
     const actors = [
       () => this.#connect('publisher', publish),
       () => this.#connect('publisher', publish),
@@ -79,7 +77,7 @@ export class QueueClients {
       ...consumed
         .filter((queue) => !hasWatcher || queue !== 'expiring')
         .map((queue) => () => this.#connect(queue, (client, name) => this.#consume(client, name, queue))),
-      ...(usesTopics ? [() => this.#publishByMqtt()] : []),
+      () => this.#publishByMqtt(),
     ]
     const repeat = async (act: () => Promise<unknown>): Promise<void> => {
       for (; !this.#isStopped; await this.#pause(RECONNECT_MS)) await act()

@@ -19,8 +19,8 @@ const FREE_MIN = { alarm: DISK_FREE_MIN_BYTES, small: 'auto', exhausted: 0 } as 
 export interface QueueConfiguration {
   readonly cluster: BrokerConfiguration
   /**
-   * How disks fill up. 'alarm': below `limits.disk_free_min`, with space left. 'small': almost completely, so that nodes drop unread
-   * MQTT messages. 'exhausted': to the last byte, without any limit.
+   * How disks fill up. 'alarm': below `limits.disk_free_min`, with space left. 'small': almost completely, so that nodes purge their
+   * logs. 'exhausted': to the last byte, without any limit.
    */
   readonly disks: keyof typeof FREE_MIN
   readonly durationMs: number
