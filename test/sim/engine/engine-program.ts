@@ -54,6 +54,8 @@ function configOf({
   const { config } = outcome
   const retention = {
     ...config.engine.retention,
+    // The readers are not durable. Where unread messages are kept, a restarted node does not tell them of removed history.
+    unread: 'delete' as const,
     maxAge: settings.maxAgeMs,
     maxBytes: settings.maxBytes,
     checkInterval: settings.retentionIntervalMs,
