@@ -12,6 +12,7 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import { type ApiRoute, buildRoutes } from '#contract/http/route'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EngineService, storageRoutes, unreadAlarm } from '#engine'
 import type { ConfigFacts } from '#messaging'
 import { configEffects } from '#messaging'
@@ -62,6 +63,7 @@ export function composeMessaging(
   { meta, secrets, tenants, archives, nodes, barrier, alarms, audit, protocols, facts, backupState, migration }: NodeServices,
   cluster: ClusterDeps | undefined,
 ): MessagingComponents {
+  engine.expectTopics(TopicResolver.ofConfig(config))
   const removals = new PendingRemovals(ports, engine, meta)
   const common = { ports, meta, secrets, removals, engine, nodes, barrier, audit, protocols, facts, cluster }
   const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)

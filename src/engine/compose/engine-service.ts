@@ -280,6 +280,11 @@ export class EngineService implements Component {
     await Promise.all(this.#serving().map(({ machine }) => machine.persist()))
   }
 
+  /** Entries are replayed before the default tenant's settings are known. `topics` are those of the file, which stand in. */
+  expectTopics(topics: TopicResolver): void {
+    this.#retention.of(DEFAULT_TENANT).expectTopics(topics)
+  }
+
   /** Running tenants get their new limits through `setTopics`. */
   reload(config: Config): void {
     const { engine, limits } = config
@@ -739,7 +744,10 @@ export class EngineService implements Component {
     return new RepeatedRemovals({
       clock: this.#ports.clock,
       table: this.#table,
-      settleRetained: () => Promise.allSettled(this.#serving().map((stripe) => awaitRetained(stripe, stripe.machine.end))),
+      settle: async () => {
+        await Promise.allSettled(this.#serving().map((stripe) => awaitRetained(stripe, stripe.machine.end)))
+        await Promise.all(this.#serving().map(({ machine }) => machine.persist()))
+      },
       retain: (nowMs) => this.#maintenance.retain(nowMs, this.archives),
       compact: () => this.#compactor.run(),
     })

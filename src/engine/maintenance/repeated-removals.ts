@@ -9,8 +9,8 @@ import type { LogTable } from '../catalogue/log-table.ts'
 export interface RemovalDeps {
   readonly clock: Clock
   readonly table: Pick<LogTable, 'all' | 'tenantOf'>
-  /** Resolves when the metadata has the retained messages of all logs, which retention spares until then. */
-  readonly settleRetained: () => Promise<unknown>
+  /** Resolves when the store has the records of all logs, and the metadata their retained messages. Retention spares them until then. */
+  readonly settle: () => Promise<void>
   readonly retain: (nowMs: number) => Promise<void>
   readonly compact: () => Promise<void>
 }
@@ -78,9 +78,9 @@ export class RepeatedRemovals {
   }
 
   async #pass(pointMs: number): Promise<void> {
-    const { clock, settleRetained, retain, compact } = this.#deps
+    const { clock, settle, retain, compact } = this.#deps
     this.#idleSinceMs = Number.POSITIVE_INFINITY
-    await settleRetained()
+    await settle()
     await retain(Math.min(pointMs, expiryTime(clock)))
     await compact()
     this.#idleSinceMs = clock.monotonic()

@@ -14,12 +14,15 @@ import { budgetOfFiles, budgetOfLogs, type SizeBudget } from '../log/maintenance
 import { NO_LIMITS, type TopicLimits } from '../log/maintenance/topic-retention.ts'
 import type { UnreadRuns } from '../log/maintenance/unread-runs.ts'
 import type { KeptPrefix, TopicAges } from '../log/store/kept-prefix.ts'
+import type { StateWriter } from '../log/store/state-writer.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { RetentionRound } from './maintenance.ts'
 
 /** Relocating records may be slower than publishers are, and must not keep low-disk purging waiting for ever. */
 const RELOCATION_MS_MAX = 30_000
+/** A topic's size limit removes whole runs, and never the newest. One ordinary run could exceed a limit below this. */
+const SMALL_LIMIT_BYTES = 64 * 1024
 
 /** Updated in place; each retention round reads the current values. */
 interface DedicatedLimits extends Mutable<RetentionLimits> {
@@ -45,6 +48,8 @@ export class RetentionPlan implements RetentionRound {
   #cluster = UNLIMITED
   #topics = NO_LIMITS
   #ages: TopicAges | undefined
+  #expected: TopicResolver | undefined
+  #hasShortRuns: StateWriter['hasShortRuns']
   readonly #prefixes = new Map<LogId, { readonly machine: StripeMachine; readonly prefix: KeptPrefix; readonly records: OldestRecords }>()
   /** The limits of each stripe. Their size is limited jointly instead. */
   readonly #ofStripe: Record<'rocksdb' | 'segment', Mutable<RetentionLimits>> = { rocksdb: { ...UNLIMITED }, segment: { ...UNLIMITED } }
@@ -91,8 +96,23 @@ export class RetentionPlan implements RetentionRound {
     this.#topics = topicLimitsOf(resolver)
     this.#ages = topicAgesOf(resolver)
     for (const { prefix } of this.#prefixes.values()) prefix.ages = this.#ages
+    this.#shortenRuns()
     this.#ofStripe.rocksdb.maxAgeMs = this.#ofStripe.segment.maxAgeMs = this.#cluster.maxAgeMs
     for (const limits of this.#dedicated.values()) this.#resolve(limits)
+  }
+
+  /** Has new records stored so that the size limits of these settings can be enforced later. Removes nothing. */
+  expectTopics(resolver: TopicResolver): void {
+    this.#expected = resolver
+    this.#shortenRuns()
+  }
+
+  #shortenRuns(): void {
+    const isSmall = (bytes: number): boolean => bytes < SMALL_LIMIT_BYTES
+    const resolvers = [this.#resolver, this.#expected].flatMap((one) => (one?.valuesOf('maxBytes').some(isSmall) ? one : []))
+    const hasSmallLimit = (topic: string): boolean => resolvers.some((resolver) => isSmall(resolver.localSize(topic, 'shared').value))
+    this.#hasShortRuns = resolvers.length > 0 ? hasSmallLimit : undefined
+    for (const { machine } of this.#prefixes.values()) if (machine.stored) machine.stored.writer.hasShortRuns = this.#hasShortRuns
   }
 
   /** One round for all stripes. */
@@ -135,6 +155,7 @@ export class RetentionPlan implements RetentionRound {
     const retention = new Retention(machine, this.#ofStripe[storage], metrics, unread)
     const { prefix } = machine.stored
     prefix.ages = this.#ages
+    machine.stored.writer.hasShortRuns = this.#hasShortRuns
     this.#prefixes.set(log, { machine, prefix, records: new OldestRecords(machine, metrics, 'prefix', unread) })
     if (files === undefined) this.#stripes[storage].set(log, retention)
     else {

@@ -94,6 +94,8 @@ interface WriteWaiter {
 }
 
 export class StateWriter {
+  /** Whether a topic needs a run for each batch. Undefined if none does. */
+  hasShortRuns: ((topic: string) => boolean) | undefined
   readonly #kv: Kv
   readonly #clock: Clock
   readonly #crash: (reason: Error) => void
@@ -121,6 +123,8 @@ export class StateWriter {
   #rewrites = 0
   #writtenEnd: Position = 0
   #flushBytes = FLUSH_BYTES
+  /** The topics with short runs in the open chunk. */
+  readonly #shortRuns = new Set<string>()
 
   constructor(
     kv: Kv,
@@ -357,11 +361,17 @@ export class StateWriter {
       }
       if (entry.batch.hasKeys) addRecordKeys(this.#keys, entry.batch, topics, this.#cursor, operations)
       if (this.#chunk.isFullFor(entry.batch, entry.index)) this.#closeChunk(operations)
+      if (this.hasShortRuns !== undefined) this.#beginShortRuns(entry.batch.topics.filter(this.hasShortRuns), operations)
       this.#chunk.add(entry.batch, topics, entry.end, entry.index)
     }
     if (!this.#chunk.isEmpty) this.#closeChunk(operations)
     this.#source.writeTables(entries, operations)
     return operations
+  }
+
+  #beginShortRuns(topics: readonly string[], operations: KvOperation[]): void {
+    if (topics.some((topic) => this.#shortRuns.has(topic))) this.#closeChunk(operations)
+    for (const topic of topics) this.#shortRuns.add(topic)
   }
 
   #touch(names: readonly string[], last: Position): readonly Topic[] {
@@ -374,6 +384,7 @@ export class StateWriter {
     const { runs, bytes } = this.#chunk.close(this.#keys, operations)
     this.#storedBytes += bytes
     this.#dictionary.countRuns(runs)
+    if (this.#shortRuns.size > 0) this.#shortRuns.clear()
   }
 
   #encodeState(appliedIndex: number, end: Position): Buffer {

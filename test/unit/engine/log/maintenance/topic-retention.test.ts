@@ -65,6 +65,17 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal((await positionsOf(node, 'large')).length, 20)
     })
 
+    test("a topic's small size limit holds for a burst that is written at once", async () => {
+      const topics = [{ filter: 'small', maxAgeMs: 0, maxBytes: 3500 }]
+      const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: ROUND_MS, topics } })
+      for (const topic of ['small', 'large']) for (let at = 0; at < 10; at++) await node.write(LOG, [{ topic, payload: 'x'.repeat(1000) }])
+      await node.flush()
+      await node.clock.pass(ROUND_MS)
+      await node.flush()
+      assert.deepEqual(await positionsOf(node, 'small'), [7, 8, 9])
+      assert.equal((await positionsOf(node, 'large')).length, 10)
+    })
+
     test('only the first matching policy applies, even if it sets no limit', async () => {
       const topics = [
         { filter: 'kept/#', maxAgeMs: 0, maxBytes: 0 },
