@@ -15,7 +15,7 @@ const ROUNDS = 4
 /** Total acknowledged messages before the process is killed. */
 const KILL_AFTER = 5_000
 /** Small enough that each incarnation creates and deletes several files. */
-const RETENTION = ['engine.retention.max_bytes=1MiB', 'engine.retention.check_interval=1s']
+const RETENTION = ['engine.retention.max_bytes=1MiB', 'engine.retention.check_interval=1s', 'engine.retention.unread=delete']
 
 const STORAGE_VARIANTS = (['rocksdb', 'segment'] as const).flatMap((storage) =>
   (['shared', 'independent'] as const).map((model) => ({

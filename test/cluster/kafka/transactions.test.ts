@@ -25,7 +25,9 @@ import { WireClient } from './wire-client.ts'
 import { WireProducer } from './wire-producer.ts'
 
 const { invalidProducerEpoch, invalidTxnState, producerFenced, policyViolation } = KAFKA_ERROR
-const CONFIG = '[[security.acl]]\npermission = "deny"\naction = "subscribe"\ntopics = ["$kafka/transaction/reserved"]'
+const rule = (permission: string, topic: string): string =>
+  `[[security.acl]]\npermission = "${permission}"\naction = "subscribe"\ntopics = ["${topic}"]\n`
+const CONFIG = rule('deny', '$kafka/transaction/reserved') + rule('allow', '$kafka/manage/tool')
 
 const cleanups: (() => Promise<void> | void)[] = []
 const scope: TestScope = { after: (cleanup) => void cleanups.push(cleanup) }

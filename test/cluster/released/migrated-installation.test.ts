@@ -159,7 +159,8 @@ test('a node is migrated although it is killed at every step, and so is its earl
 
   await context.test('the restored backup is migrated', async () => {
     const restored = temporaryDirectory(context)
-    const restore = await ServerProcess.run(['restore', backup, '--config', `${directory}/config.toml`, '--set', `data_path=${restored}`])
+    const options = ['--take-over', '--config', `${directory}/config.toml`, '--set', `data_path=${restored}`]
+    const restore = await ServerProcess.run(['restore', backup, ...options])
     assert.equal(await restore.exited, 0, restore.stderr)
     node = await start(EXECUTABLE, restored)
     await assertMigrated()
