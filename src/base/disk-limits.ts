@@ -15,6 +15,7 @@ const FREE_MIN_MAX = 256 * MIB
 const SEGMENTS_PER_DISK = 64
 const SEGMENT_BYTES_MIN = 4 * MIB
 const SEGMENT_BYTES_MAX = 256 * MIB
+const REPLICA_SLACK_FILES = 4
 const RESERVE_PART_MIN = 1 / 32
 const WAL_PART = 1 / 16
 const WAL_BYTES_MIN = 16 * MIB
@@ -96,6 +97,9 @@ export const relocationStep = (sizeBytes: number, copyBytes: number): number =>
 
 /** The space that a backlog must leave to smaller ones, for each of its bytes: a quarter on a small disk, and 3 % from 16 GiB on. */
 export const reservePartOf = (sizeBytes: number): number => Math.max((2 * purgeMargin(sizeBytes)) / sizeBytes, RESERVE_PART_MIN)
+
+/** The history that a replica may be unable to delete for a while: the last few files, which the other replicas can still need. */
+export const replicaSlack = (sizeBytes: number): number => REPLICA_SLACK_FILES * relocationStep(sizeBytes, Number.POSITIVE_INFINITY)
 
 /** A smaller backlog refuses no publisher. */
 export const backlogBytesMin = (sizeBytes: number): number => purgeMargin(sizeBytes) / 8

@@ -43,6 +43,7 @@ export function createSpaceReclaimer(
     ...{ clock, logger, crash, partitions, tableBytes },
     disk: options.disk,
     surveys: unread.surveys,
+    isClustered: () => cluster() !== undefined,
     freeMinBytes: () => reclaimer.freeMinBytes,
     logs: () => table.all.flatMap(({ machine }) => (maintenance.has(machine.log) ? monitoredLog(table, machine, unread) : [])),
     fileBytes: () => reclaimer.fileBytes,

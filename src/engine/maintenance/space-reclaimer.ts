@@ -9,7 +9,15 @@
 // Among several tenants, those over their quota or share come first, and the others lose only messages that were read (D-2365).
 
 import { poll } from '#base/async/poller'
-import { backlogBytesMin, compactionHeadroom, diskLimits, purgeMargin, relocationStep, SPACE_AMPLIFICATION } from '#base/disk-limits'
+import {
+  backlogBytesMin,
+  compactionHeadroom,
+  diskLimits,
+  metadataWaitsBelow,
+  purgeMargin,
+  relocationStep,
+  SPACE_AMPLIFICATION,
+} from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
@@ -458,7 +466,8 @@ export class SpaceReclaimer {
   #isWorthCopying(group: PurgeGroup): boolean {
     const [size, owedBytes] = [this.#sizeBytes, this.#copyBytesOf(group)]
     if (owedBytes === 0) return false
-    const hasSpace = this.#freeBytes >= diskLimits(size, this.#freeMinBytes).appendsWaitBelow + relocationStep(size, owedBytes)
+    // A follower can be filled beyond the point at which appends pause, and only the copy frees it again.
+    const hasSpace = this.#freeBytes >= metadataWaitsBelow(size) + relocationStep(size, owedBytes)
     const hasRoom = this.#deps.unread().outlook?.mayCopy === true || owedBytes < backlogBytesMin(size)
     return hasSpace && hasRoom && (group.segments?.pressure().bytes ?? 0) - owedBytes >= backlogBytesMin(size)
   }

@@ -22,6 +22,8 @@ export interface RefusalLimits {
   readonly roomBytes: number
   /** The room that a filter must leave for each byte of its backlog. */
   readonly reservePart: number
+  /** The part of the room that may stay occupied. The largest backlog must leave it in addition. */
+  readonly slackBytes: number
   /** A smaller backlog is never a reason. */
   readonly backlogBytesMin: number
 }
@@ -49,16 +51,18 @@ export function backlogsByFilter(backlogs: readonly Backlog[]): readonly FilterB
 
 export function chooseRefusals(
   filters: readonly FilterBacklog[],
-  { roomBytes, reservePart, backlogBytesMin }: RefusalLimits,
+  { roomBytes, slackBytes, reservePart, backlogBytesMin }: RefusalLimits,
   current: readonly RefusedFilter[],
 ): readonly RefusedFilter[] {
   const refused = new Set(current.map(keyOf))
   const chosen = new Map<string, RefusedFilter>()
   for (const backlog of filters) {
     const { tenant, filter, isPartitioned, bytes } = backlog
+    const usableBytes = backlog === filters[0] ? roomBytes - slackBytes : roomBytes
     const isDue = (candidate: RefusedFilter, part: number): boolean =>
       bytes >= backlogBytesMin &&
-      roomBytes < Math.max(bytes * reservePart * part, RESERVE_MIN * backlogBytesMin) * (refused.has(keyOf(candidate)) ? RESUME_FACTOR : 1)
+      usableBytes <
+        Math.max(bytes * reservePart * part, RESERVE_MIN * backlogBytesMin) * (refused.has(keyOf(candidate)) ? RESUME_FACTOR : 1)
     const heavy = heavyTopicsOf(backlog).map((topic) => ({ tenant, filter: shortened(topic), isPartitioned }))
     const whole = { tenant, filter, isPartitioned }
     const due = isDue(whole, heavy.length === 0 ? 1 : HEAVY.reservePart) ? [whole] : heavy.filter((topic) => isDue(topic, 1))

@@ -6,7 +6,7 @@
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { waitAtMost } from '#base/async/deadline'
 import { poll } from '#base/async/poller'
-import { backlogBytesMin, diskLimits, relocationFloor, reservePartOf } from '#base/disk-limits'
+import { backlogBytesMin, diskLimits, relocationFloor, replicaSlack, reservePartOf } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Disk, DiskSpace } from '#base/port/disk'
@@ -48,6 +48,7 @@ export interface MonitoredLog {
 export interface UnreadMonitorDeps extends Pick<Ports, 'clock' | 'logger' | 'crash'> {
   readonly disk: Pick<Disk, 'space'>
   readonly surveys: HoldSurveys
+  readonly isClustered: () => boolean
   /** limits.disk_free_min. */
   readonly freeMinBytes: () => number
   /** The full replicas that hold topics or shared partitions. */
@@ -233,7 +234,7 @@ export class UnreadMonitor {
     const { outlook, filters, refused } = assessment
     const keys = new Set(refused.map(keyOf))
     const next = filters.find((filter) => !keys.has(keyOf(filter)))
-    this.#planCheck(outlook.roomBytes - (next?.bytes ?? 0) * reservePartOf(this.#sizeBytes))
+    this.#planCheck(outlook.roomBytes - this.#slackBytes - (next?.bytes ?? 0) * reservePartOf(this.#sizeBytes))
   }
 
   /** Whether there would be no alarm even if every record were owed to one reader. Needs neither a sample nor a survey. */
@@ -243,12 +244,17 @@ export class UnreadMonitor {
     const allBytes = partitions().reduce((sum, partition) => sum + partition.bytes, bytes)
     const { freeBytes, sizeBytes } = space
     this.#sizeBytes = sizeBytes
-    const roomBytes = freeBytes - relocationFloor(sizeBytes, freeMinBytes(), this.#deps.tableBytes() + bytes, bytes)
+    const roomBytes = freeBytes - this.#slackBytes - relocationFloor(sizeBytes, freeMinBytes(), this.#deps.tableBytes() + bytes, bytes)
     const distance = Math.min(roomBytes - allBytes * (reservePartOf(sizeBytes) + ALARM_PART), sizeBytes * ALARM_PART - bytes)
     this.#planCheck(distance)
     // The sample must see relocated records go, so that their space is compacted.
     const hasRelocated = (this.#last?.usage.relocatedBytes ?? 0) >= backlogBytesMin(sizeBytes)
     return (distance > 0 || allBytes < backlogBytesMin(sizeBytes)) && !hasRelocated
+  }
+
+  /** The part of the room that publishers cannot rely on. */
+  get #slackBytes(): number {
+    return this.#deps.isClustered() ? replicaSlack(this.#sizeBytes) : 0
   }
 
   #planCheck(distanceBytes: number): void {
@@ -300,6 +306,7 @@ export class UnreadMonitor {
     const lagBytes = Math.min(this.#unsampledBytes, Math.max(0, usage.owedBytes - (this.#last?.usage.owedBytes ?? 0)))
     const limits = {
       roomBytes: outlook.roomBytes - 2 * lagBytes,
+      slackBytes: this.#slackBytes,
       reservePart: reservePartOf(sizeBytes),
       backlogBytesMin: backlogBytesMin(sizeBytes),
     }
@@ -308,7 +315,7 @@ export class UnreadMonitor {
     const kept = this.refused.filter(({ tenant, isPartitioned }) => !isPartitioned && surveys.of(tenant) === undefined)
     const refused = isEnabled ? [...kept, ...chooseRefusals(filters, limits, this.refused)] : []
     const largest = filters[0]?.bytes ?? 0
-    const isNear = largest >= limits.backlogBytesMin && outlook.roomBytes < largest * (limits.reservePart + ALARM_PART)
+    const isNear = largest >= limits.backlogBytesMin && outlook.roomBytes - this.#slackBytes < largest * (limits.reservePart + ALARM_PART)
     return { outlook, usage, filters, refused, isAlarming: refused.length > 0 || isNear || usage.owedBytes >= sizeBytes * ALARM_PART }
   }
 

@@ -17,7 +17,7 @@ const spread = (filter: string, count: number, bytes: number): Backlog[] =>
   Array.from({ length: count }, (_, at) => owed(filter, filter.replace('#', `${at}`), bytes / count))
 
 const choose = (backlogs: readonly Backlog[], roomBytes: number, current: readonly RefusedFilter[] = []) =>
-  chooseRefusals(backlogsByFilter(backlogs), { roomBytes, reservePart: 1 / 4, backlogBytesMin: 5 }, current)
+  chooseRefusals(backlogsByFilter(backlogs), { roomBytes, slackBytes: 0, reservePart: 1 / 4, backlogBytesMin: 5 }, current)
 const refusedAt = (backlogs: readonly Backlog[], ...rooms: number[]) =>
   rooms.map((room) => choose(backlogs, room).map(({ filter }) => filter))
 
