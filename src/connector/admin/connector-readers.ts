@@ -4,10 +4,10 @@ import { matches } from '#base/topic-filter'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type MessagePlace, pageOfReaders, pendingState, type ReaderSource, type ReaderState } from '#contract/client/message-readers'
 import { filtersOf } from '../definition/definition.ts'
-import { connectorNameOf } from '../hub/site-entry.ts'
 import type { Sites } from '../hub/sites.ts'
 import { filtersIn } from '../link/routes.ts'
 import type { Connectors } from '../run/connectors.ts'
+import { connectorNameOf } from '../run/hold/filter-change.ts'
 import { cursorsOf } from '../run/progress-store.ts'
 
 export function connectorReaders(connectors: Connectors, sites: Sites, nodes: ClusterQueries): readonly ReaderSource[] {

@@ -3,13 +3,9 @@
 
 import * as z from 'zod'
 import { ROUTES } from '../link/routes.ts'
-import { SITE_PREFIX } from '../run/hold/filter-change.ts'
 
 const ENTRY = z.object({ link: z.string(), cluster: z.string(), up: ROUTES, down: ROUTES })
 
 export type SiteEntry = z.output<typeof ENTRY>
 
 export const readSiteEntry = (value: unknown): SiteEntry | undefined => ENTRY.safeParse(value).data
-
-/** Names the site's progress and dead-letter topic. No connector's name has a colon. */
-export const connectorNameOf = (site: string): string => SITE_PREFIX + encodeURIComponent(site)

@@ -9,9 +9,9 @@ import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import type { ConnectorHost } from '../run/connectors.ts'
+import { connectorNameOf } from '../run/hold/filter-change.ts'
 import type { Presence, ProgressStore } from '../run/progress-store.ts'
 import { retainedOf } from '../run/retained-before.ts'
-import { connectorNameOf } from './site-entry.ts'
 
 const SWEEP_MS = 5_000
 const SITES_PER_SWEEP = 500

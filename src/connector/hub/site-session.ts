@@ -13,11 +13,11 @@ import type { LinkState } from '../link/link-state.ts'
 import type { PartialBatches } from '../link/partial-batches.ts'
 import type { SupervisorDeps } from '../run/connector-supervisor.ts'
 import { hasEndedHold, reportGivenUp, withLinkRoutes } from '../run/hold/edited-progress.ts'
+import { connectorNameOf } from '../run/hold/filter-change.ts'
 import { LinkEnd } from '../run/link-end.ts'
 import { addTotals, isUnchanged, NO_TOTALS, type Progress, publisherOf, rewoundFilters, type SavedProgress } from '../run/progress-store.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { SharedScan } from './shared-scan.ts'
-import { connectorNameOf } from './site-entry.ts'
 
 /** A thousand busy sites cost the metadata 200 writes per second. */
 const SAVE_MS = 5_000

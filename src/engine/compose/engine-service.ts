@@ -171,25 +171,14 @@ export class EngineService implements Component {
     const { table, create } = this.#createTable((log) => stripeDepsOf(shares, log, listeners.inMemory))
     this.#table = table
     this.#retentionIntervalMs = options.retentionIntervalMs
-    this.#retention = new RetentionPlans(
-      options.topics,
-      { clock: ports.clock, metricsOf: this.#metricsOf, unreadOf: this.#unread.runsOf },
-      segments,
-    )
+    const retentionDeps = { clock: ports.clock, metricsOf: this.#metricsOf, unreadOf: this.#unread.runsOf }
+    this.#retention = new RetentionPlans(options.topics, retentionDeps, segments)
     this.#maintenance = this.#createMaintenance(logger)
     this.#bytes = new StoredBytes(this.#table)
     this.#quotas = this.#createQuotas()
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
     this.removals = this.#createRemovals()
-    const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf: this.#metricsOf }
-    const archiving = {
-      ...wiring,
-      payloads: this.payloads,
-      stores: this.externalStores,
-      topics: options.topics,
-      logs: () => this.#dynamicLogs,
-    }
-    this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
+    this.archives = options.archives && this.#createArchiving(options.archives, meta)
     const disk = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
     this.#diskSpace = disk?.reclaimer
     this.unreadMonitor = disk?.monitor
@@ -738,6 +727,21 @@ export class EngineService implements Component {
     const liveEnd = (log: LogId): Position | undefined => this.#views.of(log)?.feed.liveEnd(log)
     const append: EngineClient['append'] = (log, batch, done) => this.#intake.append(log, batch, done)
     return new StripeSplits({ ...this.#ports, logger }, this.#options.splits, { ...deps, liveEnd, append })
+  }
+
+  #createArchiving(archives: NonNullable<EngineOptions['archives']>, meta: EngineMeta): ReturnType<typeof createArchiving> {
+    const deps = {
+      table: this.#table,
+      meta,
+      partitions: this.#partitionRegistry,
+      unpacker: this.#unpacker,
+      metricsOf: this.#metricsOf,
+      payloads: this.payloads,
+      stores: this.externalStores,
+      topics: this.#options.topics,
+      logs: () => this.#dynamicLogs,
+    }
+    return createArchiving(this.#ports, archives, deps, this.#maintenance, () => this.#cluster)
   }
 
   #createRemovals(): RepeatedRemovals {

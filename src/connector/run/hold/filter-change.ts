@@ -6,6 +6,9 @@ import { type ConnectorTable, filtersOf } from '../../definition/definition.ts'
 import { LINK } from '../../link/link-type.ts'
 
 export const SITE_PREFIX = 'site:'
+
+/** Names the site's progress and dead-letter topic. No connector's name has a colon. */
+export const connectorNameOf = (site: string): string => SITE_PREFIX + encodeURIComponent(site)
 const FILTER_KEYS = ['type', 'filter', 'topics', 'up']
 
 const FILTERS = z.array(z.string()).readonly()

@@ -13,20 +13,21 @@ import type { KvClient } from '#contract/client/kv-client'
 import type { DurableReader, RetentionHoldSink } from '#contract/client/retention-holds'
 import { birthFiltersOf } from '#schema'
 import { type ConnectorTable, filtersOf } from '../../definition/definition.ts'
-import { connectorNameOf, type SiteEntry } from '../../hub/site-entry.ts'
 import { isCovered } from '../../link/cursor.ts'
 import { LINK } from '../../link/link-type.ts'
 import type { Connectors } from '../connectors.ts'
 import { DeadLetterFloor } from '../dead-letter-floor.ts'
 import { deadLetterTopic } from '../dead-letters.ts'
 import { allCursorsOf, cursorsOf, PROGRESS_PREFIX, type Progress } from '../progress-store.ts'
-import { SITE_PREFIX } from './filter-change.ts'
+import { connectorNameOf, SITE_PREFIX } from './filter-change.ts'
 
 /** How long a survey waits for dead letters to be read. The reading continues, and serves the next one. */
 const DEAD_LETTERS_MS_MAX = 1_000
 const READS_MAX = 256
 
 type Sources = Pick<Connectors, 'entries' | 'known' | 'holds' | 'runsHere' | 'deadLetterReader'>
+
+type Sites = Pick<ClusterTable<{ readonly down: readonly { readonly filter: string }[] }>, 'entries' | 'refresh'>
 
 interface Defined {
   readonly reader: DurableReader
@@ -35,13 +36,13 @@ interface Defined {
 
 export class ConnectorRetentionHolds {
   readonly #connectors: Sources
-  readonly #sites: ClusterTable<SiteEntry>
+  readonly #sites: Sites
   readonly #kv: KvClient
   readonly #clock: Clock
   readonly #floors = new Map<string, DeadLetterFloor>()
   #reading: Promise<void> | undefined
 
-  constructor(connectors: Sources, sites: ClusterTable<SiteEntry>, kv: KvClient, clock: Clock) {
+  constructor(connectors: Sources, sites: Sites, kv: KvClient, clock: Clock) {
     this.#connectors = connectors
     this.#sites = sites
     this.#kv = kv

@@ -5,7 +5,7 @@ import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
+import type { EngineClient, Position } from '#contract/client/engine-client'
 import {
   RANGE_QUEUES_MAX,
   type RangeProgress,
@@ -16,6 +16,7 @@ import {
 import type { AnnounceReader } from '#messaging'
 import type { PartitionEnds, TopicPartition } from '../fetch/partition-ends.ts'
 import type { TimeSearch } from '../fetch/time-search.ts'
+import { queueIn } from '../group/share-queue.ts'
 import type { ShareState } from '../group/share-state.ts'
 import type { GroupSettings } from '../topic/setting/group-settings.ts'
 import { type KafkaTopic, type KafkaTopics, notForShared, OFFSETS_TOPIC_USE } from '../topic/topic.ts'
@@ -36,9 +37,6 @@ const CONCURRENCY = 64
 
 export const partitionsOf = (topic: KafkaTopic): readonly TopicPartition[] =>
   Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index }))
-
-/** The name includes the topic because views share their logs. */
-export const queueIn = (log: LogId, topicId: string, groupId: string): RangeQueueId => ({ log, name: topicId + groupId })
 
 export class SharePartitions implements ShareState {
   readonly #deps: SharePartitionDeps

@@ -25,9 +25,7 @@ export const PERSISTENT: IClientOptions = { clean: false, properties: { sessionE
 
 export type HoldingNode = Awaited<ReturnType<typeof startHoldingNode>>
 
-/** Starts on the data in `directory`, if one is given, and leaves it there. */
-export async function startHoldingNode(settings: readonly string[] = [], directory?: string) {
-  const dataPath = directory ?? mkdtempSync(join(tmpdir(), 'robustmq-holds-'))
+async function startNode(dataPath: string, settings: readonly string[]) {
   const [mqtt, http, kafka, amqp] = [await freePort(), await freePort(), await freePort(), await freePort()]
   const loaded = loadConfig({
     settings: [
@@ -51,7 +49,13 @@ export async function startHoldingNode(settings: readonly string[] = [], directo
     this: view,
     arguments: [source],
   } = must(setHoldSource.mock.calls[0], 'the node has set its source')
-  const engine = view as TenantView
+  return { node, components, engine: view as TenantView, source, mqtt, http, kafka, amqp }
+}
+
+/** Starts on the data in `directory`, if one is given, and leaves it there. */
+export async function startHoldingNode(settings: readonly string[] = [], directory?: string) {
+  const dataPath = directory ?? mkdtempSync(join(tmpdir(), 'robustmq-holds-'))
+  const { node, components, engine, source, mqtt, http, kafka, amqp } = await startNode(dataPath, settings)
   const ctl = await ctlOf(http)
   const clients: MqttClient[] = []
   const holds = (): Promise<RecordedHolds> => recordHolds(source)

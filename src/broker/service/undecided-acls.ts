@@ -5,9 +5,9 @@ import { hasOnlyAllowRules } from '#base/config/check/security-check'
 import { parseJsonObject } from '#base/text/json'
 import type { StoredValues } from '#contract/change/file-edit'
 import { DEFAULT_TENANT, DEFAULT_TENANT_NAME } from '#contract/record/tenant'
+import { RULES_TABLE, readStoredRule } from '../security/managed-security.ts'
+import { PERMISSIONS_ORDER } from '../security/permission-record.ts'
 import { readStoredTenants } from '../tenant/tenant-table.ts'
-import { RULES_TABLE, readStoredRule } from './managed-security.ts'
-import { PERMISSIONS_ORDER } from './permission-record.ts'
 
 const REMEDY = 'whatever they do not allow will be denied; set security.acl_default = "deny" to accept that, or "allow" to restrict nobody'
 
