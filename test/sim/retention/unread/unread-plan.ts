@@ -39,8 +39,7 @@ export function drawPlan(random: SimRandom): UnreadPlan {
   const hasSmallDisks = random.chance(0.5)
   const nodes = random.pick(['one', 'one', 'drawn', 'drawn', 'split roles'] as const)
   return {
-    // Replicas that fill at this rate can pause all publishers, which the checkers do not allow.
-    nodes: hasSmallDisks ? 'one' : nodes,
+    nodes,
     tenant: random.chance(0.25) ? 'acme' : undefined,
     limit: random.pick(hasSmallDisks ? ['none', 'none', 'age', 'size'] : ['age', 'size']),
     hasSmallDisks,
@@ -71,6 +70,8 @@ export function configurationOf(plan: UnreadPlan, random: SimRandom): BrokerConf
       'limits.disk_free_min=auto',
       'mqtt.inflight_max=20',
       'mqtt.receive_maximum=20',
+      // A lagging replica of a rocksdb log needs a snapshot of the whole backlog, which these disks cannot take beside their own copy.
+      ...(plan.hasSmallDisks && plan.hasFaults && plan.nodes !== 'one' ? ['engine.default_storage=segment'] : []),
     ]),
     adjust: ({ engine, meta, ...config }) => ({
       ...config,
