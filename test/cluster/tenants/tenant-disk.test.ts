@@ -58,10 +58,13 @@ for (const storage of ['segment', 'rocksdb'])
       for (let mib = 0; mib < DISK_MIB; mib += 0.5) await limited.publish('events', block)
     }, /reason 151/)
     const unlimited = await publisherOf(await loginOf('unlimited', {}))
-    for (let mib = 0; mib < DISK_MIB * 1.5; mib += 0.5) {
-      await eventually(() => unlimited.publish('events', block))
-      if (mib % 20 === 0) await publishToNeighbour(1)
-    }
+    await assert.rejects(async () => {
+      for (let mib = 0; mib < DISK_MIB; mib += 0.5) {
+        await unlimited.publish('events', block)
+        if (mib % 20 === 0) await publishToNeighbour(1)
+      }
+    }, /reason 151/)
+    await publishToNeighbour(40)
     assert.ok((await metric(fixture.at().process, 'robustmq_tenant_stored_bytes{tenant="unlimited"}')) < DISK_MIB * 1024 * 1024)
 
     const session = await MQTT.connect(fixture.at(), neighbour, PERSISTENT)

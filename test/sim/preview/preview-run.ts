@@ -18,6 +18,11 @@ const RUN_KEYS = ['security.login_attempts_max', 'kafka.auto_create_topics']
 /** A message that concerns all topics, a whole key, a tenant or a virtual host. */
 const GENERAL = /'#'|\bchanges from\b|tables change|\b(all|other) topics\b|^(the )?tenant|vhost '\/' (is|and)/
 
+/** Ends the announcement of a default limit, which removes a message only once its last reader is done or gone. */
+const SPARES_UNREAD = 'except for unread messages'
+/** The holders that are not durable readers. */
+const HISTORY = /^(topic|Kafka topic|view) /
+
 const isLoss = ({ kind }: Effect): boolean => kind === 'data-loss' || kind === 'backlog-loss'
 
 export class PreviewViolation extends SimFailure {
@@ -161,12 +166,14 @@ export class PreviewRun {
   #checkBacklogs(effects: readonly Effect[], before: readonly Holder[], after: readonly Holder[], at: number): boolean {
     // Such an effect promises that the messages stay, in another queue.
     const losses = effects.filter((effect) => isLoss(effect) && !effect.message.endsWith('are dead-lettered'))
+    const releasesHistory = losses.length > 0 && this.history.some((line) => line.includes(SPARES_UNREAD))
     let hasLost = false
     for (const [index, { name, words, items }] of after.entries()) {
       const lost = items && before[index]?.items?.filter((item) => !items.includes(item))
       if (!lost?.length) continue
       hasLost = true
       this.#reach(`lost.${name}`)
+      if (releasesHistory && HISTORY.test(name)) continue
       if (!losses.some(({ message }) => GENERAL.test(message) || words.some((word) => message.includes(word))))
         throw this.#violation('unannounced loss', at, `${name} lost ${lost.length} of ${before[index]?.items?.length}`)
     }
