@@ -154,7 +154,8 @@ test(`an imported ACL is never wider than in Mosquitto, and warns where it is na
     )
 
   const { stdout: config, stderr: warnings } = await runImport(0, 'mosquitto', conf)
-  await ServerProcess.start({ directory: temporaryDirectory(context), config, context })
+  // Mosquitto acknowledges and drops what an MQTT 3 client may not publish.
+  await ServerProcess.start({ directory: temporaryDirectory(context), config, context, settings: ['security.denied_publish=ignore'] })
   const expected = [...original].filter((grant) => !isAnnounced(grant, warnings))
   const observeImported = await observe(context, ports, expected)
   await eventually(() => assertGranted(expected, observeImported()), { timeoutMs: 20_000 })
