@@ -147,7 +147,9 @@ async function checkRoutes({ name, at }: Tenant, node: number): Promise<void> {
     const isPlain = !get?.parameters?.some(({ required }) => required) && !JSON.stringify(get?.responses ?? {}).includes('event-stream')
     // The operators of `default` are the cluster's.
     const exists = name !== 'default' || !/operators|api-keys|sso-sessions/.test(path)
-    return isPerTenant && isPlain && exists ? [path.replace('/api/v1', '')] : []
+    // The cluster's operators must learn who fills the disks, whatever the tenant.
+    const isClusterWide = name === 'default' && path.endsWith('/unread')
+    return isPerTenant && isPlain && exists && !isClusterWide ? [path.replace('/api/v1', '')] : []
   })
   assert.ok(lists.length > 25, `${lists.length} lists`)
   const all = encodeURIComponent('#')
