@@ -14,6 +14,7 @@ import type { WithRecords } from '#contract/client/message-client'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { PackedFormat } from '#contract/client/partition-client'
+import type { RescueKind } from '#contract/client/rescue'
 import type { CachingHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ManagementApi } from '#contract/http/management'
@@ -90,6 +91,8 @@ export interface Protocol {
   readonly withRecords?: WithRecords
   /** Lets source connectors consume another AMQP server and store into the local queues. */
   readonly amqpGateway?: AmqpGateway
+  /** Brings back one of the protocol's objects from a backup. */
+  readonly rescue?: () => RescueKind
   /** Pauses the protocol's transactions, which span logs, for a backup. */
   readonly transactionBarrier?: TransactionBarrier
   /** Called with the topic settings at startup and after every change. */

@@ -34,6 +34,10 @@ export class TrackedMove implements Move {
     return this.#outcome === 'done' ? this.plan.total - this.#moved : 0
   }
 
+  get isInterrupted(): boolean {
+    return this.#outcome !== 'done'
+  }
+
   get isFinished(): boolean {
     return this.#isFinished
   }

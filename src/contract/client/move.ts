@@ -32,6 +32,8 @@ export interface Move {
   readonly report: MoveReport
   /** How many more messages the mover may take. 0 once the move is stopped or cancelled. */
   readonly remaining: number
+  /** The move is stopped or cancelled. */
+  readonly isInterrupted: boolean
   /** The messages are stored at their target. */
   onMoved(count: number): void
   /** The messages stay where they are. The first reason is kept. */
