@@ -38,6 +38,9 @@ export interface StartOptions {
 /** Starts a worker process, which serves clients and receives its configuration from the parent node. */
 export const WORKER_OPTION = '--worker'
 
+/** Starts the process that restores and reads a backup for a rescue. */
+export const RESCUE_OPTION = '--rescue-process'
+
 /** The authentication mechanism that a password is hashed for. */
 export type HashAlgorithm = (typeof HASH_ALGORITHMS)[number]
 const HASH_ALGORITHMS = ['scrypt', 'scram-sha-256', 'scram-sha-512'] as const
@@ -64,8 +67,8 @@ export type Command =
   | ({ readonly kind: 'run' | 'check' | 'print-config' } & ConfigOptions & StartOptions)
   | { readonly kind: 'help' }
   | { readonly kind: 'version'; readonly isVerbose: boolean }
-  /** Internal: only a node starts workers and the QUIC process. */
-  | { readonly kind: 'worker' | 'quic' }
+  /** Internal: only a node starts these processes. */
+  | { readonly kind: 'worker' | 'quic' | 'rescue' }
   /** Internal: started by `startNode`. */
   | { readonly kind: 'embedded' }
   | { readonly kind: 'hash-password'; readonly form: HashAlgorithm }
@@ -135,6 +138,7 @@ export function parseArguments(argv: readonly string[]): Command {
   if (argv[0] === 'restore') return restore(argv.slice(1))
   if (argv[0] === 'recover') return recover(argv.slice(1))
   if (argv[0] === WORKER_OPTION) return { kind: 'worker' }
+  if (argv[0] === RESCUE_OPTION) return { kind: 'rescue' }
   if (argv[0] === QUIC_OPTION) return { kind: 'quic' }
   if (argv[0] === EMBEDDED_OPTION) return { kind: 'embedded' }
   return parseNodeArguments(new ParsedArgs(tokenize(argv, OPTIONS), hintFor))

@@ -95,6 +95,10 @@ async function main(command: Command): Promise<void> {
       if ((await import('#runtime')).runQuic()) return
       printError('--quic-process is for a process that a node starts itself: set mqtt.quic_port')
       return process.exit(EXIT.usage)
+    case 'rescue':
+      if ((await import('./rescue/restored-copy.ts')).serveRescue(process.env, crash)) return
+      printError('--rescue-process is for a process that a node starts itself: run robustmq ctl backups rescue')
+      return process.exit(EXIT.usage)
     case 'recover':
     case 'restore':
     case 'point-restore':

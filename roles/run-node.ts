@@ -61,6 +61,7 @@ import {
   type SharedProcess,
   storeComponent,
 } from './ports.ts'
+import { CopyProcesses } from './rescue/copy-process.ts'
 import type { NodeView } from './wiring/admin.ts'
 import { NodeWorkers } from './wiring/node-workers.ts'
 
@@ -236,6 +237,7 @@ function viewOf(
     warnings: () => node.warnings(),
     rollbackRisks: async () => [...addedKeyRisks(reloader.running.settings), ...(await node.rollbackRisks())],
     metrics,
+    copyProcesses: new CopyProcesses(reloader.running.config.dataPath, () => reloader.running),
     descriptors: () => ({ used: openDescriptors(), max: filesMax }),
     process: {
       startedMs: clock.realtime(),

@@ -9,7 +9,17 @@ import { hasReference } from '#base/secret/reference'
 import { decodeText } from '#base/text/text-file'
 import type { ConfiguredNode, Shell } from '#cli'
 import { ADMIN_PASSWORD_FILE, ADMIN_TOKEN_FILE } from '#contract/http/admin-files'
-import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, requireNewFile, sendHttp, writeNewFile } from '#runtime'
+import {
+  downloadHttp,
+  NodeClock,
+  NodeFileReader,
+  PrivateFile,
+  readChunks,
+  requireNewFile,
+  sendHttp,
+  sizeOfFile,
+  writeNewFile,
+} from '#runtime'
 import type { ConfigOptions } from '../arguments.ts'
 import { parseConfigText } from '../configuration/configuration.ts'
 import { promptForPassword } from './password-prompt.ts'
@@ -45,6 +55,7 @@ export function openShell({ environment, input, output, errors }: Terminal, load
       throw new PlatformError(ERROR_CODES.invalid, `${file}:${decoded.line}: ${decoded.problem}`)
     },
     readStream: (file) => (file === '-' ? input : readChunks(file)),
+    sizeOf: sizeOfFile,
     writeStream: async (file, chunks) => {
       if (file === undefined || file === '-') return await writeAll(output, chunks)
       await requireNewFile(file)

@@ -167,6 +167,7 @@ export function composeMember(
     facts,
     backupState,
     migration,
+    copyProcesses: view.copyProcesses,
   }
   const messaging = engine ? composeMessaging(ports, config, engine, services, clusterDeps) : withoutLogs(ports, config, host, service)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }

@@ -10,8 +10,10 @@ import type { ChangeHolder } from '#contract/change/held-change'
 import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
+import type { Tenant } from '#contract/client/tenant-directory'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import { type ApiRoute, buildRoutes } from '#contract/http/route'
+import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EngineService, storageRoutes, unreadAlarm } from '#engine'
 import type { ConfigFacts } from '#messaging'
@@ -20,11 +22,13 @@ import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import type { AuditLog } from '#server'
+import { rescueRoutes } from '../rescue/rescue-admin.ts'
+import { Rescues } from '../rescue/rescues.ts'
 import { PendingRemovals } from '../restore/pending-removals.ts'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
-import { composeStack } from './stack.ts'
+import { composeStack, type Stack } from './stack.ts'
 import type { RunningTenant } from './tenant.ts'
 import { barrierOfAll, type ComposedTenants, composeTenants } from './tenants.ts'
 
@@ -54,15 +58,38 @@ export interface NodeServices {
   readonly facts: ConfigFacts
   readonly backupState: ChangeHolder
   readonly migration: Component
+  readonly copyProcesses: NodeView['copyProcesses']
+}
+
+/** For a node that starts none of `MessagingComponents.components`, and only reads. */
+export interface Unstarted {
+  readonly storage: readonly Component[]
+  readonly removals: PendingRemovals
+  /** Call once, after `storage` has started. Undefined stands for `default`. */
+  open(tenant: Tenant | undefined): Promise<Stack>
 }
 
 export function composeMessaging(
   ports: Ports,
   config: Config,
   engine: EngineService,
-  { meta, secrets, tenants, archives, nodes, barrier, alarms, audit, protocols, facts, backupState, migration }: NodeServices,
+  {
+    meta,
+    secrets,
+    tenants,
+    archives,
+    nodes,
+    barrier,
+    alarms,
+    audit,
+    protocols,
+    facts,
+    backupState,
+    migration,
+    copyProcesses,
+  }: NodeServices,
   cluster: ClusterDeps | undefined,
-): MessagingComponents {
+): MessagingComponents & { readonly unstarted: Unstarted } {
   engine.expectTopics(TopicResolver.ofConfig(config))
   const removals = new PendingRemovals(ports, engine, meta)
   const common = { ports, meta, secrets, removals, engine, nodes, barrier, audit, protocols, facts, cluster }
@@ -86,9 +113,18 @@ export function composeMessaging(
     () => engine.unreadMonitor?.alarmingReaders,
     (id) => tenants.numbered(id)?.name,
   )
+  const stackOf = async (name: string): Promise<Stack> => (name === DEFAULT_TENANT_NAME ? stack : (await openTenant(name)).stack)
+  const rescues = new Rescues(ports, config, { processes: copyProcesses, meta, engine, audit, stackOf })
+  const openForReading: Unstarted['open'] = async (tenant) => {
+    const own = tenant === undefined ? stack : others.stackOf(tenant)
+    for (const component of [...(own === stack ? [] : own.forReading.settings), own.forReading.handovers]) await component.start()
+    return own
+  }
   return {
     ...stack,
+    unstarted: { storage: [removals, migration, ...stack.forReading.settings, engine], removals, open: openForReading },
     components: [
+      rescues,
       removals,
       migration,
       ...stack.settings,
@@ -98,7 +134,7 @@ export function composeMessaging(
       ...others.components,
       unread,
     ],
-    routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes],
+    routes: [...buildRoutes(stack.routes), ...storageRoutes(nodes, engine), ...others.routes, ...rescueRoutes(rescues, ports.clock)],
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
       ...broker.shared.observers.systemValues.stats,

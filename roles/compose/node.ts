@@ -52,6 +52,13 @@ export function composeNode(
   archives: NodeArchives = new ConfiguredArchives(basePorts, config),
   protocols = PROTOCOLS,
 ): readonly Component[] {
+  const { first, ports, host, stores, alarms } = composeRaft(basePorts, config, cluster, archives)
+  if (cluster !== undefined) return [...first, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
+  return [...first, archives, ...composeStandalone(ports, config, view, host, stores, alarms, protocols)]
+}
+
+/** The Raft host and its stores. The components of `first` start before anything that writes. */
+export function composeRaft(basePorts: Ports, config: Config, cluster: ClusterLinks | undefined, archives: NodeArchives) {
   const { heartbeatInterval, electionTimeout } = config.meta
   const alarms = new Alarms(basePorts.clock, basePorts.logger, basePorts.metrics)
   const keepsRecords = hasDurableLogs(config.roles)
@@ -86,12 +93,11 @@ export function composeNode(
   )
   copies?.serve(host)
   const stores = { segments, copies, reserve, archives, cacheDisk: basePorts.disk, random: basePorts.random }
-  const first = [...storage.components, ...(reserve ? [reserve] : [])]
-  if (cluster !== undefined) return [...first, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
-  return [...first, archives, ...composeStandalone(ports, config, view, host, stores, alarms, protocols)]
+  return { first: [...storage.components, ...(reserve ? [reserve] : [])], ports, host, stores, alarms }
 }
 
-function composeStandalone(
+/** The metadata, logs and messaging of a standalone node. */
+export function composeData(
   basePorts: Ports,
   config: Config,
   view: NodeView,
@@ -99,7 +105,7 @@ function composeStandalone(
   stores: ArchiveDeps & { readonly segments: LogStore },
   alarms: Alarms,
   protocols: readonly ProtocolFactory[],
-): readonly Component[] {
+) {
   const { segments, archives } = stores
   const clock = new ClusterClock(basePorts.clock, { isStandalone: true, holdMs: config.meta.clockJumpHold })
   const ports = { ...basePorts, clock }
@@ -132,7 +138,15 @@ function composeStandalone(
   })
   const barrier = new NodeAccessBarrier(clock, nodes)
   const services = { meta, secrets, tenants, archives, nodes, barrier, alarms, audit, protocols, backupState, facts, migration }
-  const messaging = composeMessaging(ports, config, engine, services, undefined)
+  const messaging = composeMessaging(ports, config, engine, { ...services, copyProcesses: view.copyProcesses }, undefined)
+  return { ...services, ports, restored, time, keys, engine, messaging }
+}
+
+function composeStandalone(...given: Parameters<typeof composeData>): readonly Component[] {
+  const [, config, view, host] = given
+  const { ports, meta, restored, time, keys, engine, messaging, ...services } = composeData(...given)
+  const { secrets, tenants, archives, nodes, barrier, alarms, audit, backupState } = services
+  const { clock } = ports
   const adminView = {
     ...viewOf(view, host, messaging),
     ...standalonePlacement(clock, config, host, engine, nodes),

@@ -28,7 +28,7 @@ export const composeSettings = (
   })
 
 /** A standalone node agrees with itself. */
-export const configFacts = ({ process }: NodeView, isAgreed: ConfigFacts['isAgreed']): ConfigFacts => ({
-  isSet: (path) => (process?.sourceOf(path) ?? 'default') !== 'default',
+export const configFacts = ({ process, sourceOf = process?.sourceOf }: NodeView, isAgreed: ConfigFacts['isAgreed']): ConfigFacts => ({
+  isSet: (path) => (sourceOf?.(path) ?? 'default') !== 'default',
   isAgreed,
 })

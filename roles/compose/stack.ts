@@ -6,6 +6,7 @@ import type { Config } from '#base/config/schema'
 import { acceptsClients, Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import type { ChangeHolder } from '#contract/change/held-change'
 import type { AuditFeed } from '#contract/client/audit'
+import type { RescueKind } from '#contract/client/rescue'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { Ingest } from '#contract/http/ingest'
 import type { ManagementApi } from '#contract/http/management'
@@ -37,11 +38,15 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
 
 export interface Stack {
   readonly broker: Broker
+  readonly meta: TenantMeta
   readonly topics: TopicSettings
   readonly changes: HeldChanges
   /** The settings that decide how messages are stored. They start before the engine. */
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
+  /** Those of `settings` and `components` that reading stored messages needs. */
+  readonly forReading: { readonly settings: readonly Component[]; readonly handovers: Component }
+  rescueOf(kind: RescueKind['kind']): RescueKind | undefined
   readonly routes: readonly RouteSource[]
   readonly ingest: Ingest
   readonly registry: readonly RegistryRoute[]
@@ -79,6 +84,9 @@ export function composeStack(
   const listeners = broker.components.filter(acceptsClients)
   return {
     broker,
+    meta,
+    forReading: { settings: [broker.shared.messaging.views, topics.settings], handovers: topics.handovers },
+    rescueOf: (kind) => broker.protocols.map(({ rescue }) => rescue?.()).find((one) => one?.kind === kind),
     topics: topics.settings,
     changes: topics.changes,
     settings: [broker.shared.messaging.views, topics.settings, connectors.definitions, sites.definitions],

@@ -22,6 +22,7 @@ import type { ConfigChange, ConfigPreview } from '#contract/change/config-change
 import type { Effect } from '#contract/change/effect'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { Tenant } from '#contract/client/tenant-directory'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
@@ -46,6 +47,8 @@ export interface ComposedTenants {
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
   readonly eraser: TenantEraser
+  /** Constructs a tenant's stack without starting it. */
+  readonly stackOf: (tenant: Tenant) => RunningTenant['stack']
   readonly previewConfig: ConfigPreview
   readonly previewAccess: ConfigPreview
 }
@@ -93,6 +96,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
   return {
     instances,
     eraser,
+    stackOf: (tenant) => composeTenant(host, tenant, config).stack,
     routes: [...routes, usage.route],
     components,
     previewConfig: (change) => tableEffects(tenants, change),

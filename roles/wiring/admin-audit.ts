@@ -33,6 +33,7 @@ const EVENTS: ReadonlySet<string> = new Set([
   'POST /kafka/topics/{name}/messages',
   'POST /schemas/{name}/check',
   'POST /connector-preview',
+  'PUT /backups/rescues/{id}/file',
   'GET /connectors/{name}/dead-letters',
   'GET /amqp/definitions',
   'GET /series',

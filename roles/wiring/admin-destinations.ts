@@ -49,7 +49,8 @@ const SHARED_RESOURCES: ReadonlySet<string> = new Set(['logs', 'messages', 'regi
 export function destinationOf(roles: readonly string[], method: string, { pathname, searchParams }: URL): Destination | undefined {
   const [, resource = ''] =
     /^\/api\/v1\/(cluster\/defaults|[^/]+)/.exec(pathname) ?? /^\/(registry|ingest|api\/openapi\.json)(?:\/|$)/.exec(pathname) ?? []
-  if (resource === 'backup') return roles.includes('engine') ? undefined : { roles: ['engine'], hasLocalFallback: false }
+  if (resource === 'backup' || pathname.startsWith('/api/v1/backups/rescues'))
+    return roles.includes('engine') ? undefined : { roles: ['engine'], hasLocalFallback: false }
   if (roles.includes('broker')) return undefined
   if (resource === 'ingest') return { roles: ['broker'], hasLocalFallback: false }
   if (hasLogs(roles)) return BROKER_RESOURCES.has(resource) ? { roles: ['broker'], hasLocalFallback: true } : undefined

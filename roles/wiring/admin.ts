@@ -66,6 +66,7 @@ import {
   withNodeSelector,
   withTenantSelector,
 } from '#server'
+import type { CopyProcesses } from '../rescue/copy-process.ts'
 import { auditPolicyOf } from './admin-audit.ts'
 import { withAccessBarrier } from './admin-barrier.ts'
 import { destinationOf } from './admin-destinations.ts'
@@ -83,6 +84,10 @@ export interface NodeView {
   readonly metrics: MetricsSource
   /** Absent when the node has no process of its own, as in the simulator. */
   readonly process?: ProcessView
+  /** Says where a setting comes from, in a process that has no `process`. */
+  readonly sourceOf?: ProcessView['sourceOf']
+  /** Absent in the simulator. */
+  readonly copyProcesses?: CopyProcesses
   /** Open file descriptors and their limit, where available. */
   readonly descriptors?: () => DescriptorUsage
   /** The console's static files. */

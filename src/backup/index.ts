@@ -9,6 +9,7 @@ export {
   type BackupContents,
   type BackupHead,
   type BackupRecord,
+  decodePairs,
   headOf,
   type OpenBackup,
   readBackup,
@@ -19,7 +20,8 @@ export { bootstrapGroups, type RestoredGroup } from './bootstrap-groups.ts'
 export { BackupState } from './continuous/backup-state.ts'
 export { ContinuousBackup } from './continuous/continuous-backup.ts'
 export { EntryHold } from './continuous/entry-hold.ts'
-export { pointIdOf } from './continuous/object-names.ts'
+export { loadManifest } from './continuous/manifest.ts'
+export { BackupObjects, pointIdOf } from './continuous/object-names.ts'
 export { type ChosenPoint, choosePoint, listClusterPoints, type PointQuery } from './continuous/point-choice.ts'
 export { PointReader } from './continuous/point-reader.ts'
 export { type ReplicaLayout, ReplicaQueries } from './continuous/replica-queries.ts'

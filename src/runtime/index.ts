@@ -2,12 +2,13 @@
 // The production implementations of the ports.
 
 export { NodeBackends } from './backend/node-backends.ts'
+export { answerParent, ChildCalls } from './child-calls.ts'
 export * from './core.ts'
 export { CryptoRandom } from './crypto-random.ts'
 export { budgetDescriptors, type DescriptorBudget, descriptorLimit, openDescriptors } from './descriptors.ts'
 export type { BlockingBudget } from './file/inline-write-policy.ts'
 export { NodeDisk } from './file/node-disk.ts'
-export { emptyDirectory } from './file/scratch-directory.ts'
+export { emptyDirectory, removeTree } from './file/scratch-directory.ts'
 export { statFile } from './file/stat-file.ts'
 export { JsonLogger, type LoggerOptions } from './json-logger.ts'
 export { PrometheusMetrics } from './metric/prometheus-metrics.ts'

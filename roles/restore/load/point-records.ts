@@ -41,7 +41,7 @@ export async function* pointRecords(target: RestoreTarget, reader: PointReader, 
   yield { kind: 'contents', bytes: Buffer.from(JSON.stringify(contents)) }
 }
 
-async function openMetaMachine({ kv, config }: RestoreTarget, group: number): Promise<StateMachine> {
+export async function openMetaMachine({ kv, config }: Pick<RestoreTarget, 'kv' | 'config'>, group: number): Promise<StateMachine> {
   const kind = groupKind(group) as MetaGroupKind
   const machine = createMetaMachine(kind, group, group - GROUP[kind], initialCountOf(config, kind), kv)
   await machine.open()

@@ -36,29 +36,37 @@ export class PointReader {
   readonly #sizes: ReadonlyMap<string, number>
   #progress = { bytes: 0, totalBytes: 0 }
 
-  /** Rejects with dataDamaged, which names a missing or corrupt object, with dataVersion, or with the store's error. */
-  static async open(objects: BackupObjects, point: StoredManifest): Promise<PointReader> {
-    const loaded = await loadManifest(objects.store, point)
+  /**
+   * The groups outside `includes` count as skipped. Rejects with dataDamaged, which names a missing or corrupt object, with dataVersion, or
+   * with the store's error.
+   */
+  static async open(objects: BackupObjects, point: StoredManifest, includes = (_group: GroupId): boolean => true): Promise<PointReader> {
+    const whole = await loadManifest(objects.store, point)
+    const loaded = { ...whole, rows: new Map([...whole.rows].filter(([group]) => includes(group))) }
     const needed = new Set(namesOf(objects, loaded, [...loaded.rows.values()]))
     const sizes = new Map<string, number>()
     for (const folder of ['bases', 'entries'] as const)
       for await (const { name, bytes } of objects.list(folder)) if (needed.delete(name)) sizes.set(name, bytes)
     const [missing] = needed
-    if (missing === undefined) return new PointReader(objects, loaded, sizes)
+    if (missing === undefined) return new PointReader(objects, loaded, sizes, [...whole.rows.keys()])
     throw new PlatformError(
       ERROR_CODES.dataDamaged,
       `${missing} is missing${needed.size > 1 ? `, and so are ${needed.size - 1} other objects` : ''}`,
     )
   }
 
-  private constructor(objects: BackupObjects, loaded: LoadedManifest, sizes: ReadonlyMap<string, number>) {
+  private constructor(objects: BackupObjects, loaded: LoadedManifest, sizes: ReadonlyMap<string, number>, groups: readonly GroupId[]) {
     const { manifest, rows } = loaded
     this.#objects = objects
     this.#loaded = loaded
     this.#sizes = sizes
     this.rows = [...rows.values()].sort((a, b) => a.group - b.group)
     this.lacking = new Map(manifest.lacking)
-    this.head = { ...manifest.head, isCollected: true, skippedGroups: [...this.lacking.keys()].filter((group) => !rows.has(group)) }
+    this.head = {
+      ...manifest.head,
+      isCollected: true,
+      skippedGroups: [...groups, ...this.lacking.keys()].filter((group) => !rows.has(group)),
+    }
   }
 
   /** An upper bound on the disk space that a restore of these groups takes. Their entries are on the disk twice for a while. */

@@ -44,6 +44,7 @@ export const FEATURES = {
     text: 'A withdrawal of access waits for the confirmation of every broker. Before that, a broker that cannot confirm gets a second to apply it',
   },
   encryptedSecrets: { since: 13, text: 'Stored secrets are [encrypted](../operate/secrets.md#stored-secrets)' },
+  rescue: { since: 13, text: 'A rescue of a Kafka topic or into `$rescued/`, and resuming any rescue on another node or after a restart' },
   refuseSetting: { since: 13, text: 'A runtime override of `security.denied_publish` with `"refuse"`' },
   unreadSetting: { since: 13, text: '`unread` in stored topic settings and in runtime overrides' },
 } as const satisfies Readonly<Record<string, Change>>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Derives a worker's configuration from its node's. A worker runs as a broker-only cluster member.
+// Derives the configuration of a child process from its node's. A worker runs as a broker-only cluster member.
 import { joinAddress } from '../address.ts'
 import { isBrokerOnly } from '../node-kind.ts'
 import type { NodeAddress } from './key.ts'
@@ -8,6 +8,8 @@ import { buildConfig, type Config } from './schema.ts'
 import { readAdvertised } from './text/path-and-host.ts'
 
 const LOOPBACK = '127.0.0.1'
+/** The longest delay of a timer. */
+const NEVER_MS = 2 ** 31 - 1
 
 /** Turns a standalone node into a one-member cluster that its workers join with `secret`. Cluster members are unchanged. */
 export function asMember(node: LoadedConfig, secret: string): LoadedConfig {
@@ -35,6 +37,20 @@ export const workerConfig = (node: LoadedConfig, worker: number): LoadedConfig =
     ...kafkaAddressesOf(node.config.kafka, worker),
     ['listener', node.config.listener.map((row) => shareOf(row, node.config.broker.workers))],
   ])
+
+/** That of a standalone node which reads a restored copy for a rescue. `counts` are the backup's group counts, by path. */
+export const readerConfig = (settings: LoadedConfig['settings'], dataPath: string, counts: Readonly<Record<string, unknown>>): Config =>
+  changed({ settings }, [
+    ...Object.entries(counts),
+    ['data_path', dataPath],
+    ['node_id', 1],
+    ['roles', ['meta', 'broker', 'engine']],
+    ['meta_addrs', []],
+    ['join', false],
+    ['http_port', 0],
+    ['broker.workers', 1],
+    ['engine.retention.check_interval', NEVER_MS],
+  ]).config
 
 export const nodeDataPathOf = (workerDataPath: string): string => workerDataPath.replace(/\/workers\/\d+$/, '')
 
@@ -73,7 +89,7 @@ const shareOf = (row: Config['listener'][number], workers: number): Config['list
   ...(row.maxByteRate !== undefined && { maxByteRate: Math.ceil(row.maxByteRate / workers) }),
 })
 
-function changed(node: LoadedConfig, values: Iterable<readonly [path: string, value: unknown]>): LoadedConfig {
+function changed(node: Pick<LoadedConfig, 'settings'>, values: Iterable<readonly [path: string, value: unknown]>): LoadedConfig {
   const settings = new Map(node.settings)
   for (const [path, value] of values) settings.set(path, { ...settings.get(path), value, source: { kind: 'stored', name: 'its node' } })
   return { settings, config: buildConfig((path) => settings.get(path)?.value) }

@@ -11,7 +11,7 @@ export interface HttpRequest {
 }
 
 export interface AdminRequest extends Pick<HttpRequest, 'method' | 'url' | 'headers'> {
-  readonly body: string | undefined
+  readonly body: string | Buffer | undefined
   /** How long the node may stay silent; one minute by default. */
   readonly idleTimeoutMs?: number
   /** A server certificate in PEM that is accepted whatever its issuer and names. */

@@ -34,8 +34,13 @@ export interface ExportProgress {
   readonly open: readonly OpenLog[]
 }
 
+export interface ExportedMessage extends StoredMessage {
+  /** The encoded properties. */
+  readonly headers: Buffer
+}
+
 export interface ExportPage {
-  readonly messages: readonly StoredMessage[]
+  readonly messages: readonly ExportedMessage[]
   /** Undefined after the last page. */
   readonly next: ExportProgress | undefined
 }
@@ -71,7 +76,7 @@ export class TopicExport {
     }
     const due = readable()
     if (due.length === 0 && open.size > 0) throw new PlatformError(ERROR_CODES.notReady, 'a topic is changing its storage; try again')
-    const readings: (readonly StoredMessage[])[] = []
+    const readings: (readonly ExportedMessage[])[] = []
     let bytes = 0
     // The barriers are those before any read, so the logs of one page share no topic.
     for (const { one, limit } of due.map((one) => ({ one, limit: limitOf(one[0]) }))) {
@@ -89,7 +94,7 @@ export class TopicExport {
   async #read({ filter, fromMs, toMs }: ExportRange, [log, from, end]: OpenLog, limit: Position, bytesMax: number) {
     const page = await this.#store.read({ log, from, filters: [filter], bytesMax: Math.ceil(bytesMax), recordsMax: RECORDS_PER_READ })
     const until = Math.max(from, Math.min(limit, end))
-    const messages: StoredMessage[] = []
+    const messages: ExportedMessage[] = []
     const cursor = new RecordCursor()
     let bytes = 0
     for (const batch of page.batches) {
@@ -97,14 +102,17 @@ export class TopicExport {
       bytes += batch.bytes.length
       for (cursor.reset(batch); batch.appendTimeMs >= fromMs && cursor.next(); await this.#share.enter())
         if (cursor.position >= from && cursor.position < until)
-          messages.push(storedMessageOf({ id: log }, batch, cursor, decodeMessageProperties, Number.POSITIVE_INFINITY))
+          messages.push({
+            ...storedMessageOf({ id: log }, batch, cursor, decodeMessageProperties, Number.POSITIVE_INFINITY),
+            headers: batch.bytes.subarray(cursor.headersStart, cursor.headersEnd),
+          })
     }
     return { messages, bytes, next: this.#store.describe(log) === undefined ? end : Math.min(page.next, until) }
   }
 }
 
 /** Keeps the order within each log, even if its clock went backwards. */
-function mergeByTime(readings: readonly (readonly StoredMessage[])[]): readonly StoredMessage[] {
+function mergeByTime(readings: readonly (readonly ExportedMessage[])[]): readonly ExportedMessage[] {
   const timed = readings.flatMap((messages) => {
     let timeMs = 0
     return messages.map((message) => {

@@ -97,7 +97,7 @@ export class Moves {
       else crash(errorOf(error))
     }
     move.finish()
-    const { startedMs: _, ...fields } = move.report
+    const { startedMs: _, identity: _identity, notes: _notes, ...fields } = move.report
     logger.log(fields.problem === undefined ? 'info' : 'warn', 'a move of messages has ended', fields)
   }
 }

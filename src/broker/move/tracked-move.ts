@@ -10,7 +10,7 @@ const PATIENCE_MS = { full: 3_000, unavailable: 30_000 } as const
 
 export class TrackedMove implements Move {
   readonly id: string
-  readonly plan: MovePlan
+  plan: MovePlan
   readonly #clock: Clock
   readonly #sleeper: Sleeper
   readonly #startedMs: number
@@ -55,6 +55,14 @@ export class TrackedMove implements Move {
     }
   }
 
+  update(changes: Parameters<Move['update']>[0]): void {
+    this.plan = { ...this.plan, ...changes }
+    this.#progressMs = this.#clock.monotonic()
+    if (changes.total === undefined) return
+    this.#moved = 0
+    this.#skipped = 0
+  }
+
   onMoved(count: number): void {
     this.#moved += count
     if (count > 0) this.#progressMs = this.#clock.monotonic()
@@ -67,9 +75,9 @@ export class TrackedMove implements Move {
   }
 
   async mayRetry(target: keyof typeof PATIENCE_MS): Promise<boolean> {
-    if (this.remaining === 0 || this.#clock.monotonic() - this.#progressMs >= PATIENCE_MS[target]) return false
+    if (this.isInterrupted || this.#clock.monotonic() - this.#progressMs >= PATIENCE_MS[target]) return false
     await this.#sleeper.sleep(RETRY_MS)
-    return this.remaining > 0
+    return !this.isInterrupted
   }
 
   stop(problem: string): void {

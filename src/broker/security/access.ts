@@ -3,7 +3,7 @@
 import { BoundedMap } from '#base/collection/bounded-map'
 import { DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { hasWildcard, isInternalTopic } from '#base/topic-filter'
-import { isCopyTopic, originsOf } from '#contract/record/copy-origin'
+import { beforeRescue, isCopyTopic, originsOf } from '#contract/record/copy-origin'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
 import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit, TOPICS_MAX } from './client-permissions.ts'
@@ -103,7 +103,10 @@ export class Access {
     // The common case.
     if (!exclusive && !filter.startsWith('$')) return this.#permissions.maySubscribe(filter, qos)
     const name = exclusive ? EXCLUSIVE_PREFIX + filter : filter
-    return this.#permissions.maySubscribe(innerFilter(name), qos, name)
+    if (this.#permissions.maySubscribe(innerFilter(name), qos, name)) return true
+    // Rescued topics have the permissions of their originals, unless a rule spells out the prefix.
+    const original = beforeRescue(name)
+    return original !== name && this.#permissions.ruleOnPrefixed(name, qos) === undefined && this.#permissions.maySubscribe(original, qos)
   }
 
   /**
@@ -180,7 +183,7 @@ export class Access {
    * `isGranted`: something other than the ACL rules has given the client these copies explicitly.
    */
   mayReadCopy(topic: string, headers: Buffer, qos: number, isGranted = false): boolean {
-    return !isCopyTopic(topic) || originsOf(headers).every((origin) => this.mayReadOrigin(origin, topic, qos, isGranted))
+    return !isCopyTopic(topic) || originsOf(topic, headers).every((origin) => this.mayReadOrigin(origin, topic, qos, isGranted))
   }
 
   /** An explicit grant of the copies overrides a default denial, but not one that names the origin. */
@@ -195,7 +198,8 @@ export class Access {
   /** Whether a subscription may start in the past. Only rules that spell out '$replay' apply, and the default is to allow (D-1863). */
   mayReplay(filter: string, qos: number): boolean {
     this.#refresh()
-    return this.#list.allowsReplay && this.#permissions?.ruleOnPrefixed(REPLAY_PREFIX + filter, qos) !== false
+    const isDenied = (name: string): boolean => this.#permissions?.ruleOnPrefixed(REPLAY_PREFIX + name, qos) === false
+    return this.#list.allowsReplay && !isDenied(filter) && !isDenied(beforeRescue(filter))
   }
 
   /** Whether a Kafka ACL binding denies reading a topic that the filter matches. */

@@ -5,7 +5,7 @@ import type { Logger } from '#base/port/logger'
 import type { Effect } from '#contract/change/effect'
 import type { TenantTable } from './tenant-table.ts'
 
-const NO_ARCHIVE = "a tenant's messages are never archived, and a backup restores them only together with the whole cluster"
+const NO_ARCHIVE = "a tenant's messages are never archived, and only an operator of the cluster can get them back from a backup"
 
 export class TenantNotices implements Component {
   readonly name = 'tenant notices'

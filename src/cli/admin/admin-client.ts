@@ -46,8 +46,8 @@ export interface Call {
   /** Relative to /api/v1, with parameters substituted. */
   readonly path: string
   readonly query: Readonly<Record<string, unknown>>
-  /** A string is sent as it is. */
-  readonly body: Readonly<Record<string, unknown>> | string | undefined
+  /** A string or buffer is sent as it is. */
+  readonly body: Readonly<Record<string, unknown>> | string | Buffer | undefined
   readonly file?: InputFile | undefined
   readonly idleTimeoutMs?: number
   /** Receives each event of a streaming response. */
@@ -73,10 +73,10 @@ export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, comm
     url: `${target.url}/api/v1${call.path}${query.length === 0 ? '' : `?${query.join('&')}`}`,
     headers: {
       accept: 'application/json',
-      ...(call.body !== undefined && { 'content-type': 'application/json' }),
+      ...(call.body !== undefined && { 'content-type': Buffer.isBuffer(call.body) ? 'application/octet-stream' : 'application/json' }),
       ...(target.token !== undefined && { authorization: `Bearer ${target.token}` }),
     },
-    body: typeof call.body === 'object' ? JSON.stringify(call.body) : call.body,
+    body: typeof call.body === 'object' && !Buffer.isBuffer(call.body) ? JSON.stringify(call.body) : call.body,
     ...((typeof call.body === 'string' || command.shows === 'bulk' || command.isSlow) && { idleTimeoutMs: LONG_TIMEOUT_MS }),
     ...(call.idleTimeoutMs !== undefined && { idleTimeoutMs: call.idleTimeoutMs }),
     ...(readEvents && {

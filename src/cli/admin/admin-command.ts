@@ -26,6 +26,7 @@ import { FIRST_OPERATOR, findLoginEndpoint, findTarget, type LoginResult, logIn,
 import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
 import { CONTEXT_COMMANDS } from './noun/context-commands.ts'
 import { callWithEffects, withoutEffects } from './preview.ts'
+import { type RescueReply, rescueFailure, rescueText, runRescue } from './rescue-progress.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import { type ChangeReply, changeText, type ExplanationReply, explanationText } from './settings-text.ts'
 import type { Shell } from './shell.ts'
@@ -110,6 +111,7 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   if (command.shows === 'pages') return showPages(shell, target, command, values, common)
   if (command.shows === 'series') return showSeries(shell, target, command, values, common)
   if (command.shows === 'move') return showMove(shell, target, command, values, common)
+  if (command.shows === 'rescue') return showRescue(shell, target, command, values, common)
   if (command.shows === 'split') return showSplit(shell, target, command, values, common)
   if (command.shows === 'erasure') return showErasure(shell, target, command, values, common)
   if (command.shows === 'undo') return showUndo(shell, target, command, values, common)
@@ -220,6 +222,16 @@ async function showMove(shell: Shell, target: Target, command: Command, values: 
   const shortfall = shortfallOf(move)
   if (shortfall !== undefined) shell.err(`robustmq: ${shortfall}\n`)
   return shortfall === undefined ? 0 : 1
+}
+
+async function showRescue(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  const result = await runRescue(shell, target, command, callOf(command, values), values.get('local.file') as string | undefined)
+  if (result.kind === 'failed') return fail(shell, result)
+  const rescue = result.reply as RescueReply
+  shell.out(common.isJson ? `${printableJson(rescue)}\n` : rescueText(rescue, values.has('query.dryRun')))
+  const failure = rescueFailure(rescue)
+  if (failure !== undefined) shell.err(`robustmq: ${failure}\n`)
+  return failure === undefined ? 0 : 1
 }
 
 async function showSplit(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {

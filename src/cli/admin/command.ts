@@ -63,6 +63,7 @@ export interface Command {
    * - 'report': a table of `columns`, after the response's `warnings`
    * - 'bulk': the count after the `done` participle; a dry run also lists its sample
    * - 'move': the progress of the move that the request has started, until it ends
+   * - 'rescue': likewise, after uploading `local.file`
    * - 'split': the progress of the split that the request has started, until it ends
    * - 'usage': a table of a tenant's quotas, after its alarms
    * - 'erasure': the progress of a tenant's deletion, until it ends; a dry run shows the tenant's usage
@@ -86,6 +87,7 @@ export interface Command {
     | 'report'
     | 'bulk'
     | 'move'
+    | 'rescue'
     | 'split'
     | 'usage'
     | 'erasure'

@@ -36,6 +36,8 @@ export interface Shell {
   readText(file: string, bytesMax?: number): Promise<string>
   /** Reads a file of any size, or standard input for '-'. */
   readStream(file: string): AsyncIterable<Buffer>
+  /** Rejects with a user-facing message if the file cannot be read. */
+  sizeOf(file: string): Promise<number>
   /** Writes a new file, or standard output, and takes each chunk only when the last is written. A failure leaves no file. */
   writeStream(file: string | undefined, chunks: AsyncIterable<string>): Promise<void>
   /** Throws an error that names the file and line. */

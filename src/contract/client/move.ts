@@ -1,13 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // A move of messages that an operator has started. The broker tracks it, and a protocol's mover does the work.
 
-export const MOVE_KINDS = ['amqp-queue', 'amqp-dead-letters', 'rocketmq-dead-letters'] as const
+export const MOVE_KINDS = ['amqp-queue', 'amqp-dead-letters', 'rocketmq-dead-letters', 'rescue'] as const
 export const MOVE_STATES = ['running', 'done', 'stopped', 'cancelled'] as const
 
-export interface MovePlan {
+/** What a rescue learns while it runs. */
+export interface RescueState {
+  /** Equal for the rescues that resume each other. */
+  readonly identity?: string | undefined
+  /** The point or file. */
+  readonly source?: string | undefined
+  /** What it does before it copies. */
+  readonly step?: string | undefined
+  readonly notes?: readonly string[] | undefined
+  /** It has begun to write. */
+  readonly isResumable?: boolean | undefined
+}
+
+export interface MovePlan extends RescueState {
   readonly kind: (typeof MOVE_KINDS)[number]
   readonly vhost?: string | undefined
-  /** A queue, or a RocketMQ group. */
+  /** A queue, a RocketMQ group, or the object of a rescue. */
   readonly from: string
   /** Absent for dead letters, each of which has its own target. */
   readonly to?: string | undefined
@@ -34,6 +47,8 @@ export interface Move {
   readonly remaining: number
   /** The move is stopped or cancelled. */
   readonly isInterrupted: boolean
+  /** A new `total` starts the counts again. */
+  update(changes: RescueState & Partial<Pick<MovePlan, 'total'>>): void
   /** The messages are stored at their target. */
   onMoved(count: number): void
   /** The messages stay where they are. The first reason is kept. */

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // A rescue copies one object from a backup into the running cluster. A child process restores the backup, and each kind of object has a
 // half in both processes: one reads the restored copy, and the other writes to the cluster.
+import { RESCUED_PREFIX } from '../record/copy-origin.ts'
 import type { LogId } from './engine-client.ts'
 import type { Move } from './move.ts'
+import type { QueueId } from './queue-client.ts'
 
-export const RESCUE_KINDS = ['queue', 'kafka-topic', 'topic'] as const
+/** A backup file is uploaded in parts of this size. */
+export const RESCUE_PART_BYTES = 1024 * 1024
 
 export interface RescueRequest {
-  readonly kind: (typeof RESCUE_KINDS)[number]
+  readonly kind: 'queue' | 'kafka-topic' | 'topic'
   /** The object's name in the backup, or a filter of MQTT topics. */
   readonly name: string
   /** Set for a queue. */
@@ -15,6 +18,22 @@ export interface RescueRequest {
   /** Another name for the copy, or a prefix for MQTT topics. */
   readonly as: string | undefined
   readonly isMerge: boolean
+}
+
+/** The name of the copy, or the filter of its topics. */
+export const targetOf = ({ kind, name, as }: RescueRequest): string => (kind === 'topic' ? (as ?? RESCUED_PREFIX) + name : (as ?? name))
+
+export interface UnsettledMessage {
+  readonly headers: Buffer
+  readonly payload: Buffer
+  /** A dead letter that no target has taken yet. */
+  readonly isDiscarded: boolean
+}
+
+/** The queues of a restored copy have no leaders, so `QueueClient` cannot read them. */
+export interface RestoredQueues {
+  /** Ready, leased and discarded messages, in the order in which to enqueue them. */
+  messagesOf(queue: QueueId): AsyncIterable<UnsettledMessage>
 }
 
 /** The entry of a cluster table that defines an object. */
@@ -34,7 +53,7 @@ export interface DefiningRow {
  */
 export interface RescueSource {
   /** Called first. Loads what the other methods need, and what retention needs to know of the object. */
-  open(): Promise<void>
+  open(queues: RestoredQueues): Promise<void>
   /** The logs to restore; all others are empty. Undefined if the backup has no such object. The logs may all be empty during this call. */
   logsOf(request: RescueRequest): Promise<readonly LogId[] | undefined>
 }
@@ -42,6 +61,8 @@ export interface RescueSource {
 export interface Rescue<Source> {
   readonly request: RescueRequest
   readonly source: Source
+  /** The time of the backup. */
+  readonly takenAtMs: number
   /** A random number of 48 bits, which an interrupted rescue keeps when it is resumed. */
   readonly id: number
   /** What the interrupted attempt has passed to `save`. Undefined for a new rescue, and if that attempt had saved nothing. */

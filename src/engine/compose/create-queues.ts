@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import { WriteGate } from '#base/async/write-gate'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
+import type { RestoredQueues } from '#contract/client/rescue'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
 import type { LogTable } from '../catalogue/log-table.ts'
@@ -18,6 +19,7 @@ import { QUEUE_LIMITS } from '../queue/core/limits.ts'
 import type { LeaderDeps } from '../queue/leader/queue-leader.ts'
 import type { QueueLog } from '../queue/leader/queue-log.ts'
 import { QueueServer } from '../queue/leader/queue-server.ts'
+import { storedMessages } from '../queue/leader/stored-messages.ts'
 import { QueueService } from '../queue/queue-service.ts'
 import { connectToLeader, serveQueues } from '../queue/rpc.ts'
 
@@ -30,7 +32,7 @@ export interface QueueWiring {
   readonly peers: EngineClusterOptions | undefined
 }
 
-export interface NodeQueues {
+export interface NodeQueues extends RestoredQueues {
   readonly server: QueueServer
   readonly gate: WriteGate
   /** The local replicas with range queues. */
@@ -80,7 +82,9 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       tenant,
     )
   const leasedLogs = (): LogId[] => table.all.flatMap(({ machine }) => (machine.tables.queues.rangeQueues.size > 0 ? machine.log : []))
-  return { server, gate: deps.gate, leasedLogs, open }
+  const messagesOf: NodeQueues['messagesOf'] = ({ log, uid }) =>
+    storedMessages(queueLogOf(must(table.get(log), 'a standalone node has all logs'), table), uid)
+  return { server, gate: deps.gate, leasedLogs, open, messagesOf }
 }
 
 /** Finds the leaders of the logs for which `exists` is true. */

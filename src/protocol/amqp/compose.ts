@@ -25,6 +25,7 @@ import { TopicSpace } from './topic/topic-space.ts'
 import { Topology } from './topology/topology.ts'
 import { transientQueueWarning } from './topology/transient-queues.ts'
 import { createGateway } from './transfer/gateway.ts'
+import { queueRescue } from './transfer/queue-rescue.ts'
 
 export function amqpProtocol(services: BrokerServices): Protocol {
   const { ports } = services
@@ -55,6 +56,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
     readers: { kind: 'amqp-queue', page: (...query) => forwarders.readersOf(...query) },
     management: servesManagement(context) ? managementApi(admin.services) : undefined,
     amqpGateway: createGateway({ ...context, topology, router, topicSpace }),
+    rescue: () => queueRescue({ ...context, topology, router }, streams),
     frontend: createFrontend({ ...context, topology, router, streams, replies, topicSpace }),
     reportRetentionHolds: (sink) => forwarders.reportRetentionHolds(sink),
     // Leases and exclusive queues belong to the broker's incarnation as sessions do, but do not count in the session statistics.

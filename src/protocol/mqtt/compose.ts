@@ -14,6 +14,7 @@ import {
   type Frontend,
   ListenerTraffic,
   type Protocol,
+  topicRescue,
 } from '#broker'
 import { EXPIRY_NEVER } from '#contract/record/session'
 import { Draft, SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
@@ -80,6 +81,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     components: [lifecycle],
     routes: [],
     accessChecker: MQTT_ACCESS,
+    rescue: () => topicRescue(services),
     sessionAdmin: { sessions, expiry: offlineSessions, reader: context.sessionReader, traced },
     // A node without the broker role still publishes will messages and expires sessions.
     frontend: services.config().roles.includes('broker') ? createFrontend(services, context) : undefined,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Prepares a scratch directory.
+// Prepares and removes a scratch directory.
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { fileError } from './file-error.ts'
 
@@ -12,3 +12,7 @@ export async function emptyDirectory(path: string, kept?: string): Promise<void>
     throw fileError('empty', path, error as NodeJS.ErrnoException)
   }
 }
+
+/** Succeeds if there is no such directory. Rejects like `Disk`. */
+export const removeTree = (path: string): Promise<void> =>
+  rm(path, { recursive: true, force: true, maxRetries: 3 }).catch((error) => Promise.reject(fileError('empty', path, error)))

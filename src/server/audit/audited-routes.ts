@@ -98,7 +98,7 @@ function entryOf(route: ApiRoute, { params, query, body, caller }: RawRequest): 
   const hasQuery = Object.values(query as Texts).some((value) => !Array.isArray(value) || value.length > 0)
   const selected = route.path.startsWith('/tenants')
     ? (textIn(params, 'name') ?? textIn(body, 'name'))
-    : route.tenancy && textIn(query, 'tenant')
+    : (route.tenancy ?? route.query?.shape['tenant']) && textIn(query, 'tenant')
   const tenant = caller.tenant ?? (TENANT_NAME.test(selected ?? '') ? selected : undefined)
   return { ...requestEntry(route, params as Texts, caller), tenant, ...(hasQuery && { parameters: query }) }
 }

@@ -91,7 +91,11 @@ export class Site {
   }
 
   ctl(...words: readonly string[]): Promise<string> {
-    return done(this.#run(['ctl', ...words], [`http_port=${this.ports.httpPort}`]))
+    return done(this.tryCtl(...words))
+  }
+
+  tryCtl(...words: readonly string[]): Promise<CommandOutcome> {
+    return this.#run(['ctl', ...words], [`http_port=${this.ports.httpPort}`])
   }
 
   /** The `data` of a listing. */

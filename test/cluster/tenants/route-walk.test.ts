@@ -250,7 +250,8 @@ it("a tenant's administrator gets only its own data from every route, and change
       const body = method === 'GET' || method === 'DELETE' ? undefined : (bodies(name)[what] ?? {})
       return call(port, token, method, `${pathWith(path, name, id)}?${search}`, body)
     }
-    const hasSelector = query.some(({ name }) => name === 'tenant')
+    // With a rescue, an operator of the cluster names the tenant.
+    const hasSelector = query.some(({ name }) => name === 'tenant') && !path.includes('/backups/')
     const isOpen = hasSelector || isAnonymous || OPEN_WITHOUT_SELECTOR.includes(what) || path.startsWith('/ingest')
     if (!isOpen) {
       for (const answer of [await attempt('acme'), await attempt('other', { tenant: 'acme' })])

@@ -42,6 +42,7 @@ export function shellOf(answers: readonly (object | number)[], parts: Partial<Sh
     },
     readText: async (file) => `text of ${file}`,
     readStream: async function* () {},
+    sizeOf: async () => 0,
     writeStream: async (_file, chunks) => {
       for await (const chunk of chunks) output.out += chunk
     },
@@ -55,4 +56,4 @@ export function shellOf(answers: readonly (object | number)[], parts: Partial<Sh
   return { sent, output, run: (...words: string[]) => runAdminCommand(words, shell) }
 }
 
-export const bodyOf = (request: AdminRequest | undefined): unknown => JSON.parse(request?.body ?? 'null')
+export const bodyOf = (request: AdminRequest | undefined): unknown => JSON.parse(String(request?.body ?? null))

@@ -19,6 +19,8 @@ interface Parameter {
 
 /** Routes that a command calls besides the one that it declares. */
 const DECLARED_AS: Readonly<Record<string, string>> = {
+  // The command supplies the parameters itself.
+  'PUT /backups/rescues/{id}/file': '',
   'GET /kafka/export': 'GET /messages/export',
   'GET /amqp/queues/{name}/export': 'GET /messages/export',
   'POST /kafka/import': 'POST /messages/import',

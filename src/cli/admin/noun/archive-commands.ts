@@ -55,6 +55,21 @@ export const ARCHIVE_COMMANDS: readonly Command[] = [
   }),
   command('backups status', 'GET /backups', 'Show whether continuous backup works, and the range of its points'),
   command('backups now', 'POST /backups/points', 'Write a recovery point with everything acknowledged so far', { isSlow: true }),
+  command('backups rescue', 'POST /backups/rescues', 'Bring a deleted queue, stream or topic back into the running cluster', {
+    shows: 'rescue',
+    options: [
+      option('queue NAME', 'body.queue', 'The queue or stream to rescue'),
+      option('vhost NAME', 'body.vhost', "The queue's virtual host (default /)"),
+      option('kafka-topic NAME', 'body.kafkaTopic', 'The Kafka topic to rescue'),
+      option('topic FILTER', 'body.topic', 'The MQTT topics to rescue, under $rescued/'),
+      option('at TIME', 'body.at', 'Take the last point by this time (default: the last before the deletion)'),
+      option('point ID', 'body.point', 'Take this recovery point'),
+      option('file BACKUP', 'local.file', 'Upload and take this backup file'),
+      option('as NAME', 'body.as', 'Another name, without bindings, or a prefix for MQTT topics'),
+      option('merge', 'body.merge', 'Append to the queue or the rescued topics that exist'),
+      option('dry-run', 'query.dryRun', 'Only count the messages and check the target'),
+    ],
+  }),
   command('trial show', 'GET /trial', 'Show whether this cluster is a trial copy'),
   command('trial promote', 'DELETE /trial', 'Make a trial copy an ordinary cluster, which runs its connectors and writes to its archives', {
     done: 'the trial has ended',

@@ -37,7 +37,7 @@ interface MoveStatusProps extends Pick<PageProps, 'api' | 'role'> {
 
 export function MoveStatus({ api, role, actions, vhost, from }: MoveStatusProps) {
   const { value } = usePolled(`moves ${actions.count}`, POLL_INTERVAL_MS, () => api.get<AdminApiResponses['GET /moves']>('/moves'))
-  const move = value?.data.find((one) => one.vhost === vhost && one.from === from)
+  const move = value?.data.find((one) => one.kind !== 'rescue' && one.vhost === vhost && one.from === from)
   if (move === undefined) return null
   const { id, state, moved, total, problem } = move
   const isRunning = state === 'running'

@@ -15,9 +15,9 @@ const READ_BYTES = 64 * 1024
 const ANSWER_BYTES_MAX = 2 * WINDOW_BYTES
 
 /** The records of one priority in [position, end). */
-type Span = Ordered & Pick<MessageRow, 'attempt' | 'failures'> & { readonly end: Position }
+export type Span = Ordered & Pick<MessageRow, 'attempt' | 'failures'> & { readonly end: Position }
 
-const spanOfRow = (row: MessageRow): Span => ({ ...row, end: row.position + 1 })
+export const spanOfRow = (row: MessageRow): Span => ({ ...row, end: row.position + 1 })
 
 function spanOfRange(priority: number, position: Position, end: Position): Span {
   return { priority, position, end, status: 'requeued', behind: 0, serial: 0, attempt: 0, failures: 0 }
@@ -118,7 +118,7 @@ async function readInTurns(
 const isFull = ({ count, bytesMax }: Pick<OperationOf<'peek'>, 'count' | 'bytesMax'>, found: number, bytes: number): boolean =>
   found === count || bytes > Math.min(bytesMax, ANSWER_BYTES_MAX)
 
-function splitAtPostponed({ priority, next, end }: BacklogRow, rows: readonly MessageRow[]): Span[] {
+export function splitAtPostponed({ priority, next, end }: BacklogRow, rows: readonly MessageRow[]): Span[] {
   const places = rows.filter((row) => row.status === 'postponed' && row.priority === priority).map(({ behind }) => behind)
   const starts = [next, ...new Set(places.filter((place) => place > next && place < end))].sort((a, b) => a - b)
   return starts.map((start, at) => spanOfRange(priority, start, starts[at + 1] ?? end))

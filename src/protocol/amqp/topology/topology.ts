@@ -84,8 +84,13 @@ export class Topology implements Component {
     this.catalog.watch(this.#exclusive)
   }
 
+  /** Fills the catalog, and changes nothing. */
+  load(): Promise<void> {
+    return this.#store.load()
+  }
+
   async start(): Promise<void> {
-    await this.#store.load()
+    await this.load()
     this.#sync.start()
     this.#sweeper.start()
   }

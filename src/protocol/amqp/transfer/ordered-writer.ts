@@ -7,7 +7,7 @@
 import { waitAtMost } from '#base/async/deadline'
 import { isPlatformError } from '#base/error'
 import type { ClientScope } from '#broker'
-import type { EnqueueOutcome } from '#contract/client/queue-client'
+import type { EnqueueOutcome, Origin } from '#contract/client/queue-client'
 import { AmqpError } from '../codec/amqp-error.ts'
 import type { AmqpContext } from '../context.ts'
 import type { AmqpMessage } from '../message.ts'
@@ -63,17 +63,19 @@ export class OrderedWriter {
   readonly #deps: WriterDeps
   readonly #scope: ClientScope
   readonly #origin: number
-  #lastSequence = 0
+  #lastSequence: number
   /** Sent, but not known to be stored. In sequence order. */
   #unconfirmed: readonly Sequenced[] = []
   /** Nothing more is sent while answers are overdue, so that retries do not pile up in memory. */
   #unanswered = 0
   #answered = Promise.resolve()
 
-  constructor(deps: WriterDeps, scope: ClientScope) {
+  /** `earlier` continues after the last stored message of another writer. Its id has 48 bits. */
+  constructor(deps: WriterDeps, scope: ClientScope, earlier?: Origin) {
     this.#deps = deps
     this.#scope = scope
-    this.#origin = ORIGINS_FIRST + deps.ports.random.bytes(6).readUIntBE(0, 6)
+    this.#origin = ORIGINS_FIRST + (earlier?.id ?? deps.ports.random.bytes(6).readUIntBE(0, 6))
+    this.#lastSequence = earlier?.sequence ?? 0
   }
 
   /** Why waiting will not get the message stored. */

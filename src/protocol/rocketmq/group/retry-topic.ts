@@ -2,7 +2,7 @@
 // Dead letters that were sent back wait, unchanged, in an internal topic of their group and RocketMQ topic. The group subscribes to it under
 // the name of that topic, so no other group sees them, and lag, retention and deletion treat them like any subscription (D-1943).
 import { INTERNAL_TOPIC_PREFIX } from '#base/topic-filter'
-import { isCopyTopic, ORIGIN_PROPERTY, ROCKETMQ_DLQ_PREFIX } from '#contract/record/copy-origin'
+import { beforeRescue, isCopyTopic, ORIGIN_PROPERTY, ROCKETMQ_DLQ_PREFIX } from '#contract/record/copy-origin'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import type { Subscription } from './group.ts'
 
@@ -37,7 +37,7 @@ export function originalOf(headers: Buffer): Original | undefined {
   if (first === undefined) return undefined
   const [, topic] = latest ?? stored ?? first
   // A dead letter of a dead letter becomes the latter again.
-  const added = latest === undefined ? [first, stored] : [latest, ...(isCopyTopic(topic) ? [] : [first])]
+  const added = latest === undefined ? [first, stored] : [latest, ...(isCopyTopic(beforeRescue(topic)) ? [] : [first])]
   const kept = userProperties.filter((property) => !added.includes(property))
   return { topicName: first[1], topic, headers: encodeMessageProperties({ ...others, userProperties: kept }) }
 }

@@ -73,3 +73,22 @@ test("a rule on a group grants no topic that begins with '$', unless it spells i
     new Access(list, { clientId, userName: undefined, address: '' }, undefined).admitSubscription(`$share/g/${clientId}/#`, 1)
   assert.deepEqual(['meter', '$SYS'].map(ownTopics), [true, false])
 })
+
+test('a rescued topic has the read permissions of its original, also as a dead letter or the origin of one', () => {
+  const open = accessOf('allow', ['-ward/#', '-$replay/hall/#'])
+  for (const [topic, properties, expected] of [
+    ['$rescued/hall/1', 'dlq-topic=ward/7', true],
+    ['$rescued/ward/7', 'dlq-topic=hall/1', false],
+    ['$rescued/$rescued/ward/7', '', false],
+    ['$rescued/$dlq/sink', 'dlq-topic=ward/7', false],
+    ['$dlq/sink', 'dlq-topic=$rescued/ward/7', false],
+  ] as const)
+    assert.equal(open.mayReadCopy(topic, headersOf(properties), 1), expected, `${topic} ${properties}`)
+  assert.deepEqual([open.mayReplay('$rescued/hall/1', 1), open.mayReplay('$rescued/yard', 1)], [false, true])
+  const closed = accessOf('deny', ['-$rescued/hall/2', '+hall/#'])
+  const filters = ['$rescued/hall/1', '$rescued/hall/2', '$rescued/ward/7', '$rescued/#']
+  assert.deepEqual(
+    filters.filter((filter) => closed.maySubscribe(filter, 1)),
+    ['$rescued/hall/1'],
+  )
+})
