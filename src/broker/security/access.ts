@@ -256,9 +256,14 @@ export class Access {
     return this.#permissions?.deniesByName(name, qos) ?? false
   }
 
-  #mayJoin(sharedName: string, qos: number): boolean {
+  /** Whether groups and other resources are open without a rule that names them. A denial of all topics closes them too (D-4131). */
+  allowsByDefault(action: 'publish' | 'subscribe', qos: number = IMPLIED_QOS): boolean {
     this.#refresh()
-    return this.#list.allowsByDefault || (this.#permissions?.allowsGroup(sharedName, qos) ?? true)
+    return this.#list.allowsByDefault && this.#permissions?.deniesRest(action, qos) !== true
+  }
+
+  #mayJoin(sharedName: string, qos: number): boolean {
+    return this.allowsByDefault('subscribe', qos) || (this.#permissions?.allowsGroup(sharedName, qos) ?? true)
   }
 
   /** Whether Kafka ACLs or the first matching rule close the topic. A denial of all topics does not count, nor does the default. */

@@ -128,10 +128,15 @@ export class ClientPermissions {
   /** See `Access.deniesSpecifically`. */
   deniesSpecifically(action: 'publish' | 'subscribe', topic: string, qos: number): boolean {
     const fits = ({ filter }: TopicPattern): boolean => matches(filter, topic)
-    const concerns = (rule: ClientRule): boolean =>
-      action === 'subscribe' ? concernsSubscribe(rule, qos) : rule.publish && (maskOf(rule) & publishBit(qos, false)) !== 0
-    const first = (this.#index?.find(topic) ?? this.#rules).find((rule) => concerns(rule) && (rule.patterns?.some(fits) ?? true))
+    const first = (this.#index?.find(topic) ?? this.#rules).find(
+      (rule) => concerns(rule, action, qos) && (rule.patterns?.some(fits) ?? true),
+    )
     return first?.allows === false && first.named?.some((pattern) => pattern.filter !== '#' && fits(pattern)) === true
+  }
+
+  /** Whether the first rule for all topics is a denial. */
+  deniesRest(action: 'publish' | 'subscribe', qos: number): boolean {
+    return this.#rules.find((rule) => rule.patterns === undefined && concerns(rule, action, qos))?.allows === false
   }
 
   /** See `Access.deniesByName`. */
@@ -188,6 +193,9 @@ function decidesSubscribe(
 const isSame = (a: FilterLevels, b: FilterLevels): boolean => covers(a, b) && covers(b, a)
 
 const concernsSubscribe = ({ subscribe, qosMask }: ClientRule, qos: number): boolean => subscribe && (qosMask & (1 << qos)) !== 0
+
+const concerns = (rule: ClientRule, action: 'publish' | 'subscribe', qos: number): boolean =>
+  action === 'subscribe' ? concernsSubscribe(rule, qos) : rule.publish && (maskOf(rule) & publishBit(qos, false)) !== 0
 
 function maskOf({ qosMask, retain }: ClientRule): PublishMask {
   return (retain === true ? 0 : qosMask) | (retain === false ? 0 : qosMask << 3)

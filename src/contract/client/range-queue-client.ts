@@ -58,6 +58,8 @@ export interface Pull {
   readonly tags?: readonly string[] | undefined
   /** Detached leases belong to no process: they last until their deadline, even if the answer to this pull is lost. */
   readonly isDetached?: boolean | undefined
+  /** The consumer's name in `decline`. */
+  readonly reader?: string | undefined
 }
 
 /** Retention or compaction may have removed some of its records. */
@@ -110,7 +112,12 @@ export interface RangeQueueClient {
   /** Leases the lowest ready positions, without waiting for new ones. Attached leases end early if this process dies or is fenced. */
   acquire(queue: RangeQueueId, policy: LeasePolicy, pull: Pull): Promise<readonly LeasedRange[] | 'deleted'>
   /** Whether `acquire` is worth calling: false from the time that one has emptied the queue until the leader reports more. */
-  mayBeReady(queue: RangeQueueId, policy: LeasePolicy): boolean
+  mayBeReady(queue: RangeQueueId, policy: LeasePolicy, reader?: string): boolean
+  /**
+   * The reader may not read these leased ranges, and the caller revokes their leases next. They stay in the queue for other readers,
+   * and this one's pulls from this process pass them for a while.
+   */
+  decline(queue: RangeQueueId, policy: LeasePolicy, reader: string, ranges: readonly Range[]): void
   /** Calls `wake` when the queue may have become ready, until the returned function is called. Waiting writes nothing. */
   watch(queue: RangeQueueId, wake: () => void): () => void
   /**

@@ -2,6 +2,7 @@
 // Connects range queues to the logs of topics. Such a log gets a queue leader only while processes have sessions with it.
 
 import { must } from '#base/assert'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { LogLevel } from '#base/port/logger'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import { isCount, isString } from '#base/text/json-shape'
@@ -26,6 +27,7 @@ export interface RangeQueueWiring extends QueueWiring {
   readonly queries: LogQueries
   readonly reader: Pick<EngineClient, 'read'>
   readonly growth: LogGrowth
+  readonly compatibility: Pick<Compatibility, 'allows'>
 }
 
 /** Returns the function that creates a tenant's client. */
@@ -54,6 +56,7 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
     const isOwn = (log: LogId): boolean => isTopicLog(log) && table.tenantOf(log) === tenant
     return new RangeQueueService({
       ports,
+      compatibility: wiring.compatibility,
       logsOf: (filter) => queriedLogs(wiring, tenant, filter).flatMap(({ id, storage }) => (storage === 'memory' ? [] : id)),
       boot: peers?.boot,
       incarnation: () => peers?.incarnations.own() ?? 0,

@@ -201,7 +201,7 @@ export class EngineService implements Component {
     const queueWiring = { ...common, logs: this.queueLogs, peers: cluster }
     const queues = createQueues(ports, queueWiring)
     this.nodeQueues = queues
-    const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server })
+    const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server, compatibility: meta.compatibility })
     this.#views = this.#createViews({ ...common, partitions, openQueues: queues.open, openRangeQueues }, create)
     this.defaultTenant = this.#views.default
     this.#growth.watch((log) => this.#views.of(log)?.growth.notify(log))

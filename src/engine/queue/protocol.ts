@@ -76,6 +76,8 @@ const OPERATION = union({
   drain: { consumer: uint },
   rangeSuspend: { name: text, receipt: RECEIPT, leaseMs: uint },
   browse: { uid: uint, query: uint, from: optional(BROWSE_CURSOR), bytesMax: uint },
+  /** Passes the requeued ranges that start at these positions. Needs the feature `pullExceptions`. */
+  rangeAcquireExcept: { name: text, query: uint, policy: POLICY, pull: PULL, except: list(uint) },
 })
 
 export const REQUEST = union({

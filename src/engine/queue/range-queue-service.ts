@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The client of range queues. A process may touch thousands of partitions, so it keeps a session with a log only while it uses the log.
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type {
   LeasedRange,
@@ -17,13 +19,17 @@ import type {
   SettleOutcome,
 } from '#contract/client/range-queue-client'
 import type { QueueTable } from '../log/state/queue-table.ts'
+import { DeclinedRanges } from './client/declined-ranges.ts'
 import { LogSession, type SessionDeps, type SessionHost, timeoutLog } from './client/log-session.ts'
 import type { Operation } from './protocol.ts'
 
 /** Longer than a call waits for a leader. */
 const IDLE_MS = 30_000
+const DECLINED = 'a member of a share group or RocketMQ group may not read some dead letters; they wait for a member that may'
+const DECLINED_LOG_MS = 60_000
 
 export interface RangeServiceDeps extends SessionHost {
+  readonly compatibility: Pick<Compatibility, 'allows'>
   logsOf(filter: string): readonly LogId[]
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
   stateOf(log: LogId, name: string, position: Position): Promise<RangeState | undefined>
@@ -35,6 +41,8 @@ interface UsedLog {
   readonly drained: Set<string>
   /** By queue name. */
   readonly watchers: Map<string, Set<() => void>>
+  /** By `readerKeyOf`. */
+  readonly declined: Map<string, DeclinedRanges>
   /** Monotonic. Covers the leases, which would end with the session. */
   usedUntilMs: number
 }
@@ -42,17 +50,30 @@ interface UsedLog {
 /** Includes the parts of the policy on which readiness depends. */
 const watchKeyOf = (name: string, { unsettledMax, isReadCommitted }: LeasePolicy): string => `${unsettledMax} ${isReadCommitted} ${name}`
 
+const readerKeyOf = (name: string, reader: string | undefined): string => JSON.stringify([name, reader])
+
+function declinedIn({ declined }: UsedLog, name: string, reader: string | undefined): DeclinedRanges | undefined {
+  const ranges = declined.size === 0 ? undefined : declined.get(readerKeyOf(name, reader))
+  return ranges?.isExpired === false ? ranges : undefined
+}
+
+function wakeAll({ watchers }: UsedLog, name: string): void {
+  for (const wake of watchers.get(name) ?? []) wake()
+}
+
 const settleIn = async ({ session }: UsedLog, operation: Operation): Promise<SettleOutcome> =>
   (await session.call<0 | 'notLeased' | 'deleted'>(operation)) || 'done'
 
 export class RangeQueueService implements RangeQueueClient {
   readonly #deps: RangeServiceDeps & SessionDeps
   readonly #logs = new Map<LogId, UsedLog>()
+  readonly #declinedLog: RateLimitedLog
   #sweep: Timer | undefined
   #isStopped = false
 
   constructor(deps: RangeServiceDeps) {
     this.#deps = { ...deps, timeouts: timeoutLog(deps.ports) }
+    this.#declinedLog = new RateLimitedLog(deps.ports, 'warn', DECLINED, DECLINED_LOG_MS)
   }
 
   stop(): void {
@@ -75,15 +96,28 @@ export class RangeQueueService implements RangeQueueClient {
 
   async acquire({ log, name }: RangeQueueId, policy: LeasePolicy, pull: Pull): ReturnType<RangeQueueClient['acquire']> {
     const used = this.#use(log, pull.isDetached ? 0 : policy.leaseMs)
-    const query = used.session.nextId()
-    const answer = await used.session.query({ kind: 'rangeAcquire', name, query, policy, pull })
+    const declined = declinedIn(used, name, pull.reader)
+    const request = { name, query: used.session.nextId(), policy, pull }
+    const answer = await (declined !== undefined && this.#deps.compatibility.allows('pullExceptions')
+      ? used.session.query({ kind: 'rangeAcquireExcept', ...request, except: [...declined.starts] })
+      : used.session.query({ kind: 'rangeAcquire', ...request }))
     if (answer === 'deleted') return answer
+    declined?.onPulled(answer.ranges)
     if (!answer.hasMore) this.#awaitReady(used, name, policy).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
     return answer.ranges
   }
 
-  mayBeReady({ log, name }: RangeQueueId, policy: LeasePolicy): boolean {
-    return !this.#use(log).drained.has(watchKeyOf(name, policy))
+  mayBeReady({ log, name }: RangeQueueId, policy: LeasePolicy, reader?: string): boolean {
+    const used = this.#use(log)
+    return !used.drained.has(watchKeyOf(name, policy)) && declinedIn(used, name, reader)?.isPaused !== true
+  }
+
+  decline({ log, name }: RangeQueueId, { unsettledMax }: LeasePolicy, reader: string, ranges: readonly Range[]): void {
+    const used = this.#use(log)
+    const declined = declinedIn(used, name, reader) ?? new DeclinedRanges(this.#deps.ports.clock, () => wakeAll(used, name))
+    used.declined.set(readerKeyOf(name, reader), declined)
+    declined.add(ranges, unsettledMax)
+    this.#declinedLog.log({ queue: name, log, offset: ranges[0]?.from, reader })
   }
 
   watch({ log, name }: RangeQueueId, wake: () => void): () => void {
@@ -134,20 +168,21 @@ export class RangeQueueService implements RangeQueueClient {
   }
 
   /** A failure also ends the wait, and the next `acquire` reports it. */
-  async #awaitReady({ session, drained, watchers }: UsedLog, name: string, policy: LeasePolicy): Promise<void> {
+  async #awaitReady(used: UsedLog, name: string, policy: LeasePolicy): Promise<void> {
+    const { session, drained } = used
     const key = watchKeyOf(name, policy)
     if (drained.has(key)) return
     drained.add(key)
     await session.query({ kind: 'rangeWatch', name, query: session.nextId(), policy }).catch(ignoreFailure)
     drained.delete(key)
-    for (const wake of watchers.get(name) ?? []) wake()
+    wakeAll(used, name)
   }
 
   #use(log: LogId, leaseMs = 0): UsedLog {
     const { clock } = this.#deps.ports
     let used = this.#logs.get(log)
     if (used === undefined) {
-      used = { session: new LogSession(log, this.#deps), drained: new Set(), watchers: new Map(), usedUntilMs: 0 }
+      used = { session: new LogSession(log, this.#deps), drained: new Set(), watchers: new Map(), declined: new Map(), usedUntilMs: 0 }
       this.#logs.set(log, used)
       if (this.#isStopped) used.session.stop()
       else this.#sweep ??= clock.after(IDLE_MS, this.#closeIdle)
@@ -158,7 +193,8 @@ export class RangeQueueService implements RangeQueueClient {
 
   readonly #closeIdle = (): void => {
     const { clock } = this.#deps.ports
-    for (const [log, { session, watchers, usedUntilMs }] of this.#logs) {
+    for (const [log, { session, watchers, declined, usedUntilMs }] of this.#logs) {
+      for (const [key, { isExpired }] of declined) if (isExpired) declined.delete(key)
       if (watchers.size > 0 || usedUntilMs > clock.monotonic()) continue
       this.#logs.delete(log)
       session.stop()

@@ -34,6 +34,21 @@ const EXCLUSIVE = { exclusive: true }
 export const PERSISTENT = { clean: false, properties: { sessionExpiryInterval: 3600 } }
 export const FROM_EARLIEST = { 'replay-from': 'earliest' }
 
+async function joinShareGroup(node: MatrixNode, login: Login, group: string, name: string): Promise<Reader> {
+  const { wire } = await KAFKA.connect(node, login)
+  assert.equal(await configure(wire, group, { 'auto.offset.reset': 'earliest', 'delivery.count.limit': '2' }), 0)
+  const consumer = new WireShareConsumer(wire, group, uniqueName('member'))
+  const { error } = await wire.call(SHARE_GROUP_HEARTBEAT, { ...consumer.ids, epoch: 0, topicNames: [name] })
+  assert.equal(error, 0, `error ${error}`)
+  await consumer.join([wire], [name])
+  return await polling((waitMsMax) => consumer.poll({ waitMsMax }))
+}
+
+async function joinRocketmqGroup(node: MatrixNode, login: Login, group: string, name: string): Promise<Reader> {
+  const client = await ROCKETMQ.connect(node, login)
+  return await polling(async (waitMs) => (await client.receive(group, name, waitMs)).map(({ body }) => String(body)))
+}
+
 export const READ_ROUTES: Readonly<Record<string, ReadRoute>> = {
   'MQTT subscription': live(async (node, login, { filter }) => (await MQTT.connect(node, login)).subscribe(filter)),
   'MQTT shared subscription': live(async (node, login, { filter }) => (await MQTT.connect(node, login)).join(uniqueName('group'), filter)),
@@ -49,15 +64,7 @@ export const READ_ROUTES: Readonly<Record<string, ReadRoute>> = {
     async () =>
       (await MQTT.connect(node, login)).subscribe(filter, FROM_EARLIEST),
   'Kafka view': live(async (node, login, { name }) => (await KAFKA.connect(node, login)).subscribe(name)),
-  'Kafka share group': live(async (node, login, { name }) => {
-    const [{ wire }, group] = [await KAFKA.connect(node, login), uniqueName('group')]
-    assert.equal(await configure(wire, group, { 'auto.offset.reset': 'earliest' }), 0)
-    const consumer = new WireShareConsumer(wire, group, 'member')
-    const { error } = await wire.call(SHARE_GROUP_HEARTBEAT, { ...consumer.ids, epoch: 0, topicNames: [name] })
-    assert.equal(error, 0, `error ${error}`)
-    await consumer.join([wire], [name])
-    return await polling((waitMsMax) => consumer.poll({ waitMsMax }))
-  }),
+  'Kafka share group': live((node, login, { name }) => joinShareGroup(node, login, uniqueName('group'), name)),
   'RocketMQ named topic': live(async (node, login, { name }) => (await ROCKETMQ.connect(node, login)).subscribe(name)),
   'AMQP binding with a wildcard': live(async (node, login, { filter }) =>
     (await AMQP.connect(node, login)).subscribe(`${filter}/#`, EXCLUSIVE),
@@ -155,13 +162,19 @@ export async function checkCopies(context: TestContext, node: MatrixNode, kind: 
   const copy = await kind.prepare(node)
   await copy('secret')
   await assertReceives(await (await MQTT.connect(node, ROOT)).subscribe(kind.filter, FROM_EARLIEST), 'secret')
-  // A scan that finds only a withheld message must not make later consumers of the view skip it.
-  assert.deepEqual((await (await KAFKA.connect(node, denied)).subscribe(kind.name)).values, [])
+  // A consumer that passed a withheld message would lose it for its group.
+  await assert.rejects((await KAFKA.connect(node, denied)).subscribe(kind.name), KAFKA.denial)
   await assertReceives(await (await KAFKA.connect(node, control)).subscribe(kind.name), 'secret')
   await copy('public')
   for (const [name, readDenied, readControl] of readers)
     await context.test(name, async () => {
-      await assertReceives(await readDenied(), 'public')
+      await assertReceives(await readDenied(), ...(name === 'Kafka view' ? [] : ['public']))
       await assertReceives(await readControl(), 'secret', 'public')
+    })
+  for (const join of [joinShareGroup, joinRocketmqGroup])
+    await context.test(`${join.name}: the group keeps a dead letter for a member that may read it`, async () => {
+      const group = uniqueName('group')
+      await assertReceives(await join(node, denied, group, kind.name), 'public')
+      await assertReceives(await join(node, control, group, kind.name), 'secret')
     })
 }

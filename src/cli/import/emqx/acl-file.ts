@@ -38,7 +38,7 @@ const ACTIONS: ReadonlyMap<string | undefined, Action['action']> = new Map([
 
 export const isAclFile = (path: string, text: string): boolean => /\.conf$/i.test(path) || /^\s*(%|\{\s*'?(allow|deny)\b)/.test(text)
 
-/** The last rule matches everything, so the result does not depend on `security.acl_default`. */
+/** One rule matches everything, so the result does not depend on `security.acl_default`. */
 export function translateAcl(path: string, text: string, options: AclOptions, report: Report): readonly Table[] {
   const statements = parseTerms(path, text, report)
   if (statements.length === 0 && report.errors === 0) report.error(path, 'the file has no rules')
@@ -55,8 +55,15 @@ export function translateAcl(path: string, text: string, options: AclOptions, re
   const covered = coverDollarTopics(rules, report)
   // A node refuses allow rules alone, unless its default is explicit.
   const isComplete = covered.some(matchesEverything) && covered.some(({ isDenial }) => isDenial)
-  return [...covered, ...(isComplete ? [] : [catchAll(path, true)])].flatMap(tablesOf)
+  const complete = [...covered, ...(isComplete ? [] : [catchAll(path, true)])]
+  return [...complete.flatMap(tablesOf), ...(covered.some(deniesAllReads) ? [ANY_GROUP] : [])]
 }
+
+/** EMQX lets a reader join any shared subscription, which a denial of all topics would prevent here. As the last rule, this grants no topic. */
+const ANY_GROUP: Table = { permission: 'allow', action: 'subscribe', topics: ['$share/#'] }
+
+const deniesAllReads = ({ isDenial, action, filters }: Rule): boolean =>
+  isDenial && action !== 'publish' && (filters?.includes('#') ?? true)
 
 const catchAll = (at: string, isDenial: boolean): Rule => ({ at, isDenial, clients: [{}], action: 'all', filters: undefined, exact: [] })
 

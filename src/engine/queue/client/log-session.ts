@@ -73,6 +73,7 @@ interface Answers {
   peekDeadLetters: EventOf<'peekedDeadLetters'>
   browse: EventOf<'browsed'>
   rangeAcquire: EventOf<'leased'>
+  rangeAcquireExcept: EventOf<'leased'>
   rangeWatch: EventOf<'ready'>
 }
 

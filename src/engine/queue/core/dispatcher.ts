@@ -312,6 +312,7 @@ export class Dispatcher {
       case 'rangeCreate':
       case 'rangeDelete':
       case 'rangeAcquire':
+      case 'rangeAcquireExcept':
       case 'rangeWatch':
       case 'rangeSettle':
       case 'rangeRelease':

@@ -11,7 +11,7 @@ import { BATCH_AT, isControl, NONE, readInt64, writeInt64 } from '../record/kafk
 import type { ServedBatch } from '../record/view-batches.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { PartitionEnds } from './partition-ends.ts'
-import type { PartitionReader, ReadOptions } from './partition-reader.ts'
+import type { Page, PartitionReader, ReadOptions } from './partition-reader.ts'
 
 export interface PartitionReadDeps {
   readonly clock: Pick<Clock, 'monotonic'>
@@ -49,8 +49,6 @@ export class PartitionFetch {
   readonly #bytesMax: number
   readonly #batches: ServedBatch[] = []
   readonly #options: ReadOptions
-  /** Whether the scan has passed messages that this consumer may not read. */
-  #isFiltered = false
   /** May have duplicates, since a transaction can overlap several pages. */
   #aborted: readonly AbortedTransaction[] = []
   /** The next position to scan. */
@@ -109,7 +107,7 @@ export class PartitionFetch {
     const { clock, reader, share } = this.#deps
     const { log, topic, offset } = this
     if (log === undefined) return
-    if (this.#next === offset) this.#next = this.#scanStart(log)
+    if (this.#next === offset) this.#next = reader.startOf(this, log, offset)
     this.#warnOfSkip()
     while (this.isBehind) {
       const bytesMax = Math.min(this.freeBytes, budget.bytesMax - budget.takenBytes)
@@ -117,8 +115,8 @@ export class PartitionFetch {
       if (this.isFull) return
       await share.enter()
       const from = this.#next
-      const { batches, next, aborted, isFiltered } = await reader.read(this, log, from, bytesMax, this.#options)
-      this.#isFiltered ||= isFiltered === true
+      const page = await reader.read(this, log, from, bytesMax, this.#options)
+      const { batches, next, aborted, withheld } = page.withheld?.[0] === undefined ? page : pageBefore(page, page.withheld[0])
       if (aborted !== undefined) this.#aborted = this.#aborted.concat(aborted)
       // Retention overtook the consumer, which must not skip the gap silently.
       if (topic.filter === undefined && from < this.#extent.first) this.isFull = true
@@ -126,7 +124,8 @@ export class PartitionFetch {
       this.#next = next
       // The next page may come from a replica that has compacted the marker away. The consumer would then discard committed records.
       if (this.bytes > 0 && aborted?.some(({ last }) => last >= next)) this.isFull = true
-      if (this.bytes === 0) this.#noteEmpty(log)
+      if (this.bytes === 0) reader.noteEmpty(this, log, offset, next)
+      if (withheld?.[0] !== undefined) return this.#stopAtWithheld()
       if (batches.length === 0 && clock.monotonic() >= untilMs) return
     }
   }
@@ -171,17 +170,13 @@ export class PartitionFetch {
     this.#options.caller.refused('the consumer of a Kafka view may have missed messages: retention has passed its offset', fields)
   }
 
-  #scanStart(log: LogId): Position {
-    const { reader } = this.#deps
-    const start = reader.privateStartOf(this.#options.caller, this.topic, log, this.offset)
-    this.#isFiltered = start !== undefined
-    return start ?? reader.startOf(this, log, this.offset)
-  }
-
-  #noteEmpty(log: LogId): void {
-    const { reader } = this.#deps
-    if (this.#isFiltered) reader.noteWithheld(this.#options.caller, this.topic, log, this.offset, this.#next)
-    else reader.noteEmpty(this, log, this.offset, this.#next)
+  /** A consumer that passed the message would commit an offset after it, and so lose it for its whole group (D-4130). */
+  #stopAtWithheld(): void {
+    this.isFull = true
+    if (this.bytes > 0) return
+    this.error = KAFKA_ERROR.topicAuthorizationFailed
+    const fields = { topic: this.topic.name, partition: this.index, offset: this.#next }
+    this.#options.caller.refused('the consumer of a Kafka view stops at a dead letter whose original topic it may not read', fields)
   }
 
   /** Returns false if the batch does not fit. */
@@ -202,6 +197,8 @@ export class PartitionFetch {
     return true
   }
 }
+
+const pageBefore = (page: Page, next: Position): Page => ({ ...page, batches: page.batches.filter(({ end }) => end <= next), next })
 
 const isCopied = (bytes: Buffer): boolean => bytes.length <= COPIED_BYTES_MAX
 

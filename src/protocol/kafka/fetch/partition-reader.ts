@@ -9,7 +9,7 @@ import { BATCH_AT, isControl } from '../record/kafka-batch.ts'
 import type { CopyFilter, ServedBatch, ViewBatches } from '../record/view-batches.ts'
 import type { Caller } from '../service.ts'
 import type { LeaderEpochs } from '../topic/leader-epochs.ts'
-import { type KafkaTopic, partitionOf } from '../topic/topic.ts'
+import { partitionOf } from '../topic/topic.ts'
 import type { TopicPartition } from './partition-ends.ts'
 
 export interface Page {
@@ -19,8 +19,8 @@ export interface Page {
   readonly next: Position
   /** The aborted transactions that overlap a read-committed page. */
   readonly aborted?: readonly AbortedTransaction[] | undefined
-  /** Whether the page lacks messages that other consumers may read. */
-  readonly isFiltered?: boolean
+  /** The ascending offsets of the messages that this consumer may not read. No batch spans one. */
+  readonly withheld?: readonly Position[] | undefined
 }
 
 export interface ReadOptions {
@@ -44,8 +44,6 @@ export class PartitionReader {
    * fetch must resume the previous scan.
    */
   readonly #skips = new BoundedMap<string, Position>(SKIPS_MAX)
-  /** Like `#skips`, for scans that passed messages which only this connection may not read. Keeps the latest per view and log. */
-  readonly #privateSkips = new WeakMap<object, Map<string, { readonly offset: Position; readonly next: Position }>>()
 
   constructor(
     clock: Pick<Clock, 'realtime'>,
@@ -83,15 +81,15 @@ export class PartitionReader {
     const request = { log, from, filters: [filter], ...VIEW_READ, bytesMax: Math.min(bytesMax, VIEW_READ.bytesMax) }
     const { batches, next } = await this.#store.read(request)
     const nowMs = expiryTime(this.#clock)
-    let isFiltered = false
-    const mayRead: CopyFilter = (topic, headers) => {
+    const withheld: Position[] = []
+    const mayRead: CopyFilter = (topic, headers, position) => {
       const isAllowed = options?.caller.permissions.mayReadCopy({ name, filter }, topic, headers) ?? true
-      isFiltered ||= !isAllowed
+      if (!isAllowed && position >= from) withheld.push(position)
       return isAllowed
     }
     const served = batches.flatMap((batch) => this.#views.of(id, log, batch, nowMs, mayRead))
     // A batch from an archive can span a restore. The older epoch would then make a consumer at its end see a truncation.
-    return { batches: served.map((batch) => ({ ...batch, leaderEpoch: this.#epochs.at(log, batch.end - 1) })), next, isFiltered }
+    return { batches: served.map((batch) => ({ ...batch, leaderEpoch: this.#epochs.at(log, batch.end - 1) })), next, withheld }
   }
 
   /** Where to begin to read for a consumer that asks for `offset`. */
@@ -102,18 +100,6 @@ export class PartitionReader {
   /** The partition has no message in [offset, next). */
   noteEmpty({ topic, index }: TopicPartition, log: LogId, offset: Position, next: Position): void {
     this.#skips.set(`${topic.id}/${index}/${log}/${offset}`, next)
-  }
-
-  /** Like `startOf`. Undefined unless a scan from `offset` has withheld messages from the caller. */
-  privateStartOf(caller: object, topic: KafkaTopic, log: LogId, offset: Position): Position | undefined {
-    const skip = this.#privateSkips.get(caller)?.get(`${topic.id}/${log}`)
-    return skip?.offset === offset ? skip.next : undefined
-  }
-
-  /** A view has no message in [offset, next) that the caller may read. */
-  noteWithheld(caller: object, topic: KafkaTopic, log: LogId, offset: Position, next: Position): void {
-    const skips = this.#privateSkips.get(caller) ?? new Map()
-    this.#privateSkips.set(caller, skips.set(`${topic.id}/${log}`, { offset, next }))
   }
 
   #payloadsOf(log: LogId, batches: readonly RecordBatch[]): readonly ServedBatch[] {

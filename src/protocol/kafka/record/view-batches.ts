@@ -26,7 +26,7 @@ export interface ServedBatch {
 }
 
 /** Whether the consumer may read a record, which may be a copy of a message that it is denied. */
-export type CopyFilter = (topic: string, headers: Buffer) => boolean
+export type CopyFilter = (topic: string, headers: Buffer, position: Position) => boolean
 
 interface Converted {
   readonly batches: readonly ServedBatch[]
@@ -59,7 +59,10 @@ export class ViewBatches {
     this.#idle = new IdleKeys(clock, (key) => this.#drop(key))
   }
 
-  /** `batch`: as a read of `log` with the filter of the view has returned it. Messages that have expired at `nowMs` are left out; no batch is empty. */
+  /**
+   * `batch`: as a read of `log` with the filter of the view has returned it. Messages that have expired at `nowMs` are left out. No
+   * batch is empty, or spans a message that `mayRead` refuses.
+   */
   of(viewId: string, log: LogId, batch: RecordBatch, nowMs: number, mayRead?: CopyFilter): readonly ServedBatch[] {
     // The result depends on the consumer, so it is not cached.
     if (batch.topics.some(isCopyTopic)) return this.#convert(batch, nowMs, mayRead).batches
@@ -111,7 +114,12 @@ export class ViewBatches {
     while (cursor.next()) {
       const expiryMs = correctedDeadline(this.#clock, cursor.expiryMs)
       if (expiryMs !== 0 && expiryMs <= nowMs) continue
-      if (mayRead?.(batch.topics[cursor.topic] as string, bytes.subarray(cursor.headersStart, cursor.headersEnd)) === false) continue
+      if (
+        mayRead?.(batch.topics[cursor.topic] as string, bytes.subarray(cursor.headersStart, cursor.headersEnd), cursor.position) === false
+      ) {
+        finish()
+        continue
+      }
       if (expiryMs !== 0) untilMs = Math.min(untilMs, expiryMs)
       if (writer.size + cursor.end - cursor.start > BATCH_BYTES) finish()
       if (writer.count === 0) baseOffset = cursor.position

@@ -70,7 +70,6 @@ export class AclPermissions implements KafkaPermissions {
     return false
   }
 
-  /** Ignores a revocation during the read, which would make a share group skip records that its other members may read. */
   mayReadCopy({ name, filter }: { readonly name: string; readonly filter: string }, topic: string, headers: Buffer): boolean {
     const access = this.#login.scope?.access
     if (access === undefined) return false
@@ -91,10 +90,10 @@ export function resourceKindsOf(security: Policy): ResourceKinds {
       const verdict = access.account?.superuser === true ? 'allow' : verdictOf(security, access, operation, type, name)
       if (verdict === 'deny') return false
       const isAllowed = isGranted || verdict === 'allow'
-      if (type !== 'topic')
-        return (
-          access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ?? (isAllowed || (verdict === 'unbound' && security.allowsByDefault))
-        )
+      if (type !== 'topic') {
+        const isOpen = verdict === 'unbound' && access.allowsByDefault(type === 'group' ? 'subscribe' : 'publish')
+        return access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ?? (isAllowed || isOpen)
+      }
       if (MANAGING.has(operation) && !isAllowed && !mayManage(security, access, name)) return false
       const isOpen = verdict === 'unbound' && security.allowsByDefault && (filter === undefined || !access.isUnlisted('read', filter))
       return applyTopicRules(access, operation, name, filter, isAllowed || isOpen)
@@ -141,7 +140,7 @@ export function decideCluster(
     return true
   if (access.account?.superuser === true && operation !== 'alter' && operation !== 'alterConfigs') return true
   const verdict = verdictOf(security, access, operation, 'cluster', CLUSTER_NAME)
-  return verdict === 'allow' || (verdict === 'unbound' && operation === 'describeConfigs' && security.allowsByDefault)
+  return verdict === 'allow' || (verdict === 'unbound' && operation === 'describeConfigs' && access.allowsByDefault('subscribe'))
 }
 
 const verdictOf = (

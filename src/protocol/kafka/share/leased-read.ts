@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the batches that hold leased ranges. Batches are sent whole, and clients skip the records that they have not acquired.
+import { partitionPoint } from '#base/collection/binary-search'
 import type { Position } from '#contract/client/engine-client'
-import type { LeasedRange, RangeSettlement } from '#contract/client/range-queue-client'
+import type { LeasedRange, Range, RangeSettlement } from '#contract/client/range-queue-client'
 import type { ResponseBudget } from '../fetch/partition-fetch.ts'
 import type { Page } from '../fetch/partition-reader.ts'
 import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, readInt64 } from '../record/kafka-batch.ts'
@@ -12,7 +13,7 @@ const READ_BYTES = { first: 32 * 1024, growth: 4, max: 1024 * 1024 } as const
 
 /** A share consumer gets no list of aborted transactions, so their batches become gaps. */
 export function withoutAborted(page: Page): Page {
-  const { batches, next, aborted = [] } = page
+  const { batches, aborted = [] } = page
   if (aborted.length === 0) return page
   const isAborted = ({ bytes, baseOffset }: ServedBatch): boolean => {
     if ((attributesOf(bytes) & BATCH_ATTRIBUTE.transactional) === 0) return false
@@ -20,15 +21,17 @@ export function withoutAborted(page: Page): Page {
     const producer = readInt64(bytes, BATCH_AT.producer) + 1
     return aborted.some((one) => one.producer === producer && one.first <= baseOffset && baseOffset < one.last)
   }
-  return { batches: batches.filter((batch) => !isAborted(batch)), next }
+  return { ...page, batches: batches.filter((batch) => !isAborted(batch)) }
 }
 
 export class LeasedRead {
   readonly batches: ServedBatch[] = []
   /** The leased offsets that `batches` cover. */
   readonly acquired: { readonly first: Position; last: Position; readonly deliveryCount: number }[] = []
-  /** For the other leased offsets, whose records are gone or do not fit in the response. */
+  /** For the other leased offsets, whose records are gone, withheld, or do not fit in the response. */
   readonly settlements: RangeSettlement[] = []
+  /** The leased messages that this member may not read. */
+  readonly withheld: Range[] = []
   readonly #read: (from: Position, bytesMax: number) => Promise<Page>
   readonly #budget: ResponseBudget
   #page: Page = { batches: [], next: 0 }
@@ -63,10 +66,15 @@ export class LeasedRead {
 
   /** Handles the gap or the batch at `from`, and returns the position after it. */
   #advance(from: Position, { to, attempt }: LeasedRange): Position {
-    const { batches, next } = this.#page
+    const { batches, next, withheld = [] } = this.#page
+    const denied = withheld[partitionPoint(0, withheld.length, (at) => (withheld[at] as Position) < from)] ?? next
+    if (denied === from) {
+      this.withheld.push({ from, to: from + 1 })
+      return this.#settle(from, from + 1, 'revoke')
+    }
     while ((batches[this.#at]?.end ?? next) <= from) this.#at++
     const batch = batches[this.#at]
-    if (batch === undefined || batch.baseOffset > from) return this.#settle(from, Math.min(to, batch?.baseOffset ?? next), 'skip')
+    if (batch === undefined || batch.baseOffset > from) return this.#settle(from, Math.min(to, denied, batch?.baseOffset ?? next), 'skip')
     if (batch !== this.batches.at(-1) && !this.#take(batch)) return from
     const last = Math.min(to, batch.end) - 1
     const previous = this.acquired.at(-1)

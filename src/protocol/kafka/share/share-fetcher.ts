@@ -184,7 +184,7 @@ export class ShareFetcher {
   #readyOf(fetch: Fetch, targets: readonly OpenTarget[]): OpenTarget[] {
     const policy = this.#deps.settings.of(fetch.session.groupId)
     return targets
-      .filter((target) => isIdle(fetch, target) && this.#deps.queues.mayBeReady(target.queue, policy))
+      .filter((target) => isIdle(fetch, target) && this.#deps.queues.mayBeReady(target.queue, policy, fetch.session.memberId))
       .sort((a, b) => a.partition.turn - b.partition.turn)
   }
 
@@ -200,7 +200,13 @@ export class ShareFetcher {
       const round = { caller, limits, takenBytes: 0, bytesMax, partitionCount: targets.length }
       const tasks = targets.map((target, at) => {
         const count = Math.min(Math.floor((recordsMax + at) / targets.length), pulls.countMax(target.key))
-        const pull = { owner: session.memberId, count, isBatchAligned, bytesMax: Math.floor(bytesMax / targets.length) }
+        const pull = {
+          owner: session.memberId,
+          reader: session.memberId,
+          count,
+          isBatchAligned,
+          bytesMax: Math.floor(bytesMax / targets.length),
+        }
         return taskOf(fetch, target, (offer) => this.#acquire(session, round, target, pull, offer))
       })
       await pulls.run(tasks, fetch.deadlineMs)
@@ -210,7 +216,7 @@ export class ShareFetcher {
 
   /** A partition that delivers nothing for lack of space keeps its place in line. */
   async #acquire(
-    { groupId }: ShareSession,
+    { groupId, memberId }: ShareSession,
     round: Round,
     target: OpenTarget,
     pull: Pull,
@@ -234,7 +240,8 @@ export class ShareFetcher {
         return
       }
       const options = { caller: round.caller, isReadCommitted: policy.isReadCommitted }
-      const { batches, acquired, settlements } = await this.#read(round, target, ranges, options)
+      const { batches, acquired, settlements, withheld } = await this.#read(round, target, ranges, options)
+      if (withheld.length > 0) queues.decline(queue, policy, memberId, withheld)
       undelivered = settlements
       if (batches.length === 0) {
         partition.turn = turn

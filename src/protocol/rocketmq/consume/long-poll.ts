@@ -81,6 +81,7 @@ export class LongPoll {
       bytesMax: Math.min(RESPONSE_BYTES_MAX, caller.scope.deliveryBytesMax),
       tags: tagsOf(request.filterExpression),
       isDetached: member === undefined,
+      reader: this.#reader,
     }
     this.#sleeper = new Sleeper(deps.ports.clock)
     this.#consumer = JSON.stringify([group, this.#subscription.topic.name, member?.owner, caller.clientId])
@@ -120,6 +121,12 @@ export class LongPoll {
 
   get #policy(): LeasePolicy {
     return { ...POLICY, leaseMs: this.#leaseMs, attemptsMax: this.#deps.store.get(this.#subscription.group).attemptsMax }
+  }
+
+  /** Clients that share an id may differ in their permissions. */
+  get #reader(): string {
+    const { clientId, access } = this.#caller
+    return `${access.principal.userName ?? ''}@${access.principal.address} ${clientId}`
   }
 
   /** Whether the push consumer is processing a last attempt, and gets nothing else meanwhile. */
@@ -179,7 +186,7 @@ export class LongPoll {
 
   #isReady(pulls: Pulls, source: Source): boolean {
     if (!pulls.mayStart(source.key) || this.#failures.has(source.key)) return false
-    return this.#deps.engine.rangeQueues.mayBeReady(source, this.#policy)
+    return this.#deps.engine.rangeQueues.mayBeReady(source, this.#policy, this.#pull.reader)
   }
 
   async #sleep(sources: readonly Source[], delayMs: number): Promise<void> {
@@ -254,11 +261,9 @@ export class LongPoll {
     const found: LeasedRange[] = []
     const withheld: LeasedRange[] = []
     for (const range of ranges) (mayRead(range) ? found : withheld).push(range)
-    const surplus = found.splice(this.#pull.count)
-    Promise.all([
-      withheld.length > 0 && this.#settle(queue, pull.owner, withheld, 'skip'),
-      surplus.length > 0 && this.#revoke(queue, pull.owner, surplus),
-    ]).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
+    if (withheld.length > 0) this.#deps.engine.rangeQueues.decline(queue, this.#policy, this.#reader, withheld)
+    const returned = [...withheld, ...found.splice(this.#pull.count)]
+    if (returned.length > 0) this.#revoke(queue, pull.owner, returned).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
     if (found.length === 0) return
     this.#messages = found.map((range) => this.#messageOf(recordOf(range), this.#handleOf(queue, pull.owner, range)))
     this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })

@@ -25,7 +25,7 @@ const configOf = ({ reads = '"in", "own", "sensors/open/#"', ann = '{ user_name 
 users = [{ user_name = "root", password = "secret", superuser = true }, ${ann}]
 acl = [
   { permission = "deny", action = "all", topics = ["$kafka/group/billing", "denied-view"] },
-  { permission = "allow", action = "subscribe", topics = [${reads}, "closed-view", "$kafka/manage/+"] },
+  { permission = "allow", action = "subscribe", topics = [${reads}, "closed-view", "$kafka/manage/+", "$kafka/group/+"] },
   { permission = "allow", action = "publish", topics = ["out", "own", "closed-view"] },
   { permission = "deny", action = "all", topics = ["#"] },
 ]
@@ -87,7 +87,7 @@ test('permissions of Kafka clients', async (context) => {
     assert.deepEqual([await grow(ann, 2500), await grow(ann, 2501), await grow(root, 4000)], [0, 44, 0])
   })
 
-  await context.test('a real consumer reads in a group although the last rule denies everything', async () => {
+  await context.test('a real consumer reads in a group that a rule names', async () => {
     const sasl = { mechanism: 'plain', username: 'ann', password: 'secret' } as const
     const kafka = new kafkajs.Kafka({
       brokers: [bootstrap],

@@ -102,6 +102,7 @@ class EventClock implements Clock {
 export class QueueCluster {
   readonly gates = new Map<number, WriteGate>()
   readonly clock = new EventClock()
+  isFinalized = true
   readonly entries: (RecordBatch | Buffer)[] = []
   readonly rows = new Map<string, KvPair>()
   records: (QueueRecord & { readonly topic: string })[] = []
@@ -189,6 +190,7 @@ export class QueueCluster {
       new RangeQueueService({
         ...deps,
         connect,
+        compatibility: { allows: () => this.isFinalized },
         logsOf: () => [LOG],
         progress: async (_log, name) => progressIn(this.table, name, 0),
         stateOf: async (_log, name, position) => stateIn(this.table, name, position),

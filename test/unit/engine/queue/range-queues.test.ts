@@ -141,6 +141,32 @@ for (let seed = 1; seed <= SEEDS; seed++)
     }
   })
 
+for (const isFinalized of [true, false])
+  test(`declined messages wait for another reader, without attempts or a busy loop; finalized: ${isFinalized}`, async () => {
+    const world = await World.create()
+    const { cluster } = world
+    const queues = cluster.ranges(2)
+    cluster.isFinalized = isFinalized
+    for (let count = 0; count < 3; count++) world.appendMessage()
+    const positionsFor = async (reader: string): Promise<number[]> =>
+      (await world.receive({ reader, count: 2 })).map(({ position }) => position)
+    const decline = async (positions: readonly number[]): Promise<void> => {
+      const ranges = positions.map((from) => ({ from, to: from + 1, attempt: 1 }))
+      queues.decline(QUEUE, MESSAGE_POLICY, 'denied', ranges)
+      await cluster.run(queues.revoke(QUEUE, 'a', ranges))
+    }
+    await decline(await positionsFor('denied'))
+    assert.deepEqual(await positionsFor('denied'), isFinalized ? [2] : [0, 1])
+    if (isFinalized) assert.deepEqual(await positionsFor('denied'), [])
+    else await decline([0, 1])
+    const readiness = (): boolean[] => ['denied', 'other'].map((reader) => queues.mayBeReady(QUEUE, MESSAGE_POLICY, reader))
+    assert.deepEqual(readiness(), [false, true])
+    assert.deepEqual(await world.receive({ reader: 'other', count: 1 }), [{ owner: 'a', position: 0, attempt: 1 }])
+    await cluster.clock.pass(30_000)
+    assert.deepEqual(readiness(), [true, true])
+    assert.equal((await positionsFor('denied'))[0], 1)
+  })
+
 test('waiting writes nothing and survives an election, and an unused log ends up without sessions', async () => {
   const world = await World.create()
   const { cluster } = world

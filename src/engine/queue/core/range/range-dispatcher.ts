@@ -18,6 +18,8 @@ export interface Waiter {
   readonly session: Session
   readonly attachment: Attachment
   readonly pull: Pull | undefined
+  /** The first positions of the requeued ranges that the pull passes. */
+  readonly except: ReadonlySet<Position> | undefined
 }
 
 export interface Scan extends ScanRequest {
@@ -115,11 +117,11 @@ export class RangeDispatcher {
   }
 
   #answerPulls(policy: LeasePolicy, end: Position): void {
-    this.#waiters = this.#waiters.filter(({ query, session, attachment, pull }) => {
+    this.#waiters = this.#waiters.filter(({ query, session, attachment, pull, except }) => {
       if (session.attachment !== attachment) return false
       if (pull === undefined) return true
-      if (!this.#hasScanned && (this.queue.keys.starvedCount > 0 || this.#needsBacklog(pull, policy, end))) return true
-      const { ranges } = this.#grant(session, pull, policy, end)
+      if (!this.#hasScanned && (this.queue.keys.starvedCount > 0 || this.#needsBacklog(pull, except, policy, end))) return true
+      const { ranges } = this.#grant(session, pull, except, policy, end)
       attachment.emit({ kind: 'leased', query, ranges, hasMore: this.#isReady(policy, end) || this.#canScan(policy, end) })
       return false
     })
@@ -136,8 +138,8 @@ export class RangeDispatcher {
   #startScan(policy: LeasePolicy, end: Position, { scans }: RangeOutput): void {
     if (this.#waiters.length === 0 || this.#scan !== undefined) return
     const { keys, row } = this.queue
-    const needsBacklog = this.#waiters.some(({ pull }) =>
-      pull === undefined ? this.#ahead.size === 0 && this.#scanned < end : this.#needsBacklog(pull, policy, end),
+    const needsBacklog = this.#waiters.some(({ pull, except }) =>
+      pull === undefined ? this.#ahead.size === 0 && this.#scanned < end : this.#needsBacklog(pull, except, policy, end),
     )
     const isRescan = keys.starvedCount > 0 && !(needsBacklog && this.#wasRescan)
     if (!isRescan && !needsBacklog) return
@@ -180,9 +182,10 @@ export class RangeDispatcher {
   }
 
   /** Whether scanning further can add to the pull. */
-  #needsBacklog({ count, bytesMax }: Pull, policy: LeasePolicy, end: Position): boolean {
+  #needsBacklog({ count, bytesMax }: Pull, except: Waiter['except'], policy: LeasePolicy, end: Position): boolean {
     if (this.#scanned >= end) return false
-    const { next, ready } = this.queue
+    const { next } = this.queue
+    const ready = this.queue.readyExcept(except)
     let missing = Math.min(count - ready, this.#capacity(policy))
     for (let at = 0, bytes = 0; missing > 0 && bytes <= bytesMax; at++) {
       const span = this.#ahead.at(at)
@@ -193,7 +196,7 @@ export class RangeDispatcher {
     return false
   }
 
-  #grant(session: Session, pull: Pull, policy: LeasePolicy, end: Position): Grant {
+  #grant(session: Session, pull: Pull, except: Waiter['except'], policy: LeasePolicy, end: Position): Grant {
     const { queue } = this
     const { entry, nowMs } = this.#log
     const { leaseMs, attemptsMax, unsettledMax, properties } = policy
@@ -210,7 +213,7 @@ export class RangeDispatcher {
     const isWanted = ({ tag }: Span): boolean => tags?.has(tag) ?? true
     if (this.#rescanned !== undefined) queue.unpark(this.#rescanned.from, this.#rescanned.result, isWanted, unsettledMax)
     this.#rescanned = undefined
-    if (!queue.leaseRequeued(grant, end)) return grant
+    if (!queue.leaseRequeued(grant, end, except)) return grant
     if (properties !== undefined) this.#admitMessages(grant, isWanted, policy)
     else {
       const capacity = Math.min(this.#capacity(policy), grant.allowance(1))

@@ -52,17 +52,25 @@ export class RangeQueue {
     return this.#requeued - this.keys.waiting
   }
 
+  /** Like `ready`, without the ranges that start at these positions. */
+  readyExcept(except: ReadonlySet<Position> | undefined): number {
+    let { ready } = this
+    if (except !== undefined)
+      for (const range of this.#ranges) if (except.has(range.from) && this.#isReady(range)) ready -= range.to - range.from
+    return ready
+  }
+
   /** `end` can be before requeued positions if they were first leased with a weaker isolation. */
   hasReadyBefore(end: Position): boolean {
     return this.ready > 0 && (this.next <= end || this.#ranges.some((range) => range.from < end && this.#isReady(range)))
   }
 
   /** Returns false if the grant is full. */
-  leaseRequeued(grant: Grant, end: Position): boolean {
+  leaseRequeued(grant: Grant, end: Position, except: ReadonlySet<Position> | undefined): boolean {
     for (let at = 0; this.ready > 0; at++) {
-      const range = this.#ranges[at] as Row
-      if (range.from >= end) break
-      if (!this.#isReady(range)) continue
+      const range = this.#ranges[at]
+      if (range === undefined || range.from >= end) break
+      if (!this.#isReady(range) || except?.has(range.from) === true) continue
       const capacity = grant.capacity(range.attempt + 1, bytesOf(range))
       if (capacity <= 0) return false
       this.#update({ from: range.from, to: Math.min(range.to, range.from + capacity, end) }, (part) => grant.add(part))

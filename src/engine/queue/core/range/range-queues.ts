@@ -37,12 +37,13 @@ export class RangeQueues {
         this.#delete(target)
         return 0
       case 'rangeAcquire':
-      case 'rangeWatch':
-        target.add(
-          { query: operation.query, session, attachment, pull: 'pull' in operation ? operation.pull : undefined },
-          operation.policy,
-        )
+      case 'rangeAcquireExcept':
+      case 'rangeWatch': {
+        const pull = 'pull' in operation ? operation.pull : undefined
+        const except = 'except' in operation ? new Set(operation.except) : undefined
+        target.add({ query: operation.query, session, attachment, pull, except }, operation.policy)
         return 0
+      }
       case 'rangeSettle':
         return target.queue.settle(operation.owner, operation.settlements, Math.ceil(this.#log.nowMs + operation.leaseMs)) ? 0 : 'notLeased'
       case 'rangeAccept':

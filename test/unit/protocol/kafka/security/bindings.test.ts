@@ -116,6 +116,30 @@ test('a default denial closes the groups, transactional ids and cluster settings
   assert.deepEqual(await usable(CLOSED), [true, true, false, false, false])
 })
 
+test('a final denial of all topics closes what acl_default = "deny" closes', async () => {
+  const deny = (action: string) => ({ permission: 'deny', action, topics: ['#'] })
+  const allow = (...topics: string[]) => ({ permission: 'allow', action: 'all', ...(topics.length > 0 && { topics }) })
+  const openWith = async (acl: readonly object[], bindings: readonly Partial<AclBinding>[] = []): Promise<string> => {
+    const { kafka, mqtt } = await annWith(bindings, { acl: [allow('orders'), ...acl] })
+    const checks = {
+      group: kafka.can('read', 'group', 'g'),
+      transaction: kafka.can('write', 'transactionalId', 't'),
+      settings: kafka.can('describeConfigs', 'cluster', CLUSTER_NAME),
+      share: mqtt.admitSubscription('$share/g/orders', 1),
+    }
+    return Object.entries(checks)
+      .flatMap(([name, isOpen]) => (isOpen ? name : []))
+      .join(' ')
+  }
+  assert.equal(await openWith([deny('all')]), '')
+  assert.equal(await openWith([deny('subscribe')]), 'transaction')
+  assert.equal(await openWith([deny('publish')]), 'group settings share')
+  assert.equal(await openWith([allow('$kafka/#', '$share/g/orders'), deny('all')]), 'group transaction share')
+  assert.equal(await openWith([deny('all')], [{ resourceType: 'group', name: 'g' }]), 'group')
+  assert.equal(await openWith([allow(), deny('all')]), 'group transaction settings share')
+  assert.equal(await openWith([{ ...deny('all'), users: ['bob'] }]), 'group transaction settings share')
+})
+
 test('a binding on a view of dead letters grants them, unless their origin is denied', async () => {
   const { kafka } = await annWith([{ name: 'view' }, { permission: 'deny' }], CLOSED)
   const mayRead = (filter: string, origin: string): boolean =>
