@@ -94,12 +94,19 @@ export class LogWalk {
 
   /** True only when no record from this position on is in the range. */
   async #isPastRange(from: Position): Promise<boolean> {
-    const { batches, atEnd } = await this.#source.read({ log: this.log.id, from, filters: ['#', this.#filter], bytesMax: 1, recordsMax: 1 })
+    const { batches, atEnd } = await this.#source.read({
+      log: this.log.id,
+      from,
+      filters: ['#', this.#filter],
+      bytesMax: 1,
+      recordsMax: 1,
+      withHistory: true,
+    })
     return batches[0] === undefined ? atEnd : batches[0].appendTimeMs >= this.#range.toMs + TIME_EARLY_MS_MAX
   }
 
   async #from(from: Position, end: Position): Promise<Slice> {
-    const request = { log: this.log.id, from, filters: [this.#filter], bytesMax: SLICE_BYTES, recordsMax: end - from }
+    const request = { log: this.log.id, from, filters: [this.#filter], bytesMax: SLICE_BYTES, recordsMax: end - from, withHistory: true }
     const { batches, next, atEnd } = await this.#source.read(request)
     return { batches: batches.filter(({ basePosition }) => basePosition < end), end, offset: atEnd ? end : Math.min(next, end) }
   }

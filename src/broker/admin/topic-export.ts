@@ -92,7 +92,14 @@ export class TopicExport {
   }
 
   async #read({ filter, fromMs, toMs }: ExportRange, [log, from, end]: OpenLog, limit: Position, bytesMax: number) {
-    const page = await this.#store.read({ log, from, filters: [filter], bytesMax: Math.ceil(bytesMax), recordsMax: RECORDS_PER_READ })
+    const page = await this.#store.read({
+      log,
+      from,
+      filters: [filter],
+      bytesMax: Math.ceil(bytesMax),
+      recordsMax: RECORDS_PER_READ,
+      withHistory: true,
+    })
     const until = Math.max(from, Math.min(limit, end))
     const messages: ExportedMessage[] = []
     const cursor = new RecordCursor()

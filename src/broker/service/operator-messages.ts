@@ -178,7 +178,7 @@ export class OperatorMessages implements MessageClient {
   }
 
   async #readFrom(log: LogId, from: Position, { filter, limit, payloadBytesMax }: PageRequest): Promise<Reading> {
-    const request = { log, from, filters: [filter], bytesMax: READ_BYTES_MAX, recordsMax: limit }
+    const request = { log, from, filters: [filter], bytesMax: READ_BYTES_MAX, recordsMax: limit, withHistory: true }
     const { batches, next } = await this.#store.read(request)
     const messages = await this.#entriesOf(log, batches, payloadBytesMax)
     const beyond = messages[limit]
@@ -194,7 +194,7 @@ export class OperatorMessages implements MessageClient {
       let isFull = false
       let next = from
       while (next < end) {
-        const reading = await this.#store.read({ log, from: next, filters: [filter], bytesMax: READ_BYTES_MAX })
+        const reading = await this.#store.read({ log, from: next, filters: [filter], bytesMax: READ_BYTES_MAX, withHistory: true })
         messages = messages.concat(await this.#entriesOf(log, reading.batches, payloadBytesMax))
         if (keepNewest(messages, limit)) isFull = true
         next = reading.next

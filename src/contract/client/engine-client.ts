@@ -60,7 +60,8 @@ export type AppendOutcome =
   /** Definitely not stored. 'too-large' and 'limit' are not retriable. `problem` may explain the reason. */
   | { readonly kind: 'rejected'; readonly reason: 'busy' | 'stopping' | 'too-large' | 'limit' | 'removed'; readonly problem?: string }
   /**
-   * An idempotent producer's record was not stored. 'sequence': there is a gap, or the record predates the deduplication window.
+   * An idempotent producer's record was not stored. 'sequence': there is a gap, or the record predates the deduplication window. It is
+   * also the reason for a copied record that does not belong at the log's end.
    * 'producer-epoch': the producer was fenced. 'transaction-state': a transactional record outside a transaction, or the reverse.
    */
   | { readonly kind: 'rejected'; readonly reason: 'sequence' | 'producer-epoch' | 'transaction-state'; readonly problem?: undefined }
@@ -94,6 +95,8 @@ export interface ReadRequest {
    * With 'stable', the read stops at the last stable offset and reports `aborted`. All other reads return only committed messages.
    */
   readonly asStored?: boolean | 'stable'
+  /** Includes the messages that a rescue has put back. For queries: no subscriber may get them again. */
+  readonly withHistory?: boolean | undefined
   /** Names the consumer in reports of corruption that blocks it. */
   readonly reader?: string | undefined
 }

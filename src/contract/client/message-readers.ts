@@ -53,7 +53,9 @@ export async function readRecordAt(
   filters: readonly string[],
   asStored = false,
 ): Promise<PageReader | undefined> {
-  const page = new PageReader((await store.read({ log, from: position, filters, bytesMax: 1, recordsMax: 1, asStored })).batches)
+  const page = new PageReader(
+    (await store.read({ log, from: position, filters, bytesMax: 1, recordsMax: 1, asStored, withHistory: true })).batches,
+  )
   while (page.next()) if (page.record.position + page.record.count > position) return page.record.position <= position ? page : undefined
   return undefined
 }

@@ -155,6 +155,8 @@ export interface PartitionClient {
   watch(grown: (log: LogId) => void): void
   /** Requests that the listeners are called without delay for the next growth of a log, even if other nodes host it. */
   expectGrowth(log: LogId): void
+  /** Makes a log that has never had a record start at `position`. Leaves any other as it is. Rejections are retriable. */
+  startAt(log: LogId, position: Position): Promise<void>
   /** Deletes the records before `position`, at most the log's end, on all replicas. Resolves once this node's `extent` shows it. */
   trim(log: LogId, position: Position): Promise<void>
   /**

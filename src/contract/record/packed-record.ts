@@ -16,7 +16,7 @@ export interface PackedFields {
   readonly producerEpoch: number
   /** Sequence number of the first message. Sequences wrap to 0 after SEQUENCE_MAX. */
   readonly firstSequence: number
-  /** Set for the messages of a transaction, and for the marker that ends it. A marker takes one position and has no sequence. */
+  /** Set for the messages of a transaction, and for the marker that ends it. A marker has no messages and no sequence. */
   readonly transaction?: 'data' | 'commit' | 'abort' | undefined
 }
 
@@ -30,6 +30,31 @@ export const NO_PRODUCER = 0
 export const PRODUCER_IDS_SKIPPED = 2 ** 32
 export const SEQUENCE_MAX = 0x7fff_ffff
 export const PACKED_FIELDS_BYTES = 28
+
+/**
+ * A *copied* record comes from another log and keeps its position (D-4140). It has no producer, so its epoch holds these flags, and the
+ * rest of the epoch and the sequence hold the low 46 bits of that position. No producer's epoch has the highest bit.
+ */
+const COPY = { isCopied: 0x8000, isHistory: 0x4000, highBits: 0x3fff } as const
+/** The most positions of a copied record. Chunks and packs store 32-bit distances between their records. */
+export const COPIED_COUNT_MAX = 2 ** 29
+
+/** `isHistory`: only reads that are `asStored` or `withHistory` return the messages. */
+export const copiedAt = (position: number, isHistory: boolean): Pick<PackedFields, 'producer' | 'producerEpoch' | 'firstSequence'> => ({
+  producer: NO_PRODUCER,
+  producerEpoch: COPY.isCopied | (isHistory ? COPY.isHistory : 0) | (Math.floor(position / 2 ** 32) & COPY.highBits),
+  firstSequence: position % 2 ** 32,
+})
+
+export const isHistory = (fields: PackedFields | undefined): boolean => (fields?.producerEpoch ?? 0) >= (COPY.isCopied | COPY.isHistory)
+
+/** Whether the fields at `at` are those of a copied record that belongs at another position. */
+export function isMisplacedAt(bytes: Buffer, at: number, position: number): boolean {
+  const epoch = bytes.readUInt16BE(at + 24)
+  if (epoch < COPY.isCopied) return false
+  const { producerEpoch, firstSequence } = copiedAt(position, (epoch & COPY.isHistory) !== 0)
+  return epoch !== producerEpoch || bytes.readUInt32BE(at + 20) !== firstSequence
+}
 
 export const sequenceAfter = (sequence: number, distance: number): number => (sequence + distance) & SEQUENCE_MAX
 

@@ -24,7 +24,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, BATCH_VERSION_MAX, VERSION_STEP } from './batch-header.ts'
 import { isCopyTopic } from './copy-origin.ts'
 import { MARK_BYTES, markOf } from './origin-mark.ts'
-import { hasTransactionAt, PACKED_FIELDS_BYTES, type PackedFields, readPackedFields } from './packed-record.ts'
+import { hasTransactionAt, isMisplacedAt, PACKED_FIELDS_BYTES, type PackedFields, readPackedFields } from './packed-record.ts'
 import { ATTRIBUTE } from './record-fields.ts'
 
 export { ATTRIBUTE, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION }
@@ -132,6 +132,12 @@ export class RecordBatch {
   get isTransactional(): boolean {
     if (!this.hasPacked || (getUint16(this.bytes, BATCH_HEADER_BYTES + 6) & ATTRIBUTE.packed) === 0) return false
     return hasTransactionAt(this.bytes, BATCH_HEADER_BYTES + RECORD_HEADER_BYTES)
+  }
+
+  /** Whether a batch to append is a copied record that does not belong at this position. */
+  isMisplacedAt(position: number): boolean {
+    if (!this.hasPacked || (getUint16(this.bytes, BATCH_HEADER_BYTES + 6) & ATTRIBUTE.packed) === 0) return false
+    return isMisplacedAt(this.bytes, BATCH_HEADER_BYTES + RECORD_HEADER_BYTES, position)
   }
 
   /** The highest QoS of the records; at least 1 if the builder's `keep` was called. */

@@ -69,6 +69,8 @@ export class Stripe implements Proposals, AppendOwner {
   #assigned: Position = 0
   /** A failed proposal left a gap in the positions. Nothing is proposed until the later proposals have failed too. */
   #hasGap = false
+  /** `startAt` is moving the end, so no position can be assigned. */
+  #isStarting = false
   readonly #inFlight = new AppendsInFlight()
   /** The number of appends in flight that were proposed in the current term. */
   #inFlightOfTerm = 0
@@ -260,7 +262,7 @@ export class Stripe implements Proposals, AppendOwner {
   /** `number` is undefined on a standalone node, where a batch can be rejected but never refused. */
   #appendNew(batch: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): void {
     if (batch.hasSequences || batch.hasMarks) this.#appendDeduplicated(batch, done, number)
-    else if (!this.#producers.intercept(batch, done, number)) this.#propose(batch, done, number)
+    else if (!this.#producers.intercept(batch, this.#assigned, done, number)) this.#propose(batch, done, number)
   }
 
   #respondToRetry(range: BatchRange, done: NumberedCallback): void {
@@ -277,7 +279,7 @@ export class Stripe implements Proposals, AppendOwner {
 
   #refusal(): CloseReason | undefined {
     if (this.#closed !== undefined) return this.#closed
-    return (this.#leading && !this.#hasGap) || this.#waiting !== undefined ? undefined : 'busy'
+    return (this.#leading && !this.#hasGap && !this.#isStarting) || this.#waiting !== undefined ? undefined : 'busy'
   }
 
   #wait(waiting: WaitingAppends, batch: RecordBatch, done: AppendDone): void {
@@ -331,6 +333,20 @@ export class Stripe implements Proposals, AppendOwner {
   async trim(position: Position): Promise<void> {
     this.#requireOpen()
     await this.#control.trim(position)
+  }
+
+  /** Makes a log that has never had a record start at `position`. Leader only; resolves when applied locally. */
+  async startAt(position: Position): Promise<void> {
+    this.#requireOpen(true)
+    if (this.#refusal() !== undefined || this.machine.archive.awaitsAdoption)
+      throw new PlatformError(ERROR_CODES.notReady, `log ${this.machine.log} is not accepting writes`)
+    if (this.#assigned > 0) return
+    this.#isStarting = true
+    try {
+      await this.executeAsLeader(encodeArchiveChange({ kind: 'resume', end: position, nextSeries: 0 }))
+    } finally {
+      this.#isStarting = false
+    }
   }
 
   /** Works on any replica. Resolves when applied locally, with whether the table changed. */

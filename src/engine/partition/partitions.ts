@@ -60,6 +60,7 @@ export class Partitions {
   readonly #matchingEnds = new WeakMap<Stripe | RemoteLog, Map<string, MatchingEnd>>()
   readonly #producers: LogQuery<[], readonly LastProduced[]>
   readonly #trim: LogQuery<[Position], void>
+  readonly #start: LogQuery<[Position], void>
   readonly #begin: LogQuery<OwnerParameters, TransactionOutcome>
   readonly #end: LogQuery<[...OwnerParameters, isCommit: boolean], TransactionOutcome>
 
@@ -67,6 +68,7 @@ export class Partitions {
     this.#deps = deps
     this.#producers = deps.queries.define('producers', [], async (stripe) => producersIn(stripe))
     this.#trim = deps.queries.define('trim', [isCount], trimReplica)
+    this.#start = deps.queries.define('startAt', [isCount], (stripe, position: Position) => stripe.startAt(position), 'toLeader')
     const begin = async (stripe: Stripe, ...[producer, epoch, coordinatorEpoch]: OwnerParameters): Promise<TransactionOutcome> =>
       await stripe.transactions.begin({ producer, epoch, coordinatorEpoch }, this.#markerBuilder(stripe))
     const end = async (
@@ -159,6 +161,10 @@ export class Partitions {
 
   expectGrowth(log: LogId): void {
     this.#deps.cluster?.expectGrowth(log)
+  }
+
+  async startAt(log: LogId, position: Position): Promise<void> {
+    await this.#start(log, position)
   }
 
   async trim(log: LogId, position: Position): Promise<void> {

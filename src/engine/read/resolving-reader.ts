@@ -152,8 +152,8 @@ export class ResolvingReader implements ClientReads {
     throw new PlatformError(ERROR_CODES.notReady, `log ${log} has not recovered the external payloads of its backup yet; try again`)
   }
 
-  async #unpack({ log, from, bytesMax, recordsMax = ALL }: PageRequest, page: ReadResult): Promise<ReadResult> {
-    const limits = { bytesMax: Math.max(bytesMax, 1), recordsMax: Math.max(recordsMax, 1) }
+  async #unpack({ log, from, bytesMax, recordsMax = ALL, withHistory }: PageRequest, page: ReadResult): Promise<ReadResult> {
+    const limits = { bytesMax: Math.max(bytesMax, 1), recordsMax: Math.max(recordsMax, 1), withHistory }
     const { batches, next = page.next } = await this.#deps.unpacker.page(log, page.batches, Math.max(from, page.from), limits)
     return { ...page, batches, next }
   }

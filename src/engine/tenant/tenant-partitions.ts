@@ -37,6 +37,7 @@ export function tenantPartitions(scope: TenantScope, node: NodePartitions, growt
     catchUp: (logs) => partitions.catchUp(logs.map(own)),
     watch: (grown) => growth.watch(grown),
     expectGrowth: (log) => partitions.expectGrowth(own(log)),
+    startAt: (log, position) => partitions.startAt(own(log), position),
     trim: (log, position) => partitions.trim(own(log), position),
     packedAt: (log, timeMs, from) => partitions.packedAt(own(log), timeMs, from),
     endOfMatching: (log, filter) => partitions.endOfMatching(own(log), filter),

@@ -92,7 +92,7 @@ async function readExternal(
   from: Position,
 ): Promise<RecordBatch | undefined> {
   try {
-    return (await engine.read({ log, from, filters: [topic], bytesMax: 1, recordsMax: 1 })).batches[0]
+    return (await engine.read({ log, from, filters: [topic], bytesMax: 1, recordsMax: 1, withHistory: true })).batches[0]
   } catch (error) {
     if (isPlatformError(error, ERROR_CODES.notReady)) return undefined
     throw error

@@ -118,7 +118,7 @@ export class ArchivedReads {
     const committed = isPacked ? withoutAborted(merged.batches, aborted, end) : merged.batches
     const { batches, next = end } =
       isPacked && !committed.some(hasPointers)
-        ? await this.#unpacker.page(machine.log, committed, first, limits)
+        ? await this.#unpacker.page(machine.log, committed, first, { ...limits, withHistory: request.withHistory })
         : { batches: committed, next: end }
     const expired = packed?.expired.filter((position) => position >= first && position < next).length ?? 0
     const removed = merged.leftOut + expired + removedUnarchived(machine, filters, first, next)

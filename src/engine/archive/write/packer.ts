@@ -30,6 +30,8 @@ import { formatPackName, newStamp } from '../pack-name.ts'
 import { packedBefore } from './backlog.ts'
 import type { Sweeper } from './sweeper.ts'
 
+/** No batch of a pack starts this far into it, since it stores 32-bit distances. The gaps of a copied log can be larger. */
+const POSITIONS_MAX = 2 ** 31
 const READ_BYTES = 256 * 1024
 /** The payloads of a page are fetched in parallel. */
 const EXTERNAL_READ_BYTES = 8 * 1024 * 1024
@@ -160,7 +162,7 @@ export class Packer {
   async #gather(
     machine: StripeMachine,
     series: Series,
-    { from: begin, to: end }: Range,
+    { from: begin, to: wantedEnd }: Range,
     bytesMax: number,
     isWanted: () => boolean,
   ): Promise<{ readonly batches: RecordBatch[]; readonly to: Position }> {
@@ -170,11 +172,13 @@ export class Packer {
     const { intake, trim } = machine.tables
     const pageBytes = begin < intake.end ? EXTERNAL_READ_BYTES : READ_BYTES
     const batches: RecordBatch[] = []
+    let end = wantedEnd
     // Trimmed records need no payloads. A read from inside a packed record returns it whole.
     let to = begin < intake.end ? Math.min(end, Math.max(begin, trim.position)) : begin
     for (let bytes = 0; to < end && bytes < bytesMax && isWanted(); ) {
       const request = { from: to, filters: [], bytesMax: Math.min(pageBytes, bytesMax - bytes), asStored: 'stable' } as const
       const page = await machine.catchUp.read(request, filters)
+      end = Math.min(end, page.batches.find(({ basePosition }) => basePosition - begin >= POSITIONS_MAX)?.basePosition ?? end)
       const next = Math.min(page.next, end)
       // A pack has no aborted messages, so it can be read and restored without the log's index.
       const committed = page.aborted === undefined ? page.batches : withoutAborted(page.batches, page.aborted, next)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sequence checks for idempotent producers on the leader. Compares each batch with the producer table and the batches in flight, and
-// answers duplicates and out-of-order batches without storing them.
+// answers duplicates and out-of-order batches without storing them. A copied record is out of order unless it belongs at the log's end.
 
 import type { Clock } from '#base/port/clock'
-import type { AppendOutcome } from '#contract/client/engine-client'
+import type { AppendOutcome, Position } from '#contract/client/engine-client'
 import { type PackedFields, sequenceAfter } from '#contract/record/packed-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { type ProducedBatch, type ProducerTable, producerFieldsOf } from '../state/producer-table.ts'
@@ -49,10 +49,10 @@ export class ProducerAppends {
     this.#inFlight.clear()
   }
 
-  /** Returns false if the batch should be proposed. Otherwise calls `done` asynchronously. */
-  intercept(batch: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): boolean {
+  /** Returns false if the batch should be proposed, at `position`. Otherwise calls `done` asynchronously. */
+  intercept(batch: RecordBatch, position: Position, done: NumberedCallback, number: AppendNumber | undefined): boolean {
     const fields = producerFieldsOf(batch)
-    const verdict = fields === undefined ? 'next' : this.#classify(fields)
+    const verdict = fields !== undefined ? this.#classify(fields) : batch.isMisplacedAt(position) ? 'sequence' : 'next'
     if (verdict === 'next') return false
     if (verdict === 'early') this.#refuse(number, done, BUSY)
     else if (typeof verdict === 'string') this.#respond(rangeOfRejection(verdict), done, number)

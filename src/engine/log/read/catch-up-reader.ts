@@ -86,6 +86,7 @@ interface Limits {
   readonly recordsMax: number
   /** Whether a pointer counts with the size of its payload. */
   readonly countsPayloads: boolean
+  readonly withHistory?: boolean | undefined
 }
 
 /** The state of one read. */
@@ -127,8 +128,8 @@ export class CatchUpReader {
    * log lost records, reads from the end. Rejects with dataDamaged.
    */
   read(request: Omit<ReadRequest, 'log'>, filters = new FilterSet(request.filters)): Promise<ReadResult> {
-    const { from, bytesMax, recordsMax = Number.POSITIVE_INFINITY, asStored = false } = request
-    return this.#read(filters, from, { bytesMax, recordsMax, countsPayloads: true }, asStored)
+    const { from, bytesMax, recordsMax = Number.POSITIVE_INFINITY, asStored = false, withHistory } = request
+    return this.#read(filters, from, { bytesMax, recordsMax, countsPayloads: true, withHistory }, asStored)
   }
 
   /** A read for copying or indexing: `bytesMax` counts stored bytes. */
@@ -247,8 +248,7 @@ export class CatchUpReader {
   async #unpack(progress: Progress, first: Position, aborted: readonly AbortedTransaction[]): Promise<void> {
     if (aborted.length > 0) progress.batches = withoutAborted(progress.batches, aborted, progress.at)
     if (progress.batches.some(hasPointers)) return
-    const { bytesMax, recordsMax } = progress
-    const { batches, next } = await this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
+    const { batches, next } = await this.#unpacker.page(this.#log.log, progress.batches, first, progress)
     progress.batches = batches
     progress.at = next ?? progress.at
   }
@@ -462,10 +462,11 @@ function cutAtPayloadLimit(progress: Progress): void {
     cutAt(progress, positionAfter(progress.batches, bytesMax) ?? progress.at)
 }
 
-function begin(filters: FilterSet, from: Position, { bytesMax, recordsMax, countsPayloads }: Limits): Progress {
+function begin(filters: FilterSet, from: Position, { bytesMax, recordsMax, countsPayloads, withHistory }: Limits): Progress {
   return {
     filters,
     countsPayloads,
+    withHistory,
     bytesMax: Math.max(bytesMax, 1),
     recordsMax: Math.max(recordsMax, 1),
     batches: [],

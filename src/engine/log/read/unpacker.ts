@@ -10,7 +10,7 @@ import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PackedFormat, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import { isMarker } from '#contract/record/packed-record'
+import { isHistory, isMarker } from '#contract/record/packed-record'
 import { ATTRIBUTE, BATCH_HEADER_BYTES, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { Mutex } from '../maintenance/mutex.ts'
 
@@ -23,6 +23,8 @@ const READ_BYTES_MAX = 512 * 1024
 export interface PageLimits {
   readonly bytesMax: number
   readonly recordsMax: number
+  /** See `ReadRequest`. */
+  readonly withHistory?: boolean | undefined
 }
 
 export interface PlainPage {
@@ -62,6 +64,7 @@ export class Unpacker {
   /** Passes the messages of a batch to `take` synchronously, while that is cheap. Returns the position at which it stopped, or undefined when done. */
   feed(log: LogId, batch: RecordBatch, hasTime: () => boolean, take: (messages: RecordBatch) => void): Position | undefined {
     for (const record of recordsOf(batch)) {
+      if (isHistory(record.packed)) continue
       let range = this.#cached(log, batch, record, record.position)
       range ??= attempt(this.#unpack(log, batch, record, record.position), hasTime)
       if (range === undefined) return record.position
@@ -84,6 +87,7 @@ export class Unpacker {
     }
     for (const batch of stored) {
       for (const record of recordsOf(batch)) {
+        if (isHistory(record.packed) && limits.withHistory !== true) continue
         for (let at = Math.max(from, record.position); at < record.position + record.count; ) {
           if (page.bytesLeft <= 0 || page.recordsLeft <= 0) return { batches: page.batches, next: at }
           const range = await this.#rangeAt(log, batch, record, at)
@@ -161,7 +165,7 @@ export class Unpacker {
   /** The range that includes `at`, if it needs no unpacking. */
   #cached(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Unpacked | undefined {
     if (!(record.attributes & ATTRIBUTE.packed)) return { from: at, to: at + 1, batches: [this.#singleRecordBatch(batch, record)] }
-    if (isMarker(record.packed)) return { from: at, to: at + 1, batches: [] }
+    if (isMarker(record.packed)) return { from: at, to: record.position + record.count, batches: [] }
     const key = keyOf(log, record)
     const ranges = this.#cache.get(key)
     if (ranges === undefined) return undefined

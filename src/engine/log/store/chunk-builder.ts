@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { COPIED_COUNT_MAX } from '#contract/record/packed-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Topic } from '../topic/topic.ts'
 import { encodeChunk, type LogKeys } from './key-layout.ts'
@@ -45,6 +46,7 @@ export class ChunkBuilder implements ChunkWriter {
     if (first === undefined) return false
     return (
       this.#bytes + batch.bytes.length > CHUNK_BYTES ||
+      batch.basePosition - first.basePosition >= COPIED_COUNT_MAX ||
       batch.term !== first.term ||
       batch.appendTimeMs - first.appendTimeMs > CHUNK_SPAN_MS_MAX
     )

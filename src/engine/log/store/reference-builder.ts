@@ -3,6 +3,7 @@
 import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
+import { COPIED_COUNT_MAX } from '#contract/record/packed-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { SpanCursor } from '#contract/record/span-cursor'
 import type { Topic } from '../topic/topic.ts'
@@ -60,6 +61,7 @@ export class ReferenceBuilder implements ChunkWriter {
     return (
       this.#bytes + batch.bytes.length > bytesMax ||
       entry - (this.#entries[0] as number) >= CHUNK_ENTRIES_MAX ||
+      batch.basePosition - first.basePosition >= COPIED_COUNT_MAX ||
       batch.term !== first.term ||
       batch.appendTimeMs - first.appendTimeMs > CHUNK_SPAN_MS_MAX
     )

@@ -11,7 +11,7 @@ import { uint64Bytes } from '#base/binary/bytes'
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { AbortedTransaction, LogId, Position } from '#contract/client/engine-client'
 import type { TransactionOwner } from '#contract/client/partition-client'
-import { readPackedFields } from '#contract/record/packed-record'
+import { NO_PRODUCER, readPackedFields } from '#contract/record/packed-record'
 import { BATCH_HEADER_BYTES, RECORD_HEADER_BYTES, type RecordBatch } from '#contract/record/record-batch'
 import { type ControlRecord, encodeControl, readSafeInteger, requireLength } from '../state/control-record.ts'
 import { EVICTIONS_MAX, PRODUCER_AGE_MS_MAX, PRODUCERS_MAX } from '../state/producer-table.ts'
@@ -136,6 +136,8 @@ export class TransactionTable implements ReplicatedTable<Row, TransactionState> 
   applyBatch(batch: RecordBatch): readonly KvOperation[] | undefined {
     if (!batch.isTransactional || batch.basePosition < this.#appliedTo) return undefined
     const { producer, producerEpoch: epoch, transaction } = readPackedFields(batch.bytes, BATCH_HEADER_BYTES + RECORD_HEADER_BYTES)
+    // Such a marker only fills a gap between copied records.
+    if (producer === NO_PRODUCER) return undefined
     const { basePosition: base, appendTimeMs: sinceMs } = batch
     const known = this.get(producer) ?? { producer, epoch, coordinatorEpoch: 0, sinceMs, isOpen: false, first: undefined }
     if (transaction === 'data' && known.first !== undefined) return undefined

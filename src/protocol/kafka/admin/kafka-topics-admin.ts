@@ -109,7 +109,7 @@ function routesOf(deps: TopicDeps, stats: PartitionStatsCollector): readonly Api
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         risk: 'data-loss',
         preview: async ({ params: { name }, estimate }) => {
-          const topic = await requireTopic(deps, name)
+          const topic = deps.topics.stored(name) ?? (await requireTopic(deps, name))
           throwIfRefused(deps.topics.changes.checkRemoval(name))
           const all = await estimate(estimateLoss(deps, stats, topic, { unit: 'bytes', amount: 0 }))
           return lossOf('data-loss', `the messages of Kafka topic '${name}' are deleted`, all)

@@ -26,8 +26,8 @@ export const kafkaViewRoutes = ({ context, topics }: TopicDeps): readonly RouteS
       .refine((name) => KAFKA_TOPIC_NAME.test(name), 'expected 1 to 249 letters, digits, ".", "_" or "-", and neither "." nor ".."'),
     async requireFreeName({ name }) {
       await topics.upToDate()
-      const topic = topics.byName(name)
-      if (topic !== undefined && topic.filter === undefined)
+      const topic = topics.stored(name)
+      if (topic !== undefined)
         throw new PlatformError(
           ERROR_CODES.conflict,
           `there is a Kafka topic '${name}', which a client may have created by asking for it; delete the topic or choose another name`,

@@ -60,10 +60,16 @@ export class PartitionReader {
   }
 
   /**
-   * Reads `bytesMax` plus at most one batch. A page may be empty before the log end. Rejects if the log read fails. Without `options`, the
+   * Reads `bytesMax` plus at most one batch. A page may be empty before the log end. Rejects if the log read fails. Without a caller, the
    * batches must not be sent to a client.
    */
-  async read({ topic, index }: TopicPartition, log: LogId, from: Position, bytesMax: number, options?: ReadOptions): Promise<Page> {
+  async read(
+    { topic, index }: TopicPartition,
+    log: LogId,
+    from: Position,
+    bytesMax: number,
+    options?: Partial<ReadOptions>,
+  ): Promise<Page> {
     const { id, name, filter, shared } = topic
     if (shared !== undefined) {
       const { batches, next } = await this.#shared.read(log, partitionOf(topic, index), from, bytesMax)
@@ -83,7 +89,7 @@ export class PartitionReader {
     const nowMs = expiryTime(this.#clock)
     const withheld: Position[] = []
     const mayRead: CopyFilter = (topic, headers, position) => {
-      const isAllowed = options?.caller.permissions.mayReadCopy({ name, filter }, topic, headers) ?? true
+      const isAllowed = options?.caller?.permissions.mayReadCopy({ name, filter }, topic, headers) ?? true
       if (!isAllowed && position >= from) withheld.push(position)
       return isAllowed
     }

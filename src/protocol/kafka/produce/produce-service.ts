@@ -47,6 +47,7 @@ import {
   STORAGE_QUOTA,
   tooLargeToReplicate,
   transientRefusal,
+  UNFINISHED,
   UNKNOWN_PARTITION,
   VIEW,
 } from './batch-refusal.ts'
@@ -222,7 +223,7 @@ export class ProduceService {
   #notAdded(entries: readonly Entry[], added: AddedPartitions): readonly { entry: Entry; topicId: string; index: number }[] {
     return entries.flatMap((entry) => {
       const topic = entry.refusal === undefined ? this.#topicOf(entry) : undefined
-      if (topic === undefined || topic.filter !== undefined || topic.shared !== undefined) return []
+      if (topic === undefined || (topic.filter ?? topic.shared ?? topic.unfinished) !== undefined) return []
       const partition = { entry, topicId: topic.id, index: entry.index }
       return added.has(partition) ? [] : partition
     })
@@ -260,6 +261,7 @@ export class ProduceService {
   #check(entry: Entry, call: Call): Checked | Promise<Checked> {
     const topic = this.#topicOf(entry)
     if (topic?.filter !== undefined) return VIEW
+    if (topic?.unfinished !== undefined) return UNFINISHED
     if (topic?.shared !== undefined && isTransactional(entry.batch)) return SHARED_TRANSACTION
     if (topic?.shared !== undefined && this.#deps.topics.isExternal(topic.name)) return SHARED_EXTERNAL
     if (isBlocked(call.caller)) return RESOURCE_ALARM

@@ -33,6 +33,8 @@ export interface NewTopic {
   readonly settings?: readonly SettingChange[]
   /** An error found by the caller, reported only if the name and settings are valid. */
   readonly flaw?: Refusal | undefined
+  /** Set for a topic that a `TopicWriter` fills. */
+  readonly copy?: Pick<TopicEntry, 'id' | 'held' | 'unfinished'>
 }
 
 export interface ChangeOptions {
@@ -109,7 +111,7 @@ export class TopicChanges {
         checkCounts(partitionCount, replicationFactor) ??
         this.#checkPartitionLimit(model, partitionCount, partitionCount, entries, options)
       const replicas = replicationFactor === undefined ? {} : { replicas: roundedFactor(replicationFactor) }
-      const entry = { id, partitionCount, ...replicas, settings }
+      const entry = { id, partitionCount, ...replicas, settings, ...topic.copy }
       return refusal ?? (model === 'shared' ? this.#asShared(name, entry) : entry)
     })
   }
@@ -122,7 +124,7 @@ export class TopicChanges {
   ): Promise<TopicEntry | Refusal> {
     return this.#change(name, 'partitions added', options, (entries) => {
       const entry = entries.get(name)
-      if (entry === undefined) return this.#missing(name)
+      if (entry === undefined || entry.unfinished === 'hidden') return this.#missing(name)
       const added = partitionCount - entry.partitionCount
       if (added > 0)
         return (
@@ -142,7 +144,7 @@ export class TopicChanges {
   ): Promise<TopicEntry | Refusal> {
     return this.#change(name, 'settings of a topic changed', options, (entries) => {
       const before = entries.get(name)
-      if (before === undefined) return this.#missing(name)
+      if (before === undefined || before.unfinished === 'hidden') return this.#missing(name)
       const entry = options.factor === undefined ? before : this.#withFactor(name, before, roundedFactor(options.factor))
       if (entry instanceof Refusal) return entry
       const settings = this.#changeSettings(name, options.replacesAll === true ? {} : entry.settings, changes)
@@ -152,6 +154,16 @@ export class TopicChanges {
       if (entry.shared === undefined) return withSettings(entry, settings, this.#clock, this.#config())
       if (hasPolicy(settings, 'compact', this.#config())) return unsupported(name, 'compaction')
       return withSettings(entry, { ...settings, [MODEL]: 'shared' }, this.#clock, this.#config())
+    })
+  }
+
+  /** Opens an unfinished topic to all clients. Idempotent. */
+  complete(name: string, id: string): Promise<TopicEntry | Refusal> {
+    return this.#change(name, 'copy of a topic completed', {}, (entries) => {
+      const entry = entries.get(name)
+      if (entry?.id !== id) return unknownTopic(name)
+      const { unfinished, ...completed } = entry
+      return unfinished === undefined ? entry : completed
     })
   }
 
@@ -263,6 +275,8 @@ export class TopicChanges {
   }
 
   #checkTaken(name: string, entries: TopicEntries): Refusal | undefined {
+    if (entries.get(name)?.unfinished === 'hidden')
+      return new Refusal(KAFKA_ERROR.topicAlreadyExists, `Topic '${name}' is being rescued. Finish the rescue, or delete the topic.`)
     if (entries.get(name) !== undefined || name === OFFSETS_TOPIC.name)
       return new Refusal(KAFKA_ERROR.topicAlreadyExists, `Topic '${name}' already exists.`)
     if (this.#host.isView(name))

@@ -2,6 +2,7 @@
 // The topics with the totals and the name index that changes are validated against, so that no change scans the table.
 import type { SharedLayout } from '#contract/client/shared-partition-client'
 import type { ConfigHold, TopicOverrides } from './setting/topic-settings.ts'
+import type { Unfinished } from './topic.ts'
 
 /** Stored under the name of its topic. */
 export interface TopicEntry {
@@ -15,6 +16,8 @@ export interface TopicEntry {
   readonly shared?: SharedLayout
   readonly settings: TopicOverrides
   readonly held?: ConfigHold
+  /** Needs the feature `copiedTopics`. */
+  readonly unfinished?: Unfinished
 }
 
 export type TopicModel = 'independent' | 'shared'

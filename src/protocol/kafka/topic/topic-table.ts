@@ -23,6 +23,8 @@ interface Change {
   readonly reject: (error: unknown) => void
 }
 
+export const TOPIC_TABLE = 'kafka-topics'
+
 const READ_DEADLINE_MS = 3_000
 /** Leaves space for the name, the id and a hold. */
 const CHANGES_PER_COMMIT = Math.floor(KV_LIMITS.transactionBytesMax / (SETTINGS_LENGTH_MAX + 1024))
@@ -39,7 +41,7 @@ export class TopicTable {
   #nextRefresh: Promise<void> | undefined
 
   constructor(tables: Pick<ClusterTables, 'serialTable'>) {
-    this.#table = tables.serialTable('kafka-topics', readEntry)
+    this.#table = tables.serialTable(TOPIC_TABLE, readEntry)
   }
 
   get partitionCount(): number {

@@ -29,6 +29,9 @@ export interface ProduceRules {
   readonly retentionMs?: number
 }
 
+/** Only a `TopicWriter` writes an unfinished topic. Clients can read a 'read-only' one, and find only the name of a 'hidden' one taken. */
+export type Unfinished = 'hidden' | 'read-only'
+
 export interface KafkaTopic {
   readonly name: string
   /** 32 hexadecimal digits, never used again. */
@@ -42,6 +45,7 @@ export interface KafkaTopic {
   readonly shared?: SharedLayout | undefined
   /** Set for `OFFSETS_TOPIC`. */
   readonly isInternal?: boolean
+  readonly unfinished?: Unfinished | undefined
   readonly rules: ProduceRules
 }
 

@@ -5,6 +5,7 @@
 import { summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { LogId } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
@@ -176,6 +177,12 @@ export class Topics implements KafkaTopics, Component {
     return this.#sorted
   }
 
+  /** Also finds a hidden topic, but no view. */
+  stored(name: string): KnownTopic | undefined {
+    const entry = this.#table.entries.get(name)
+    return entry && knownTopicOf(name, entry, this.#context.config())
+  }
+
   /** What clients get when they ask for all topics. As in Kafka, that includes the internal one. */
   listed(): readonly KnownTopic[] {
     return this.#byName.has(INTERNAL.name) ? this.all() : [...this.all(), INTERNAL]
@@ -230,7 +237,7 @@ export class Topics implements KafkaTopics, Component {
 
   createLog(topic: KafkaTopic, partition: number): Promise<LogId> {
     if (topic.shared !== undefined) return this.#context.partitions.shared.create(topic.shared, partitionOf(topic, partition))
-    return this.#context.partitions.create(partitionOf(topic, partition), this.#byId.get(topic.id)?.replicas)
+    return this.#context.partitions.create(partitionOf(topic, partition), this.#table.entries.get(topic.name)?.replicas)
   }
 
   /** About how many bytes a partition takes on this node. A view takes none of its own. */
@@ -304,11 +311,7 @@ export class Topics implements KafkaTopics, Component {
   #topicOf(name: string): KnownTopic | undefined {
     const config = this.#context.config()
     const entry = this.#table.entries.get(name)
-    if (entry !== undefined) {
-      const { id, partitionCount, shared, replicas, factorRevision, settings, held } = entry
-      const rules = produceRulesOf(settings, config)
-      return { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, rules }
-    }
+    if (entry !== undefined) return entry.unfinished === 'hidden' ? undefined : knownTopicOf(name, entry, config)
     const view = this.views.topicOf(name)
     const settings = { 'message.timestamp.type': 'LogAppendTime' }
     return view && { ...view, name, settings, rules: produceRulesOf(settings, config) }
@@ -327,6 +330,12 @@ export class Topics implements KafkaTopics, Component {
     }
     this.#warnings = warnings
   }
+}
+
+export function knownTopicOf(name: string, entry: TopicEntry, config: Config): KnownTopic {
+  const { id, partitionCount, shared, replicas, factorRevision, settings, held, unfinished } = entry
+  const rules = produceRulesOf(settings, config)
+  return { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, unfinished, rules }
 }
 
 function unsharedFeatureOf(table: TopicRow | undefined): string | undefined {

@@ -85,7 +85,7 @@ async function addPartitions(
     const topic = groups.topics.byName(name)
     if (!caller.permissions.may('write', 'topic', name)) return KAFKA_ERROR.topicAuthorizationFailed
     if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
-    if (topic.filter !== undefined || topic.isInternal) return KAFKA_ERROR.policyViolation
+    if (topic.filter !== undefined || topic.isInternal || topic.unfinished !== undefined) return KAFKA_ERROR.policyViolation
     if (topic.shared !== undefined) {
       // The response has no field for the reason.
       caller.refused(`a partition was not added to a transaction: ${notForShared('transactions')}`, { topic: name })
