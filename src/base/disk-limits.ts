@@ -91,6 +91,9 @@ export function relocationFloor(sizeBytes: number, freeMinBytes: number, tableBy
   return Math.max(publishersWaitBelow, compactionHeadroom(sizeBytes, freeMinBytes, tableBytes), appendsWaitBelow + stepBytes)
 }
 
+/** The free space that installing a snapshot takes, since RocksDB compacts its first tables while it writes the later ones. */
+export const installationBytes = (snapshotBytes: number): number => snapshotBytes + Math.min(FREE_MIN_MAX, snapshotBytes / 2)
+
 /** The most that is copied out of one file. */
 export const relocationStep = (sizeBytes: number, copyBytes: number): number =>
   Math.min(copyBytes, SEGMENT_BYTES_MAX, sizeBytes / SEGMENTS_PER_DISK)

@@ -51,6 +51,8 @@ export interface RaftGroup {
   status(): GroupStatus
   /** Whether a replica is being streamed entries and durably has those up to `index`. Always false on a non-leader. */
   follows(node: NodeId, index: LogIndex): boolean
+  /** On a leader, the replicas whose disks could not take the last snapshot, and which still need one. */
+  readonly tooFullForSnapshot: readonly NodeId[]
   /** Whether this replica leads, or has heard from its leader within the election timeout. A learner keeps `leader` when that node falls silent. */
   readonly hearsLeader: boolean
   /** On a leader, the snapshot bytes sent to replicas that have not caught up yet. Another leader would have to send them again. */

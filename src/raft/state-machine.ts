@@ -10,6 +10,8 @@ export interface StateMachine {
   readonly neededFrom?: LogIndex
   /** Only later entries free this state's disk space, so a replica that refused them for lack of space would never recover. */
   readonly freesSpaceByEntries?: boolean
+  /** The disk space that `install` frees before it writes. */
+  readonly storeBytes?: number
   /** Loads the stored state and returns its applied index. Entries up to it are not applied again. */
   open(): Promise<LogIndex>
   /**

@@ -656,7 +656,8 @@ export class EngineService implements Component {
   }
 
   #createReconciler(logger: Logger, { reads }: EngineCluster, backfillRate: EngineClusterOptions['backfillRate']): ReplicaReconciler {
-    return new ReplicaReconciler({ ...this.#ports, logger }, this.#table, reads, this.#options.relocateLog, backfillRate)
+    const { relocateLog, reserve } = this.#options
+    return new ReplicaReconciler({ ...this.#ports, logger }, this.#table, reads, relocateLog, backfillRate, reserve)
   }
 
   #createIntake(logger: Logger): Intake {

@@ -407,6 +407,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.tables.queues.queues.size > 0
   }
 
+  get storeBytes(): number {
+    return (this.entries === undefined || this.storesInline ? this.stored?.writer.totalBytes : this.stored?.prefix.bytes) ?? 0
+  }
+
   #skipsRecords(): boolean {
     return this.tables.replicaModes.own?.mode === 'partial'
   }

@@ -8,6 +8,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
+import type { AppendReserve } from '../log/append/append.ts'
 import { Backfill, type FullReplica } from '../log/replica/backfill.ts'
 import type { PartialReplica } from '../log/state/replica-mode-table.ts'
 import type { Stripe } from '../log/stripe.ts'
@@ -26,6 +27,7 @@ export class ReplicaReconciler {
   readonly #source: FullReplica
   readonly #relocate: RelocateLog
   readonly #bytesPerSecond: () => number
+  readonly #reserve: AppendReserve | undefined
   readonly #backfills = new WeakMap<Stripe, Backfill>()
   readonly #startsKnownMs = new WeakMap<Stripe, number>()
   readonly #shrinkRounds: PeriodicTask
@@ -38,6 +40,7 @@ export class ReplicaReconciler {
     source: FullReplica,
     relocate: RelocateLog,
     bytesPerSecond: () => number,
+    reserve: AppendReserve | undefined,
   ) {
     this.#clock = clock
     this.#logger = logger
@@ -45,6 +48,7 @@ export class ReplicaReconciler {
     this.#source = source
     this.#relocate = relocate
     this.#bytesPerSecond = bytesPerSecond
+    this.#reserve = reserve
     this.#shrinkRounds = new PeriodicTask(clock, ROUND_MS, () => this.#each('partial', (stripe) => this.#shrink(stripe)))
     this.#backfillRounds = new PeriodicTask(clock, ROUND_MS, () => this.#each('backfilling', (stripe, own) => this.#backfill(stripe, own)))
   }
@@ -95,7 +99,10 @@ export class ReplicaReconciler {
     const backfill = this.#backfills.get(stripe) ?? new Backfill(machine)
     this.#backfills.set(stripe, backfill)
     let bytes = 0
+    let pageBytes = 0
     while (!this.#isStopping && machine.tables.replicaModes.own === own && !machine.isAbandoned) {
+      // A page is accounted for once its size is known. Without space, the next round continues.
+      if (this.#reserve?.tryReserve(pageBytes) === false) return
       const startedMs = this.#clock.monotonic()
       const step = await backfill.step(this.#source)
       if (step === 'early') return
@@ -105,6 +112,7 @@ export class ReplicaReconciler {
         return
       }
       bytes += step
+      pageBytes = step
       const aheadMs = (step / this.#bytesPerSecond()) * 1000 - (this.#clock.monotonic() - startedMs)
       if (aheadMs > 0) await sleep(this.#clock, aheadMs)
     }

@@ -10,6 +10,7 @@ import {
   type ConfState,
   type Entry,
   type GroupId,
+  INDEX_NONE,
   type LogIndex,
   type Message,
   NODE_NONE,
@@ -65,6 +66,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   #inFlight: Ready | undefined
   /** The leader last reported to `onLeader`. */
   #knownLeader: NodeId = NODE_NONE
+  #tooFull: { readonly term: Term; readonly nodes: Set<NodeId> } | undefined
   /** The term last reported to the state machine's `onLeader`, or TERM_NONE. */
   #announcedTerm: Term = TERM_NONE
   /** The start of the log in the store. */
@@ -184,6 +186,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
 
   follows(node: NodeId, index: LogIndex): boolean {
     return this.#core?.isReplicating(node, index) ?? false
+  }
+
+  get tooFullForSnapshot(): readonly NodeId[] {
+    if (this.#tooFull?.term !== this.term || !this.isLeader) return []
+    return [...this.#tooFull.nodes].filter((node) => this.#core?.progressOf(node) !== undefined && !this.follows(node, INDEX_NONE))
   }
 
   propose(data: Buffer, waiter: ProposalWaiter): void {
@@ -488,8 +495,16 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   snapshotDone(to: NodeId, index: LogIndex | undefined): void {
     const core = this.#restored()
     if (index === undefined) this.#holds?.end(to)
+    else this.#tooFull?.nodes.delete(to)
     core.snapshotDone(to, index)
     this.#afterStep(core)
+  }
+
+  snapshotTooLarge(to: NodeId): void {
+    // A queue log shrinks as its consumers settle messages, so a later snapshot will fit.
+    if (this.#machine.freesSpaceByEntries === true) return
+    if (this.#tooFull?.term !== this.term) this.#tooFull = { term: this.term, nodes: new Set() }
+    this.#tooFull.nodes.add(to)
   }
 
   wouldInstall(offer: SnapshotOffer): boolean {

@@ -60,14 +60,14 @@ export class DiskReserve implements Component {
 
   /**
    * Reserves space for replicated batches. The threshold is lower than a leader's, so a follower can keep up with a leader on an equal
-   * disk. Urgent writes, which lead to space being freed, may go as low as metadata.
+   * disk. Urgent writes, which lead to space being freed, may go as low as metadata. `laterBytes` must be free too, but are not reserved.
    */
-  reserveForReplica(bytes: number, isUrgent = false): boolean {
-    return this.#reserve(bytes, isUrgent ? this.#urgentWaitsBelow : this.#copiesWaitBelow)
+  reserveForReplica(bytes: number, isUrgent = false, laterBytes = 0): boolean {
+    return this.#reserve(bytes, isUrgent ? this.#urgentWaitsBelow : this.#copiesWaitBelow, laterBytes)
   }
 
-  #reserve(bytes: number, waitsBelow: number): boolean {
-    const hasSpace = waitsBelow === 0 || this.#freeBytes - this.#earlierBytes - this.#recentBytes - bytes >= waitsBelow
+  #reserve(bytes: number, waitsBelow: number, laterBytes = 0): boolean {
+    const hasSpace = waitsBelow === 0 || this.#freeBytes - this.#earlierBytes - this.#recentBytes - bytes - laterBytes >= waitsBelow
     if (hasSpace) this.#recentBytes += bytes * SPACE_AMPLIFICATION
     if (this.#measuring === undefined && this.#clock.monotonic() - this.#measuredAtMs >= MEASURE_INTERVAL_MS)
       this.#measuring = this.#measure()

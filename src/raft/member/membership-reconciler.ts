@@ -9,7 +9,7 @@ import type { Ports } from '#base/port/ports'
 import type { ConfChange, ConfOperation } from '../core/conf-change.ts'
 import type { ConfState, GroupId, LogIndex, NodeId, Term } from '../core/message.ts'
 import type { GroupStatus, RaftGroup } from '../raft-group.ts'
-import { type ModeChange, nextModeChange, type ReplicaMode, type ReplicaModes } from './replica-modes.ts'
+import { type ModeChange, nextModeChange, nextRebuildStep, type ReplicaMode, type ReplicaModes } from './replica-modes.ts'
 
 const ROUND_MS = 1_000
 /** Groups changed concurrently, so that their writes share fsyncs. */
@@ -103,12 +103,18 @@ export class MembershipReconciler implements Component {
   #nextStep(group: RaftGroup): Step | undefined {
     const { policy, modes } = this.#options
     const { id, commit, conf, leader } = group.status()
-    const placement = this.#isSettled(group) ? policy.placementOf(id, conf) : undefined
-    if (placement === undefined) return undefined
+    if (!this.#isSettled(group)) return undefined
+    const [tooFull] = group.tooFullForSnapshot
+    const placement = policy.placementOf(id, conf)
+    if (placement === undefined && tooFull === undefined) return undefined
     const index = this.#committed.get(group) ?? commit
     const modeOf = (node: NodeId): ReplicaMode => modes.of(id, node)
     const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && modeOf(node) === 'full')
     const isSpare = (node: NodeId): boolean => group.follows(node, index)
+    // A replica that is to leave need not be rebuilt, and must not delay its replacement.
+    const isRebuilt = tooFull !== undefined && placement?.fullReplicas?.includes(tooFull) !== false
+    const rebuildStep = isRebuilt ? nextRebuildStep(conf, tooFull, { modeOf, isReady }) : undefined
+    if (rebuildStep !== undefined || placement === undefined) return rebuildStep === 'wait' ? undefined : rebuildStep
     const { candidates, fullReplicas = [], partialReplicas = [] } = placement
     const modeChange = nextModeChange(conf, { fullReplicas, partialReplicas, modeOf, isReady, isSpare })
     if (modeChange !== undefined) return modeChange
@@ -142,7 +148,7 @@ export class MembershipReconciler implements Component {
 }
 
 const MODE_MESSAGES = Object.freeze({
-  partial: 'a replica drops its older records: enough full replicas exist',
+  partial: 'a replica drops its older records, which the full replicas have',
   backfilling: 'a replica backfills older records, so that it may vote',
 })
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides which replicas of a group are full and which keep only recent records. The leader changes one replica at a time.
+import type { ConfChange } from '../core/conf-change.ts'
 import type { ConfState, GroupId, NodeId } from '../core/message.ts'
 
 /** Which records a replica has. 'full': all. 'partial': recent ones, in memory. 'backfilling': it stores new ones and fetches the rest. */
@@ -41,4 +42,19 @@ export function nextModeChange({ voters, learners, outgoing }: ConfState, target
   if (!fullReplicas.every(isReady)) return undefined
   const spare = partialReplicas.find((node) => learners.includes(node) && modeOf(node) !== 'partial' && isSpare(node))
   return spare === undefined ? undefined : { node: spare, mode: 'partial' }
+}
+
+/**
+ * The next step for a replica that has no space for a snapshot, which is staged and then installed beside the replica's own records. It gives
+ * up its vote and becomes partial, so that its next snapshot has no records. `nextModeChange` then has it backfill them in place (D-4050).
+ */
+export function nextRebuildStep(
+  { voters, outgoing }: ConfState,
+  node: NodeId,
+  { modeOf, isReady }: Pick<ModeTarget, 'modeOf' | 'isReady'>,
+): ModeChange | { readonly change: ConfChange } | 'wait' | undefined {
+  if (outgoing.length > 0) return undefined
+  if (!voters.includes(node)) return modeOf(node) === 'partial' ? 'wait' : { node, mode: 'partial' }
+  const hasQuorumWithout = voters.filter(isReady).length > voters.length / 2
+  return hasQuorumWithout ? { change: [{ kind: 'addLearner', node }] } : undefined
 }

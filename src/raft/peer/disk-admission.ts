@@ -4,6 +4,7 @@
 // A group whose space only later entries can free may use more of the reserve, for snapshots and for entries that lack a quorum (D-1122).
 
 import { sleep } from '#base/async/sleep'
+import { installationBytes } from '#base/disk-limits'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -16,7 +17,7 @@ const PAUSE_MS = 1_000
 /** After this long, the leader knows of the full disk and has stopped taking messages. */
 const URGENT_AFTER_MS = 5_000
 const RETRY_MS = 250
-/** A queue log's snapshot that has not fitted for this long is given up, because a later one may be smaller. */
+/** A snapshot that has not fitted for this long is given up, which frees its staged part. */
 const SNAPSHOT_WAIT_MS = 10_000
 const WARN_INTERVAL_MS = 60_000
 
@@ -26,13 +27,13 @@ export interface DiskQuota {
   readonly firstGroup: GroupId
   /** Whether an entry carries messages, as opposed to a small control record. */
   readonly isBulk: (data: Buffer) => boolean
-  /** Reserves space for this many bytes. Returns false if there is too little. Urgent writes have a lower threshold. */
-  readonly reserve: (bytes: number, isUrgent: boolean) => boolean
+  /** Reserves space for this many bytes. Returns false unless `laterBytes` would fit too. Urgent writes have a lower threshold. */
+  readonly reserve: (bytes: number, isUrgent: boolean, laterBytes: number) => boolean
 }
 
 interface AdmittedGroup {
   readonly id: GroupId
-  readonly machine: Pick<StateMachine, 'freesSpaceByEntries'>
+  readonly machine: Pick<StateMachine, 'freesSpaceByEntries' | 'storeBytes'>
 }
 
 export class DiskAdmission {
@@ -67,13 +68,19 @@ export class DiskAdmission {
     return false
   }
 
-  /** Yields each snapshot chunk once there is space for it. Throws diskFull if the snapshot is given up. */
+  /**
+   * Yields each snapshot chunk once there is space to stage and to install it. An installation cannot be abandoned, so one that filled the
+   * disk would block the whole store, also after a restart. Throws diskFull if the snapshot is given up.
+   */
   async *admitChunks({ id, machine }: AdmittedGroup, chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
     const isUrgent = machine.freesSpaceByEntries === true
+    let stagedBytes = 0
     for await (const chunk of chunks) {
-      for (let waitedMs = 0; id >= this.#quota.firstGroup && !this.#reserve(chunk.length, isUrgent); waitedMs += RETRY_MS) {
-        if (isUrgent && waitedMs >= SNAPSHOT_WAIT_MS)
-          throw new PlatformError(ERROR_CODES.diskFull, 'the disk has no space for the snapshot')
+      stagedBytes += chunk.length
+      const laterBytes = isUrgent ? stagedBytes : installationBytes(stagedBytes)
+      const fits = (): boolean => this.#reserve(chunk.length, isUrgent, Math.max(0, laterBytes - (machine.storeBytes ?? 0)))
+      for (let waitedMs = 0; id >= this.#quota.firstGroup && !fits(); waitedMs += RETRY_MS) {
+        if (waitedMs >= SNAPSHOT_WAIT_MS) throw new PlatformError(ERROR_CODES.diskFull, 'the disk has no space for the snapshot')
         await sleep(this.#clock, RETRY_MS)
       }
       yield chunk
@@ -84,8 +91,8 @@ export class DiskAdmission {
     this.#refusals.delete(group)
   }
 
-  #reserve(bytes: number, isUrgent: boolean): boolean {
-    if (this.#quota.reserve(bytes, isUrgent)) return true
+  #reserve(bytes: number, isUrgent: boolean, laterBytes = 0): boolean {
+    if (this.#quota.reserve(bytes, isUrgent, laterBytes)) return true
     const nowMs = this.#clock.monotonic()
     if (nowMs - this.#warnedAtMs < WARN_INTERVAL_MS) return false
     this.#warnedAtMs = nowMs

@@ -5,6 +5,7 @@
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
+import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import { isCorruptTable } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
@@ -25,6 +26,8 @@ const SENDS_MAX = 2
 const RECEIVES_MAX = 2
 /** This much of each snapshot is not throttled, since a node may need thousands of small ones. */
 const UNTHROTTLED_BYTES = 256 * 1024
+/** Lets the leader make a replica partial before it is sent another snapshot that would only fill its disk. */
+const TOO_LARGE_PAUSE_MS = 3_000
 
 /** A group as the exchange sees it. */
 export interface SnapshotGroup {
@@ -36,6 +39,8 @@ export interface SnapshotGroup {
   continueSnapshot(offer: SnapshotOffer, bytes: number): boolean
   /** Reports the index that the peer installed, or undefined after a failure. */
   snapshotDone(to: NodeId, index: LogIndex | undefined): void
+  /** Reports that the peer's disk could not take the snapshot. `snapshotDone` follows. */
+  snapshotTooLarge(to: NodeId): void
   /** Whether this replica needs the snapshot. */
   wouldInstall(offer: SnapshotOffer): boolean
   /** Steps the offer of a staged or unneeded snapshot, which answers the leader. Resolves when any installation is complete. */
@@ -44,6 +49,7 @@ export interface SnapshotGroup {
 
 export interface SnapshotPorts {
   readonly nodeId: NodeId
+  readonly clock: Clock
   readonly transport: PeerTransport
   readonly disk: Disk
   readonly logger: Logger
@@ -61,6 +67,7 @@ interface SendRequest {
 
 export class SnapshotExchange {
   readonly #nodeId: NodeId
+  readonly #clock: Clock
   readonly #disk: Disk
   readonly #transport: PeerTransport
   readonly #logger: Logger
@@ -76,12 +83,13 @@ export class SnapshotExchange {
   readonly #receiving = new Map<GroupId, number>()
 
   constructor(
-    { nodeId, disk, transport, logger, probe, throttle }: SnapshotPorts,
+    { nodeId, clock, disk, transport, logger, probe, throttle }: SnapshotPorts,
     group: (id: GroupId) => SnapshotGroup | undefined,
     admission?: DiskAdmission,
   ) {
     this.#admission = admission
     this.#nodeId = nodeId
+    this.#clock = clock
     this.#disk = disk
     this.#transport = transport
     this.#logger = logger
@@ -185,15 +193,19 @@ export class SnapshotExchange {
     const next = this.#waiting.shift()
     if (next === undefined) return
     this.#sends++
-    void this.#send(next).then((index) => {
+    const { group, to } = next
+    void this.#send(next).then((outcome) => {
       this.#sends--
-      next.group.snapshotDone(next.to, index)
+      if (outcome === 'too-large') {
+        group.snapshotTooLarge(to)
+        this.#clock.after(TOO_LARGE_PAUSE_MS, () => group.snapshotDone(to, undefined))
+      } else group.snapshotDone(to, outcome)
       this.#sendNext()
     })
   }
 
   /** Never rejects: after a failure the peer is offered another snapshot later. */
-  async #send(request: SendRequest): Promise<LogIndex | undefined> {
+  async #send(request: SendRequest): Promise<LogIndex | 'too-large' | undefined> {
     const { group, to, isThrottled } = request
     let snapshot: StateSnapshot | undefined
     try {
@@ -214,7 +226,7 @@ export class SnapshotExchange {
         to,
         reason: messageOf(error),
       })
-      return undefined
+      return isPlatformError(error, ERROR_CODES.diskFull) ? 'too-large' : undefined
     } finally {
       await snapshot?.close()
     }

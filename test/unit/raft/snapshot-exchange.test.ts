@@ -28,13 +28,14 @@ test("R40 a replica that already has a snapshot's state tells the leader, which 
     offer: () => undefined,
     continueSnapshot: () => true,
     snapshotDone: () => {},
+    snapshotTooLarge: () => {},
     wouldInstall: () => false,
     offered: async (offer) => void answered.push(offer),
   }
   const { logger, probe } = fakePorts().ports
   const throttle = new CatchUpThrottle(new HandClock())
   const exchange = new SnapshotExchange(
-    { nodeId: 2, transport: new Wire().transport(2), disk: new SimDisk(), logger, probe, throttle },
+    { nodeId: 2, clock: new HandClock(), transport: new Wire().transport(2), disk: new SimDisk(), logger, probe, throttle },
     () => group,
   )
   const chunks = (async function* () {
@@ -52,6 +53,7 @@ test('a snapshot that arrives after its replica was replaced is discarded, and n
     offer: () => OFFER,
     continueSnapshot: () => true,
     snapshotDone: () => {},
+    snapshotTooLarge: () => {},
     wouldInstall: () => true,
     offered: async () => void calls.push('offered'),
   })
@@ -102,6 +104,7 @@ function openSender() {
       offer: () => OFFER,
       continueSnapshot: () => true,
       snapshotDone: (to) => void done.push(`${id} to ${to}`),
+      snapshotTooLarge: () => {},
       wouldInstall: () => false,
       offered: async () => {},
     }),

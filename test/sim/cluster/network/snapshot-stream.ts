@@ -42,8 +42,12 @@ export class SnapshotStream {
   }
 
   abort(why: string): void {
+    this.#break(new Error(`the snapshot from node ${this.from} to node ${this.to} broke: ${why}`))
+  }
+
+  #break(reason: Error): void {
     if (this.#broken !== undefined) return
-    this.#broken = new Error(`the snapshot from node ${this.from} to node ${this.to} broke: ${why}`)
+    this.#broken = reason
     for (const tell of this.#onBroken) tell(this.#broken)
   }
 
@@ -106,7 +110,7 @@ export class SnapshotStream {
         )
       })
     })
-    taken.catch(() => this.abort('it was not taken'))
+    taken.catch((error: Error) => this.#break(error))
     return taken
   }
 

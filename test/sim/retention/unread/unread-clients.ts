@@ -103,7 +103,8 @@ export class Publisher extends ReconnectingClient {
       this.acknowledgedBytes += this.#bytes
     } else if (reasonCode === QUOTA_EXCEEDED) {
       message.outcome = 'refused'
-      this.refusals++
+      // Faults can delay the creation of a topic's own log, which refuses its first messages too.
+      if (this.acknowledgedBytes > 0) this.refusals++
     }
   }
 

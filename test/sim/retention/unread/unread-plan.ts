@@ -21,16 +21,26 @@ export interface UnreadPlan {
   readonly hasFaults: boolean
   readonly hasSplits: boolean
   readonly hasMetadataOutage: boolean
+  /** One engine is down while the backlog fills the disks of the others. */
+  readonly hasEngineOutage: boolean
   /** How the backlog of the forgotten session ends. */
   readonly release: 'drain' | 'delete'
 }
 
-const CALM = { hasEarlyReaders: true, hasSmallDisks: false, hasFaults: false, hasSplits: false, hasMetadataOutage: false } as const
+const CALM = {
+  hasEarlyReaders: true,
+  hasSmallDisks: false,
+  hasFaults: false,
+  hasSplits: false,
+  hasMetadataOutage: false,
+  hasEngineOutage: false,
+} as const
 
 export const UNREAD_SCENARIOS: Readonly<Record<string, Partial<UnreadPlan>>> = {
   'backlogs outlive the default age': { ...CALM, nodes: 'one', limit: 'age', release: 'drain' },
   'backlogs exceed the default size': { ...CALM, nodes: 'one', limit: 'size', release: 'drain' },
   'a forgotten session fills the disk': { ...CALM, nodes: 'one', limit: 'none', hasSmallDisks: true },
+  'an engine misses the backlog': { ...CALM, nodes: 'split roles', limit: 'none', hasSmallDisks: true, hasEngineOutage: true },
   'sessions subscribe after the last survey': { ...CALM, nodes: 'one', limit: 'age', hasEarlyReaders: false },
   'engines lose the metadata': { ...CALM, nodes: 'split roles', limit: 'age', hasMetadataOutage: true },
 }
@@ -48,6 +58,7 @@ export function drawPlan(random: SimRandom): UnreadPlan {
     hasSplits: random.chance(0.3),
     hasMetadataOutage: random.chance(0.4),
     release: random.pick(['drain', 'drain', 'delete']),
+    hasEngineOutage: random.chance(0.5) && hasSmallDisks && nodes === 'split roles',
   }
 }
 
@@ -70,8 +81,6 @@ export function configurationOf(plan: UnreadPlan, random: SimRandom): BrokerConf
       'limits.disk_free_min=auto',
       'mqtt.inflight_max=20',
       'mqtt.receive_maximum=20',
-      // A lagging replica of a rocksdb log needs a snapshot of the whole backlog, which these disks cannot take beside their own copy.
-      ...(plan.hasSmallDisks && plan.hasFaults && plan.nodes !== 'one' ? ['engine.default_storage=segment'] : []),
     ]),
     adjust: ({ engine, meta, ...config }) => ({
       ...config,

@@ -161,15 +161,24 @@ export class UnreadSimulation {
   /** The others must go on even if the flood has stalled without a refusal, so they are checked first. */
   async #fillDisks(): Promise<void> {
     const flood = this.#flood
+    const { hasFaults, hasEngineOutage } = this.#plan
+    if (hasEngineOutage) this.#cluster.freeze([this.#random.pick(this.#cluster.withRole('engine'))])
     await this.#publishOnly([flood, ...this.#unrelated])
     const { refusals } = flood
     const isRefused = await this.world.reaches(WAIT_MS_MAX, POLL_MS, () => flood.refusals > refusals)
-    if (this.#plan.hasFaults) this.#random.pick(this.#cluster.withRole('engine')).crash()
+    if (hasFaults && !hasEngineOutage) this.#random.pick(this.#cluster.withRole('engine')).crash()
     await this.#checkProgress('isolation', this.#unrelated, DISK_BYTES / 2)
+    if (hasEngineOutage) await this.#readmitEngine()
     const refused = this.#publishers.find((publisher) => publisher !== flood && publisher.refusals > 0)
     if (refused !== undefined) throw this.#violation('isolation', `the publisher of '${refused.topic}' was refused`)
     if (!isRefused) throw this.#violation('refusal', `${flood.acknowledgedBytes} bytes are owed, and their publisher is not refused`)
     this.#cluster.probe.reached('unread.refused')
+  }
+
+  /** The backlog is too large for a snapshot, which takes twice its size. */
+  async #readmitEngine(): Promise<void> {
+    this.#cluster.thaw()
+    await this.#checkProgress('isolation', this.#unrelated, DISK_BYTES / 2)
   }
 
   async #release(): Promise<void> {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConfState } from '../../../../src/raft/core/message.ts'
-import { type ModeTarget, nextModeChange, type ReplicaMode } from '../../../../src/raft/member/replica-modes.ts'
+import { type ModeTarget, nextModeChange, nextRebuildStep, type ReplicaMode } from '../../../../src/raft/member/replica-modes.ts'
 
 const conf = (voters: readonly number[], learners: readonly number[] = []): ConfState => ({
   voters,
@@ -59,4 +59,13 @@ test('assigned full replicas are backfilled first', () => {
 test('a joining node is backfilled only if it is assigned a full replica', () => {
   assert.deepEqual(nextModeChange(conf([1, 2, 3]), target([4], { down: [2] })), { node: 4, mode: 'partial' })
   assert.equal(nextModeChange(conf([1, 2]), target([])), undefined)
+})
+
+test('a replica without space for a snapshot gives up its vote, if the others are a quorum, and then its records', () => {
+  const step = (state: ConfState, states: ReplicaStates) => nextRebuildStep(state, 3, target([], states))
+  assert.deepEqual(step(conf([1, 2, 3]), { down: [3] }), { change: [{ kind: 'addLearner', node: 3 }] })
+  assert.equal(step(conf([1, 2, 3]), { down: [2, 3] }), undefined)
+  assert.deepEqual(step(conf([1, 2], [3]), { down: [3] }), { node: 3, mode: 'partial' })
+  assert.deepEqual(step(conf([1, 2], [3]), { backfilling: [3] }), { node: 3, mode: 'partial' })
+  assert.equal(step(conf([1, 2], [3]), { partial: [3] }), 'wait')
 })

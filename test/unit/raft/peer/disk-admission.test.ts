@@ -54,16 +54,33 @@ test('a full follower takes only the snapshot of a queue log', async () => {
       .admitChunks(group, chunks())
       [Symbol.asyncIterator]()
       .next()
-      .then(() => received.push(group.id))
+      .then(
+        () => received.push(group.id),
+        () => {},
+      )
   await clock.pass(10_000)
   assert.deepEqual(received, [QUEUE_LOG.id])
 })
 
-test('the snapshot of a queue log is given up if it does not fit', async () => {
-  const clock = new ManualClock()
-  const admission = new DiskAdmission(clock, SILENT, { firstGroup: 1, isBulk: () => true, reserve: () => false })
-  const chunks = admission.admitChunks(QUEUE_LOG, Readable.from([Buffer.alloc(10)]))
-  const rejected = assert.rejects(chunks[Symbol.asyncIterator]().next(), { code: ERROR_CODES.diskFull })
-  for (let step = 0; step < 50; step++) await clock.pass(250)
-  await rejected
+test('a snapshot is given up unless it can be installed too, in the free space and that of the state which it replaces', async () => {
+  const receive = async (storeBytes: number): Promise<number> => {
+    const clock = new ManualClock()
+    let freeBytes = 50
+    const reserve = (bytes: number, _isUrgent: boolean, laterBytes: number): boolean => {
+      if (freeBytes < bytes + laterBytes) return false
+      freeBytes -= bytes
+      return true
+    }
+    const admission = new DiskAdmission(clock, SILENT, { firstGroup: 1, isBulk: () => true, reserve })
+    const chunks = Readable.from([1, 2, 3, 4].map(() => Buffer.alloc(10)))
+    const outcome = Readable.from(admission.admitChunks({ id: 2, machine: { storeBytes } }, chunks))
+      .toArray()
+      .then(
+        ({ length }) => length,
+        ({ code }) => code,
+      )
+    for (let step = 0; step < 50; step++) await clock.pass(250)
+    return await outcome
+  }
+  assert.deepEqual([await receive(50), await receive(49)], [4, ERROR_CODES.diskFull])
 })
