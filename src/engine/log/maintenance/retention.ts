@@ -107,6 +107,8 @@ export class Retention {
       await this.#sweepKeys(stopped)
     }
     await this.#release()
+    // The full replicas delete and compact records without telling a partial one.
+    if (this.#dropsAll) this.#machine.tail.evictStored(this.#machine.end)
     return this.#store.prefix.end > end || this.#machine.neededFrom > neededFrom
   }
 

@@ -69,6 +69,10 @@ for (const storage of ['rocksdb', 'segment'] as const)
       await runUntilDone(cluster, fourth.retain(0))
       assert.equal(await kept(fourth), 0)
       assert.equal(machine.end, 86)
+      assert.ok(
+        machine.localFrom > 80 && machine.localFrom === machine.tail.storedEnd,
+        'nor does it serve from memory what the others may have deleted since',
+      )
       await assert.rejects(fourth.records(), (error) => isPlatformError(error, ERROR_CODES.notReady))
       const newest = await machine.catchUp.read({ from: machine.localFrom, filters: ['#'], bytesMax: 10_000 })
       assert.deepEqual([newest.atEnd, newest.next], [true, 86])
