@@ -25,8 +25,8 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     for (const [line] of readFileSync(MANUAL, 'utf8').matchAll(/(?<=^robustmq ctl rocketmq-groups ).*/gm)) output += await groups(line)
     assert.match(output, /billing +0 +0 +0 +orders.*10s.*billing is deleted/s)
     await assert.rejects(groups('show billing'), /no RocketMQ group 'billing'/)
-    await assert.rejects(groups('set billing --retry-delay soon'), /expected a duration/)
-    await assert.rejects(groups('set billing --retry-delay 3h'), /exceeds retryDelayMax/)
+    await assert.rejects(groups('update billing --retry-delay soon'), /expected a duration/)
+    await assert.rejects(groups('update billing --retry-delay 3h'), /exceeds retryDelayMax/)
     await assert.rejects(groups('reset billing newest --topic orders'), /earliest/)
   })
 

@@ -26,7 +26,7 @@ test('dead letters are sent back', { skip: withoutClient }, async (context) => {
     eventually(async () => assertFields(await api.ask('GET', `/rocketmq/groups/${group}`), { deadLetters, lag: 0 }))
 
   await context.test('to their group only, unchanged, once, and again after another death', async (scope) => {
-    await groups('set billing --attempts-max 1')
+    await groups('update billing --attempts-max 1')
     const producer = await startClient(scope, 'Producer', { endpoints })
     let isBroken = true
     const billing = await startPush(scope, { endpoints, topic: 'orders', group: 'billing', filter: 'new' }, () => !isBroken)
@@ -56,7 +56,7 @@ test('dead letters are sent back', { skip: withoutClient }, async (context) => {
 
   let original: ReturnType<typeof identityOf> | undefined
   await context.test('from a topic with a filter, past strangers, in the browser', async (scope) => {
-    await groups('set meters --attempts-max 1')
+    await groups('update meters --attempts-max 1')
     const mqtt = await connectMqtt(scope, node.process)
     const consumer = await startSimple(scope, { endpoints, topic: 'plant', group: 'meters' })
     await mqtt.publishAsync('%DLQ%meters', 'stranger', { qos: 1 })

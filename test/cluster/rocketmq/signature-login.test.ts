@@ -24,7 +24,7 @@ test('the official client logs in after a kill, and the password is on no disk',
   await node.process.kill()
   const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile())
   const holding = (text: string) => files.filter(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes(text))
-  assert.deepEqual([holding('signingKey').length > 0, holding(SECRET)], [true, []])
+  assert.deepEqual([holding('shop').length > 0, holding(SECRET)], [true, []])
   await node.restart()
   await context.test('producer and consumer', async (scope) => {
     const options = { endpoints: node.endpoints, sessionCredentials: { accessKey: 'shop', accessSecret: SECRET } }
