@@ -6,7 +6,7 @@
 //   end    := 0-u32 8-u32 pairs-u64             required, so that truncation is detected
 
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
-import { deleteRange } from '#base/collection/kv-pages'
+import { reclaimRange } from '#base/collection/kv-pages'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvOperation, KvPair, KvRange } from '#base/port/kv'
@@ -95,7 +95,7 @@ export async function installPairs(
 /** Deletes the record first, which invalidates the rest. Does not sync. */
 export async function clearPairs(kv: Kv, { range, record }: Pick<StoredPairs, 'range' | 'record'>): Promise<void> {
   await kv.write([{ key: record, value: undefined }], { sync: false })
-  await deleteRange(kv, range)
+  await reclaimRange(kv, range)
 }
 
 /** Keys must not be empty. */

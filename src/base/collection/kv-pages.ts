@@ -43,4 +43,13 @@ export async function deleteRange(kv: Pick<Kv, 'scan' | 'write'>, range: KvRange
   for await (const page of scanPages(kv, range)) await kv.write(deletionsOf(page), { sync: false })
 }
 
+/** A compaction flushes the whole store, which a smaller range is not worth. */
+const RECLAIMED_BYTES_MIN = 1 << 20
+
+/** Deletes a range, and frees its disk space at once. Otherwise that takes later writes, which a full disk prevents. */
+export async function reclaimRange(kv: Pick<Kv, 'scan' | 'write' | 'rangeBytes' | 'compact'>, range: KvRange): Promise<void> {
+  await deleteRange(kv, range)
+  if (((await kv.rangeBytes?.(range)) ?? 0) >= RECLAIMED_BYTES_MIN) await kv.compact?.(range)
+}
+
 export const deletionsOf = (pairs: readonly Pick<KvPair, 'key'>[]): KvOperation[] => pairs.map(({ key }) => ({ key, value: undefined }))

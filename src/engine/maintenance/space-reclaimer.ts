@@ -19,7 +19,7 @@ import {
   SPACE_AMPLIFICATION,
 } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
-import type { Clock, Timer } from '#base/port/clock'
+import type { Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
@@ -28,6 +28,7 @@ import type { LogPurger, PurgeGoal } from '../log/maintenance/log-purger.ts'
 import type { DiskState } from '../log/maintenance/queue-log-cleaner.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import { COMPACTED_FRACTION, type UnreadMonitor } from '../unread/unread-monitor.ts'
+import { GarbageCompactor, type GarbageCompactorDeps } from './garbage-compactor.ts'
 import { QueueBudget } from './queue-budget.ts'
 
 const CHECK_MS = 1_000
@@ -108,8 +109,7 @@ export interface PurgeGroup {
   readonly partition?: PurgeablePartition
 }
 
-export interface DiskSpaceDeps {
-  readonly clock: Clock
+export interface DiskSpaceDeps extends GarbageCompactorDeps {
   readonly logger: Logger
   readonly unread: () => Pick<UnreadMonitor, 'outlook' | 'assess' | 'hasten' | 'takeCompactable' | 'refused'>
   readonly tenantOf: (log: LogId) => TenantId | undefined
@@ -117,8 +117,6 @@ export interface DiskSpaceDeps {
   readonly runExclusive: <Result>(work: () => Promise<Result>) => Promise<Result>
   /** Bytes of the key-value store on the disk. */
   readonly tableBytes: () => number
-  /** The size of the records in a local replica. */
-  readonly storedBytesOf: (log: LogId) => number
   /** The size of the records, and of the files, of all local queue logs. */
   readonly queueUsage: () => { readonly storedBytes: number; readonly fileBytes: number }
   /** Whether the log's other replicas allow this one to drop wanted messages. */
@@ -127,8 +125,6 @@ export interface DiskSpaceDeps {
   readonly excessBytes: () => ReadonlyMap<TenantId, number> | undefined
   /** Starts to advance the followers' retained marks, beyond which nothing can be purged. */
   readonly advanceMarks: () => void
-  /** Compacts a log's key range to reclaim deleted records. */
-  readonly compact: (log: LogId) => Promise<void>
   /** Flushes the archive backlog. Resolves with whether that, or cleaning the queue logs, may still free `missingBytes`. */
   readonly relieve: (missingBytes: number) => Promise<boolean>
   readonly pause: () => void
@@ -139,6 +135,7 @@ export class SpaceReclaimer {
   readonly queueBudget: QueueBudget
   readonly #options: DiskSpaceOptions
   readonly #deps: DiskSpaceDeps
+  readonly #garbage: GarbageCompactor
   readonly #groups = new Set<PurgeGroup & { readonly purgers: Map<LogId, Purger> }>()
   readonly #rocksdbStripes = new Map<TenantId | undefined, { readonly purgers: Map<LogId, Purger> }>()
   readonly #partitions = new Map<LogId, Required<PurgeGroup>>()
@@ -165,6 +162,7 @@ export class SpaceReclaimer {
   constructor(options: DiskSpaceOptions, deps: DiskSpaceDeps) {
     this.#options = options
     this.#deps = deps
+    this.#garbage = new GarbageCompactor(deps)
     this.#freeMinBytes = options.freeMinBytes
     this.queueBudget = new QueueBudget(options.queueBytesMax, deps.logger)
   }
@@ -189,6 +187,7 @@ export class SpaceReclaimer {
   remove(log: LogId): void {
     this.#partitions.delete(log)
     this.#levels.delete(log)
+    this.#garbage.forget(log)
     for (const group of this.#groups) if (group.purgers.delete(log) && group.purgers.size === 0) this.#groups.delete(group)
     for (const [tenant, { purgers }] of this.#rocksdbStripes) if (purgers.size === 0) this.#rocksdbStripes.delete(tenant)
   }
@@ -324,6 +323,8 @@ export class SpaceReclaimer {
     const isFreed = await runExclusive(async () => {
       await this.#options.reclaimLog()
       for (const log of unread().takeCompactable(this.#isAtFloor)) await compact(log)
+      const inlineLogs = [...this.#groups].flatMap(({ segments, purgers }) => (segments === undefined ? [...purgers.keys()] : []))
+      await this.#garbage.run(inlineLogs, { freeBytes: this.#freeBytes, sizeBytes: this.#sizeBytes })
       return await this.#purgeRead([EFFORT.light, EFFORT.isolating])
     })
     // An old survey overstates what is needed, so it justifies only the light levels.

@@ -2,6 +2,7 @@
 // With default settings on a 300 MiB disk, a forgotten session and a stopped connector lose nothing, and stop only their own publishers.
 import assert from 'node:assert/strict'
 import { createCipheriv } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
@@ -237,4 +238,42 @@ test("split roles: a tenant's forgotten session through a split and a failover",
   })
   await ctl.done(`${reader?.command.replace('robustmq ctl ', '')} --yes`)
   await plant.untilAccepted()
+})
+
+test('an engine that has missed most of a backlog catches up, although a snapshot would not fit', LONG, async (context) => {
+  const disks = new Map([2, 3, 4].map((node) => [node, SmallDisk.mount(context, DISK_MIB)]))
+  if (disks.get(2) === undefined) return context.skip('mounting a file system needs root')
+  const settingsOf = (node: number): readonly string[] => (node === 1 ? [] : ['roles=engine', `data_path=${disks.get(node)?.directory}`])
+  const settings = [...SETTINGS, 'engine.stripes=1', 'engine.default_storage=rocksdb']
+  const layout = { founders: ['meta'], joiners: ['engine', 'engine', 'engine'], brokers: 1 }
+  const cluster = await MetaCluster.startLayout(context, layout, { settings, settingsOf })
+  const [broker] = cluster.brokers
+  assert.ok(broker)
+  const plant = new Device(context, () => broker.port, 'plant/1')
+  await (await openSession(broker.port, 'forgotten', 'plant/#')).disconnect()
+  assert.equal(await plant.send(20), true)
+  await cluster.process(4).kill()
+  assert.equal(await plant.send(DISK_MIB), false)
+  writeFileSync(`${disks.get(4)?.directory}/other`, Buffer.alloc((DISK_MIB / 8) * MIB))
+
+  const returned = await cluster.spawnJoiner(4, 1)
+  await returned.untilWritten('a replica has all records of its log')
+  await cluster.process(2).kill()
+  await expectAll(await openSession(broker.port, 'forgotten', 'plant/#'), plant)
+})
+
+test('deleting a rocksdb topic frees a disk that another program has filled', LONG, async (context) => {
+  const disk = SmallDisk.mount(context, DISK_MIB)
+  if (disk === undefined) return context.skip('mounting a file system needs root')
+  const node = await ServerProcess.start({ directory: disk.directory, context, settings: [...SETTINGS, 'engine.default_storage=rocksdb'] })
+  const ctl = await ctlOf(node.httpPort)
+  const [plant, meter] = [new Device(context, () => node.port, 'plant/1'), new Device(context, () => node.port, 'meter/1')]
+  await (await openSession(node.port, 'forgotten', '+/1')).disconnect()
+  assert.deepEqual([await meter.send(1), await plant.send(DISK_MIB / 3)], [true, true])
+  disk.fill()
+  await node.untilWritten('publishers are paused')
+
+  await ctl.done('topics delete plant/1 --yes')
+  await meter.untilAccepted()
+  await expectAll(await openSession(node.port, 'forgotten', '+/1'), meter)
 })

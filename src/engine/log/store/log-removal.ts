@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds and deletes the stored keys of deleted logs. Safe to interrupt and repeat.
-import { deleteRange } from '#base/collection/kv-pages'
+import { reclaimRange } from '#base/collection/kv-pages'
 import type { Kv } from '#base/port/kv'
 import type { LogId } from '#contract/client/engine-client'
 import { DROP_MARKERS, keysFromLog, keysOfLog, LOG_PREFIX_BYTES, logOfKey } from './key-layout.ts'
@@ -19,7 +19,7 @@ export async function storedLogs(kv: Kv, first: LogId): Promise<readonly LogId[]
 
 /** Durably deletes all keys of a log. The log must not be written meanwhile. */
 export async function removeStoredLog(kv: Kv, log: LogId): Promise<void> {
-  await deleteRange(kv, keysOfLog(log))
+  await reclaimRange(kv, keysOfLog(log))
   await kv.write([], { sync: true })
 }
 

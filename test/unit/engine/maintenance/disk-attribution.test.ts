@@ -64,6 +64,7 @@ class Node {
         tenantOf: () => 0,
         excessBytes: () => undefined,
         tableBytes: () => used.metadata * UNIT,
+        tableBytesOf: async () => 0,
         storedBytesOf: (log) => (log === LOGS.topic ? used.topic : used.compacted) * UNIT,
         queueUsage: () => ({ storedBytes: used.queue * UNIT, fileBytes: used.queue * UNIT }),
         mayDrop: () => this.isQuorumShort,
