@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a rescue asks of its child process.
 import type { LoadedConfig } from '#base/config/load'
+import type { LogId } from '#contract/client/engine-client'
 import type { DefiningRow, RescueRequest } from '#contract/client/rescue'
 import type { TenantId } from '#contract/record/tenant'
 
@@ -23,6 +24,11 @@ export interface PointChoice {
   readonly deletedAtMs: number | undefined
 }
 
+export interface Located extends Pick<PointChoice, 'owners'> {
+  readonly id: string
+  readonly logs: readonly LogId[]
+}
+
 export interface OpenedCopy {
   /** The id of the point, or the time of the file. */
   readonly id: string
@@ -35,7 +41,9 @@ export interface CopyCalls {
   configure(setup: CopySetup): Promise<void>
   /** What the process is doing, for the operator. */
   step(): Promise<string>
-  openPoint(choice: PointChoice): Promise<OpenedCopy>
+  /** Restores the point's metadata, and asks the source for the object's logs. The process is then of no further use. */
+  locate(choice: PointChoice): Promise<Located>
+  openPoint(located: Located): Promise<OpenedCopy>
   /** Resolves when the restore has taken the next part of the backup file. */
   feed(part: Buffer): Promise<void>
   /** Call after the last part. */
@@ -47,6 +55,8 @@ export interface CopyCalls {
 /** A running child process. */
 export interface CopyProcess {
   readonly copy: CopyCalls
+  /** Continues with a new process. */
+  restart(): Promise<void>
   /** Ends the process, and removes its directory. */
   close(): Promise<void>
 }

@@ -21,13 +21,21 @@ export class CopyProcesses {
 
   /** One at a time. `name` must be new, because the child of a node that has crashed may not have ended yet. */
   async launch(name: string, setup: Pick<CopySetup, 'tenant' | 'request'>): Promise<CopyProcess> {
-    const child = new ChildCalls(RESCUE_OPTION)
+    let child = new ChildCalls(RESCUE_OPTION)
+    let isClosed = false
     const copy = remote<CopyCalls>((method, values) => child.call(method, values))
+    const configure = () => copy.configure({ ...setup, settings: this.#running().settings, directory: `${this.#directory}/${name}` })
+    const restart = async (): Promise<void> => {
+      await child.kill()
+      if (!isClosed) child = new ChildCalls(RESCUE_OPTION)
+      await configure()
+    }
     const close = async (): Promise<void> => {
+      isClosed = true
       await child.kill()
       await this.clean()
     }
-    await copy.configure({ ...setup, settings: this.#running().settings, directory: `${this.#directory}/${name}` })
-    return { copy, close }
+    await configure()
+    return { copy, restart, close }
   }
 }

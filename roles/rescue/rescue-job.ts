@@ -31,6 +31,8 @@ export interface JobDeps {
 }
 
 const WATCH_MS = 100
+/** Lets a kind finish its batch. */
+const STOP_GRACE_MS = 3_000
 const UPLOAD_PAUSE_MS_MAX = 30_000
 /** A step that fails during an election is repeated. */
 const ATTEMPTS_MAX = 10
@@ -44,6 +46,7 @@ export class RescueJob {
   readonly #key: string
   readonly #upload: Sleeper
   #child: Promise<CopyProcess> | undefined
+  #phase: 'restoring' | 'copying' | 'ended' = 'restoring'
   #uploadedBytes = 0
   /** Undefined while a part is being restored. */
   #uploadIdleSinceMs: number | undefined
@@ -70,16 +73,13 @@ export class RescueJob {
   }
 
   async run(move: Move): Promise<void> {
-    const child = this.#deps.launch()
-    this.#child = child
-    const state = { isOpen: false, isEnded: false }
-    const work = this.#rescue(move, child, () => (state.isOpen = true))
+    this.#child = this.#deps.launch()
+    const child = await this.#child
     try {
-      await Promise.race([work, this.#watch(move, child, state)])
+      await Promise.race([this.#rescue(move, child), this.#watch(move, child.copy)])
     } finally {
-      state.isEnded = true
-      work.catch(ignoreFailure)
-      await (await child.catch(ignoreFailure))?.close()
+      this.#phase = 'ended'
+      await child.close()
     }
   }
 
@@ -101,27 +101,28 @@ export class RescueJob {
     }
   }
 
-  /** Reports the child's progress. Resolves once the move is interrupted, so that no slow store delays a cancellation. */
-  async #watch(move: Move, child: Promise<CopyProcess>, state: { readonly isOpen: boolean; readonly isEnded: boolean }): Promise<void> {
-    const { copy } = await child
+  /** Reports the child's progress. Resolves soon after an interruption, so that no slow store delays a cancellation. */
+  async #watch(move: Move, copy: CopyCalls): Promise<void> {
     let isAsking = false
-    while (!state.isEnded && (state.isOpen || !move.isInterrupted)) {
-      if (!isAsking && !state.isOpen) {
-        isAsking = true
-        void copy.step().then((step) => {
-          isAsking = false
-          if (!state.isOpen && !state.isEnded && step !== '') move.update({ step })
-        }, ignoreFailure)
-      }
-      await sleep(this.#deps.ports.clock, WATCH_MS)
+    const report = (step: string): void => {
+      if (this.#phase === 'restoring' && step !== '') move.update({ step })
+    }
+    for (let graceMs = STOP_GRACE_MS; this.#phase !== 'ended' && graceMs > 0; await sleep(this.#deps.ports.clock, WATCH_MS)) {
+      if (move.isInterrupted) graceMs = this.#phase === 'copying' ? graceMs - WATCH_MS : 0
+      if (isAsking || this.#phase !== 'restoring') continue
+      isAsking = true
+      void copy
+        .step()
+        .then(report, ignoreFailure)
+        .finally(() => (isAsking = false))
     }
   }
 
-  async #rescue(move: Move, child: Promise<CopyProcess>, onPrepared: () => void): Promise<void> {
+  async #rescue(move: Move, child: CopyProcess): Promise<void> {
     const { ports, records, kind, config } = this.#deps
     const { request, isDryRun } = this.#command
-    const { copy } = await child
-    const opened = await this.#open(copy, move)
+    const { copy } = child
+    const opened = await this.#open(child, move)
     move.update({ source: opened.title })
     const source = remote<RescueSource>((name, values) => copy.source(name, values))
     const newId = ports.random.bytes(6).readUIntBE(0, 6)
@@ -143,12 +144,10 @@ export class RescueJob {
         saved: record.saved,
         save: (saved) => store({ ...record, saved }),
       }
-      const prepared = await kind.prepare(rescue).catch((error: unknown) => {
-        throw isPlatformError(error, ERROR_CODES.notFound) ? new PlatformError(error.code, `${opened.title}: ${error.message}`) : error
-      })
+      const prepared = await kind.prepare(rescue)
       if (resumed === undefined) await requireSpace(ports.disk, config, prepared.bytes, `the copy of ${describeObject(request)}`)
       if (move.isInterrupted) return
-      onPrepared()
+      this.#phase = 'copying'
       move.update({ total: prepared.total, notes: [...opened.notes, ...prepared.notes], step: undefined })
       if (isDryRun) return
       await store(record)
@@ -159,12 +158,14 @@ export class RescueJob {
     await untilAvailable(ports, move, attempt)
   }
 
-  async #open(copy: CopyCalls, move: Move): Promise<OpenedCopy> {
+  async #open({ copy, restart }: CopyProcess, move: Move): Promise<OpenedCopy> {
     const { ports, kind, choice } = this.#deps
     const { request, at, point, fileBytes } = this.#command
     if (fileBytes === undefined) {
       const id = (await this.check()).resumed?.source.split(' ')[0] ?? point
-      return await copy.openPoint({ ...(await choice()), id, atMs: at?.timeMs, row: await kind.rowOf(request) })
+      const located = await copy.locate({ ...(await choice()), id, atMs: at?.timeMs, row: await kind.rowOf(request) })
+      await restart()
+      return await copy.openPoint(located)
     }
     while (this.#uploadedBytes < fileBytes) {
       const idleMs = ports.clock.monotonic() - (this.#uploadIdleSinceMs ?? Number.POSITIVE_INFINITY)

@@ -81,7 +81,10 @@ export class Rescues implements Component {
     )
     const identity = isDryRun ? undefined : job.identity
     const same = (await moves.list()).moves.find((move) => move.state === 'running' && move.identity === job.identity)
-    if (same !== undefined && !isDryRun) return same
+    // An upload ends with its command.
+    const isUploading = fileBytes !== undefined && same?.source === undefined
+    if (same !== undefined && !isDryRun && !isUploading) return same
+    if (same !== undefined && !isDryRun) await moves.find(same.id, true)
     await job.check()
     if (fileBytes !== undefined) await requireSpace(this.#ports.disk, this.#config, fileBytes, 'the temporary restore')
     const { vhost, name: from } = request

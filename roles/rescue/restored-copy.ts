@@ -15,17 +15,18 @@ import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { answerParent, emptyDirectory, NodeDisk } from '#runtime'
 import { type Environment, openArchives, restorePorts } from '../command/restore.ts'
 import { composeReader } from '../compose/reader.ts'
-import { Node } from '../node.ts'
-import { openEarlyPorts, openPorts, storeComponent } from '../ports.ts'
+import { openEarlyPorts, openPorts } from '../ports.ts'
 import { restoreBackup } from '../restore/backup-input.ts'
 import { pointInput } from '../restore/point-input.ts'
 import { restore } from '../restore/restore.ts'
 import { GROUP } from '../wiring/group-ids.ts'
-import type { CopyCalls, CopySetup, OpenedCopy, PointChoice } from './copy-calls.ts'
+import type { CopyCalls, CopySetup, Located, OpenedCopy, PointChoice } from './copy-calls.ts'
 import { findLastPoint, type Point, type Scratch } from './point-search.ts'
 import { describeObject, requireSpace } from './refusals.ts'
 
 const MB = 1e6
+
+const titleOf = ({ point }: Point): string => `point ${pointIdOf(point)} of ${formatRfc3339(point.completedMs)}`
 
 /** Returns false if the process was not started by a node. */
 export function serveRescue(environment: Environment, crash: (reason: Error) => void): boolean {
@@ -61,13 +62,17 @@ class RestoredCopy implements CopyCalls {
     return this.#step
   }
 
-  async openPoint(choice: PointChoice): Promise<OpenedCopy> {
+  async locate(choice: PointChoice): Promise<Located> {
     const chosen = await this.#choose(choice)
-    const id = pointIdOf(chosen.point)
-    const title = `point ${id} of ${formatRfc3339(chosen.point.completedMs)}`
-    const metadata = await this.#start(await this.#restorePoint(chosen, [], `restoring the metadata of ${title}`), title)
-    await metadata.node.stop()
-    const restored = await this.#restorePoint(chosen, metadata.logs, `restoring ${title}`)
+    const title = titleOf(chosen)
+    const { logs } = await this.#start(await this.#restorePoint(chosen, [], `restoring the metadata of ${title}`), title)
+    return { owners: choice.owners, id: pointIdOf(chosen.point), logs }
+  }
+
+  async openPoint({ owners, id, logs }: Located): Promise<OpenedCopy> {
+    const chosen = await this.#choose({ owners, id, atMs: undefined, row: undefined, deletedAtMs: undefined })
+    const title = titleOf(chosen)
+    const restored = await this.#restorePoint(chosen, logs, `restoring ${title}`)
     const notes = restored.lacking.map((log) => `${log} was unavailable: the point has only its earlier messages, if any`)
     return { id, title, notes, takenAtMs: await this.#openSource(restored, title) }
   }
@@ -187,11 +192,10 @@ class RestoredCopy implements CopyCalls {
     const { settings, tenant: wanted, request } = this.#setup
     const early = openEarlyPorts(config, () => {})
     const ports = await openPorts(early, config, this.#crash)
-    const node = new Node(early.clock, early.logger)
     const sourceOf = (path: string) => settings.get(path)?.source.kind
     const view = { unready: () => [], warnings: () => [], rollbackRisks: async () => [], metrics: ports.metrics, sourceOf }
     const reader = composeReader(ports, fitToDisk(config, (await ports.disk.space()).sizeBytes), view)
-    await node.start([storeComponent(ports), ...reader.components])
+    for (const component of reader.components) await component.start()
     const tenant = reader.tenants.named(wanted.name)
     if (tenant === undefined && wanted.id !== DEFAULT_TENANT)
       throw new PlatformError(ERROR_CODES.notFound, `${title} has no tenant '${wanted.name}'`)
@@ -200,6 +204,6 @@ class RestoredCopy implements CopyCalls {
     await source.open(reader.queues)
     const logs = await source.logsOf(request)
     if (logs === undefined) throw new PlatformError(ERROR_CODES.notFound, `${title} does not have ${describeObject(request)}`)
-    return { node, reader, source, logs, tenant: tenant?.id ?? DEFAULT_TENANT }
+    return { reader, source, logs, tenant: tenant?.id ?? DEFAULT_TENANT }
   }
 }

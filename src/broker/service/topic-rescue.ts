@@ -4,6 +4,7 @@
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import { isInternalTopic, isValidFilter, isValidTopic, TOPIC_BYTES_MAX } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Move } from '#contract/client/move'
@@ -82,7 +83,8 @@ async function checkTarget({ topics, meta, ports }: BrokerServices, request: Res
 async function prepare(services: BrokerServices, rescue: Rescue<Source>): Promise<PreparedRescue> {
   const { name, as } = rescue.request
   const { total, bytes, longest } = await rescue.source.describe(name, rescue.takenAtMs)
-  if (total === 0) throw new PlatformError(ERROR_CODES.notFound, `the backup has no stored messages of '${name}'`)
+  if (total === 0)
+    throw new PlatformError(ERROR_CODES.notFound, `the backup of ${formatRfc3339(rescue.takenAtMs)} has no stored messages of '${name}'`)
   const problem = obstacleTo(services, (as ?? RESCUED_PREFIX) + longest)
   if (problem !== undefined) throw new PlatformError(ERROR_CODES.conflict, problem)
   if (bytes > (services.shared.quota?.storage.copySpace('log') ?? bytes))

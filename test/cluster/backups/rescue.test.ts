@@ -32,7 +32,7 @@ test('queues and streams', async (context) => {
   const site = await Site.start(context, withBackups(context))
   const tryRescue = rescuerOf(site)
   const rescue = (words: string): Promise<string> => site.ctl('backups', 'rescue', ...words.split(' '))
-  const channel = await channelAt(site.ports.amqp)
+  let channel = await channelAt(site.ports.amqp)
   const exported = async (queue: string): Promise<readonly object[]> =>
     (await site.list<object>(`/amqp/queues/${queue}/export`)).map((line) => ({ ...line, queue: '', storedAt: '' }))
 
@@ -134,19 +134,41 @@ test('queues and streams', async (context) => {
     assert.deepEqual(textsOf(await drain(channel, 'short')), ['b'])
   })
 
-  await context.test('a stream keeps its offsets and properties', async () => {
+  await context.test('a stream keeps its offsets and properties through a crash', async () => {
     const read = async (): Promise<readonly object[]> =>
       (await drain(channel, 'log', { arguments: { 'x-stream-offset': 'first' } })).map(({ content, properties }) => ({
         content,
         properties,
       }))
     await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream', 'x-max-age': '1D' } })
-    await enqueue(channel, 'log', numbered('event', 2_500), PROPERTIES)
+    await enqueue(channel, 'log', numbered('event', 10_000), PROPERTIES)
     const before = await read()
     await site.writePoint()
     await channel.deleteQueue('log')
-    assert.match(await rescue('--queue log'), /^rescued 2500 messages/)
+    const command = tryRescue('--queue log')
+    const isCopying = async (): Promise<boolean> =>
+      (await site.list<{ state: string; moved: number }>('/moves')).some(({ state, moved }) => state === 'running' && moved > 0)
+    await until(isCopying, { intervalMs: 5 })
+    await site.process.kill()
+    await site.start()
+    await refused(command, /repeat the command to resume/)
+    channel = await channelAt(site.ports.amqp)
+    assert.match(await rescue('--queue log'), /^rescued 10000 messages/)
     assert.deepEqual(await read(), before)
+  })
+
+  await context.test('a stream whose head is gone keeps its offsets', async () => {
+    const offsetsOf = async (stream: string): Promise<readonly string[]> =>
+      (await drain(channel, stream, { arguments: { 'x-stream-offset': 'first' } })).map(
+        ({ content, properties }) => `${properties.headers?.['x-stream-offset']}: ${String(content).trim()}`,
+      )
+    await channel.assertQueue('trimmed', { arguments: { 'x-queue-type': 'stream', 'x-max-length-bytes': 1_000_000 } })
+    for (const text of numbered('event', 30)) await enqueue(channel, 'trimmed', [text.padEnd(100_000)])
+    await eventually(async () => assert.ok((await channel.checkQueue('trimmed')).messageCount < 15))
+    await site.writePoint()
+    await rescue('--queue trimmed --as trimmed-2')
+    const offsets = await offsetsOf('trimmed-2')
+    assert.ok(offsets.length < 15 && offsets.at(-1) === '29: event 29', String(offsets))
   })
 
   await context.test('unknown names, points and times, and contradictory options, are refused', async () => {
@@ -271,4 +293,38 @@ test('a backup file of 0.4.0 serves an upgraded node, unless it is corrupt or th
   await refused(tryRescue(`--topic plant --file ${file}`), /once the upgrade is finalized/)
   await site.ctl('backups', 'rescue', '--topic', 'plant', '--as', 'old/', '--file', file)
   assert.deepEqual(await site.stored('old/#'), ['21'])
+})
+
+test('MQTT topics keep their order across a split and a handover, and archived and external messages come back', async (context) => {
+  const config = stringify({
+    archive: ['vault', 'lake'].map((name) => directoryArchive(name, temporaryDirectory(context))),
+    backup: { archive: 'vault', interval: '1h' },
+    topic: [
+      { filter: 'plant/cold', archive: 'lake', keep_local: '1s' },
+      { filter: 'plant/external', storage: 'external', archive: 'lake' },
+    ],
+  })
+  const site = await Site.start(context, config)
+  const topics = ['cold', 'external', 'moved', 'a', 'b', 'c'].map((name) => `plant/${name}`)
+  const publish = (text: string): Promise<void> =>
+    publishAll(
+      site.ports.port,
+      topics.map((topic) => [topic, `${topic} ${text}`]),
+    )
+  await publish('first')
+  await site.pack()
+  await site.writePoint()
+  await site.ctl('cluster', 'split', 'stripes', '--to', '2')
+  await publish('second')
+  await site.ctl('topic-settings', 'put', 'moved', 'filter=plant/moved', 'storage=rocksdb')
+  await publish('third')
+  await site.writePoint()
+
+  await site.ctl('backups', 'rescue', '--topic', 'plant/#')
+  await site.ctl('backups', 'rescue', '--topic', 'plant/moved', '--as', 'alone/')
+  for (const [prefix, topic] of [...topics.map((one) => ['$rescued/', one]), ['alone/', 'plant/moved']])
+    assert.deepEqual(
+      await site.stored(`${prefix}${topic}`),
+      ['first', 'second', 'third'].map((text) => `${topic} ${text}`),
+    )
 })

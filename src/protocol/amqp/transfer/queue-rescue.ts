@@ -129,7 +129,8 @@ async function prepare(deps: WriterDeps, rescue: Rescue<Source>): Promise<Prepar
   if (found.bytes > (shared.quota?.storage.copySpace(found.type === 'stream' ? 'log' : 'queue') ?? found.bytes))
     throw new PlatformError(ERROR_CODES.quotaExceeded, `the messages take ${found.bytes} bytes, more than the tenant's stored_bytes leaves`)
   const bindings: BindingDeclaration[] = []
-  const notes = notesOf(found)
+  const keepsOffsets = !request.isMerge && deps.meta.compatibility.allows('copiedTopics')
+  const notes = notesOf(found, keepsOffsets)
   const present = Array.from(existing === undefined ? [] : topology.catalog.bindingsTo(existing), bindingRowOf)
   for (const row of request.as === undefined ? found.bindings : []) {
     if (present.some((own) => own.source === row.source && own.routingKey === row.routingKey && own.arguments === row.arguments)) continue
@@ -140,6 +141,7 @@ async function prepare(deps: WriterDeps, rescue: Rescue<Source>): Promise<Prepar
   }
   const copy = async (move: Move): Promise<void> => {
     const queue = existing ?? (await topology.declareQueue(declaration, undefined, isServerNamed)).queue
+    if (keepsOffsets && found.firstOffset > 0 && rescue.saved === undefined) await startAt(deps, queue, found.firstOffset)
     await copyMessages(deps, rescue, queue, move)
     for (const binding of bindings) if (!move.isInterrupted) await topology.bind(binding, undefined)
   }
@@ -155,13 +157,19 @@ function declarationOf({ topology }: WriterDeps, { as }: RescueRequest, { row, t
   return (isKept ? own : { ...own, arguments: new Map(table).set('x-queue-type', stringField(type)) }) satisfies QueueDeclaration
 }
 
-const notesOf = ({ discarded, isExclusive, hasFixedPolicy, firstOffset }: Description): string[] =>
+const notesOf = ({ discarded, isExclusive, hasFixedPolicy, firstOffset }: Description, keepsOffsets: boolean): string[] =>
   [
     discarded > 0 && `${discarded} of the messages were dead letters that no target had taken, and are ready again`,
     isExclusive && 'the queue was exclusive, and the copy is not',
     hasFixedPolicy && 'the arguments that an imported policy had fixed are not restored: set them with a policy',
-    firstOffset > 0 && `the stream began at offset ${firstOffset}, and its messages get new offsets`,
+    firstOffset > 0 && !keepsOffsets && `the stream began at offset ${firstOffset}, and its messages get new offsets`,
   ].filter((note) => note !== false)
+
+/** Consumers of a stream remember offsets. */
+async function startAt({ engine: { partitions } }: WriterDeps, { id: { log } }: Queue, offset: number): Promise<void> {
+  await partitions.startAt(log, offset)
+  await partitions.catchUp([log])
+}
 
 async function copyMessages(deps: WriterDeps, rescue: Rescue<Source>, queue: Queue, move: Move): Promise<void> {
   const { source } = rescue
