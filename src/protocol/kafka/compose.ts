@@ -4,7 +4,6 @@
 import { LoopShare } from '#base/async/loop-share'
 import { type KafkaListener, kafkaListenersOf } from '#base/config/kafka-listener'
 import { lazy } from '#base/lazy'
-import { replicatedBytesMax } from '#base/message-size'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { clusterReaders } from '#contract/client/message-readers'
 import { kafkaAclRoutes } from './admin/kafka-acls-admin.ts'
@@ -26,7 +25,8 @@ import { KafkaConnection, type KafkaConnectionDeps } from './connection/connecti
 import { createConnectionMetrics } from './connection/connection-metrics.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
 import { FramePool } from './connection/frame-pool.ts'
-import type { KafkaContext } from './context.ts'
+import { batchBytesMaxOf, type KafkaContext } from './context.ts'
+import { TopicRescue } from './copy/topic-rescue.ts'
 import { composeGroups } from './group/compose-groups.ts'
 import { GroupHolds } from './group/group-holds.ts'
 import { groupReaders } from './group/operator/group-readers.ts'
@@ -103,7 +103,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const records = composeRecords(context, topics, brokers)
   const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
   const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store, announceReader: shared.messaging.announceReader })
-  const groups = composeGroups(context, topicDeps, { ...records, shares })
+  const groups = composeGroups(context, topicDeps, { ...records, shares, topics })
   const holds = new GroupHolds(context, topics)
   const transactions = composeTransactions(context, topics, groups.deps)
   const collector = groups.deps && new OffsetsCollector(groups.deps, nodes)
@@ -148,6 +148,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     ),
     recordFormat: (logs) => new KafkaFormat(context.ports, logs),
     withRecords: recordLookup(ports, engine),
+    rescue: () => new TopicRescue({ context, topics, groups: groups.directory, reader: records.reader }),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),
     reportRetentionHolds: (sink) => holds.reportRetentionHolds(sink),
@@ -162,11 +163,8 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   }
 }
 
-function produceService(
-  { ports, shared, partitions, liveness, config }: KafkaContext,
-  topics: Topics,
-  cluster: ClusterTransactions,
-): ProduceService {
+function produceService(context: KafkaContext, topics: Topics, cluster: ClusterTransactions): ProduceService {
+  const { ports, shared, partitions, liveness } = context
   const transactions = { addPartitions: cluster.addPartitions.bind(cluster) }
   return new ProduceService({
     ports,
@@ -176,7 +174,7 @@ function produceService(
     traffic: shared.messaging.publisher.traffic,
     liveness,
     transactions,
-    replicatedBytesMax: () => (liveness === undefined ? Number.POSITIVE_INFINITY : replicatedBytesMax(config().mqtt.maxPacketSize)),
+    replicatedBytesMax: () => batchBytesMaxOf(context),
   })
 }
 

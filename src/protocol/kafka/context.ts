@@ -2,6 +2,7 @@
 // Dependencies shared by a node's Kafka components.
 import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
+import { replicatedBytesMax } from '#base/message-size'
 import type { Ports } from '#base/port/ports'
 import type { BrokerServices } from '#broker'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
@@ -36,3 +37,7 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   /** Undefined on a standalone node. */
   readonly placement: (() => PlacementAdmin) | undefined
 }
+
+/** The largest batch that the other nodes accept. */
+export const batchBytesMaxOf = ({ liveness, config }: KafkaContext): number =>
+  liveness === undefined ? Number.POSITIVE_INFINITY : replicatedBytesMax(config().mqtt.maxPacketSize)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster-wide admin interface to consumer groups. All values are JSON-serializable, as they travel between nodes.
+
+import type { KafkaTopic } from '../topic/topic.ts'
 import type { GroupState, GroupType, TopicPartitions } from './core/membership.ts'
 
 export interface GroupSummary {
@@ -79,6 +81,14 @@ export interface OffsetReset {
   readonly to: ResetTarget
 }
 
+/** A group's position in a topic that is being copied. */
+export interface CopiedOffsets {
+  readonly topic: Pick<KafkaTopic, 'name' | 'id'>
+  /** The offsets are those from which a share group continues. */
+  readonly isShare: boolean
+  readonly offsets: readonly { readonly partition: number; readonly offset: number; readonly metadata: string }[]
+}
+
 /** Single-group calls reject with notFound for an unknown group, and with a retriable code during coordinator failover. */
 export interface GroupDirectory {
   /** `topic`: only the groups that have offsets of it. */
@@ -90,6 +100,11 @@ export interface GroupDirectory {
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]>
   /** How many unconsumed messages `resetOffsets` would skip, in a group that exists. */
   countSkipped(name: string, reset: OffsetReset): Promise<number>
+  /**
+   * Sets offsets in an unfinished topic, and creates the group if needed. Rejects with conflict for a group of the other type, for a
+   * finished topic, and while the group has members that can see the topic.
+   */
+  copyOffsets(name: string, copied: CopiedOffsets): Promise<void>
   /** Deletes the group and its offsets. Rejects with conflict while it has members. */
   delete(name: string): Promise<void>
 }

@@ -332,7 +332,7 @@ export class Topics implements KafkaTopics, Component {
   }
 }
 
-export function knownTopicOf(name: string, entry: TopicEntry, config: Config): KnownTopic {
+function knownTopicOf(name: string, entry: TopicEntry, config: Config): KnownTopic {
   const { id, partitionCount, shared, replicas, factorRevision, settings, held, unfinished } = entry
   const rules = produceRulesOf(settings, config)
   return { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, unfinished, rules }

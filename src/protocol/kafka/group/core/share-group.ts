@@ -167,10 +167,10 @@ export class ShareGroup implements Membership {
   }
 
   /** Records the current ids and sizes of topics. Returns whether that raised the epoch. */
-  trackTopics(names: Iterable<string>): boolean {
+  trackTopics(names: Iterable<string>, topicNamed = (name: string) => this.#catalogue.byName(name)): boolean {
     let hasChanged = false
     for (const name of names) {
-      const [before, topic] = [this.#topics.get(name), this.#catalogue.byName(name)]
+      const [before, topic] = [this.#topics.get(name), topicNamed(name)]
       hasChanged ||= before?.id !== topic?.id || before?.partitionCount !== topic?.partitionCount
       if (topic === undefined) this.#topics.delete(name)
       else {

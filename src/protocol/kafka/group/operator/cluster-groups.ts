@@ -1,9 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster-wide GroupDirectory: merges listings from all nodes and routes single-group calls to the coordinator.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { compareKeys, mergePages, type PageOrder } from '#broker'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
-import type { GroupDescription, GroupDirectory, GroupOffset, GroupPage, GroupSummary, Membership, OffsetReset } from '../group-directory.ts'
+import type {
+  CopiedOffsets,
+  GroupDescription,
+  GroupDirectory,
+  GroupOffset,
+  GroupPage,
+  GroupSummary,
+  Membership,
+  OffsetReset,
+} from '../group-directory.ts'
 import { failureOf, type LocalGroupPage, type LocalGroups, MEMBERSHIPS_MAX } from './local-groups.ts'
 
 /** A node that serves no Kafka clients answers undefined. */
@@ -14,6 +25,7 @@ type Queries = {
   describe(name: string): Promise<GroupDescription | undefined>
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[] | undefined>
   countSkipped(name: string, reset: OffsetReset): Promise<number | undefined>
+  copyOffsets(name: string, copied: CopiedOffsets): Promise<true | undefined>
   delete(name: string): Promise<true | undefined>
 }
 
@@ -35,6 +47,7 @@ export class ClusterGroups implements GroupDirectory {
       describe: async (name) => await local?.describe(name),
       resetOffsets: async (name, reset) => await local?.resetOffsets(name, reset),
       countSkipped: async (name, reset) => await local?.countSkipped(name, reset),
+      copyOffsets: async (name, copied) => await local?.copyOffsets(name, copied).then(() => true as const),
       delete: async (name) => await local?.delete(name).then(() => true as const),
     })
   }
@@ -65,14 +78,24 @@ export class ClusterGroups implements GroupDirectory {
     return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'countSkipped', [name, reset], REPLY_MS))
   }
 
+  async copyOffsets(name: string, copied: CopiedOffsets): Promise<void> {
+    const node = await this.#findCoordinator(name)
+    if (node === undefined || (await this.#nodes.at(node, 'copyOffsets', [name, copied], REPLY_MS)) === undefined)
+      throw new PlatformError(ERROR_CODES.notReady, `the offsets of the consumer group '${name}' need a node that serves Kafka clients`)
+  }
+
   async delete(name: string): Promise<void> {
     found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'delete', [name], REPLY_MS))
   }
 
   async #coordinatorOf(name: string): Promise<number> {
+    return found(name, await this.#findCoordinator(name))
+  }
+
+  async #findCoordinator(name: string): Promise<number | undefined> {
     if (this.#local !== undefined) return await this.#local.coordinatorOf(name)
     const { answers } = await this.#nodes.all('coordinator', [name])
-    return found(name, answers.find(({ value }) => value !== undefined)?.value)
+    return answers.find(({ value }) => value !== undefined)?.value
   }
 }
 

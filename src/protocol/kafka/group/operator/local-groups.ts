@@ -9,9 +9,11 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import type { PartitionEnds, TopicPartition } from '../../fetch/partition-ends.ts'
 import type { TimeSearch } from '../../fetch/time-search.ts'
 import { hasPartition } from '../../topic/topic.ts'
+import type { Topics } from '../../topic/topics.ts'
 import type { Access } from '../coordinator.ts'
 import { CONSUMER_PROTOCOL_TYPE, decodeAssignment, decodeSubscription } from '../core/consumer-protocol.ts'
 import type {
+  CopiedOffsets,
   GroupDescription,
   GroupMember,
   GroupOffset,
@@ -31,6 +33,7 @@ export interface OffsetLookups {
   readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp' | 'ofUnavailable' | 'startRound'>
   readonly search: Pick<TimeSearch, 'firstSince'>
   readonly shares: ShareState
+  readonly topics: Pick<Topics, 'stored'>
 }
 
 /** `isWhole`: false while some groups of the node could not be read. */
@@ -135,6 +138,28 @@ export class LocalGroups {
         isLagEstimated,
         memberId: undefined,
       }))
+    })
+  }
+
+  /** The offsets get no leader epoch: clients would ignore metadata with a lower one than that of the other cluster (D-1952). */
+  async copyOffsets(name: string, { topic: wanted, isShare, offsets }: CopiedOffsets): Promise<void> {
+    await this.#deps.topics.upToDate()
+    await this.#use(name, 'create', async (group) => {
+      const topic = this.#lookups.topics.stored(wanted.name)
+      if (topic?.id !== wanted.id || topic.unfinished === undefined)
+        throw new PlatformError(ERROR_CODES.conflict, `the Kafka topic '${wanted.name}' is no longer being copied`)
+      if (topic.unfinished !== 'hidden' && group.members.size > 0) throw failureOf(name, KAFKA_ERROR.nonEmptyGroup)
+      const share = isShare ? group.step(() => group.asShare()) : undefined
+      if (isShare !== (group.members.type === 'share'))
+        throw new PlatformError(ERROR_CODES.conflict, `the group '${name}' is ${isShare ? 'no longer' : 'now'} a share group`)
+      const committedAtMs = this.#deps.ports.clock.realtime()
+      group.step(() => {
+        if (share !== undefined) share.trackTopics([topic.name], () => topic)
+        else for (const { partition, ...one } of offsets) group.offsets.set(topic.id, partition, { ...one, leaderEpoch: -1, committedAtMs })
+      })
+      if (!(await group.confirmed())) throw failureOf(name, KAFKA_ERROR.notCoordinator)
+      if (isShare)
+        await Promise.all(offsets.map(({ partition, offset }) => this.#lookups.shares.reset(name, { topic, index: partition }, offset)))
     })
   }
 

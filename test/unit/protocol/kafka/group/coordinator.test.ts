@@ -496,7 +496,12 @@ describe('an operator', () => {
   it('sees assignments and lag, and resets the offsets once the members have left', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
-    const groups = new LocalGroups(one.side, { ends, shares: NO_SHARES, search: { firstSince: async () => undefined } })
+    const groups = new LocalGroups(one.side, {
+      ends,
+      shares: NO_SHARES,
+      topics: { stored: () => undefined },
+      search: { firstSince: async () => undefined },
+    })
     const sender = await member(one)
     await commit(one, 40, sender)
     const { lag, offsets } = await world.settle(groups.describe(JOIN.groupId))
