@@ -152,7 +152,7 @@ export interface LeaseHolder {
   settle(queue: QueueId, receipt: Receipt, settlement: Settlement): void
   /** Resolves when all earlier settlements are committed. */
   flush(): Promise<void>
-  /** Cancels the consumers and ends the leases. Resolves when that is committed. */
+  /** Ends the leases, and the remaining consumers as lost ones (D-1913). Resolves when that is committed. */
   close(): Promise<void>
 }
 

@@ -66,25 +66,28 @@ test('AMQP topology on split roles', async (context) => {
   })
 
   for (const options of [{ exclusive: true }, { autoDelete: true }])
-    await context.test(`a client that reconnects at once declares its ${Object.keys(options)} queue and its exchange again`, async () => {
-      let previous = await connectAmqp(brokers[0])
-      for (let round = 0; round < 20; round++) {
-        const [connection, received] = [await connectAmqp(brokers[0]), [] as string[]]
-        const own = await openChannel(connection)
-        // The broker has seen the socket close by the time it answers a later request.
-        const { stream } = previous.connection as unknown as { stream: Socket }
-        stream.destroy(new Error('lost'))
-        await own.prefetch(1)
-        await own.assertExchange('temporary', 'direct', { autoDelete: true })
-        await own.assertQueue('temporary', options)
-        await own.bindQueue('temporary', 'temporary', 'k')
-        await own.consume('temporary', (message) => received.push(String(message?.content)), { noAck: true })
-        await publish('temporary', 'k', `${round}`)
-        await eventually(() => assert.deepEqual(received, [`${round}`]))
-        previous = connection
-      }
-      await previous.close()
-    })
+    await context.test(
+      `a client that reconnects at once, to either broker, declares its ${Object.keys(options)} queue and its exchange again`,
+      async () => {
+        let previous = await connectAmqp(brokers[0])
+        for (let round = 0; round < 20; round++) {
+          const [connection, received] = [await connectAmqp(brokers[round % 4 < 2 ? 0 : 1]), [] as string[]]
+          const own = await openChannel(connection)
+          // The broker has seen the socket close by the time it answers a later request.
+          const { stream } = previous.connection as unknown as { stream: Socket }
+          stream.destroy(new Error('lost'))
+          await own.prefetch(1)
+          await own.assertExchange('temporary', 'direct', { autoDelete: true })
+          await own.assertQueue('temporary', options)
+          await own.bindQueue('temporary', 'temporary', 'k')
+          await own.consume('temporary', (message) => received.push(String(message?.content)), { noAck: true })
+          await publish('temporary', 'k', `${round}`)
+          await eventually(() => assert.deepEqual(received, [`${round}`]))
+          previous = connection
+        }
+        await previous.close()
+      },
+    )
 
   await context.test('bind-ok and unbind-ok are in effect on the other broker', async () => {
     const queue = await bound('amq.direct', 'other')

@@ -52,6 +52,7 @@ export const QUERY_SERVICES = Object.freeze([
   'amqpSettings',
   'amqpForwarders',
   'amqpConsumers',
+  'amqpExclusive',
   'amqpQueues',
   'amqpRates',
   'amqpBrokers',

@@ -452,7 +452,7 @@ export class Dispatcher {
 
   #endSession(session: Session): void {
     this.#disconnect(session)
-    for (const holder of session.holders.values()) this.#closeHolder(holder, true)
+    for (const holder of session.holders.values()) this.#closeHolder(holder)
     this.#ranges?.endLeases('release', (lease) => lease.session === session.id)
     this.#sessions.delete(session.id)
     this.#log.entry.remove(session, { kind: 'sessionEnded', id: session.id })
@@ -462,8 +462,8 @@ export class Dispatcher {
     return must(this.#sessions.get(session), 'leases and consumers end with their session').holder(holder)
   }
 
-  #closeHolder(holder: Holder, isLost = false): void {
-    for (const consumer of holder.consumers) this.#touch(consumer.row.uid)?.cancel(consumer, isLost)
+  #closeHolder(holder: Holder): void {
+    for (const consumer of holder.consumers) this.#touch(consumer.row.uid)?.cancel(consumer, true)
     for (const message of holder.leases) this.#endLease(holder, message, 'fail')
     holder.session.holders.delete(holder.id)
   }

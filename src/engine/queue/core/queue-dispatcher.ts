@@ -48,7 +48,7 @@ const REATTACH_MS = 1_000
 /** The fewest consumers that are asked for credit at a time, and how soon the next ones are if none of them answers. */
 const DEMAND_BATCH = 16
 const DEMAND_RETRY_MS = 100
-/** How long a declaration keeps an auto-delete queue whose last consumer was lost with its node, and how long many do (D-1913). */
+/** How long a declaration keeps an auto-delete queue whose last consumer was lost, and how long many do (D-1913). */
 const RECLAIM_MS = 10_000
 const RECLAIM_MS_MAX = 20_000
 const NEVER = Number.POSITIVE_INFINITY
@@ -68,7 +68,7 @@ export class QueueDispatcher {
   readonly #log: LogState
   /** Undefined without consumers. */
   #consumers: ConsumerSet | undefined
-  /** When the queue was last declared, and when the consumer that left last was lost with its node. */
+  /** When the queue was declared, if it has got no consumer since, and when the consumer that left last was lost. */
   #declaredMs = -NEVER
   #lostMs = -NEVER
   #queries: Query[] | undefined
@@ -103,6 +103,7 @@ export class QueueDispatcher {
   consume(holder: Holder, { uid, consumer: id, priority, isExclusive }: OperationOf<'consume'>): boolean {
     const other = this.#consumers?.preferred
     if (other !== undefined && (isExclusive || other.row.isExclusive)) return false
+    this.#declaredMs = -NEVER
     const serial = ++this.queue.lastConsumer
     const row = { kind: 'consumer', uid, serial, session: holder.session.id, holder: holder.id, id, priority, isExclusive } as const
     this.#log.entry.add(row)

@@ -199,13 +199,16 @@ export class Deliveries implements ConsumerOwner {
     this.unacked.clear()
     this.#ackTimeout.stop()
     for (const consumer of consumers) this.#remove(consumer)
-    await Promise.all([...consumers.map((consumer) => consumer.cancel()), holder?.close()]).catch((error: unknown) => {
+    const { isLost, deps } = this.#host
+    // The queue takes the consumers that end with their holder for lost ones.
+    const closedFirst = isLost ? holder?.close() : undefined
+    await Promise.all([...consumers.map((consumer) => consumer.cancel()), closedFirst ?? holder?.close()]).catch((error: unknown) => {
       ignoreFailure(error)
       // A close-ok would tell the client that its acknowledgements are committed.
       this.#onLeasesLost()
     })
     const queues = new Set(consumers.map(({ queue }) => queue))
-    await Promise.all(Array.from(queues, (queue) => this.#host.deps.topology.consumersLeft(queue)))
+    await Promise.all(Array.from(queues, (queue) => deps.topology.consumersLeft(queue, isLost)))
   }
 
   /** The channel's limit does not cover streams, whose consumers take it as their own if they have none. */

@@ -82,6 +82,8 @@ export interface ChannelHost {
   readonly input: ChannelInput
   readonly output: ChannelOutput
   consumerCount: number
+  /** The connection is ending without the client's request, so the client may be declaring its objects again on another one. */
+  readonly isLost: boolean
   /** Closes the connection. Accepts anything that was thrown. */
   fail(error: unknown, methodId: number): void
   /** `what` is a constant message. */

@@ -263,6 +263,10 @@ export class AmqpConnection implements Departing, ChannelHost, FrameHandler, Inp
     this.deps.shared.observers.refusals.refused({ clientId: this.clientId, address: this.#login.address }, what, fields)
   }
 
+  get isLost(): boolean {
+    return this.#state !== 'running' && this.#closeRequests === 0
+  }
+
   get canDepart(): boolean {
     return this.#state === 'securing' && !this.#isEnded
   }
@@ -421,7 +425,7 @@ export class AmqpConnection implements Departing, ChannelHost, FrameHandler, Inp
       this.#end()
       return this.#release()
     })
-    topology.noteCleanup(cleanup)
+    topology.noteCleanup(this.id, cleanup)
     return cleanup
   }
 
@@ -434,9 +438,9 @@ export class AmqpConnection implements Departing, ChannelHost, FrameHandler, Inp
     this.#login.sasl.close()
     shared.network.deadlines.remove(this)
     this.#released = Promise.all(Array.from(this.#channels.values(), (channel) => channel.abort()))
-      .then(() => topology.releaseConnection(this.id))
+      .then(() => topology.releaseConnection(this.id, this.isLost))
       .catch((error: unknown) => ports.crash(errorOf(error)))
-    topology.noteCleanup(this.#released)
+    topology.noteCleanup(this.id, this.#released)
     this.#channels.clear()
     this.input.close()
     return this.#released

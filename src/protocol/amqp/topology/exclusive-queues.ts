@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tracks the owners of exclusive queues. An owner is a connection of one broker incarnation.
+import { ignoreFailure } from '#base/error'
+import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { AmqpContext } from '../context.ts'
 import type { ConnectionId, ExclusiveOwner, Queue, TopologyListener, TopologyObject } from './model.ts'
 import { MultiMap } from './multi-map.ts'
+
+/** Includes the time for which a lost connection completes its requests. */
+const CLEANUP_MS_MAX = 10_000
 
 export class ExclusiveQueues implements TopologyListener {
   readonly #context: AmqpContext
@@ -11,9 +16,27 @@ export class ExclusiveQueues implements TopologyListener {
   readonly #local = new MultiMap<ConnectionId, Queue>()
   /** The open connections that have declared an exclusive queue. */
   readonly #connections = new Set<ConnectionId>()
+  /** The cleanups of the connections that are ending. */
+  readonly #cleanups = new Map<ConnectionId, Promise<void>>()
+  readonly #nodes: ClusterQueryClient<{ cleanedUp(connection: ConnectionId): Promise<void> }>
 
   constructor(context: AmqpContext) {
     this.#context = context
+    this.#nodes = context.nodes.share('amqpExclusive', {
+      cleanedUp: async (connection: ConnectionId) => await this.#cleanups.get(connection),
+    })
+  }
+
+  /** `cleanup` ends with the deletion of the connection's queues. */
+  noteCleanup(connection: ConnectionId, cleanup: Promise<void>): void {
+    if (this.#cleanups.has(connection) || !this.#connections.has(connection)) return
+    this.#cleanups.set(connection, cleanup)
+    void cleanup.then(() => this.#cleanups.delete(connection))
+  }
+
+  /** Resolves when the queue is deleted if its owner is ending, on whichever node, and otherwise at once. */
+  async whenCleanedUp({ owner }: Queue): Promise<void> {
+    if (owner !== undefined) await this.#nodes.at(owner.node, 'cleanedUp', [owner.connection], CLEANUP_MS_MAX).catch(ignoreFailure)
   }
 
   onAdded(object: TopologyObject): void {

@@ -102,6 +102,12 @@ export class QueueLifecycle {
     return queue.type === 'stream' ? this.#streams.stats(queue) : this.call(queue, (id) => this.#queues.touch(id))
   }
 
+  /** For a passive declaration, which must not keep an auto-delete queue for a lost consumer: monitors repeat it for ever. */
+  inspect(queue: Queue): Promise<QueueCounts | 'deleted'> {
+    const isUse = !queue.isAutoDelete || effectiveArguments(queue).has('x-expires')
+    return isUse ? this.touch(queue) : this.call(queue, (id) => this.#queues.stats(id))
+  }
+
   /** Runs a request on the queue's log, repairing the queue if the log lacks it. */
   async call<Result>(queue: Queue, request: (id: QueueId) => Promise<Result | 'deleted'>): Promise<Result | 'deleted'> {
     const result = await request(queue.id)

@@ -80,7 +80,13 @@ export interface VhostRow {
   readonly defaultQueueType?: QueueType | undefined
 }
 
-export type Row = ExchangeRow | QueueRow | BindingRow | PolicyRow | VhostRow | { readonly kind: 'marker' }
+export interface MarkerRow {
+  readonly kind: 'marker'
+  /** When an auto-delete exchange was declared again, if it has got no binding since. */
+  readonly declaredMs?: number
+}
+
+export type Row = ExchangeRow | QueueRow | BindingRow | PolicyRow | VhostRow | MarkerRow
 
 const DECLARED = {
   vhost: isString,
@@ -126,7 +132,7 @@ const isRow = unionOf<Row['kind']>('kind', {
     routingKey: isString,
     arguments: isString,
   },
-  marker: {},
+  marker: { declaredMs: optional(isCount) },
   policy: POLICY,
   operatorPolicy: POLICY,
   vhost: {

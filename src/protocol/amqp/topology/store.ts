@@ -26,6 +26,8 @@ const OBJECT_BYTES = 16 * 1024
 /** An estimate of the temporary memory that one change takes on its way through Raft and the store. */
 const CHANGE_GARBAGE_BYTES = 16 * 1024
 const UID_BYTES = 6
+/** How long a declaration keeps an auto-delete exchange from the cleanup after a lost connection (D-4193). */
+const RECLAIM_MS = 10_000
 
 /** A row and its new value; undefined deletes it. */
 type Write = readonly [key: string, row: Row | undefined]
@@ -163,31 +165,53 @@ export class TopologyStore {
   }
 
   /**
-   * Removes an object with its bindings, and the auto-delete exchanges that this leaves unused. With `ifUnused`, an exchange stays
-   * while it is the source of a binding.
+   * Removes an object with its bindings, and the auto-delete exchanges that this leaves unused. An exchange stays unless
+   * `isUnused` holds for its bindings and its marker when the removal commits.
    */
-  async remove(object: Exchange | Queue, ifUnused = false): Promise<void> {
+  async remove(object: Exchange | Queue, isUnused?: () => boolean): Promise<void> {
     const sources = new Set<Exchange>()
     await this.update(() => {
       if (!this.catalog.has(object)) return undefined
-      if (ifUnused && object.kind === 'exchange' && this.catalog.hasBindingsFrom(object)) return undefined
+      if (isUnused?.() === false) return undefined
       const bindings = [...this.catalog.bindingsOf(object)]
       for (const { source } of bindings) sources.add(source)
       const own = object.kind === 'exchange' ? [keyOf(object), markerKeyOf(object)] : [keyOf(object)]
       const keys = [...own, ...bindings.slice(0, DELETES_PER_COMMIT).map(({ key }) => key)]
-      return { reads: ifUnused ? own : [keyOf(object)], writes: keys.map(deletion) }
+      return { reads: isUnused === undefined ? [keyOf(object)] : own, writes: keys.map(deletion) }
     })
     void this.removeDangling().catch(ignoreFailure)
     for (const source of sources) await this.autoDelete(source)
   }
 
-  /** Whether the exchange is auto-delete and has lost its last binding. */
-  isObsolete(exchange: Exchange): boolean {
-    return exchange.isAutoDelete && !this.catalog.hasBindingsFrom(exchange) && this.row(markerKeyOf(exchange)) !== undefined
+  /**
+   * Whether the exchange is auto-delete and has lost its last binding. A client that has just declared it may be about to bind it, so it
+   * stays unless a request has removed that binding.
+   */
+  isObsolete(exchange: Exchange, isRequested = false): boolean {
+    if (!exchange.isAutoDelete || this.catalog.hasBindingsFrom(exchange)) return false
+    const ageMs = this.#sinceDeclaredMs(exchange)
+    return ageMs !== undefined && (isRequested || ageMs >= RECLAIM_MS)
   }
 
-  async autoDelete(exchange: Exchange): Promise<void> {
-    if (this.isComplete && this.isObsolete(exchange)) await this.remove(exchange, true)
+  async autoDelete(exchange: Exchange, isRequested = false): Promise<void> {
+    const isUnused = (): boolean => this.isObsolete(exchange, isRequested)
+    if (this.isComplete && isUnused()) await this.remove(exchange, isUnused)
+  }
+
+  /** Records a repeated declaration. A publisher may declare before every message, so a recent record is not replaced. */
+  noteDeclaration(exchange: Exchange): Change | undefined {
+    if (!exchange.isAutoDelete || (this.#sinceDeclaredMs(exchange) ?? 0) < RECLAIM_MS / 2) return undefined
+    const key = markerKeyOf(exchange)
+    return {
+      reads: [keyOf(exchange), key],
+      writes: [[key, { kind: 'marker', declaredMs: Math.floor(this.#context.ports.clock.realtime()) }]],
+    }
+  }
+
+  /** Undefined if the exchange has never had a binding. A time in the future is from before the clock was set. */
+  #sinceDeclaredMs(exchange: Exchange): number | undefined {
+    const marker = this.row(markerKeyOf(exchange))
+    return marker?.kind === 'marker' ? Math.abs(this.#context.ports.clock.realtime() - (marker.declaredMs ?? Number.NEGATIVE_INFINITY)) : undefined
   }
 
   /** Removes the rows of bindings that have lost an end. */

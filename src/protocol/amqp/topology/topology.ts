@@ -3,7 +3,6 @@
 // nodes. A refusal is an AmqpError; a PlatformError means that the cluster is unavailable. Callers check permissions.
 
 import { must } from '#base/assert'
-import { waitAtMost } from '#base/async/deadline'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
@@ -16,7 +15,7 @@ import type { Catalog } from './catalog.ts'
 import { ExclusiveQueues } from './exclusive-queues.ts'
 import type { BindingDeclaration, ConnectionId, Exchange, ExchangeDeclaration, ExclusiveOwner, Queue, QueueDeclaration } from './model.ts'
 import { Policies } from './policies.ts'
-import { QueueLifecycle, type StreamStorage } from './queue-lifecycle.ts'
+import { type QueueCounts, QueueLifecycle, type StreamStorage } from './queue-lifecycle.ts'
 import { bindingKeyOf, bindingRowOf, declaredRowOf, type ExchangeRow, keyOf, markerKeyOf, type NewBinding, vhostKeyOf } from './rows.ts'
 import { SettingsSync } from './settings-sync.ts'
 import { TopologyStore } from './store.ts'
@@ -38,8 +37,6 @@ import {
 import { VirtualHosts } from './virtual-hosts.ts'
 
 const DECLARE_ATTEMPTS_MAX = 16
-/** How long the cleanup after a closed connection can delay the declarations of others. */
-const CLEANUP_MS_MAX = 2_000
 
 export interface DeclaredQueue {
   readonly queue: Queue
@@ -68,7 +65,6 @@ export class Topology implements Component {
   readonly #exclusive: ExclusiveQueues
   readonly #sweeper: Sweeper
   #hooks: TopologyHooks | undefined
-  #cleanups: Promise<void> = Promise.resolve()
 
   constructor(context: AmqpContext) {
     this.#context = context
@@ -126,7 +122,6 @@ export class Topology implements Component {
     const { vhost, name, type, isInternal } = declaration
     checkExchangeType(declaration)
     checkNotDefaultExchange(name)
-    if (this.catalog.exchange(vhost, name)?.isAutoDelete === true) await this.#cleanups
     await this.upToDate()
     if (this.catalog.exchange(vhost, name) === undefined) await this.#hooks?.beforeNewExchange(declaration)
     await this.#store.update(() => {
@@ -134,7 +129,7 @@ export class Topology implements Component {
       const existing = this.catalog.exchange(vhost, name)
       if (existing !== undefined) {
         checkExchangeEquivalence(existing, declaration)
-        return undefined
+        return this.#store.noteDeclaration(existing)
       }
       validateExchange(declaration)
       this.#warnOfMisspellings('exchange', declaration)
@@ -160,7 +155,8 @@ export class Topology implements Component {
     await this.upToDate()
     const exchange = this.catalog.exchange(vhost, name)
     if (exchange !== undefined) {
-      await this.#store.remove(exchange, ifUnused)
+      const isUnused = (): boolean => !this.catalog.hasBindingsFrom(exchange)
+      await this.#onRequest([exchange], () => this.#store.remove(exchange, ifUnused ? isUnused : undefined))
       if (this.catalog.has(exchange)) throw new AmqpError('PRECONDITION_FAILED', `${resource} in use`)
     }
     await this.#store.propagate()
@@ -192,9 +188,13 @@ export class Topology implements Component {
   async declareQueue(declaration: QueueDeclaration, connection: ConnectionId | undefined, isServerNamed = false): Promise<DeclaredQueue> {
     if (!isServerNamed) checkNotReserved('queue', declaration.name)
     const owner = declaration.isExclusive ? this.#exclusive.register(must(connection, 'an exclusive queue has a connection')) : undefined
-    const found = this.catalog.queue(declaration.vhost, declaration.name)
-    if (found !== undefined && (found.isExclusive || found.isAutoDelete)) await this.#cleanups
     await this.upToDate()
+    const found = this.catalog.queue(declaration.vhost, declaration.name)
+    // A client that reconnects at once would find its exclusive queue locked by its previous connection.
+    if (found !== undefined && !this.#exclusive.mayAccess(found, connection) && !this.#exclusive.isAbandoned(found)) {
+      await this.#exclusive.whenCleanedUp(found)
+      await this.upToDate()
+    }
     for (let attempt = 0; attempt < DECLARE_ATTEMPTS_MAX; attempt++) {
       this.#store.checkVhost(declaration.vhost)
       const typed = this.withDefaultType(declaration)
@@ -210,7 +210,8 @@ export class Topology implements Component {
   /** A passive declaration. */
   async inspectQueue(vhost: string, name: string, connection: ConnectionId | undefined): Promise<DeclaredQueue> {
     await this.upToDate()
-    const declared = await this.#touch(this.queueFor(vhost, name, connection))
+    const queue = this.queueFor(vhost, name, connection)
+    const declared = declaredOf(queue, await this.#lifecycle.inspect(queue))
     if (declared === undefined) throw notFound('queue', vhost, name)
     return declared
   }
@@ -219,7 +220,7 @@ export class Topology implements Component {
   async deleteQueue(vhost: string, name: string, conditions: DeleteConditions, connection: ConnectionId | undefined): Promise<number> {
     await this.upToDate()
     const queue = this.#accessibleQueue(vhost, name, connection)
-    const outcome = queue === undefined ? 0 : await this.#lifecycle.delete(queue, conditions)
+    const outcome = queue === undefined ? 0 : await this.#onRequest([queue], () => this.#lifecycle.delete(queue, conditions))
     if (typeof outcome !== 'number') {
       const reason = outcome === 'inUse' ? 'in use' : 'not empty'
       throw new AmqpError('PRECONDITION_FAILED', `${describeResource('queue', vhost, name)} ${reason}`)
@@ -281,36 +282,42 @@ export class Topology implements Component {
       if (destinationKind === 'queue' && this.#store.row(key) !== undefined) this.queueFor(vhost, destination, connection)
       await this.#hooks?.beforeBindingChange(binding, false)
       await this.#store.update(() => this.#store.row(key) && { reads: [], writes: [[key, undefined]] })
-      await this.#store.autoDelete(binding.source)
+      await this.#store.autoDelete(binding.source, true)
     }
     await this.#store.propagate()
   }
 
-  /**
-   * Makes declarations of temporary objects wait for the cleanup after a closed connection. A client that reconnects at once would
-   * otherwise find its exclusive queue locked, or lose an auto-delete exchange between declaring and binding it.
-   */
-  noteCleanup(cleanup: Promise<void>): void {
-    const bounded = waitAtMost(this.#context.ports.clock, CLEANUP_MS_MAX, cleanup)
-    this.#cleanups = this.#cleanups.then(() => bounded)
+  /** Makes declarations of an ending connection's exclusive queues wait for their deletion. */
+  noteCleanup(connection: ConnectionId, cleanup: Promise<void>): void {
+    this.#exclusive.noteCleanup(connection, cleanup)
   }
 
   /** Deletes the exclusive queues of a closed connection. Never rejects: the sweeper retries. */
-  async releaseConnection(connection: ConnectionId): Promise<void> {
+  async releaseConnection(connection: ConnectionId, isLost: boolean): Promise<void> {
     const queues = this.#exclusive.release(connection)
     if (queues.length === 0) return
-    await this.#sweeper.deleteAbandoned(queues)
+    await this.#onRequest(isLost ? [] : queues, () => this.#sweeper.deleteAbandoned(queues)).catch(ignoreFailure)
     await this.#store.propagate()
   }
 
   /** Deletes an auto-delete queue whose last consumer may have left. Never rejects: the log's leader also reports the queue. */
-  async consumersLeft(queue: Queue): Promise<void> {
-    if (queue.isAutoDelete) await this.deleteIfUnused(queue).catch(ignoreFailure)
+  async consumersLeft(queue: Queue, isLost = false): Promise<void> {
+    if (!queue.isAutoDelete) return
+    await this.#onRequest(isLost ? [] : [queue], () => this.#lifecycle.delete(queue, { ifUnused: true })).catch(ignoreFailure)
+    await this.#store.propagate()
   }
 
   async deleteIfUnused(queue: Queue): Promise<void> {
     await this.#lifecycle.delete(queue, { ifUnused: true })
     await this.#store.propagate()
+  }
+
+  /** Runs a deletion that a client has asked for. The auto-delete exchanges that it leaves unused go even if they were just declared. */
+  async #onRequest<Result>(objects: readonly (Exchange | Queue)[], deletion: () => Promise<Result>): Promise<Result> {
+    const sources = new Set(objects.flatMap((object) => Array.from(this.catalog.bindingsOf(object), ({ source }) => source)))
+    const result = await deletion()
+    for (const source of sources) await this.#store.autoDelete(source, true)
+    return result
   }
 
   /** An exclusive queue whose owner has gone counts as deleted. */
@@ -346,14 +353,9 @@ export class Topology implements Component {
 
   /** Asks the log first, because a half-deleted queue must not cause a conflict of arguments. */
   async #redeclare(queue: Queue, declaration: QueueDeclaration): Promise<DeclaredQueue | undefined> {
-    const declared = await this.#touch(queue)
+    const declared = declaredOf(queue, await this.#lifecycle.touch(queue))
     if (declared !== undefined) checkQueueEquivalence(queue, declaration)
     return declared
-  }
-
-  async #touch(queue: Queue): Promise<DeclaredQueue | undefined> {
-    const counts = await this.#lifecycle.touch(queue)
-    return counts === 'deleted' ? undefined : { queue, messages: counts.ready, consumers: counts.consumers }
   }
 
   #resolve(declaration: BindingDeclaration, connection: ConnectionId | undefined): NewBinding {
@@ -366,3 +368,6 @@ export class Topology implements Component {
     }
   }
 }
+
+const declaredOf = (queue: Queue, counts: QueueCounts | 'deleted'): DeclaredQueue | undefined =>
+  counts === 'deleted' ? undefined : { queue, messages: counts.ready, consumers: counts.consumers }

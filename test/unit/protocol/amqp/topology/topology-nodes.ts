@@ -112,7 +112,7 @@ export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { r
       config: () => ({ amqp }),
       meta,
       engine: { queues: real?.queues ?? queues },
-      nodes: { self: node, share: () => undefined },
+      nodes: { self: node, share: () => ({ at: async () => undefined }) },
       shared: { network: { identity: () => ({ node, bootEpoch }), heapBudget: { take: () => true } } },
     } as unknown as AmqpContext
     const topology = new Topology(context)

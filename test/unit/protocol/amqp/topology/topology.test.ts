@@ -112,13 +112,30 @@ test('a queue whose row this version cannot read is not taken for an orphan', as
 
 test('an exclusive queue survives neither a close during its declaration nor a restart', async () => {
   const { topology, start, stored, sweep, rowCount } = await topologyNodes()
-  await Promise.all([topology.declareQueue(queueNamed('closed', { isExclusive: true }), 1), topology.releaseConnection(1)])
+  await Promise.all([topology.declareQueue(queueNamed('closed', { isExclusive: true }), 1), topology.releaseConnection(1, true)])
   assert.deepEqual([stored.size, await rowCount()], [0, 0])
   for (const name of ['again', 'forgotten']) await topology.declareQueue(queueNamed(name, { isExclusive: true }), 2)
   await topology.stop()
   const { queue } = await (await start(1, 2)).topology.declareQueue(queueNamed('again', { isExclusive: true }), 2)
   await sweep()
   assert.deepEqual([queue.owner?.bootEpoch, [...stored.keys()], await rowCount()], [2, [queue.uid], 1])
+})
+
+test('the cleanup after a lost consumer spares an auto-delete exchange that was just declared again, but a request does not', async () => {
+  const { topology, start, sweep } = await topologyNodes()
+  const other = (await start(2)).topology
+  const exchange = fanoutNamed('x', { isAutoDelete: true })
+  const leave = async (isLost: boolean, isDeclaredAgain: boolean): Promise<boolean> => {
+    await topology.declareExchange(exchange)
+    const { queue } = await topology.declareQueue(queueNamed('q', { isAutoDelete: true }), 1)
+    await topology.bind(bindingOf('x', 'q'), 1)
+    if (isDeclaredAgain) await other.declareExchange(exchange)
+    await topology.consumersLeft(queue, isLost)
+    return topology.catalog.exchange('/', 'x') !== undefined
+  }
+  assert.deepEqual([await leave(true, false), await leave(false, true), await leave(true, true)], [false, false, true])
+  await sweep()
+  assert.equal(topology.catalog.exchange('/', 'x'), undefined)
 })
 
 test('oversized arguments are refused', async () => {
