@@ -376,6 +376,7 @@ const incarnationsOf = (controller: Controller): BrokerIncarnations => ({
   own: () => controller.incarnation.bootEpoch,
   lastFenced: (node) => controller.lastFenced(node),
   watch: (fenced) => controller.watch({ fenced, cutOff: () => undefined }),
+  generations: controller.appendRights,
 })
 
 /** Reads and sets whether each replica of a log is full or partial. */

@@ -128,6 +128,7 @@ const livenessOf = (
   { deps: { liveness }, listeners }: NonNullable<TenantHost['cluster']>,
   onStopped: Set<() => void>,
 ): ClusterLiveness => ({
+  appendRights: liveness.appendRights,
   get hasMetadata() {
     return liveness.hasMetadata
   },

@@ -113,12 +113,12 @@ interface BrokerState {
 
 /** Topics, consumers and subscriptions. Only a `ClientScope` can append to a topic. */
 export interface MessagingServices extends Omit<Messaging, 'publisher' | 'retainedQuota'>, Pick<BrokerState, 'producerSequences'> {
-  readonly publisher: Pick<Messaging['publisher'], 'traffic' | 'retainedWrites' | 'nextIndexOf' | 'stopLingering'>
+  readonly publisher: Pick<Messaging['publisher'], 'traffic' | 'retainedWrites' | 'nextIndexOf' | 'whenSettled' | 'stopLingering'>
 }
 
 /** The open connections, the incarnation that owns them, and the budgets for their time and memory. */
 export interface NetworkServices
-  extends Pick<NodeResources, 'identity' | 'membership' | 'heapBudget' | 'stalls' | 'logins' | 'spoolBudget'> {
+  extends Pick<NodeResources, 'identity' | 'membership' | 'lease' | 'heapBudget' | 'stalls' | 'logins' | 'spoolBudget'> {
   readonly memoryBudget: MemoryBudget
   readonly connections: ConnectionRegistry
   /** The connected clients that have a session, by client id. */
@@ -247,13 +247,14 @@ const claimsOf = (tenancy: BrokerTenancy, config: () => Config): TenantClaims =>
 
 function composeNetwork(
   { ports: { clock }, nodes, meta }: BrokerDeps,
-  { node: { identity, membership, heapBudget, stalls, logins, spoolBudget, diskAlarm }, memoryBudget }: BrokerState,
+  { node: { identity, membership, lease, heapBudget, stalls, logins, spoolBudget, diskAlarm }, memoryBudget }: BrokerState,
   { publisher, delayed, fanOut }: Messaging,
 ): NetworkServices {
   const clients = new ConnectedClients(clock)
   return {
     identity,
     membership,
+    lease,
     heapBudget,
     memoryBudget,
     stalls,

@@ -53,6 +53,11 @@ export class Membership {
     return this.#renewing === undefined && this.#liveness.hasMetadata
   }
 
+  /** Set while a fenced incarnation is being replaced. Never rejects. */
+  get renewing(): Promise<void> | undefined {
+    return this.#renewing
+  }
+
   #renewIfFenced(): void {
     if (this.#renewing !== undefined || !this.#liveness.isFenced(this.incarnation)) return
     this.#logger.log('warn', 'the cluster has fenced this broker and closed its sessions; its clients must reconnect')

@@ -16,6 +16,7 @@ import { SpoolBudget } from './network/input-spool.ts'
 import { MemoryBudget } from './network/memory-budget.ts'
 import { WriteStalls } from './network/write-stall.ts'
 import { LoginQueue } from './security/login-queue.ts'
+import { SessionLease } from './session-lease.ts'
 import { MessageSpans } from './telemetry/message-spans.ts'
 import { SpanExporter } from './telemetry/span-exporter.ts'
 import { ClusterSecurity } from './tenant/cluster-security.ts'
@@ -46,6 +47,8 @@ export class NodeResources {
   readonly telemetry: Telemetry | undefined
   /** Undefined on a single node. */
   readonly membership: Membership | undefined
+  /** Undefined on a single node. */
+  readonly lease: SessionLease | undefined
   /** Each running broker adds the function that disconnects its clients for a failover. */
   readonly evictors = new Set<() => Promise<void>>()
   /** By protocol. They count the connections of all tenants and workers. */
@@ -74,6 +77,7 @@ export class NodeResources {
     this.stalls = new WriteStalls(clock, () => this.#config.mqtt.writeStallTimeout)
     this.logins = new LoginQueue(clock, ports.metrics)
     this.membership = liveness && new Membership(liveness, () => this.#failOver(), logger, ports.crash)
+    this.lease = liveness && new SessionLease(ports, liveness.appendRights, () => this.membership?.renewing)
   }
 
   /** This process's current incarnation. */
@@ -99,6 +103,7 @@ export class NodeResources {
     const { meta, ports } = this.#deps
     if (this.membership === undefined) this.#identity = await meta.registerNode(this.#config.nodeId, ports.clock.realtime())
     else this.membership.start()
+    this.lease?.start()
   }
 
   async startAlarms(): Promise<void> {
@@ -114,6 +119,7 @@ export class NodeResources {
   }
 
   stop(): void {
+    this.lease?.stop()
     this.diskAlarm.stop()
     this.memoryAlarm.stop()
     this.stalls.stop()

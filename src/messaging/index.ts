@@ -40,7 +40,7 @@ export { type Pulled, PullScheduler, type PullTask, type RequestPulls } from './
 export { DeferredReleases } from './nodes/deferred-releases.ts'
 export { Duty } from './nodes/duty.ts'
 export { SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from './nodes/sequence-transfer.ts'
-export { SESSION_SERVICE, SessionTakeovers, takeoverService } from './nodes/session-takeovers.ts'
+export { SESSION_SERVICE, SessionTakeovers, TAKEOVER_WAIT_MS, takeoverService } from './nodes/session-takeovers.ts'
 export type { PublishOwner } from './producer/batch-owners.ts'
 export { DEAD_LETTER } from './producer/dead-letter.ts'
 export { Draft, type OutgoingMessage, type SubmitMessage } from './producer/draft.ts'

@@ -39,6 +39,8 @@ export interface Change {
 export const FEATURES = {
   conditionalOpen: { since: 13, text: 'An MQTT CONNECT that commits late cannot replace the session that its client has opened since' },
   willBarrier: { since: 13, text: 'A reconnecting MQTT client waits until every node has delivered its will message' },
+  appendRevocation: { since: 13, text: 'Logs refuse the messages that a slow node still has of an MQTT client that has moved' },
+  willClaims: { since: 13, text: 'A reconnecting MQTT client waits for a will message that is being published on a `memory` topic' },
   accessBarrier: {
     since: 13,
     text: 'A withdrawal of access waits for the confirmation of every broker. Before that, a broker that cannot confirm gets a second to apply it',

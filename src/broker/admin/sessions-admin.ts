@@ -98,6 +98,7 @@ export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonl
         method: 'delete',
         path: '/sessions/{clientId}',
         summary: 'Delete a session and its backlog',
+        failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         role: 'operator',
         risk: 'data-loss',
         preview: ({ params, estimate }) => previewEnd(sessions, params.clientId, estimate),

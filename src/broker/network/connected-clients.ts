@@ -34,6 +34,8 @@ export interface SessionClient {
   window(): ClientWindow
   /** Disconnects the client at an operator's request. Resolves when its session is saved. */
   expel(): Promise<void>
+  /** Ends the session, and then disconnects the client. */
+  deleteSession(): Promise<void>
 }
 
 /** Bounds the scan for one page when a filter excludes most clients. */
@@ -134,6 +136,13 @@ export class ConnectedClients implements ClientDirectory {
     if (connection === undefined) return false
     await connection.expel()
     return true
+  }
+
+  /** Returns false if the client is not connected. */
+  async deleteSession(clientId: string): Promise<boolean> {
+    const connection = this.#connections.get(clientId)
+    await connection?.deleteSession()
+    return connection !== undefined
   }
 
   readonly #sample = (): void => {

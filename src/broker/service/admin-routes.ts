@@ -112,7 +112,7 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
   const { clients, allClients } = shared.network
   const { security } = shared.scopes
   const { events, allTraffic: traffic } = shared.observers
-  const sessions = new StoredSessions(TENANT, nodes, meta, deps.reader, new SessionBacklogs(store, clock), clients, deps.expiry)
+  const sessions = new StoredSessions(TENANT, nodes, clock, meta, deps.reader, new SessionBacklogs(store, clock), clients, deps.expiry)
   const check = new DeliveryCheck(nodes, {
     clock,
     clients,

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, shows and deletes sessions for the admin API, including their backlog.
-import { isPlatformError } from '#base/error'
+import { sleep } from '#base/async/sleep'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type {
   LogBacklog,
@@ -24,23 +27,22 @@ export interface SessionExpiry {
   expire(key: SessionKey): Promise<boolean>
 }
 
-type Clients = Pick<ConnectedClients, 'disconnect' | 'subscriberOf'>
+type Clients = Pick<ConnectedClients, 'deleteSession' | 'subscriberOf'>
 
 /** Queries for the broker that owns a session. */
 const queriesOf = (tenant: string, clients: Clients, away: SessionExpiry) => ({
   subscriptions: async (clientId: string) => clients.subscriberOf(clientId),
-  end: async (clientId: string) => {
-    const wasConnected = await clients.disconnect(clientId)
-    return (await away.expire({ tenant, clientId })) || wasConnected
-  },
+  end: async (clientId: string) => (await clients.deleteSession(clientId)) || (await away.expire({ tenant, clientId })),
 })
 
 /** Includes the time to save the session and publish its will message. */
 const END_MS = 10_000
+const END_RETRY_MS = 20
 
 export class StoredSessions implements SessionDirectory {
   readonly #tenant: string
-  readonly #meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>
+  readonly #clock: Clock
+  readonly #meta: Pick<MetaClient, 'sessions' | 'sessionRecord' | 'duties'>
   readonly #reader: Pick<MetaClient, 'findSession'>
   readonly #backlogs: SessionBacklogs
   readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
@@ -49,7 +51,8 @@ export class StoredSessions implements SessionDirectory {
   constructor(
     tenant: string,
     nodes: ClusterQueries,
-    meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>,
+    clock: Clock,
+    meta: Pick<MetaClient, 'sessions' | 'sessionRecord' | 'duties'>,
     reader: Pick<MetaClient, 'findSession'>,
     backlogs: SessionBacklogs,
     clients: Clients,
@@ -57,6 +60,7 @@ export class StoredSessions implements SessionDirectory {
   ) {
     this.#tenant = tenant
     this.#self = nodes.self
+    this.#clock = clock
     this.#meta = meta
     this.#reader = reader
     this.#backlogs = backlogs
@@ -98,9 +102,23 @@ export class StoredSessions implements SessionDirectory {
     return stored && (await this.#backlogs.page(stored, after, limit, payloadBytesMax))
   }
 
+  /** The client may be connecting or leaving meanwhile, so only the metadata can tell that the session is gone. */
   async end(clientId: string): Promise<boolean> {
-    const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
-    return (await this.#nodes.at(stored?.session.owner?.node ?? this.#self, 'end', [clientId], END_MS)) === true
+    const key = { tenant: this.#tenant, clientId }
+    const deadlineMs = this.#clock.monotonic() + END_MS
+    for (let session = await this.#meta.sessionRecord(key); session !== undefined; await sleep(this.#clock, END_RETRY_MS)) {
+      const { uid, owner } = session
+      await this.#nodes.at(owner?.node ?? this.#self, 'end', [clientId], END_MS)
+      session = await this.#meta.sessionRecord(key)
+      // An ended session stays until its will message is published.
+      if (session?.uid !== uid || (session.owner === undefined && session.expirySeconds === 0)) return true
+      if (this.#clock.monotonic() >= deadlineMs)
+        throw new PlatformError(
+          ERROR_CODES.conflict,
+          `the session of '${clientId}' could not be deleted: its client keeps reconnecting; ban it first`,
+        )
+    }
+    return false
   }
 
   #inWallTime(session: Session): Session {

@@ -83,6 +83,9 @@ export interface DutyClient {
   versionOf(rows: TenantRows): string
   /** Pages of a broker's sessions in those groups. */
   sessionsOf(owner: BrokerIdentity): AsyncIterable<readonly SessionRef[]>
-  /** Reports the notices for `node` that are committed from now on, in any group. */
-  follow(kind: NoticeKind, node: number, listener: NoticeListener): void
+  /**
+   * Reports the notices for `node` that are committed from now on, in any group. The returned function resolves when those committed
+   * before its call are reported, and rejects if a group cannot be read.
+   */
+  follow(kind: NoticeKind, node: number, listener: NoticeListener): () => Promise<void>
 }

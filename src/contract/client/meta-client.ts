@@ -176,6 +176,8 @@ export interface MetaClient {
    * replaced or already taken, including by an earlier attempt with an unknown outcome.
    */
   takeWill(key: SessionKey, uid: number, epoch: number): Promise<Will | undefined>
+  /** Adds a claim to a will message that has this many. Returns the number that it had; undefined if it is gone. Needs `willClaims`. */
+  claimWill(key: SessionKey, uid: number, epoch: number, claims: number): Promise<number | undefined>
   /** Deletes the session and its state, unless it has been reopened. */
   endSession(key: SessionKey, uid: number, epoch: number): Promise<SessionWrite>
   subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite>

@@ -46,6 +46,8 @@ export interface Will {
   readonly messageExpirySeconds: number | undefined
   /** Absent until the client is authenticated. */
   readonly author?: WillAuthor | undefined
+  /** How often a node has claimed its publication on a memory topic. A reconnect no longer cancels a claimed will message. */
+  readonly claims?: number
 }
 
 /** A restore skips this many epochs: more sessions than a data group can have opened between the copies of two groups. */

@@ -17,8 +17,18 @@ export type Transmit = (
   reply: (reply: LeaderReply) => void,
 ) => void
 
-interface PendingAppend {
+/** This node, as the logs know it. */
+export interface LaneWriter {
+  /** Rises with each incarnation, and whenever the node renews a revoked right to append. */
   readonly boot: number
+  readonly incarnation: number
+  /** Whether the batch has a message of a connection whose session has moved. */
+  isWithdrawn(batch: RecordBatch): boolean
+}
+
+interface PendingAppend {
+  readonly incarnation: number
+  boot: number
   readonly number: number
   batch: RecordBatch
   readonly done: (outcome: AppendOutcome) => void
@@ -27,6 +37,8 @@ interface PendingAppend {
   readonly deadlineMs: number
   /** A leader may have received the batch. */
   isSent: boolean
+  /** The copies that were sent and not refused. While there is none, no log has the batch. */
+  copies: number
   /** Blocks this batch and all later ones. */
   isDeferred: boolean
 }
@@ -36,7 +48,7 @@ const WINDOW = 8
 
 export class AppendLane {
   readonly #log: LogId
-  readonly #boot: () => number
+  readonly #writer: LaneWriter
   readonly #transmit: Transmit
   /** Unanswered, by number. */
   readonly #waiting: PendingAppend[] = []
@@ -47,10 +59,9 @@ export class AppendLane {
   #isHeld = true
   #lastNumber = 0
 
-  /** `boot` may increase. A batch keeps the value from when it was queued. */
-  constructor(log: LogId, boot: () => number, transmit: Transmit) {
+  constructor(log: LogId, writer: LaneWriter, transmit: Transmit) {
     this.#log = log
-    this.#boot = boot
+    this.#writer = writer
     this.#transmit = transmit
   }
 
@@ -123,7 +134,9 @@ export class AppendLane {
 
   #add(batch: RecordBatch, done: PendingAppend['done'], sinceMs: number, isDeferred: boolean): PendingAppend {
     const deadlineMs = sinceMs + batch.appendTimeoutMs
-    const waiting = { boot: this.#boot(), number: ++this.#lastNumber, batch, done, sinceMs, deadlineMs, isSent: false, isDeferred }
+    const { boot, incarnation } = this.#writer
+    const number = ++this.#lastNumber
+    const waiting = { incarnation, boot, number, batch, done, sinceMs, deadlineMs, isSent: false, copies: 0, isDeferred }
     this.#waiting.push(waiting)
     return waiting
   }
@@ -131,7 +144,7 @@ export class AppendLane {
   #send(): void {
     while (!this.#isHeld && this.#sentCount < WINDOW && this.#sentCount < this.#waiting.length) {
       const next = this.#waiting[this.#sentCount] as PendingAppend
-      if (next.isDeferred) return
+      if (next.isDeferred || (next.copies === 0 && !this.#prepare(next))) return
       const { boot, number: lowest } = this.#waiting[0] as PendingAppend
       // A log that has seen a later boot does not answer for the batches of an earlier one.
       if (next.boot !== boot) return
@@ -139,21 +152,39 @@ export class AppendLane {
       // The first copy may be in the local log, where its bytes must not change.
       if (next.isSent) next.batch = next.batch.copy()
       next.isSent = true
+      next.copies++
       const attempt = this.#attempt
       this.#transmit(this.#log, { boot, number: next.number, lowest }, next.batch, (reply) => this.#onReply(next, attempt, reply))
     }
   }
 
+  /** Moves a batch that no log has to the current boot of its incarnation. Returns false if it is withdrawn, and fails it in its turn. */
+  #prepare(append: PendingAppend): boolean {
+    if (this.#writer.isWithdrawn(append.batch)) {
+      queueMicrotask(() => this.#waiting[0] === append && this.abort('busy'))
+      return false
+    }
+    if (append.incarnation === this.#writer.incarnation) append.boot = this.#writer.boot
+    return true
+  }
+
+  /** After a revocation, the batches that no log has are offered again until the node has renewed its right. */
+  #outlivesFence({ copies, incarnation }: PendingAppend): boolean {
+    return copies === 0 && incarnation === this.#writer.incarnation
+  }
+
   #onReply(append: PendingAppend, attempt: number, reply: LeaderReply): void {
     if (!this.#waiting.includes(append)) return
+    if (reply.kind === 'refused') append.copies--
     if (reply.kind === 'appended' || (reply.kind === 'rejected' && reply.reason !== 'stopping' && attempt === this.#attempt)) {
       // Reject later batches too, so that they cannot overtake the publisher's retry. The leader has none of them, because it accepts
       // numbers in order.
       const isBusy = reply.kind === 'rejected' && reply.reason === 'busy'
       for (const { done } of this.#take(append, isBusy ? Number.POSITIVE_INFINITY : 1)) done(reply)
       this.#send()
-    } else if (reply.kind === 'refused' && reply.reason === 'fenced') this.abort('busy')
+    } else if (reply.kind === 'refused' && reply.reason === 'fenced' && !this.#outlivesFence(append)) this.abort('busy')
     else if (attempt === this.#attempt) this.#isHeld = true
+    else this.#send()
   }
 
   #take(first: PendingAppend, count: number): readonly PendingAppend[] {

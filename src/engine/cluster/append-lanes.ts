@@ -9,7 +9,7 @@ import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { type AppendNumber, type Fence, NOT_LEADER, type NumberedOutcome } from '../log/append/append-number.ts'
-import { AppendLane, type LeaderReply } from './append-lane.ts'
+import { AppendLane, type LaneWriter, type LeaderReply } from './append-lane.ts'
 import { AppendStream } from './append-stream.ts'
 import type { Fences } from './fences.ts'
 
@@ -36,7 +36,7 @@ export interface LocalReplica {
 
 export interface AppendLanesOptions {
   readonly node: NodeId
-  readonly fences: Pick<Fences, 'boot' | 'areAcceptedBy' | 'sendTo'>
+  readonly fences: LaneWriter & Pick<Fences, 'areAcceptedBy' | 'sendTo'>
   /** The last known leader of a log. */
   readonly leaderOf: (log: LogId) => NodeId
   /** Called while batches wait because the known leader is missing or has refused them. */
@@ -89,9 +89,10 @@ export class AppendLanes {
     const route = this.#routes.get(log) ?? this.#newRoute(log)
     const wasEmpty = route.lane.isEmpty
     const nowMs = this.#clock.monotonic()
-    // Every will message has a sequence. Neither a will nor a retained message may be followed by older messages of a fenced broker.
+    // Every will message has a sequence.
     if (batch.hasSequences) route.sequenceAtMs = nowMs
-    const isHeld = (batch.hasSequences || batch.hasRetained) && this.#holdForFences(log, route)
+    // No message may be followed by older ones of a fenced broker. Kafka's producers have sequence numbers for that.
+    const isHeld = !batch.hasPacked && this.#holdForFences(log, route)
     if (batch.followsForwarded) this.#options.whenForwarded(batch.topics, route.lane.appendDeferred(batch, done, nowMs), log)
     else route.lane.append(batch, done, nowMs)
     if (wasEmpty || isHeld) this.#activate(log, route)
@@ -205,8 +206,7 @@ export class AppendLanes {
 
   #newRoute(log: LogId): Route {
     const { node, fences, replicaOf } = this.#options
-    const boot = (): number => fences.boot
-    const lane: AppendLane = new AppendLane(log, boot, (_log, number, batch, answerLane) => {
+    const lane: AppendLane = new AppendLane(log, fences, (_log, number, batch, answerLane) => {
       const { leader } = route
       const reply = (given: LeaderReply): void => {
         answerLane(given)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fences zombie brokers. A broker declared dead may resume with messages of clients whose wills were already published. Every append
-// therefore carries the broker's incarnation, and a log learns the fenced incarnations before it gets a will, and rejects their
-// batches (D-465).
+// Fences zombie brokers. A hung broker may resume with messages of clients that have published elsewhere since, or whose will messages
+// were published. Every append therefore carries its writer's generation. A log learns the lowest valid generations before it gets
+// further messages, and rejects the batches below them (D-465, D-4190).
 //
 //   request := log u32 | (node u32 | first boot that may write u64)*             answer := nothing
 import { readUint64, writeUint64 } from '#base/binary/bytes'
@@ -9,6 +9,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Fence } from '../log/append/append-number.ts'
 
 export const FENCE_CALL = 'fence'
@@ -25,6 +26,18 @@ export interface BrokerIncarnations {
   lastFenced(node: NodeId): number
   /** Calls `fenced` whenever another incarnation is fenced. */
   watch(fenced: () => void): void
+  readonly generations: WriterGenerations
+}
+
+/** A generation rises with each incarnation of its node, and whenever the node's right to append is revoked. */
+export interface WriterGenerations {
+  readonly own: number
+  /** The publishers whose unsent batches must fail, because their sessions have moved. */
+  readonly withdrawn: Pick<ReadonlySet<number>, 'size' | 'has'>
+  /** 1 unless the node was fenced or revoked. */
+  lowestOf(node: NodeId): number
+  /** Calls `revoked` after each revocation. */
+  watch(revoked: () => void): void
 }
 
 export interface FencesOptions {
@@ -49,11 +62,24 @@ export class Fences {
   constructor(options: FencesOptions) {
     this.#options = options
     options.incarnations.watch(() => this.#refresh())
+    options.incarnations.generations.watch(() => this.#refresh())
   }
 
   /** The boot number for this node's new appends. */
   get boot(): number {
-    return INCARNATION_BOOTS_FROM + this.#options.incarnations.own()
+    return INCARNATION_BOOTS_FROM + this.#options.incarnations.generations.own
+  }
+
+  get incarnation(): number {
+    return this.#options.incarnations.own()
+  }
+
+  isWithdrawn(batch: RecordBatch): boolean {
+    const { withdrawn } = this.#options.incarnations.generations
+    if (withdrawn.size === 0) return false
+    const cursor = new RecordCursor()
+    for (cursor.reset(batch); cursor.next(); ) if (withdrawn.has(cursor.publisher)) return true
+    return false
   }
 
   get all(): readonly Fence[] {
@@ -92,8 +118,10 @@ export class Fences {
 
   #refresh(): void {
     const { incarnations, members } = this.#options
-    const fencedNodes = members().filter((node) => incarnations.lastFenced(node) > 0)
-    this.#fences = fencedNodes.map((node) => ({ node, boot: INCARNATION_BOOTS_FROM + incarnations.lastFenced(node) + 1 }))
+    const all = members().map((node) => ({ node, boot: INCARNATION_BOOTS_FROM + incarnations.generations.lowestOf(node) }))
+    const fences = all.filter(({ boot }) => boot > INCARNATION_BOOTS_FROM + 1)
+    if (JSON.stringify(fences) === JSON.stringify(this.#fences)) return
+    this.#fences = fences
     this.#accepted.clear()
     this.#options.onChange()
   }

@@ -1,13 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Session takeover across nodes: the new owner asks the previous one to release the session. An unresponsive broker does not block the
-// takeover; the request is retried until it responds or is fenced.
+// takeover. It loses its right to append instead, and the request is retried until it responds or is fenced.
 //
-//   yield := JSON {"version": 1, "tenant": …, "clientId": …, "epoch": …}         answer := nothing
+//   yield := JSON {"version": 1, "tenant": …, "clientId": …, "epoch": …}         answer := nothing | 1 u8
+//
+// The second answer says that the session is not saved yet, or that messages of its connection are still in flight.
+import { waitAtMost } from '#base/async/deadline'
+import { sleep } from '#base/async/sleep'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import { parseJsonObject } from '#base/text/json'
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
+import type { AppendRights, ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { RpcClient, RpcService } from '#contract/client/cluster/rpc'
 import type { Displace } from '#contract/client/meta-client'
 import type { BrokerIdentity, SessionKey } from '#contract/record/session'
@@ -16,7 +21,11 @@ export const SESSION_SERVICE = 'Session'
 const YIELD = 'yield'
 const VERSION = 1
 /** The new owner proceeds without a response after this time. */
-const WAIT_MS = 500
+export const TAKEOVER_WAIT_MS = 500
+/** Leaves the answer time to arrive. */
+const RELEASE_MS_MAX = TAKEOVER_WAIT_MS - 50
+const UNFINISHED = Buffer.of(1)
+const REVOKE_RETRY_MS = 100
 const RETRY_MS = 1_000
 const RETRY_CONCURRENCY = 100
 
@@ -26,35 +35,41 @@ interface UnresponsiveBroker {
   readonly requests: Map<string, Buffer>
 }
 
-/** Releases the session if this broker serves or is opening it with a lower epoch. Resolves when its final save is committed. */
+/** Releases the session if this broker serves or is opening it with a lower epoch. Resolves when nothing of it is in flight any more. */
 export type ReleaseSession = (key: SessionKey, epoch: number) => Promise<void>
 
-export const takeoverService = (release: ReleaseSession): RpcService => ({
+export const takeoverService = (clock: Clock, release: ReleaseSession): RpcService => ({
   unary: new Map([
     [
       YIELD,
       async (request) => {
         const { epoch, ...key } = decode(request)
-        await release(key, epoch)
-        return Buffer.alloc(0)
+        let answer = UNFINISHED
+        const released = release(key, epoch).then(() => (answer = Buffer.alloc(0)))
+        await waitAtMost(clock, RELEASE_MS_MAX, released)
+        return answer
       },
     ],
   ]),
   serverStream: new Map(),
 })
 
+type Liveness = Pick<ClusterLiveness, 'isFenced' | 'hasMetadata'> & { readonly appendRights: Pick<AppendRights, 'revoke'> }
+
 export class SessionTakeovers {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #clock: Clock
-  readonly #liveness: Pick<ClusterLiveness, 'isFenced'>
+  readonly #liveness: Liveness
+  readonly #compatibility: Pick<Compatibility, 'allows'>
   readonly #unresponsive = new Map<number, UnresponsiveBroker>()
   #timer: Timer | undefined
   #isStopped = false
 
-  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, liveness: Pick<ClusterLiveness, 'isFenced'>) {
+  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, liveness: Liveness, compatibility: Pick<Compatibility, 'allows'>) {
     this.#client = client
     this.#clock = clock
     this.#liveness = liveness
+    this.#compatibility = compatibility
   }
 
   stop(): void {
@@ -67,18 +82,30 @@ export class SessionTakeovers {
     const request = Buffer.from(JSON.stringify({ version: VERSION, tenant, clientId, epoch }))
     const name = `${tenant}\0${clientId}`
     const broker = this.#unresponsive.get(owner.node)
-    if (broker !== undefined) broker.requests.set(name, request)
-    else if (!(await this.#request(owner.node, request))) this.#scheduleRetry(owner, name, request)
+    const answer = broker === undefined ? await this.#request(owner.node, request) : 'none'
+    if (answer === 'none') this.#scheduleRetry(owner, name, request)
+    if (answer !== 'released' && this.#compatibility.allows('appendRevocation')) await this.#revoke(owner)
   }
 
-  /** Returns false if there was no response. */
-  async #request(node: number, request: Buffer): Promise<boolean> {
+  /** Outlasts an election, because the next open would no longer name this broker as the session's owner. */
+  async #revoke(owner: BrokerIdentity): Promise<void> {
+    while (!this.#liveness.isFenced(owner)) {
+      try {
+        return await this.#liveness.appendRights.revoke(owner)
+      } catch (error) {
+        if (!isPlatformError(error) || this.#isStopped || !this.#liveness.hasMetadata) throw error
+      }
+      await sleep(this.#clock, REVOKE_RETRY_MS)
+    }
+  }
+
+  async #request(node: number, request: Buffer): Promise<'released' | 'unfinished' | 'none'> {
     try {
-      await this.#client.unary(node, `${SESSION_SERVICE}/${YIELD}`, request, WAIT_MS)
-      return true
+      const answer = await this.#client.unary(node, `${SESSION_SERVICE}/${YIELD}`, request, TAKEOVER_WAIT_MS)
+      return answer.length === 0 ? 'released' : 'unfinished'
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      return false
+      return 'none'
     }
   }
 
@@ -101,8 +128,9 @@ export class SessionTakeovers {
     while (requests.size > 0 && !this.#liveness.isFenced(incarnation) && !this.#isStopped) {
       const some = [...requests].slice(0, concurrency)
       const answered = await Promise.all(some.map(([, request]) => this.#request(incarnation.node, request)))
-      for (const [at, [name, request]] of some.entries()) if (answered[at] === true && requests.get(name) === request) requests.delete(name)
-      if (answered.includes(false)) return
+      for (const [at, [name, request]] of some.entries())
+        if (answered[at] !== 'none' && requests.get(name) === request) requests.delete(name)
+      if (answered.includes('none')) return
       concurrency = RETRY_CONCURRENCY
     }
     this.#unresponsive.delete(incarnation.node)

@@ -66,6 +66,8 @@ class Lane {
   outdated = 0
   /** The lanes that have taken topics over from those batches. */
   successors: Set<Lane> | undefined
+  /** Callers of `whenSettled`. */
+  waiters: { readonly batch: number; readonly resolve: () => void }[] | undefined
 
   constructor(log: LogId, isInMemory: boolean) {
     this.log = log
@@ -195,6 +197,17 @@ export class Publisher {
       this.#fullLanes = undefined
       for (const lane of full) if (lane.builder.recordCount > 0) this.#submit(lane)
     }
+  }
+
+  /** Resolves when a log's batches up to this one, a shard's `lastBatch`, have an outcome. Undefined if they have. */
+  whenSettled(log: LogId, batch: number): Promise<void> | undefined {
+    const lane = this.#laneOf(log)
+    if (lane === undefined || isSettled(lane, batch)) return undefined
+    if (this.#lingering.has(lane)) this.#submit(lane)
+    return new Promise((resolve) => {
+      lane.waiters ??= []
+      lane.waiters.push({ batch, resolve })
+    })
   }
 
   /** Stores the batches that wait for `qos0BatchMs`, before the node stops. */
@@ -369,6 +382,7 @@ export class Publisher {
       if (retainedWrite !== 0) this.retainedWrites.settle(retainedWrite)
       if (owners.count > 0 && outcome.kind === 'appended') this.#ackLatency?.observe(this.#clock.monotonic() - startedMs, owners.count)
       owners.notify(outcome)
+      if (lane.waiters !== undefined) wakeWaiters(lane)
       // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the
       // publishers resend both, and the second must not overtake the first.
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
@@ -459,6 +473,16 @@ export class Publisher {
     shard.lastLog = next
     return next
   }
+}
+
+/** The lane of a removed log begins again at batch 1. */
+const isSettled = (lane: Lane, batch: number): boolean => batch <= lane.settled || lane.appends + lane.builder.recordCount === 0
+
+function wakeWaiters(lane: Lane): void {
+  const { waiters = [] } = lane
+  const left = waiters.filter(({ batch }) => !isSettled(lane, batch))
+  for (const { batch, resolve } of waiters) if (isSettled(lane, batch)) resolve()
+  lane.waiters = left.length === 0 ? undefined : left
 }
 
 /** The batch that marked the switch from memory may not be stored, so the next message marks it again, whatever its QoS. */

@@ -29,6 +29,8 @@ const SESSION_HOLDER_VERSION = 4
 const SESSION_LATER_WILLS_VERSION = 5
 /** Version 1 has no author. */
 const WILL_VERSION = 2
+/** Adds the claims. Written only for a claimed will message, and needs the feature `willClaims`. */
+const WILL_CLAIMED_VERSION = 3
 const SUBSCRIPTION_VERSION = 1
 /** Adds the REPLAY flag. Written only when the flag is set. */
 const SUBSCRIPTION_REPLAY_VERSION = 2
@@ -143,7 +145,8 @@ export function readOwner(reader: FieldReader): BrokerIdentity | undefined {
 }
 
 export function encodeWill(will: Will): Buffer {
-  const writer = new FieldWriter(WILL_VERSION, 64 + will.topic.length + will.headers.length + will.payload.length)
+  const version = will.claims === undefined ? WILL_VERSION : WILL_CLAIMED_VERSION
+  const writer = new FieldWriter(version, 64 + will.topic.length + will.headers.length + will.payload.length)
   writer
     .text(will.topic)
     .uint8(will.qos)
@@ -156,11 +159,12 @@ export function encodeWill(will: Will): Buffer {
     .blob(will.payload)
     .flag(will.author !== undefined)
   if (will.author !== undefined) writeAuthor(writer, will.author)
+  if (will.claims !== undefined) writer.uint32(will.claims)
   return writer.take()
 }
 
 export function decodeWill(bytes: Buffer): Will {
-  const version = bytes[0] === 1 ? 1 : WILL_VERSION
+  const version = bytes[0] === 1 || bytes[0] === WILL_CLAIMED_VERSION ? bytes[0] : WILL_VERSION
   const reader = new FieldReader(bytes, version, 'a stored will')
   const topic = reader.text()
   const qos = reader.uint8()
@@ -170,8 +174,9 @@ export function decodeWill(bytes: Buffer): Will {
   const headers = reader.blob()
   const payload = reader.blob()
   const author = version > 1 && reader.flag() ? readAuthor(reader) : undefined
+  const claimed = version === WILL_CLAIMED_VERSION && { claims: reader.uint32() }
   reader.end()
-  const will = { topic, qos, retain, payload, headers, delaySeconds, messageExpirySeconds }
+  const will = { topic, qos, retain, payload, headers, delaySeconds, messageExpirySeconds, ...claimed }
   return author === undefined ? will : { ...will, author }
 }
 

@@ -23,6 +23,7 @@ export const COMMAND = {
   saveCursors: 11,
   forgetCursors: 12,
   storeSession: 13,
+  claimWill: 14,
   retain: 20,
   collectRetained: 21,
   eraseRetained: 22,

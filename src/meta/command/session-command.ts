@@ -56,6 +56,11 @@ export interface TakeWillCommand {
   readonly epoch: number
 }
 
+export interface ClaimWillCommand extends Omit<TakeWillCommand, 'kind'> {
+  readonly kind: 'claimWill'
+  readonly claims: number
+}
+
 export interface EndCommand {
   readonly kind: 'end'
   readonly key: SessionKey
@@ -100,6 +105,7 @@ export type SessionCommand =
   | OpenCommand
   | CloseCommand
   | TakeWillCommand
+  | ClaimWillCommand
   | EndCommand
   | SubscribeCommand
   | UnsubscribeCommand
@@ -171,6 +177,11 @@ export const takeWill = (key: SessionKey, uid: number, epoch: number): Command<B
   body: writerFor(key).uint64(uid).uint64(epoch).take(),
 })
 
+export const claimWill = (key: SessionKey, uid: number, epoch: number, claims: number): Command<number | undefined> => ({
+  type: COMMAND.claimWill,
+  body: writerFor(key).uint64(uid).uint64(epoch).uint32(claims).take(),
+})
+
 export const endSession = (key: SessionKey, uid: number, epoch: number): Command<CloseReply> => ({
   type: COMMAND.endSession,
   body: writerFor(key).uint64(uid).uint64(epoch).take(),
@@ -229,6 +240,8 @@ function decodeFields(type: number, key: SessionKey, reader: FieldReader): Sessi
     }
     case COMMAND.takeWill:
       return { kind: 'takeWill', key, uid: reader.uint64(), epoch: reader.uint64() }
+    case COMMAND.claimWill:
+      return { kind: 'claimWill', key, uid: reader.uint64(), epoch: reader.uint64(), claims: reader.uint32() }
     case COMMAND.endSession:
       return { kind: 'end', key, uid: reader.uint64(), epoch: reader.uint64() }
     case COMMAND.subscribe: {

@@ -17,6 +17,7 @@ import { FencedIncarnations } from './fenced-incarnations.ts'
 import { type ContactView, HeartbeatSender } from './heartbeat-sender.ts'
 import { decodeHeartbeat, EMPTY_MESSAGE, encodeContact, HEARTBEAT_METHOD, HEARTBEAT_SERVICE } from './heartbeat-wire.ts'
 import { type QuorumView, QuorumWatch } from './quorum-watch.ts'
+import { WriterGenerations } from './writer-generations.ts'
 
 const LOST = 'this node does not reach the metadata: clients that connect are refused until it does'
 const NO_QUORUM = 'this node reaches no quorum of the meta nodes: clients are disconnected and refused until it does'
@@ -39,6 +40,7 @@ export interface ControllerOptions {
 
 export class Controller implements Component, ClusterLiveness {
   readonly name = 'controller'
+  readonly appendRights: WriterGenerations
   readonly #ports: Pick<Ports, 'clock' | 'crash'>
   readonly #logger: Logger
   readonly #registration: Registration
@@ -72,6 +74,7 @@ export class Controller implements Component, ClusterLiveness {
     this.#view = view
     this.#isMetaOnly = isMetaOnly
     this.#fenced = new FencedIncarnations(tables)
+    this.appendRights = new WriterGenerations(tables, this.#fenced, registration)
     this.#detector = new FailureDetector(clock, this.#logger, view, this.#fenced)
     this.#contact = new HeartbeatSender(clock, rpc.client, view, this.#detector)
     this.#quorum = disconnectWithoutQuorum ? new QuorumWatch(rpc.client, view) : undefined
@@ -88,6 +91,7 @@ export class Controller implements Component, ClusterLiveness {
   }
 
   async start(): Promise<void> {
+    await this.appendRights.start()
     await this.#fenced.watch(() => {
       for (const listener of this.#listeners) listener.fenced()
     })

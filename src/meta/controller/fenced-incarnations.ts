@@ -35,6 +35,11 @@ export class FencedIncarnations {
     return this.#highest.get(node) ?? 0
   }
 
+  /** Resolves when `covers` knows whether the incarnation was fenced before the call. */
+  refresh(incarnation: BrokerIdentity): Promise<void> {
+    return this.#table.refresh(nameOf(incarnation))
+  }
+
   /** Resolves when the fence is committed. */
   async add(incarnation: BrokerIdentity): Promise<void> {
     await this.#table.add(nameOf(incarnation), { node: incarnation.node, bootEpoch: incarnation.bootEpoch })

@@ -14,6 +14,7 @@ import {
   decodeSubscription,
   decodeWill,
   encodeSession,
+  encodeWill,
   isParked,
   type StoredPendingWill,
   type StoredSession,
@@ -22,6 +23,7 @@ import {
 } from '../codec/session-codec.ts'
 import { COMMAND } from '../command/command.ts'
 import {
+  type ClaimWillCommand,
   type CloseCommand,
   type CloseReply,
   decodeSessionCommand,
@@ -51,6 +53,7 @@ export class SessionMachine implements Machine<SessionCommand> {
     COMMAND.storeSession,
     COMMAND.closeSession,
     COMMAND.takeWill,
+    COMMAND.claimWill,
     COMMAND.endSession,
     COMMAND.subscribe,
     COMMAND.unsubscribe,
@@ -105,6 +108,8 @@ export class SessionMachine implements Machine<SessionCommand> {
         return this.#close(command, recordKey, stored, view)
       case 'takeWill':
         return this.#takeWill(command, recordKey, stored, view)
+      case 'claimWill':
+        return this.#claimWill(command, recordKey, stored, view)
       case 'end':
         return this.#end(command, recordKey, stored, view)
       case 'subscribe':
@@ -189,6 +194,19 @@ export class SessionMachine implements Machine<SessionCommand> {
     return will
   }
 
+  #claimWill(command: ClaimWillCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): number | undefined {
+    if (stored === undefined) return undefined
+    const pending = pendingWillsOf(stored)
+    const holder = [...pending, stored].find((one) => matchesEpoch(one, command))
+    if (holder?.will === undefined) return undefined
+    const { claims = 0, ...unclaimed } = decodeWill(holder.will)
+    if (claims !== command.claims) return claims
+    const will = encodeWill({ ...unclaimed, claims: claims + 1 })
+    const change = holder === stored ? { will } : willQueueOf(pending.map((due) => (due === holder ? { ...due, will } : due)))
+    view.put(recordKey, encodeSession({ ...stored, ...change }))
+    return claims
+  }
+
   #end(command: EndCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): CloseReply {
     if (stored === undefined) return DONE_NONE_ENDED
     if (!matchesEpoch(stored, command)) return FENCED
@@ -267,15 +285,16 @@ function pendingWillsAfter(
   if (claim === undefined || will === undefined) return pending
   const own = decodeWill(will)
   const hasElapsed = queuesWills && owner === undefined && disconnectedAtMs + own.delaySeconds * 1000 <= nowMs
-  if (present && own.delaySeconds > 0 && !hasElapsed) return pending
+  if (present && own.delaySeconds > 0 && !hasElapsed && own.claims === undefined) return pending
   const earlier = pending.map((due) => decodeWill(due.will))
   const last = earlier.at(-1)
   const isAdded = last === undefined || (queuesWills && !isWillQueueFull(earlier) && !isSameWill(last, own))
   return isAdded ? [...pending, { uid, epoch, will }] : pending
 }
 
-const matchesEpoch = (session: { readonly uid: number; readonly epoch: number }, { uid, epoch }: TakeWillCommand | EndCommand): boolean =>
-  session.uid === uid && session.epoch === epoch
+type EpochRef = Pick<StoredSession, 'uid' | 'epoch'>
+
+const matchesEpoch = (session: EpochRef, { uid, epoch }: EpochRef): boolean => session.uid === uid && session.epoch === epoch
 
 /** An ended session is stored only for its pending will message. */
 const hasEnded = (session: StoredSession): boolean => session.owner === undefined && session.expirySeconds === 0

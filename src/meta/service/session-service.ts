@@ -253,6 +253,10 @@ export class SessionService {
     return will && decodeWill(will)
   }
 
+  claimWill(key: SessionKey, uid: number, epoch: number, claims: number): Promise<number | undefined> {
+    return this.#submit(key, command.claimWill(key, uid, epoch, claims))
+  }
+
   async subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite> {
     for (const { filter } of subscriptions) checkName(filter, 'topic filter')
     return await repeatWhileUnknown(() => this.#submit(key, command.subscribe(key, epoch, subscriptions)), isDone)

@@ -29,6 +29,7 @@ import { missedTakeovers } from './presence/missed-takeovers.ts'
 import { OfflineSessions } from './presence/offline-sessions.ts'
 import { RefusedPublishers } from './presence/refused-publishers.ts'
 import { SessionRegistry } from './presence/session-registry.ts'
+import { UnsettledAppends } from './presence/unsettled-appends.ts'
 import { WillPublisher } from './presence/will.ts'
 import { FeedScheduler } from './retained/feed-scheduler.ts'
 import { reportLeftBehind } from './session/dropped-messages.ts'
@@ -43,21 +44,27 @@ type OwnedContext = Omit<MqttContext, 'config'> & { config: MqttSettings }
 export function mqttProtocol(services: BrokerServices): Protocol {
   prepareReplies()
   const { ports, cluster } = services
-  const yields = cluster && new SessionTakeovers(cluster.client, ports.clock, cluster.liveness)
+  const yields = cluster && new SessionTakeovers(cluster.client, ports.clock, cluster.liveness, services.meta.compatibility)
   const context = createContext(services, yields)
   const { sessions, offlineSessions, memorySessions, rewriter, autoSubscriber, connections } = context
   cluster?.server.register(
     SESSION_SERVICE,
-    takeoverService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
+    takeoverService(ports.clock, ({ clientId }, epoch) => sessions.displace(clientId, epoch)),
   )
   context.quota?.countLocal('subscriptions', unstoredSubscriptionsOf(context))
   ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.countAccepted(PROTOCOL_NAME))
 
+  let catchUpTakeovers: (() => Promise<void>) | undefined
+  const closeMoved = async (): Promise<void> => {
+    if (!sessions.isEmpty) await catchUpTakeovers?.()
+    sessions.abandonDisplaced()
+  }
   const lifecycle: Component = {
     name: PROTOCOL_NAME,
     start: async () => {
       const { meta, identity } = context
-      if (cluster !== undefined) meta.duties.follow('takeover', identity().node, missedTakeovers(sessions, meta))
+      if (cluster !== undefined) catchUpTakeovers = meta.duties.follow('takeover', identity().node, missedTakeovers(sessions, meta))
+      context.lease?.closers.add(closeMoved)
       await offlineSessions.start(identity())
       memorySessions.start(usesMemorySessions(context.config))
     },
@@ -73,6 +80,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
       memorySessions.stop()
       await offlineSessions.stop()
       yields?.stop()
+      context.lease?.closers.delete(closeMoved)
     },
   }
   const traced = () => connections.list(PROTOCOL_NAME).map((connection) => (connection as Connection).traced)
@@ -100,7 +108,8 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
   const { security } = shared.scopes
   const settings = settingsOf(config())
   const { topicLevelsMax } = settings
-  const sessions = new SessionRegistry()
+  const unsettled = cluster && new UnsettledAppends(cluster.liveness.appendRights)
+  const sessions = new SessionRegistry(() => unsettled?.withdrawMoved())
   const wills = new WillPublisher(
     scopes.deferred,
     producerSequences,
@@ -138,6 +147,7 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     sessions,
     sequences,
     displace: yields?.displace,
+    unsettled,
     offlineSessions,
     memorySessions,
     sessionReader: new SessionReader(meta, memorySessions.holders, { self: nodes.self, store, clock }),

@@ -18,6 +18,7 @@ import type { SessionReader } from './memory/session-reader.ts'
 import type { OfflineSessions } from './presence/offline-sessions.ts'
 import type { RefusedPublishers } from './presence/refused-publishers.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
+import type { UnsettledAppends } from './presence/unsettled-appends.ts'
 import type { WillPublisher } from './presence/will.ts'
 import type { FeedScheduler } from './retained/feed-scheduler.ts'
 import type { AutoSubscriber } from './topic/auto-subscribe.ts'
@@ -57,6 +58,8 @@ export interface MqttContext
   readonly sequences: Pick<ShardSequences, 'forget'>
   /** Asks another broker to release a session that is being taken over. Undefined on a single node. */
   readonly displace: Displace | undefined
+  /** Undefined on a single node. */
+  readonly unsettled: UnsettledAppends | undefined
   readonly offlineSessions: OfflineSessions
   readonly memorySessions: MemorySessions
   readonly sessionReader: SessionReader

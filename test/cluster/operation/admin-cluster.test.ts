@@ -177,6 +177,20 @@ it('any node can find a client, disconnect it, end its session and stream its ev
   for (const node of NODES) await eventually(async () => assert.equal((await call(node, '/sessions/kicked')).status, 404))
 })
 
+it('a client that reconnects at once, to any node, finds its deleted session gone', async () => {
+  for (const node of NODES) {
+    const clientId = `eager-${node}`
+    const client = await connect(1, clientId, true)
+    await client.subscribeAsync('eager/#', { qos: 1 })
+    const back = new Promise<MqttClient>((resolve) => client.once('close', () => resolve(connect(node, clientId, true))))
+    await change(3, `/sessions/${clientId}`, 'DELETE')
+    await back
+    assert.deepEqual((await get<{ readonly subscriptions: unknown }>(node, `/sessions/${clientId}`)).subscriptions, [])
+    await (await back).endAsync()
+    await change(3, `/sessions/${clientId}`, 'DELETE')
+  }
+})
+
 it('any node deletes a shared subscription with its backlog, and with its members on the others', async () => {
   const name = '$share/pool/jobs/#'
   const [away, present, clean] = [await connect(1, 'away', true), await connect(2, 'present', true), await connect(1, 'clean')]

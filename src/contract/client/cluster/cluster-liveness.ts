@@ -14,7 +14,25 @@ export interface LivenessListener {
   cutOff(): void
 }
 
+/**
+ * The brokers' rights to append. A broker that does not confirm a takeover in time loses its right until it has closed the connections
+ * whose sessions have moved. Unlike a fence, that leaves its other clients connected (D-4190).
+ */
+export interface AppendRights {
+  /** Whether this broker must renew its right. */
+  readonly isRevoked: boolean
+  /** Resolves when no log stores the broker's earlier batches after one that this node appends from then on. */
+  revoke(broker: BrokerIdentity): Promise<void>
+  /** Learns of all revocations and fences so far, calls `closeMoved`, and then appends under the current right. */
+  renew(closeMoved: () => Promise<void>): Promise<void>
+  /** Fails the unsent batches that have a message of this publisher, until `settled` resolves. */
+  withdraw(publisher: number, settled: Promise<void>): void
+  /** Calls `listener` after each revocation of any broker's right. */
+  watch(listener: () => void): void
+}
+
 export interface ClusterLiveness {
+  readonly appendRights: AppendRights
   /** False when the metadata could not be reached for five seconds, or the node was removed: no session can be opened here. */
   readonly hasMetadata: boolean
   /**

@@ -20,6 +20,7 @@ import type { SteadyClock } from '../../controller/clock/steady-clock.ts'
 import { delayedEntryOf } from '../delayed-service.ts'
 import type { DataIndexes } from './data-indexes.ts'
 import { DueScan } from './due-scan.ts'
+import type { IndexedGroup } from './indexed-group.ts'
 import { NoticeReader } from './notice-reader.ts'
 
 const hasRows = (summary: Readonly<IndexSummary>, table: DutyTable): boolean =>
@@ -114,9 +115,14 @@ export class DutyService implements DutyClient {
   }
 
   /** A group that a split creates later is followed from its first notice on. */
-  follow(kind: NoticeKind, node: number, listener: NoticeListener): void {
-    if (this.#isStopped) return
-    const stop = this.#indexes.visitAll((group) => this.#followers.push(new NoticeReader(group, this.#tenant, kind, node, listener)))
-    this.#followers.push({ stop })
+  follow(kind: NoticeKind, node: number, listener: NoticeListener): () => Promise<void> {
+    const readers: NoticeReader[] = []
+    const read = (group: IndexedGroup): void => {
+      const reader = new NoticeReader(group, this.#tenant, kind, node, listener)
+      readers.push(reader)
+      this.#followers.push(reader)
+    }
+    if (!this.#isStopped) this.#followers.push({ stop: this.#indexes.visitAll(read) })
+    return async () => void (await Promise.all(readers.map((reader) => reader.catchUp())))
   }
 }

@@ -34,6 +34,13 @@ export class NoticeReader {
     this.#stopListening()
   }
 
+  /** Resolves when the notices that were committed before the call are delivered. */
+  async catchUp(): Promise<void> {
+    await this.#group.catchUp()
+    const { changedAt } = this.#group.summaryOf(this.#tenant).notices[this.#kind]
+    if (changedAt > this.#deliveredTo) await this.#read()
+  }
+
   /** Reads the notices that the tenant's summary announces. */
   readonly #check = (): void => {
     if (this.#isReading || this.#isStopped) return
@@ -43,18 +50,9 @@ export class NoticeReader {
   }
 
   async #deliverTo(applied: number): Promise<void> {
-    const { client, keys } = this.#group
     this.#isReading = true
     try {
-      await client.barrier()
-      for await (const page of scanPages(client.kv, keys.noticesAfter(this.#tenant, this.#kind, this.#node, this.#deliveredTo))) {
-        if (this.#isStopped) return
-        await this.#listener.notify(page.map(({ value }) => decodeSessionRef(value)))
-      }
-      // Checked last, because notices may be trimmed during the scan.
-      await this.#group.refresh()
-      const { trimmedTo } = this.#group.summaryOf(this.#tenant).notices[this.#kind]
-      if (trimmedTo > this.#deliveredTo && !this.#isStopped) await this.#listener.resync()
+      await this.#read()
       this.#deliveredTo = applied
     } catch (error) {
       this.#group.afterNextPoll(this.#check)
@@ -63,5 +61,19 @@ export class NoticeReader {
       this.#isReading = false
     }
     this.#check()
+  }
+
+  async #read(): Promise<void> {
+    const { client, keys } = this.#group
+    const after = this.#deliveredTo
+    await client.barrier()
+    for await (const page of scanPages(client.kv, keys.noticesAfter(this.#tenant, this.#kind, this.#node, after))) {
+      if (this.#isStopped) return
+      await this.#listener.notify(page.map(({ value }) => decodeSessionRef(value)))
+    }
+    // Checked last, because notices may be trimmed during the scan.
+    await this.#group.refresh()
+    const { trimmedTo } = this.#group.summaryOf(this.#tenant).notices[this.#kind]
+    if (trimmedTo > after && !this.#isStopped) await this.#listener.resync()
   }
 }

@@ -147,6 +147,10 @@ export class TenantClient implements TenantMeta {
     return this.#sessions.close(request)
   }
 
+  claimWill(key: SessionKey, uid: number, epoch: number, claims: number): Promise<number | undefined> {
+    return this.#sessions.claimWill(key, uid, epoch, claims)
+  }
+
   takeWill(key: SessionKey, uid: number, epoch: number): Promise<Will | undefined> {
     return this.#sessions.takeWill(key, uid, epoch)
   }

@@ -36,6 +36,7 @@ export function tenantSessions(all: SessionService, tenant: TenantId): TenantSes
     close: (request) => all.close(stored(request)),
     end: (key, uid, epoch) => all.end(stored(key), uid, epoch),
     takeWill: (key, uid, epoch) => all.takeWill(stored(key), uid, epoch),
+    claimWill: (key, uid, epoch, claims) => all.claimWill(stored(key), uid, epoch, claims),
     subscribe: (key, epoch, subscriptions) => all.subscribe(stored(key), epoch, subscriptions),
     unsubscribe: (key, epoch, filters) => all.unsubscribe(stored(key), epoch, filters),
     // Uids are unique across tenants.

@@ -225,6 +225,9 @@ async function openOver(
   if (cleanStart && !packet.cleanStart && stored !== undefined && stored.expirySeconds > 0) memorySessions.reportLost(stored)
   const keepsWill = hasCancelledWill(opened)
   try {
+    // The lost reply would have named the previous owner.
+    if (opened.isRecovered === true && stored?.owner !== undefined && stored.owner.node !== request.owner.node)
+      await context.displace?.(stored, opened.session)
     const state = opened.present && opened.session.holder !== undefined ? await moveToMemory(context, opened, plan) : undefined
     const settled = await settlePrevious(context, opened)
     const session = await resumeSession(context, link, settled, scope, Math.min(packet.receiveMaximum, config.inflightMax), state)

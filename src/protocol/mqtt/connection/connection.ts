@@ -169,6 +169,9 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     }
     const { metrics, clock } = this.#context
     const nowMs = clock.monotonic()
+    // The session may have moved while this process was stalled, so its input waits until that is known.
+    const lapse = this.#session && this.#context.lease?.lapse(nowMs)
+    if (lapse !== undefined) this.#reader.suspend()
     const isLone = clock.coalescer?.isActive !== true && clock.fastPath?.begin(chunk.length)
     metrics.bytesReceived.add(chunk.length)
     const packetsBefore = this.#reader.packetCount
@@ -180,6 +183,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
       metrics.malformedPackets.add(1)
       this.#refuse(UNEXPECTED_TLS)
     } else this.#reader.push(chunk)
+    if (lapse !== undefined) this.#pacing.suspendFor(lapse)
     const packets = this.#reader.packetCount - packetsBefore
     this.#keepAlive.onReceived(chunk.length, packets > 0, nowMs)
     if (packets === 0 || packets > this.#passiveAcks) clock.coalescer?.noteInput(this.#cadence, nowMs)
@@ -339,7 +343,8 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   #handleAfter(work: Promise<void>, publish: PublishView, handle: (copy: PublishView) => void): void {
     const copy = copyOfPublish(publish)
     this.#holdsMessage = true
-    const handled = work.then(() => {
+    const confirmed = work.then(() => this.#context.lease?.lapse(this.#context.clock.monotonic()))
+    const handled = confirmed.then(() => {
       this.#holdsMessage = false
       if (!this.#ended) handle(copy)
     })

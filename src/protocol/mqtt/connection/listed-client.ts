@@ -84,6 +84,10 @@ export class ListedClient implements SessionClient {
     await this.#session.close(true)
   }
 
+  deleteSession(): Promise<void> {
+    return this.#session.delete()
+  }
+
   get #received(): ClientTraffic {
     const { messagesIn, bytesIn } = this.#session.scope
     return { messages: messagesIn, bytes: bytesIn }

@@ -116,7 +116,6 @@ export class OfflineSessions {
   async leave(session: Session, keepWill: boolean): Promise<boolean> {
     const leaving: Disconnect = { session, keepWill, nowMs: this.#meta.duties.clock.now() }
     try {
-      if (keepWill && this.#cluster !== undefined) await this.#publishUnstoredWill(session)
       const closed = await this.#storeClose(leaving)
       if (closed === undefined) return false
       const due = closed.pendingWill?.will ?? (willDueMs(closed) === IMMEDIATELY ? closed.will : undefined)
@@ -126,17 +125,6 @@ export class OfflineSessions {
       this.#closeLater(leaving)
       throw error
     }
-  }
-
-  /**
-   * The will message of a memory topic leaves its session before it is published. So it is published while the session is still open,
-   * and a takeover waits for this node.
-   */
-  async #publishUnstoredWill(session: Session): Promise<void> {
-    const { will, expirySeconds, epoch } = session
-    if (will === undefined || (will.delaySeconds > 0 && expirySeconds > 0) || this.#wills.isDurable(will)) return
-    const stored = await this.#meta.sessionRecord(session)
-    if (stored?.epoch === epoch && stored.pendingWill === undefined) await this.waitBriefly(will, this.#publishWill(session, will))
   }
 
   /**
@@ -235,6 +223,10 @@ export class OfflineSessions {
     return true
   }
 
+  reportExpired(clientId: string): void {
+    this.#events.emit('sessionExpired', clientId, {})
+  }
+
   /** Whether this is a memory session whose holder has died. */
   isLost({ holder }: Session): boolean {
     return holder !== undefined && this.#isDead(holder)
@@ -283,10 +275,7 @@ export class OfflineSessions {
 
   /** The caller's copy of the session may be older than the release of the will message's sequence, which ends deduplication. */
   async #publishIfStored(session: Session, will: Will): Promise<void> {
-    const stored = await this.#meta.sessionRecord(session)
-    const held = stored === undefined ? [] : [...pendingWillsOf(stored), stored]
-    const isStored = held.some((one) => one.epoch === session.epoch && one.will !== undefined)
-    if (isStored) await this.#wills.publishHeld(session, will)
+    if (await this.#wills.isHeld(session)) await this.#wills.publishHeld(session, will)
     if (this.#stalledLogs.size > 0) this.#stalledLogs.delete(this.#wills.logOf(will))
   }
 
@@ -296,7 +285,7 @@ export class OfflineSessions {
     await this.#shares.ending(session.clientId)
     const ended = isPersistent ? await this.#meta.endSession(session, session.uid, session.epoch) : DONE
     if (ended.kind === 'fenced') return
-    if (isPersistent) this.#events.emit('sessionExpired', session.clientId, {})
+    if (isPersistent) this.reportExpired(session.clientId)
     if (session.holder !== undefined) this.onMemorySessionEnded(session)
     this.#shares.ended([session.uid])
     await this.#store.forget([session.uid])

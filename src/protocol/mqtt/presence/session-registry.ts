@@ -9,8 +9,10 @@ import type { SessionUser } from '#contract/record/session'
 export interface RegisteredSession {
   /** Ends the connection in favour of a new one of the same client; resolves when the session is closed in meta. */
   takenOver(): Promise<void>
-  /** Yields the session to another node, after briefly waiting for the client's messages to be stored. */
+  /** Yields the session to another node, after briefly waiting for the client's messages. Resolves when none is in flight. */
   yieldToPeer(): Promise<void>
+  /** `yieldToPeer` without the wait. The connection is closed when the call returns. */
+  abandon(): Promise<void>
   /** A higher epoch means a takeover. */
   readonly epoch: number
   /** Reports the log positions that the session still needs, unless the metadata has them. */
@@ -37,14 +39,26 @@ interface Slot {
   session: RegisteredSession | undefined
   /** A connection is in the middle of opening it. */
   isOpening: boolean
-  /** Another node has opened the session with this epoch while it was being opened here. */
+  /** Another node has opened the session with this epoch. */
   displacedBy: number
+  /** `displacedBy` at the last `abandonDisplaced`. */
+  abandonedBy: number
+  /** Resolves when the current attempt to open the session has ended. */
+  opened: Promise<unknown> | undefined
   readonly waiting: Waiter[]
 }
 
 export class SessionRegistry {
   readonly #slots = new Map<string, Slot>()
+  /** The slots with a `displacedBy`. */
+  readonly #displaced = new Set<Slot>()
+  readonly #onAbandoned: () => void
   #connected = 0
+
+  /** `onAbandoned` is called after connections were closed whose new owners have not waited for them. */
+  constructor(onAbandoned: () => void = () => {}) {
+    this.#onAbandoned = onAbandoned
+  }
 
   get connected(): number {
     return this.#connected
@@ -97,11 +111,17 @@ export class SessionRegistry {
       return await schedule(async () => {
         if (!admits(slot.session)) return 'refused'
         await slot.session?.takenOver()
-        this.#set(slot, await open())
-        if (slot.session !== undefined && slot.session.epoch < slot.displacedBy) void slot.session.takenOver()
+        const opening = open().then((session) => {
+          this.#set(slot, session)
+          if (session !== undefined && session.epoch < slot.displacedBy) void session.abandon()
+          if (session !== undefined && session.epoch < slot.abandonedBy) this.#onAbandoned()
+        })
+        slot.opened = Promise.allSettled([opening])
+        await opening
         return 'done'
       })
     } finally {
+      slot.opened = undefined
       const next = slot.waiting.shift()
       // `isOpening` stays set, so no new connection can jump the queue.
       if (next !== undefined) next.proceed(true)
@@ -112,12 +132,25 @@ export class SessionRegistry {
     }
   }
 
-  /** Another node has opened the session with this epoch. Resolves when any older local connection is closed. */
+  /** Another node has opened the session with this epoch. Resolves when any older local connection has yielded. */
   async displace(clientId: string, epoch: number): Promise<void> {
     const slot = this.#slots.get(clientId)
     if (slot === undefined) return
-    if (slot.isOpening) slot.displacedBy = Math.max(slot.displacedBy, epoch)
+    slot.displacedBy = Math.max(slot.displacedBy, epoch)
+    this.#displaced.add(slot)
+    // A connection handles the packets behind its CONNECT as soon as it has the session.
+    if (slot.opened !== undefined) await slot.opened
     if (slot.session !== undefined && slot.session.epoch < epoch) await slot.session.yieldToPeer()
+  }
+
+  /** Ends the connections that are still yielding, because their new owners have not waited for them. */
+  abandonDisplaced(): void {
+    for (const slot of [...this.#displaced]) {
+      slot.abandonedBy = slot.displacedBy
+      if (slot.session !== undefined && slot.session.epoch < slot.displacedBy) void slot.session.abandon()
+    }
+    this.#displaced.clear()
+    this.#onAbandoned()
   }
 
   /** Another node is about to open the session. Resolves when no connection up to this epoch has it or is opening it. */
@@ -148,7 +181,7 @@ export class SessionRegistry {
   }
 
   #newSlot(clientId: string): Slot {
-    const slot: Slot = { session: undefined, isOpening: false, displacedBy: 0, waiting: [] }
+    const slot: Slot = { session: undefined, isOpening: false, displacedBy: 0, abandonedBy: 0, opened: undefined, waiting: [] }
     this.#slots.set(clientId, slot)
     return slot
   }
@@ -159,6 +192,8 @@ export class SessionRegistry {
   }
 
   #release(clientId: string, slot: Slot): void {
-    if (!slot.isOpening && slot.session === undefined) this.#slots.delete(clientId)
+    if (slot.isOpening || slot.session !== undefined) return
+    this.#slots.delete(clientId)
+    this.#displaced.delete(slot)
   }
 }

@@ -4,16 +4,27 @@
 // a crash, so there the message is removed first, and is delivered at most once.
 //
 // In a cluster, a will message takes the durable log even at QoS 0, and stays in its session until every node has delivered it. The
-// client's next CONNACK waits for that, so its new messages cannot overtake the will message (D-3921).
+// client's next CONNACK waits for that, so its new messages cannot overtake the will message (D-3921). On a memory topic the message stays
+// in its session too, and a claim lets only one node publish it (D-4192).
 
+import { sleep } from '#base/async/sleep'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClientScope } from '#broker'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
-import type { MetaClient } from '#contract/client/meta-client'
+import type { TenantMeta } from '#contract/client/tenant-meta'
+import { pendingWillsOf } from '#contract/record/pending-wills'
 import { type Session, type SessionKey, type Will, willSequenceOf } from '#contract/record/session'
 import type { LogSet, ShardStore } from '#messaging'
+
+/** How long a first claim lets its node publish. Each further claim doubles that, so that slow metadata cannot starve the message. */
+const CLAIM_MS = 1_000
+/** The time for a published message to reach the other nodes. */
+const DELIVERY_MS = 1_000
+const CLAIM_POLL_MS = 50
+
+type WillMeta = Pick<TenantMeta, 'takeWill' | 'claimWill' | 'sessionRecord' | 'compatibility'>
 
 /** Checks the ACL again when a will message is published. */
 export type WillPermission = (session: SessionKey, will: Will) => boolean | Promise<boolean>
@@ -22,7 +33,7 @@ export class WillPublisher {
   readonly #scope: Pick<ClientScope, 'target' | 'submit' | 'obstacleTo'>
   readonly #store: Pick<ShardStore, 'release'>
   readonly #durableLogs: LogSet
-  readonly #meta: Pick<MetaClient, 'takeWill'>
+  readonly #meta: WillMeta
   readonly #clock: Clock
   readonly #mayFire: WillPermission
   /** Undefined on a standalone node. */
@@ -32,7 +43,7 @@ export class WillPublisher {
     scope: Pick<ClientScope, 'target' | 'submit' | 'obstacleTo'>,
     store: Pick<ShardStore, 'release'>,
     durableLogs: LogSet,
-    meta: Pick<MetaClient, 'takeWill'>,
+    meta: WillMeta,
     clock: Clock,
     mayFire: WillPermission,
     cluster?: Pick<ShardStore, 'whenDelivered'>,
@@ -51,11 +62,41 @@ export class WillPublisher {
     const obstacle = this.#scope.obstacleTo(will.topic)
     if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.notReady, `the will on '${will.topic}' waits: ${obstacle}`)
     if (!(await this.#mayFire(session, will))) await this.#take(session)
-    else if (this.isDurable(will)) {
-      const log = await this.#deliver(session, will)
-      if (await this.#take(session)) await this.#release(session, log)
-    } else if (await this.#take(session)) {
-      await this.#release(session, await this.#deliver(session, will))
+    else if (this.#isDurable(will)) await this.#deliverAndTake(session, will)
+    else if (this.#cluster !== undefined && this.#meta.compatibility.allows('willClaims')) await this.#publishClaimed(session, will)
+    else if (await this.#take(session)) await this.#release(session, await this.#deliver(session, will))
+  }
+
+  /** Whether the will message of this epoch is still in the stored session. */
+  async isHeld(session: Session): Promise<boolean> {
+    const stored = await this.#meta.sessionRecord(session)
+    const held = stored === undefined ? [] : [...pendingWillsOf(stored), stored]
+    return held.some((one) => one.epoch === session.epoch && one.will !== undefined)
+  }
+
+  async #deliverAndTake(session: Session, will: Will): Promise<void> {
+    const log = await this.#deliver(session, will)
+    if (await this.#take(session)) await this.#release(session, log)
+  }
+
+  /**
+   * A claim is a lease that its node times from before it asked, and every other node from after it learnt of it. A node that outwaits a
+   * foreign claim cannot tell whether the message was published, so it only removes it.
+   */
+  async #publishClaimed(session: Session, will: Will): Promise<void> {
+    const clock = this.#clock
+    let isOwn = true
+    for (let claims = 0; ; ) {
+      const askedMs = clock.monotonic()
+      const found = await this.#meta.claimWill(session, session.uid, session.epoch, claims)
+      if (found === undefined) return
+      if (found !== claims) {
+        const endsMs = clock.monotonic() + leaseMsOf(found) + DELIVERY_MS
+        for (; clock.monotonic() < endsMs; await sleep(clock, CLAIM_POLL_MS)) if (!(await this.isHeld(session))) return
+        isOwn = false
+        claims = found
+      } else if (!isOwn) return void (await this.#take(session))
+      else if (clock.monotonic() - askedMs < leaseMsOf(++claims)) return await this.#deliverAndTake(session, will)
     }
   }
 
@@ -73,7 +114,7 @@ export class WillPublisher {
     return this.#store.release(session.uid, sequenceOf(session), log)
   }
 
-  isDurable(will: Will): boolean {
+  #isDurable(will: Will): boolean {
     const log = this.logOf(will)
     // A log that is still being created has no description yet, but is always durable.
     return log >= PROVISIONAL_LOGS || this.#durableLogs.has(log)
@@ -101,5 +142,7 @@ export class WillPublisher {
     })
   }
 }
+
+const leaseMsOf = (claims: number): number => CLAIM_MS * 2 ** (claims - 1)
 
 const sequenceOf = ({ epoch }: Session): number => willSequenceOf(epoch)

@@ -3,6 +3,7 @@
 // nothing.
 
 import type { Verdict } from '#broker'
+import type { LogId } from '#contract/client/engine-client'
 import type { Draft } from '#messaging'
 import { PACKET, type PublishView, REASON } from '../codec/index.ts'
 import { type Destination, destinationOf } from '../session/destination.ts'
@@ -36,7 +37,7 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   if (draft.willEpoch !== 0) draft.isAlwaysStored = session.record.will?.topic === destination.shard.topic
   if (verdict !== 'dead-letter') context.metrics.messagesReceived.add(qos, draft.end - draft.start)
   if (qos > 0 || destination.delaySeconds > 0) return store(session, publish, destination, draft)
-  session.scope.publish(destination.shard, draft, undefined, -1)
+  append(session, destination, draft, -1)
   return REASON.success
 }
 
@@ -95,9 +96,16 @@ function store(session: SessionCore, publish: PublishView, destination: Destinat
   const log =
     destination.delaySeconds > 0 && draft.deadLetterShard === undefined
       ? publishDelayed(session, publish, destination, tag)
-      : session.scope.publish(destination.shard, draft, qos === 0 ? undefined : session, tag)
+      : append(session, destination, draft, tag)
   if (qos === 2) releases.begin(packetId, log, publish.dup)
   return REASON.success
+}
+
+/** `tag` is the message's slot in the inbound window; negative for QoS 0. */
+function append(session: SessionCore, { shard }: Destination, draft: Draft, tag: number): LogId {
+  const log = session.scope.publish(shard, draft, tag < 0 ? undefined : session, tag)
+  if (log !== shard.transient) session.lastAppends?.note(log, (draft.deadLetterShard ?? shard).lastBatch)
+  return log
 }
 
 /** Returns undefined if the draft is still to be stored. */

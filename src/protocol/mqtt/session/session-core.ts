@@ -2,7 +2,7 @@
 // The state of a connected session, and the delivery of messages to its client. Incoming packets are handled in the files named after
 // them.
 
-import { sleep } from '#base/async/sleep'
+import { waitAtMost } from '#base/async/deadline'
 import { hasExpired } from '#base/clock-correction'
 import { LazyMap } from '#base/collection/lazy-map'
 import { isPlatformError } from '#base/error'
@@ -31,6 +31,7 @@ import {
   type Target,
   type UnsavedCursors,
 } from '#messaging'
+import { REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import { staysRegistered } from '../memory/memory-state.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
@@ -43,6 +44,7 @@ import type { PacketIdSweep } from '../window/packet-id-sweep.ts'
 import { ChangeQueue } from './change-queue.ts'
 import type { DestinationCache } from './destination.ts'
 import { reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
+import { LastAppends } from './last-appends.ts'
 import type { Link } from './link.ts'
 import { acknowledgePublish } from './publish-acks.ts'
 import { reportConnectedHolds } from './retention-holds.ts'
@@ -74,6 +76,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   readonly inbound = new InboundWindow()
   readonly releases = new InboundReleases()
   readonly outbound: OutboundWindow
+  /** Undefined on a single node. */
+  readonly lastAppends: LastAppends | undefined
   hasLoggedRemoval = false
   readonly subscriptions: SessionSubscriptions = new SessionSubscriptions(this)
   readonly shared: SharedSubscriptions = new SharedSubscriptions(this)
@@ -94,6 +98,9 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   readonly changes: ChangeQueue<SessionCore> = new ChangeQueue<SessionCore>(this)
   #closing: Promise<void> | undefined
   #isClosed = false
+  #isTakenOver = false
+  /** Ends the wait of `close` for the client's messages. */
+  #stopWaiting: (() => void) | undefined
   /** True from `goLive` until close. Outside that time the session may be in the subscription table, but receives nothing. */
   #isLive = false
   /** The log of the latest record that was passed since the cursors were last saved. */
@@ -108,6 +115,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.epoch = record.epoch
     this.#record = record
     this.outbound = outbound
+    this.lastAppends = context.unsettled && new LastAppends()
     this.consumer = new Consumer(context.reads, this)
     this.cursors = new SessionCursors(this, context.store.logs().at(-1)?.id)
     this.sample = new DeliverySample(context.slowSubscriptions, record.clientId, context.clock.realtime())
@@ -507,19 +515,38 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   takenOver(): Promise<void> {
     // May be called twice: by the new owner's request, and by the metadata change.
     if (this.#closing === undefined) this.link.takenOver()
+    this.#isTakenOver = true
+    this.#stopWaiting?.()
     return this.close(true)
   }
 
   async yieldToPeer(): Promise<void> {
     this.link.pauseReading()
-    const { clock } = this.context
-    await Promise.race([this.inbound.emptied(), sleep(clock, SETTLE_MS)])
-    await this.takenOver()
+    if (this.#closing === undefined) await waitAtMost(this.context.clock, SETTLE_MS, this.inbound.emptied())
+    await this.abandon()
+  }
+
+  async abandon(): Promise<void> {
+    const { unsettled } = this.context
+    this.link.pauseReading()
+    const closed = this.takenOver()
+    unsettled?.noteMoved(this.clientId)
+    await Promise.all([closed, unsettled?.of(this.clientId)])
   }
 
   /** Meta has refused to save the cursors: another broker has the session. */
   displaced(): void {
-    void this.takenOver()
+    void this.abandon()
+  }
+
+  /** Ends the session before its connection, so that a client that reconnects at once cannot resume it. */
+  async delete(): Promise<void> {
+    const wasPersistent = this.persistent
+    this.link.pauseReading()
+    this.setExpiry(0)
+    await this.close(true)
+    this.link.refuse(REASON.administrativeAction)
+    if (wasPersistent) this.context.offlineSessions.reportExpired(this.clientId)
   }
 
   /** Stops delivery, saves the cursors and marks the session offline. Resolves when that is committed. */
@@ -530,6 +557,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
 
   async #close(keepWill: boolean): Promise<void> {
     const { context } = this
+    context.unsettled?.add(this.clientId, this.uid, this.lastAppends?.whenSettled(context.publisher))
     if (!keepWill) context.offlineSessions.dropWill(this.#record)
     const turn = context.changes.enter()
     if (turn !== undefined) await turn
@@ -552,6 +580,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       } finally {
         // Stale cursors only cause redelivery, as after a crash. A session left open would never publish its will or expire.
         await feedsSaved
+        await this.#whenAppended()
         await context.offlineSessions.leave(this.#record, keepWill)
       }
     } catch (error) {
@@ -567,6 +596,16 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       context.sessions.remove(this.clientId, this)
       if (this.memory !== undefined) context.memorySessions.trim(this.clientId)
     }
+  }
+
+  /** A broker that has lost the metadata gives its appends up once its sessions are closed. */
+  #whenAppended(): Promise<void> | undefined {
+    const settled = this.context.unsettled?.of(this.clientId)
+    if (settled === undefined || this.#isTakenOver || this.context.membership?.canOpenSessions === false) return undefined
+    return new Promise((resolve) => {
+      this.#stopWaiting = resolve
+      void settled.then(() => resolve())
+    })
   }
 
   /** Like `endSubscriptions`, but hands the state and its registrations to the holder, unless the session ends. */

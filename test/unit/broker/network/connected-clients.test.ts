@@ -54,6 +54,8 @@ class SteadyClient implements SessionClient {
   }
 
   async expel(): Promise<void> {}
+
+  async deleteSession(): Promise<void> {}
 }
 
 test("a client's rate covers the last few seconds, regardless of query time and client count", () => {

@@ -24,12 +24,16 @@ function batchOf(topic: string): RecordBatch {
 }
 
 /** A lane, what it has sent since the last check, and the outcomes by topic. */
-function openLane(boot = () => 5) {
+function openLane() {
+  const withdrawn = new Set<string | undefined>()
+  const writer = { boot: 5, incarnation: 1, isWithdrawn: ({ topics }: RecordBatch) => withdrawn.has(topics[0]) }
   let sent: Sent[] = []
   const outcomes: string[] = []
-  const lane = new AppendLane(3, boot, (_log, number, batch, answer) => sent.push({ ...number, batch, answer }))
+  const lane = new AppendLane(3, writer, (_log, number, batch, answer) => sent.push({ ...number, batch, answer }))
   return {
     lane,
+    writer,
+    withdrawn,
     outcomes,
     append: (topic: string, nowMs = 0) =>
       lane.append(batchOf(topic), (outcome: AppendOutcome) => outcomes.push(`${topic} ${outcome.kind}`), nowMs),
@@ -131,12 +135,11 @@ describe('a lane of appends', () => {
   })
 
   it('switches to a new boot epoch once the old one is fully answered, and resends under the original epoch', () => {
-    let boot = 5
-    const { lane, append, taken } = openLane(() => boot)
+    const { lane, writer, append, taken } = openLane()
     const boots = (sent: readonly Sent[]): readonly number[] => sent.map((one) => one.boot)
     lane.resume()
     append('earlier')
-    boot = 6
+    writer.boot = 6
     append('later')
     assert.deepEqual(boots(taken()), [5])
     lane.resume()
@@ -147,16 +150,45 @@ describe('a lane of appends', () => {
   })
 
   it('fails all pending batches when its boot epoch is fenced, and continues under the next', () => {
-    let boot = 5
-    const { lane, append, taken, outcomes } = openLane(() => boot)
+    const { lane, writer, append, taken, outcomes } = openLane()
     lane.resume()
     append('fenced')
-    boot = 6
+    Object.assign(writer, { boot: 6, incarnation: 2 })
     append('behind')
     taken()[0]?.answer({ kind: 'refused', reason: 'fenced' })
     assert.deepEqual(outcomes, ['fenced unknown', 'behind rejected'])
     append('next')
     assert.deepEqual(numbers(taken()), [3])
+  })
+
+  it('sends the batches that a revocation has refused again under the renewed right, unless one is withdrawn', async () => {
+    const { lane, writer, withdrawn, append, taken, outcomes } = openLane()
+    lane.resume()
+    for (const topic of ['bystander', 'moved', 'behind']) append(topic)
+    for (const { answer } of taken()) answer({ kind: 'refused', reason: 'fenced' })
+    withdrawn.add('moved')
+    writer.boot = 6
+    lane.resume()
+    const again = taken()
+    assert.deepEqual(
+      again.map(({ boot, number }) => [boot, number]),
+      [[6, 1]],
+    )
+    again[0]?.answer(appended)
+    await Promise.resolve()
+    assert.deepEqual([outcomes, taken()], [['bystander appended', 'moved unknown', 'behind unknown'], []])
+  })
+
+  it('does not send a batch under a renewed right if an earlier leader may have stored it', () => {
+    const { lane, writer, append, taken, outcomes } = openLane()
+    lane.resume()
+    append('a')
+    taken()[0]?.answer({ kind: 'lost' })
+    writer.boot = 6
+    lane.resume()
+    const [again] = taken()
+    again?.answer({ kind: 'refused', reason: 'fenced' })
+    assert.deepEqual([again?.boot, outcomes], [5, ['a unknown']])
   })
 
   it('fails pending batches together to keep retries in order, and reports "not stored" only for those never sent', () => {

@@ -11,6 +11,7 @@ import { Fences } from '../../../../src/engine/cluster/fences.ts'
 import type { Fence } from '../../../../src/engine/log/append/append-number.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { settled } from '../manual-group.ts'
+import { FIXED_INCARNATIONS, FIXED_WRITER } from './fixed-writer.ts'
 
 /** Returns the times at which a batch was sent to a leader that rejects everything before `servesAtMs`. */
 function attemptsUntil(servesAtMs: number): readonly number[] {
@@ -19,7 +20,7 @@ function attemptsUntil(servesAtMs: number): readonly number[] {
   const lanes = new AppendLanes({} as RpcClient, clock, {
     whenForwarded: (_topics, done) => done(),
     node: 1,
-    fences: { boot: 1, areAcceptedBy: () => true, sendTo: () => undefined },
+    fences: { ...FIXED_WRITER, areAcceptedBy: () => true, sendTo: () => undefined },
     leaderOf: () => 1,
     replicaOf: () => ({
       appendNumbered: (_number, _batch, done) => {
@@ -55,7 +56,11 @@ function openFencedLanes() {
     tell = onFenced
   }
   const fences: Fences = new Fences({
-    incarnations: { own: () => 1, lastFenced: (node) => fenced.get(node) ?? 0, watch },
+    incarnations: {
+      ...FIXED_INCARNATIONS,
+      watch,
+      generations: { ...FIXED_INCARNATIONS.generations, lowestOf: (node) => (fenced.get(node) ?? 0) + 1 },
+    },
     members: () => [1, 2, 3],
     send: (_leader, _log, fences) => new Promise((resolve, reject) => asked.push({ fences, resolve, reject })),
     onChange: () => lanes.fenced(),
@@ -85,8 +90,9 @@ function openFencedLanes() {
   return { clock, fences, asked, stored, append, fence }
 }
 
-test('a will message and later batches wait until the log has applied all fences, including those added meanwhile', async () => {
+test('batches wait until the log has applied all fences, including those added meanwhile', async () => {
   const { clock, fences, asked, stored, append, fence } = openFencedLanes()
+  await append('before', 1)
   fence(2)
   fence(70_000)
   await append('plain', 1)
@@ -99,12 +105,12 @@ test('a will message and later batches wait until the log has applied all fences
   fence(3)
   asked[1]?.resolve()
   await settled()
-  assert.deepEqual(stored, ['plain'])
+  assert.deepEqual(stored, ['before'])
   assert.equal(asked[2]?.fences.length, 2)
   asked[2]?.resolve()
   await settled()
   await append('next will', ATTRIBUTE.sequence)
-  assert.deepEqual([stored, asked.length], [['plain', 'will', 'behind', 'next will'], 3])
+  assert.deepEqual([stored, asked.length], [['before', 'plain', 'will', 'behind', 'next will'], 3])
 })
 
 /** A leader that holds every batch until `commit`, and that the lanes stop seeing while `leader.node` is 0. */
@@ -116,7 +122,7 @@ function openStalledLanes() {
   const lanes = new AppendLanes({} as RpcClient, clock, {
     whenForwarded: (_topics, done) => done(),
     node: 1,
-    fences: { boot: 1, areAcceptedBy: () => true, sendTo: () => undefined },
+    fences: { ...FIXED_WRITER, areAcceptedBy: () => true, sendTo: () => undefined },
     leaderOf: () => leader.node,
     replicaOf: () => ({
       appendNumbered: ({ number }, _batch, done) => void proposed.set(number, () => done({ kind: 'appended', basePosition: number })),

@@ -14,6 +14,7 @@ import { ReplicaCounts } from '#engine'
 import { StripeMachine } from '../../../../src/engine/log/stripe-machine.ts'
 import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
 import { survivorsOf } from '../../garbage.ts'
+import { FIXED_INCARNATIONS } from '../cluster/fixed-writer.ts'
 import { batchOf, EngineNode, RecordingSink, type SampleRecord, settled } from '../engine-node.ts'
 import { partitionOf } from '../partition/partition-node.ts'
 import { place } from '../place.ts'
@@ -65,7 +66,7 @@ const startNode = (
       compatibility: { allows: () => true },
       isInZone: undefined,
       backfillRate: () => 32 * 1024 * 1024,
-      incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },
+      incarnations: FIXED_INCARNATIONS,
       server: { register: () => undefined },
       client: {} as RpcClient,
       others: () => [],

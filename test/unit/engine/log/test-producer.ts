@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { AppendLane } from '../../../../src/engine/cluster/append-lane.ts'
+import { FIXED_WRITER } from '../cluster/fixed-writer.ts'
 import { packedBatch } from '../packed-samples.ts'
 import type { Replica, StripeCluster } from './stripe-cluster.ts'
 
@@ -16,10 +17,8 @@ export class TestLane {
   #target: { readonly replica: Replica; readonly term: number } | undefined
 
   constructor(node: number) {
-    this.lane = new AppendLane(
-      0,
-      () => 1,
-      (_log, number, batch, answer) => this.#target?.replica.stripe.appendNumbered({ node, ...number }, batch.copy(), answer),
+    this.lane = new AppendLane(0, FIXED_WRITER, (_log, number, batch, answer) =>
+      this.#target?.replica.stripe.appendNumbered({ node, ...number }, batch.copy(), answer),
     )
   }
 

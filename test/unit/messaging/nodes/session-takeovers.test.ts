@@ -28,9 +28,15 @@ function setUp() {
   const mesh = new RpcMesh()
   const given: string[] = []
   const fenced: BrokerIdentity[] = []
-  const service = takeoverService(async ({ clientId }, epoch) => void given.push(`${clientId} ${epoch}`))
+  const service = takeoverService(clock, async ({ clientId }, epoch) => {
+    given.push(`${clientId} ${epoch}`)
+    if (clientId === 'busy') await new Promise(() => {})
+  })
   mesh.endpoint(1).server.register(SESSION_SERVICE, service)
-  const yields = new SessionTakeovers(mesh.endpoint(2).client, clock, { isFenced: (incarnation) => fenced.includes(incarnation) })
+  const revoked: BrokerIdentity[] = []
+  const appendRights = { revoke: async (broker: BrokerIdentity) => void revoked.push(broker) }
+  const liveness = { isFenced: (incarnation: BrokerIdentity) => fenced.includes(incarnation), hasMetadata: true, appendRights }
+  const yields = new SessionTakeovers(mesh.endpoint(2).client, clock, liveness, { allows: () => true })
   const displace = (clientId: string, epoch: number) => yields.displace(sessionOf(clientId, epoch - 1), sessionOf(clientId, epoch))
   const pass = async (seconds: number): Promise<void> => {
     for (let left = seconds; left > 0; left--) {
@@ -38,7 +44,7 @@ function setUp() {
       await settled()
     }
   }
-  return { mesh, given, fenced, yields, displace, pass, service }
+  return { mesh, given, fenced, revoked, clock, yields, displace, pass, service }
 }
 
 test('a takeover calls the previous owner once and waits for its reply', async () => {
@@ -47,6 +53,21 @@ test('a takeover calls the previous owner once and waits for its reply', async (
   assert.deepEqual(given, ['c 7'])
   await pass(5)
   assert.equal(mesh.calls.length, 1)
+})
+
+test('a broker loses its right to append unless it confirms that nothing of the session is in flight', async () => {
+  const { mesh, revoked, clock, displace } = setUp()
+  await displace('idle', 7)
+  assert.deepEqual(revoked, [])
+  const busy = displace('busy', 7)
+  await settled()
+  clock.advance(450)
+  await busy
+  assert.deepEqual(revoked, [X])
+  mesh.cut.add(1)
+  await displace('idle', 8)
+  await displace('idle', 9)
+  assert.deepEqual(revoked, [X, X, X])
 })
 
 test('an unreachable broker blocks no takeover, and receives the missed ones when it recovers', async () => {

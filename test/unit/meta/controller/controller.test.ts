@@ -243,3 +243,24 @@ it('a node with an unusable disk drops all clients, and stays fenced until the d
   assert.deepEqual(stateOf(), [false, false])
   await stop()
 })
+
+it('takeovers from a silent broker share one revocation, until the broker has looked for moved sessions', async () => {
+  const { on, pass, stop } = await createCluster()
+  const [silent, second, third] = NODES.map((node) => on(node).controller) as [Controller, Controller, Controller]
+  const revoke = () => Promise.all([second, second, third].map(({ appendRights }) => appendRights.revoke(silent.incarnation)))
+  const generations = () => [silent.appendRights.own, second.appendRights.lowestOf(1), silent.appendRights.isRevoked]
+  await revoke()
+  await revoke()
+  await pass(1)
+  assert.deepEqual(generations(), [1, 2, true])
+  await silent.appendRights.renew(async () => void (await revoke()))
+  await pass(1)
+  assert.deepEqual(generations(), [2, 3, true])
+  await second.end(1)
+  await silent.appendRights.renew(async () => {})
+  assert.deepEqual(generations(), [2, 4, true])
+  await silent.renew()
+  await silent.appendRights.renew(async () => {})
+  assert.deepEqual(generations(), [4, 4, false])
+  await stop()
+})

@@ -98,7 +98,13 @@ for (const laterTakeovers of [0, NOTICES_MAX + 1])
     for (const id of ['kept', 'taken', 'taken and ended']) {
       const { epoch } = await open(node, id)
       const yieldToPeer = async (): Promise<void> => void yielded.push(id)
-      await registry.enter(id, {}, async () => ({ epoch, yieldToPeer, takenOver: yieldToPeer, reportRetentionHolds: () => true }))
+      await registry.enter(id, {}, async () => ({
+        epoch,
+        yieldToPeer,
+        takenOver: yieldToPeer,
+        abandon: yieldToPeer,
+        reportRetentionHolds: () => true,
+      }))
     }
     await open(node, 'taken', { owner: B })
     await close(node, await open(node, 'taken and ended', { owner: B, expirySeconds: 0 }))

@@ -1,23 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Batches, packet id releases and wills that reach a log late or twice. Each must be stored once.
 import { must } from '#base/assert'
-import type { StorageType } from '#contract/client/engine-client'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
+import { leadApart, oneLog, TOPIC } from './one-log.ts'
 import type { BrokerScenario } from './scenario.ts'
 import { ScriptedClient } from './scripted-client.ts'
 import { ScenarioFailure, type Stage } from './stage.ts'
 
-const TOPIC = 'once'
 /** Longer than a client takes to fail over to another node. */
 const LATE_MS = 2_000
-
-/** All topics are in one log. */
-const oneLog = (storage: StorageType): readonly string[] => [
-  'engine.default_model=shared',
-  'engine.stripes=1',
-  `engine.default_storage=${storage}`,
-]
 
 const PASSES_QOS_0 = [...oneLog('segment'), 'mqtt_offline_message.store_qos0=false']
 
@@ -223,34 +215,6 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
 ]
-
-interface NodeRoles {
-  readonly log: number
-  /** The leader of all metadata groups. */
-  readonly meta: BrokerNode
-  /** The leader of the log. */
-  readonly leader: BrokerNode
-  /** The log's third voter. */
-  readonly follower: BrokerNode
-  /** The nodes that do not vote in the log. */
-  readonly learners: readonly BrokerNode[]
-}
-
-/** Separates the leaders, so that the link to the log can fail while the metadata stays reachable. */
-async function leadApart(stage: Stage, storage: StorageType): Promise<NodeRoles> {
-  const nodes = stage.cluster.nodes()
-  const { engine, host } = must(nodes[0]?.program, 'all nodes serve')
-  const log = must(engine.defaultTenant.logOf(storage, TOPIC), 'stripes are there from the start')
-  const { voters } = must(
-    host.groups().find(({ id }) => id === GROUP.log + log),
-    'every node follows each stripe',
-  ).conf
-  const [meta, leader, follower] = nodes.filter(({ id }) => voters.includes(id)) as [BrokerNode, BrokerNode, BrokerNode]
-  for (const group of [GROUP.metadata, GROUP.offset, GROUP.data]) await stage.world.runUntil(stage.cluster.transfer(group, meta))
-  await stage.world.runUntil(stage.cluster.transfer(GROUP.log + log, leader))
-  await stage.runFor(1_000)
-  return { log, meta, leader, follower, learners: nodes.filter(({ id }) => !voters.includes(id)) }
-}
 
 /** Impairs the direct link from the publisher's node to the subscriber's, while the path through the log's leader works. */
 async function passThenStore(stage: Stage, hinder: (from: BrokerNode, to: BrokerNode) => void): Promise<ScriptedClient> {

@@ -13,6 +13,7 @@ import { PAUSE_SCENARIOS } from './pause-scenarios.ts'
 import type { BrokerScenario } from './scenario.ts'
 import { SESSION_SCENARIOS } from './session-scenarios.ts'
 import { SHARE_SCENARIOS } from './share-scenarios.ts'
+import { STALE_SCENARIOS } from './stale-scenarios.ts'
 import { STRIPE_SCENARIOS } from './stripe-scenarios.ts'
 import { TENANT_SCENARIOS } from './tenant-scenarios.ts'
 import { WILL_SCENARIOS } from './will-scenarios.ts'
@@ -24,6 +25,7 @@ export const BROKER_SCENARIOS: readonly BrokerScenario[] = [
   ...NODE_SCENARIOS,
   ...LATE_SCENARIOS,
   ...WILL_SCENARIOS,
+  ...STALE_SCENARIOS,
   ...SHARE_SCENARIOS,
   ...DISK_SCENARIOS,
   ...LINK_SCENARIOS,

@@ -18,6 +18,7 @@ export class ScriptedClient {
   #connection: ClientConnection | undefined
   #lost: ClientConnection | undefined
   #acknowledged = 0
+  #lastPacketId = 0
 
   constructor(stage: Stage, id: string) {
     this.#stage = stage
@@ -45,6 +46,7 @@ export class ScriptedClient {
           ...(will && { will }),
         }),
       packet: (packet) => {
+        if (packet.cmd === 'publish') this.#lastPacketId = packet.messageId ?? 0
         if (packet.cmd === 'publish') this.#payloads.push(packet.payload.toString())
         else answers.push(packet.cmd)
         if ((packet.cmd === 'puback' || packet.cmd === 'pubrec') && (packet.reasonCode ?? 0) < FIRST_ERROR_CODE) this.#acknowledged++
@@ -59,6 +61,15 @@ export class ScriptedClient {
 
   disconnectWithWill(): void {
     this.#connection?.send({ cmd: 'disconnect', reasonCode: DISCONNECT_WITH_WILL })
+  }
+
+  send(packet: Packet): void {
+    this.#connection?.send(packet)
+  }
+
+  /** Acknowledges the latest message, which has QoS 1. */
+  acknowledge(): void {
+    this.send({ cmd: 'puback', messageId: this.#lastPacketId })
   }
 
   /** Defaults to QoS 0, so that each log record is delivered once. */

@@ -16,6 +16,7 @@ import { decodeFeedEvent, decodeFeedRequest, encodeFeedEvent } from '../../../..
 import { firstDropMarker, storedLogs } from '../../../../../src/engine/log/store/log-removal.ts'
 import { resolverOf } from '../../../contract/topic/resolvers.ts'
 import { batchOf, EngineNode, ManualClock, recordsOf, settled } from '../../engine-node.ts'
+import { FIXED_INCARNATIONS } from '../fixed-writer.ts'
 
 const HOST = 1
 const CLIENT = 2
@@ -86,7 +87,7 @@ async function setUp(tailBytes = 1 << 20) {
     ...RUNNING_NODE,
     isInZone: undefined,
     backfillRate: () => 32 * 1024 * 1024,
-    incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },
+    incarnations: FIXED_INCARNATIONS,
     server: { register: (name, service) => void (name === 'Log' && services.set(node, service)) },
     client: connectTo(() => must(services.get(HOST), 'the host has started'), feed),
     others: () => (node === HOST ? [] : [HOST]),

@@ -321,6 +321,7 @@ export class ShareNode {
     const server: RpcServer = { register: (name, service) => void registered.set(name, service) }
     const incarnation = (): BrokerIdentity => must(this.isRegistered ? this.identity : undefined, 'the node has registered')
     const liveness = {
+      appendRights: {} as never,
       hasMetadata: true,
       isIsolated: false,
       get incarnation() {

@@ -9,6 +9,7 @@ const served = (ends: (inFavourOf: 'client' | 'node') => void, epoch = 1): Regis
   epoch,
   takenOver: async () => ends('client'),
   yieldToPeer: async () => ends('node'),
+  abandon: async () => ends('node'),
   reportRetentionHolds: () => true,
 })
 
@@ -99,10 +100,10 @@ test('Q9 a takeover by another node closes the local session, unless it was reop
   assert.deepEqual(ended, ['node'])
 })
 
-test('Q9 a remote takeover during a local open does not wait, and closes the session as soon as it is open', async () => {
-  for (const [epoch, ends] of [
-    [5, ['client']],
-    [7, []],
+test('Q9 a remote takeover during a local open closes the session as soon as it is open, and waits for that', async () => {
+  for (const [epoch, isEnded] of [
+    [5, true],
+    [7, false],
   ] as const) {
     const registry = new SessionRegistry()
     const ended: string[] = []
@@ -113,9 +114,10 @@ test('Q9 a remote takeover during a local open does not wait, and closes the ses
       })
       return served((inFavourOf) => ended.push(inFavourOf), epoch)
     })
-    await registry.displace('c', 6)
+    await new Promise(setImmediate)
+    const displacing = registry.displace('c', 6).then(() => ended.includes('node'))
     opened()
     await opening
-    assert.deepEqual(ended, ends)
+    assert.equal(await displacing, isEnded)
   }
 })
