@@ -14,6 +14,11 @@ const OF_NODE: readonly string[] = [
 const VENDORED: Readonly<Record<string, readonly string[]>> = {
   rocksdb: ['deps/rocksdb/rocksdb/LICENSE.Apache', 'deps/rocksdb/rocksdb/LICENSE.leveldb', 'deps/snappy/snappy-1.1.7/COPYING'],
 }
+/** For packages that are published without their licence: its text, by a path from our root. */
+const OMITTED: readonly (readonly [packages: RegExp, file: string])[] = [
+  [/^(redis$|@redis\/)/, 'scripts/package/licenses/node-redis.txt'],
+  [/^@aws-sdk\//, 'LICENSE'],
+]
 const RULE = '-'.repeat(78)
 
 /** `packages` are directories below `root`. */
@@ -27,18 +32,34 @@ export function collectLicenses(root: string, packages: readonly string[]): stri
 }
 
 export const licensesOf = (root: string, packages: readonly string[]): string =>
-  join(packages.map((name) => ofPackage(path.join(root, name))))
+  join(packages.map((name) => ofPackage(root, path.join(root, name))))
 
 const join = (texts: readonly string[]): string => `${texts.map((text) => text.trim()).join(`\n\n${RULE}\n\n`)}\n`
 
-function ofPackage(directory: string): string {
+/** Throws if the package's licence text is found nowhere. */
+function ofPackage(root: string, directory: string): string {
   const {
     name = '',
     version,
     license,
   } = JSON.parse(readFileSync(path.join(directory, 'package.json'), 'utf8')) as Readonly<Record<string, string>>
-  const texts = readdirSync(directory).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
-  texts.push(...(VENDORED[name] ?? []))
+  const files = [...readdirSync(directory).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file)), ...(VENDORED[name] ?? [])]
+  const texts = files.map((file) => readFileSync(path.join(directory, file), 'utf8'))
+  if (files.every((file) => /^notice/i.test(file))) texts.push(omittedText(root, directory, name))
   const title = `${name} ${version}${license === undefined ? '' : `, ${license}`}`
-  return [title, ...texts.map((file) => readFileSync(path.join(directory, file), 'utf8'))].join('\n\n')
+  return [title, ...texts].join('\n\n')
+}
+
+/** From our own copy, a related package, or the package's README. */
+function omittedText(root: string, directory: string, name: string): string {
+  const copy = OMITTED.find(([packages]) => packages.test(name))?.[1]
+  if (copy !== undefined) return readFileSync(path.join(root, copy), 'utf8')
+  // An addon's binary for one platform has the licence of the package that loads it.
+  const loader = /^(.+)-linux-\w+-gnu$/.exec(directory)?.[1]
+  if (loader !== undefined) return readFileSync(path.join(loader, 'LICENSE'), 'utf8')
+  const readme = readdirSync(directory).find((file) => /^readme/i.test(file))
+  const [, section = ''] = readme === undefined ? [] : readFileSync(path.join(directory, readme), 'utf8').split(/^#+ *licen[cs]e *$/im)
+  const [text = ''] = section.split(/^#+ /m)
+  if (/copyright/i.test(text) && /permission/i.test(text)) return text.trim()
+  throw new Error(`the package ${name} has no licence text: add one to OMITTED in scripts/package/licenses.ts`)
 }
