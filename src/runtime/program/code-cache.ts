@@ -61,6 +61,8 @@ export class CodeCache {
     const entry = this.#find(key, sourceChecksum)
     const text = source.toString(isAscii(source) ? 'latin1' : 'utf8')
     const script = new Script(text, { filename, cachedData: entry?.subarray(DATA_OFFSET) })
+    // V8 rejects every entry while one of its flags is changed, as when a listener loads its chunks, and would reject a new one too.
+    if (script.cachedDataRejected === true && engineId() !== this.#engine) return script
     const workloads = entry === undefined || script.cachedDataRejected ? 0 : entry.readUInt8(WORKLOADS_OFFSET)
     this.#compiled.push({ key, script, sourceChecksum, workloads })
     return script

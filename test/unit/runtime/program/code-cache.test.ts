@@ -87,3 +87,15 @@ test('after a change of flags V8 rejects an entry, which stays valid for the ini
   setPretenuring(true)
   assert.ok(run([store]))
 })
+
+test("a chunk that is loaded while one of V8's flags is changed is stored once", () => {
+  const store = new MemoryStore()
+  for (let start = 0; start < 3; start++) {
+    const cache = new CodeCache([store])
+    setPretenuring(false)
+    compile(cache).runInThisContext()
+    setPretenuring(true)
+    cache.save('standalone')
+  }
+  assert.equal(store.writes, 1)
+})
