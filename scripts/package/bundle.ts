@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { build, type Plugin } from 'esbuild'
-import { bundleChunks, lazyProtobuf } from './chunks.ts'
+import { bundleChunks, lazyProtobuf, THREADS } from './chunks.ts'
 import type { Target } from './target.ts'
 
 export interface Bundle {
@@ -15,8 +15,6 @@ export interface Bundle {
 }
 
 const PROGRAM = 'dist/roles/robustmq.cjs'
-/** Worker thread modules, which cannot import from the main script. */
-const THREADS: readonly string[] = ['dist/roles/config-thread.js', 'dist/roles/search-thread.js']
 const COMMIT = 'dist/program/COMMIT'
 const PAGES = 'dist/console'
 
@@ -38,6 +36,7 @@ export async function bundleProgram(root: string, target: Target): Promise<Bundl
     plugins: [nativeLibraries(target, assets)],
   })
   for (const [name, script] of scripts) assets.set(name, Buffer.from(script))
+  // A thread cannot import from the main script.
   for (const thread of THREADS) assets.set(thread, Buffer.from(await bundle(root, target, thread)))
   return { script: await bundle(root, target, PROGRAM), assets, packages }
 }

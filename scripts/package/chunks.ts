@@ -2,10 +2,13 @@
 // Bundles the compiled program into chunks, for an installation or the single binary.
 import path from 'node:path'
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
-import { CHUNK_DIRECTORY } from '../../src/runtime/program/chunk-loader.ts'
+import { CHUNK_DIRECTORY } from '../../src/runtime/program/program-pack.ts'
 import { chunkScript, META } from './chunk-script.ts'
 
 const CORE_IMPORTERS = ['main.js', 'arguments.js', 'command/shell.js', 'configuration/large-configuration.js']
+
+/** The modules that worker threads run. */
+export const THREADS: readonly string[] = ['dist/roles/config-thread.js', 'dist/roles/search-thread.js']
 
 export interface Chunks {
   /** By path from the package root. */

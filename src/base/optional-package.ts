@@ -8,7 +8,8 @@ export async function loadOptional<T>(name: string, load: () => Promise<T>): Pro
   try {
     return await load()
   } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw cause
+    // The bundled program loads packages with `require`, whose code has no prefix.
+    if (!/^(ERR_)?MODULE_NOT_FOUND$/.test((cause as NodeJS.ErrnoException).code ?? '')) throw cause
     const message = `the npm package ${name} is missing; install it where robustmq is installed: npm install ${name}`
     throw new PlatformError(ERROR_CODES.platformUnsupported, message, { cause })
   }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Calls the functions of a child process that runs this program. Arguments and results are cloned, and a PlatformError keeps its code.
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { programArguments } from './program/program-files.ts'
+import { spawnProgram } from './program/own-program.ts'
 
 type Request = readonly [id: number, name: string, values: readonly unknown[]]
 type Reply = readonly [id: number, result: unknown, failure?: { readonly code: string; readonly message: string }]
@@ -19,7 +19,7 @@ export class ChildCalls {
 
   /** `option` is the flag that makes the program call `answerParent`. */
   constructor(option: string) {
-    const child = spawn(process.execPath, programArguments(option), {
+    const child = spawnProgram(option, {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       serialization: 'advanced',
     })

@@ -4,7 +4,7 @@ import { MessageChannel, receiveMessageOnPort, type TransferListItem, Worker } f
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Thread, Threads } from '#base/port/threads'
-import { programModule } from './program/program-files.ts'
+import { threadModule } from './program/own-program.ts'
 
 /** These jobs create mostly short-lived objects; a smaller young generation spends too long collecting them. */
 const YOUNG_MIB = 64
@@ -15,7 +15,7 @@ const YOUNG_MIB = 64
  * ERR_WORKER_OUT_OF_MEMORY.
  */
 export async function runThread(name: string, input: unknown): Promise<Iterable<unknown>> {
-  const module = programModule(name)
+  const module = threadModule(name)
   const { port1, port2 } = new MessageChannel()
   try {
     await new Promise<void>((resolve, reject) => {
@@ -50,7 +50,7 @@ class NodeThread implements Thread {
   #failure: Error | undefined
 
   constructor(name: string, heapBytesMax: number) {
-    const module = programModule(name)
+    const module = threadModule(name)
     this.#worker = new Worker(module, {
       eval: typeof module === 'string',
       resourceLimits: { maxOldGenerationSizeMb: heapBytesMax / 2 ** 20 },

@@ -39,12 +39,11 @@ export const programFiles: FileReader = {
 /** The argument for `new Worker`: a URL, or source text in the single binary. */
 export const programModule = (name: string): URL | string => (isSingleBinary() ? readProgramFile(name).toString() : locate(name))
 
-/** The arguments with which `process.execPath` runs this program again, with `option`. */
-export const programArguments = (option: string): readonly string[] =>
-  isSingleBinary() ? [option] : [...process.execArgv, process.argv[1] ?? '', option]
-
 /** The npm prefix for packages that the operator adds. It is separate, so that npm leaves the program's own packages alone. */
-export const addonDirectory = (): string => (isSingleBinary() ? `${process.execPath}-addons` : programPath('addons'))
+export const addonDirectory = (): string => (isSingleBinary() ? `${installedExecutable()}-addons` : programPath('addons'))
+
+/** Linux marks the path of an executable that was replaced before the process started. */
+const installedExecutable = (): string => process.execPath.replace(/ \(deleted\)$/, '')
 
 /** The path of a file in an installation. The single binary has no such files. */
 export const programPath = (name: string): string => fileURLToPath(locate(name))

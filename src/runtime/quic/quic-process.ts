@@ -13,7 +13,7 @@ import { MEMORY_VARIABLES } from '#base/memory-variables'
 import type { Logger } from '#base/port/logger'
 import type { QuicOptions } from '#base/port/network'
 import { parseResidentBytes } from '../node-memory.ts'
-import { programArguments } from '../program/program-files.ts'
+import { spawnProgram } from '../program/own-program.ts'
 import { RateLimitedLog } from '../rate-limited-log.ts'
 import { AcceptFailures } from '../socket/bound-server.ts'
 import { HANDSHAKES_MAX, HIGH_WATER_BYTES } from '../socket/socket.ts'
@@ -44,7 +44,7 @@ export class QuicProcess {
     const address = `${joinAddress(options.host, options.port)} (UDP)`
     const socketPath = createSocketPath()
     // Detached, so that Ctrl-C reaches only the node, which then disconnects its clients in order.
-    this.#child = spawn(process.execPath, programArguments(QUIC_OPTION), {
+    this.#child = spawnProgram(QUIC_OPTION, {
       detached: true,
       env: { ...MEMORY_VARIABLES, ...process.env },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The primary's handle on a worker: a child process of the same program that exits with its parent.
-import { type ChildProcess, spawn } from 'node:child_process'
-import { programArguments } from '../program/program-files.ts'
+import type { ChildProcess } from 'node:child_process'
+import { spawnProgram } from '../program/own-program.ts'
 import type { BalancerTarget } from './connection-balancer.ts'
 import type { FromWorker, ToWorker } from './messages.ts'
 import type { DelegatedConnection } from './primary-network.ts'
@@ -18,9 +18,8 @@ export class WorkerProcess implements BalancerTarget<DelegatedConnection> {
 
   /** `option` is the flag that starts the program as a worker. The child inherits stdout and stderr. */
   constructor(option: string, handler: WorkerHandler) {
-    const args = programArguments(option)
     // JSON serialization would lose values such as Infinity.
-    this.#child = spawn(process.execPath, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' })
+    this.#child = spawnProgram(option, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' })
     const end = (how: string): void => {
       if (this.#hasEnded) return
       this.#hasEnded = true

@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { decodeJwt, type JWTPayload, UnsecuredJWT } from 'jose'
+import { ProgramPack } from '../../../src/runtime/program/program-pack.ts'
 import { ADMIN_PASSWORD_SETTING, adminCall } from '../admin-call.ts'
 import { eventually } from '../eventually.ts'
 import { freePortsFrom, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
@@ -216,7 +217,8 @@ test('a node without [admin.oidc] says so, and does not load the library', async
   const scripts = readdirSync(coverage).flatMap(
     (file) => JSON.parse(readFileSync(join(coverage, file), 'utf8')).result as { url: string }[],
   )
-  const loaded = scripts.filter(({ url }) => url.includes('/dist/program/')).map(({ url }) => readFileSync(new URL(url), 'utf8'))
+  const pack = ProgramPack.open()
+  const loaded = scripts.filter(({ url }) => url.includes('/dist/program/')).map(({ url }) => pack.read(basename(url)).toString())
   assert.ok(loaded.some((code) => code.includes('/sso/start')))
   assert.ok(!loaded.some((code) => code.includes('oauth4webapi')))
 })

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
-import { readdirSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import { runInThisContext } from 'node:vm'
 import { chunkScript } from '../../../scripts/package/chunk-script.ts'
-import { CHUNK_DIRECTORY, ChunkLoader } from '../../../src/runtime/program/chunk-loader.ts'
+import { ChunkLoader } from '../../../src/runtime/program/chunk-loader.ts'
 import { CodeCache } from '../../../src/runtime/program/code-cache.ts'
-import { programPath, readProgramFile } from '../../../src/runtime/program/program-files.ts'
+import { ProgramPack } from '../../../src/runtime/program/program-pack.ts'
 
 const require = createRequire(import.meta.url)
+const pack = ProgramPack.open()
 const STATIC = { kind: 'import-statement' }
 const DYNAMIC = { kind: 'dynamic-import' }
 
@@ -47,8 +47,8 @@ test('the chunk of a lazily imported CommonJS package has a default export and n
 })
 
 test('every chunk of the built program loads, including those that only some features import', () => {
-  const loader = new ChunkLoader(require, new CodeCache([]))
-  const chunks = readdirSync(programPath(CHUNK_DIRECTORY)).filter((name) => name.endsWith('.js') && name !== 'main.js')
+  const loader = new ChunkLoader(require, pack.handle, new CodeCache([]))
+  const chunks = pack.names.filter((name) => name.endsWith('.js') && !/^(main|\w+-thread)\.js$/.test(name))
   assert.notEqual(chunks.length, 0)
   for (const name of chunks) assert.doesNotThrow(() => loader.load(name), name)
 })
@@ -57,7 +57,7 @@ test('the chunks that every command loads contain no package of the server', () 
   const chunks = new Set(['main.js'])
   const packages = new Set<string>()
   for (const name of chunks) {
-    const code = readProgramFile(`${CHUNK_DIRECTORY}/${name}`).toString()
+    const code = pack.read(name).toString()
     for (const [, imported = ''] of code.matchAll(/\$importStatic\("\.\/(.+?)"\)/g)) chunks.add(imported)
     for (const [, bundled = ''] of code.matchAll(/^\/\/ \S*node_modules\/([^/]+)/gm)) packages.add(bundled)
   }

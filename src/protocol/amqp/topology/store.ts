@@ -211,7 +211,9 @@ export class TopologyStore {
   /** Undefined if the exchange has never had a binding. A time in the future is from before the clock was set. */
   #sinceDeclaredMs(exchange: Exchange): number | undefined {
     const marker = this.row(markerKeyOf(exchange))
-    return marker?.kind === 'marker' ? Math.abs(this.#context.ports.clock.realtime() - (marker.declaredMs ?? Number.NEGATIVE_INFINITY)) : undefined
+    return marker?.kind === 'marker'
+      ? Math.abs(this.#context.ports.clock.realtime() - (marker.declaredMs ?? Number.NEGATIVE_INFINITY))
+      : undefined
   }
 
   /** Removes the rows of bindings that have lost an end. */
