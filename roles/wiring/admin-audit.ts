@@ -34,7 +34,6 @@ const EVENTS: ReadonlySet<string> = new Set([
   'POST /schemas/{name}/check',
   'POST /connector-preview',
   'PUT /backups/rescues/{id}/file',
-  'GET /connectors/{name}/dead-letters',
   'GET /amqp/definitions',
   'GET /series',
 ])
@@ -92,12 +91,12 @@ const BEFORE: ReadonlyMap<string, Before> = new Map([
 ])
 
 export function auditPolicyOf(route: ApiRoute): RoutePolicy {
-  const { method, path, role, form, query } = route
+  const { method, path, role, form, query, returnsMessages = false } = route
   const action = actionOf(route)
   // Logins are recorded by the code that checks them.
   if (role === 'anyone') return { kind: 'none' }
   if (EVENTS.has(action)) return { kind: 'event' }
   if (method !== 'get') return { kind: method === 'delete' || REPAIRS.has(action) ? 'repair' : 'change', before: BEFORE.get(path) }
-  const showsPayloads = query?.shape['payload'] !== undefined || (form !== 'json' && role !== 'viewer')
+  const showsPayloads = returnsMessages || query?.shape['payload'] !== undefined || (form !== 'json' && role !== 'viewer')
   return { kind: showsPayloads ? 'event' : 'none' }
 }

@@ -75,7 +75,9 @@ test('every route is audited, without secrets', async (context) => {
     const document = (await (await fetch(`${origin}/api/openapi.json`)).json()) as ApiDocument
     const operations = operationsOf(document).filter(
       ({ method, path, role, parameters }) =>
-        path.startsWith('/api/v1/') && role !== 'anyone' && (method !== 'GET' || parameters.some(({ name }) => name === 'payload')),
+        path.startsWith('/api/v1/') &&
+        role !== 'anyone' &&
+        (method !== 'GET' || path.endsWith('/export') || parameters.some(({ name }) => name === 'payload')),
     )
     for (const operation of operations) {
       const { method, path, body } = validRequest(operation)
