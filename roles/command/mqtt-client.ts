@@ -8,6 +8,7 @@ import { mqttUrlOptions } from '#base/mqtt-url'
 import type { Connection, Message, MessageProperties, MqttClient, MqttEvents, Subscription } from '#cli'
 import { MqttAuthentication } from './mqtt-authentication.ts'
 import { logPackets } from './mqtt-packet-log.ts'
+import { inOrder, userPropertiesIn } from './mqtt-user-properties.ts'
 
 const RECONNECT_MS = 1000
 const CONNECT_MS = 10_000
@@ -99,7 +100,7 @@ class MqttJsClient implements MqttClient {
   async subscribe({ filter, qos, noLocal, retainAsPublished, retainHandling, identifier, userProperties }: Subscription): Promise<void> {
     const properties = {
       ...(identifier !== undefined && { subscriptionIdentifier: identifier }),
-      ...(userProperties.length > 0 && { userProperties: grouped(userProperties) }),
+      ...(userProperties.length > 0 && { userProperties: inOrder(userProperties) }),
     }
     const options = { qos, nl: noLocal, rap: retainAsPublished, rh: retainHandling, ...this.#withProperties(properties) }
     await this.#awaitAck(`'${filter}' is not subscribed`, this.#client.subscribeAsync(filter, options))
@@ -154,7 +155,7 @@ function optionsOf(
     ...(sessionExpirySeconds !== undefined && { sessionExpiryInterval: sessionExpirySeconds }),
     ...(receiveMaximum !== undefined && { receiveMaximum }),
     ...(packetBytesMax !== undefined && { maximumPacketSize: packetBytesMax }),
-    ...(userProperties.length > 0 && { userProperties: grouped(userProperties) }),
+    ...(userProperties.length > 0 && { userProperties: inOrder(userProperties) }),
   }
   const isExchange = more.authentication !== undefined && more.authentication.data === undefined
   return {
@@ -203,7 +204,7 @@ function publishProperties(properties: MessageProperties): NonNullable<Packet> {
     ...(responseTopic !== undefined && { responseTopic }),
     ...(correlationData !== undefined && { correlationData }),
     ...(contentType !== undefined && { contentType }),
-    ...(userProperties.length > 0 && { userProperties: grouped(userProperties) }),
+    ...(userProperties.length > 0 && { userProperties: inOrder(userProperties) }),
   }
 }
 
@@ -215,9 +216,7 @@ function messageOf({ topic, payload, qos, retain, properties = {} }: IPublishPac
     qos,
     retain,
     properties: {
-      userProperties: Object.entries(properties.userProperties ?? {}).flatMap(([name, values]) =>
-        [values].flat().map((value) => [name, value] as const),
-      ),
+      userProperties: userPropertiesIn(properties),
       ...(payloadFormatIndicator !== undefined && { isText: payloadFormatIndicator }),
       ...(messageExpiryInterval !== undefined && { expirySeconds: messageExpiryInterval }),
       ...(responseTopic !== undefined && { responseTopic }),
@@ -226,13 +225,6 @@ function messageOf({ topic, payload, qos, retain, properties = {} }: IPublishPac
       ...(subscriptionIdentifier !== undefined && { subscriptionIds: [subscriptionIdentifier].flat() }),
     },
   }
-}
-
-/** The package takes one list of values for each name. */
-function grouped(pairs: MessageProperties['userProperties']): Record<string, string[]> {
-  const groups = new Map<string, string[]>()
-  for (const [name, value] of pairs) groups.set(name, [...(groups.get(name) ?? []), value])
-  return Object.fromEntries(groups)
 }
 
 /** Common return codes of MQTT 3.1.1 and reason codes of MQTT 5. */

@@ -304,6 +304,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
     'src/protocol/mqtt/codec/',
     'src/connector/source/mqtt/',
     'src/connector/bridge/',
+    'roles/command/mqtt-user-properties.ts',
     'src/runtime/web-socket/connect-gate.ts',
   ],
   mqtt: ['src/console/', 'roles/command/mqtt-', 'src/connector/sink/mqtt/'],
