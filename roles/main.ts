@@ -334,7 +334,7 @@ function shell(): Shell {
   const { env: environment, stdin: input, stdout: output, stderr: errors } = process
   // `robustmq ctl … | head` ends when head does.
   output.on('error', () => process.exit(EXIT.clean))
-  return openShell({ environment, input, output, errors }, (options) => load(options, []).config)
+  return openShell({ environment, input, output, errors, signals: process }, (options) => load(options, []).config)
 }
 
 async function runClusterCommand(command: CtlCommand): Promise<boolean> {

@@ -30,10 +30,13 @@ export interface Terminal {
   readonly input: NodeJS.ReadStream
   readonly output: NodeJS.WriteStream
   readonly errors: NodeJS.WriteStream
+  readonly signals: Pick<NodeJS.EventEmitter, 'once' | 'off'>
 }
 
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
+
 /** `load` exits the process if the configuration is invalid. */
-export function openShell({ environment, input, output, errors }: Terminal, load: (options: ConfigOptions) => Config): Shell {
+export function openShell({ environment, input, output, errors, signals }: Terminal, load: (options: ConfigOptions) => Config): Shell {
   const lines = new InputLines(input)
   /** The certificate of the node that --config names, which is then the only server that the command calls. */
   let pinnedCertificate: Buffer | undefined
@@ -61,6 +64,14 @@ export function openShell({ environment, input, output, errors }: Terminal, load
       await requireNewFile(file)
       await writeNewFile(file, chunks)
     },
+    interrupted: () =>
+      new Promise((resolve) => {
+        const onSignal = (): void => {
+          for (const signal of STOP_SIGNALS) signals.off(signal, onSignal)
+          resolve()
+        }
+        for (const signal of STOP_SIGNALS) signals.once(signal, onSignal)
+      }),
     parseToml: (name, text) => {
       const file = parseConfigText(name, text)
       if (typeof file === 'string') throw new PlatformError(ERROR_CODES.configInvalid, file)

@@ -7,12 +7,14 @@ import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { MessageClient, NewMessage, StoredMessage } from '#contract/client/message-client'
+import type { MetaClient } from '#contract/client/meta-client'
 import { parseHeaderList } from '#contract/http/import-line'
 import { decodeCursor, EXPORT_CURSOR, encodeCursor, exportPage, WHOLE_PAYLOAD, wholePayload } from '#contract/http/message-export'
-import { IMPORT_ROUTE, importLines } from '#contract/http/message-import'
-import { type ApiRoute, tenantRoute } from '#contract/http/route'
+import { IMPORT_ROUTE, importLines, OVERWRITE } from '#contract/http/message-import'
+import { type ApiRoute, TIME_PARAM, tenantRoute } from '#contract/http/route'
 import type { ShardStore } from '#messaging'
 import { decodeMessage, MESSAGE, NEW_MESSAGE, shownProperties, USER_PROPERTY } from './messages-admin.ts'
+import { importPublisher, RetainedTimes } from './retained-import.ts'
 import { FILTER, problemIn, TIME_FORMS, timeIn } from './search-admin.ts'
 import { type ExportRange, TopicExport } from './topic-export.ts'
 
@@ -37,12 +39,13 @@ const EXPORTED = MESSAGE.pick({ topic: true, storedAt: true, expiresAt: true, qo
   .extend(WHOLE_PAYLOAD)
   .meta({ id: 'ExportedMessage' })
 const IMPORTED = NEW_MESSAGE.extend({
+  storedAt: TIME_PARAM.optional().describe('A retained message does not replace one that was stored later.'),
   kafka: z.undefined('a Kafka record can be imported only as `messages export` writes it').optional(),
 })
 
-export const transferRoutes = (messages: MessageClient, store: ShardStore, clock: Clock): readonly ApiRoute[] => [
+export const transferRoutes = (messages: MessageClient, store: ShardStore, meta: MetaClient, clock: Clock): readonly ApiRoute[] => [
   exportRoute(store, clock),
-  importRoute(messages, clock),
+  importRoute(messages, store, meta, clock),
 ]
 
 function exportRoute(store: ShardStore, clock: Clock): ApiRoute {
@@ -84,11 +87,19 @@ const lineOf = ({ topic, storedMs, expiryMs, qos, retain, properties, payload }:
   ...wholePayload(payload),
 })
 
-function importRoute(messages: MessageClient, clock: Clock): ApiRoute {
+function importRoute(messages: MessageClient, store: ShardStore, meta: MetaClient, clock: Clock): ApiRoute {
   const share = new LoopShare(clock)
   return tenantRoute(
-    { ...IMPORT_ROUTE, path: '/messages/import', tag: 'Messages', summary: 'Publish exported messages' },
-    async ({ body }) => {
+    {
+      ...IMPORT_ROUTE,
+      path: '/messages/import',
+      tag: 'Messages',
+      summary: 'Publish exported messages',
+      query: z.object({ overwrite: OVERWRITE }),
+    },
+    async ({ query, body }) => {
+      const times = new RetainedTimes(meta, store, clock)
+      const superseded = new Set<NewMessage>()
       /** Undefined for one that has expired. */
       const decoded: (NewMessage | undefined)[] = []
       const report = await importLines(body, share, {
@@ -101,9 +112,14 @@ function importRoute(messages: MessageClient, clock: Clock): ApiRoute {
         decode: async ({ expiresAt, ...line }) => {
           const leftSeconds = expiresAt === undefined ? undefined : Math.ceil((expiresAt - clock.realtime()) / 1000)
           const expiry = line.expiry ?? leftSeconds
-          const message = expiry !== undefined && expiry <= 0 ? undefined : await decodeMessage({ ...line, expiry }, clock, share)
+          let message = expiry !== undefined && expiry <= 0 ? undefined : await decodeMessage({ ...line, expiry }, clock, share)
           const problem = message && messages.validate(message)
           if (problem !== undefined) throw new PlatformError(ERROR_CODES.invalid, problem)
+          if (message?.retain === true && line.storedAt !== undefined && query.overwrite !== true) {
+            const retain = await times.claim(message.topic, line.storedAt)
+            message = { ...message, retain, publisher: importPublisher(line.storedAt) }
+            if (!retain) superseded.add(message)
+          }
           decoded.push(message)
           return message
         },
@@ -111,7 +127,12 @@ function importRoute(messages: MessageClient, clock: Clock): ApiRoute {
       })
       const published = decoded.slice(0, report.count).filter((message) => message !== undefined)
       const unstored = published.filter((message) => !messages.isStored(message)).length
-      return { ...report, expired: report.count - published.length, unstored }
+      return {
+        ...report,
+        expired: report.count - published.length,
+        unstored,
+        superseded: published.filter((one) => superseded.has(one)).length,
+      }
     },
   )
 }

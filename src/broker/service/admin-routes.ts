@@ -80,7 +80,7 @@ export function brokerRoutes(
     () => topicTreeRoute(tree),
     eventsRoute(nodes, events, clock),
     () => messageRoutes(messages, searches, clock, protocols.find(({ withRecords }) => withRecords)?.withRecords),
-    () => transferRoutes(messages, store, clock),
+    () => transferRoutes(messages, store, meta, clock),
     () => messageStatusRoute(store, clock, () => [...readers, ...otherReaders]),
     () => seriesRoute(searches, clock),
     () => retainedRoutes(meta, messages, clock),

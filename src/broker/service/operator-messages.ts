@@ -108,10 +108,10 @@ export class OperatorMessages implements MessageClient {
     return this.#validateTopic(message.topic) ?? this.#scope.precheck(this.#outgoing(message))
   }
 
-  #outgoing({ topic, qos, retain, payload, expirySeconds, properties }: NewMessage): OutgoingMessage {
+  #outgoing({ topic, qos, retain, payload, expirySeconds, properties, publisher = SYSTEM_UID }: NewMessage): OutgoingMessage {
     const expiryMs = expirySeconds === undefined ? 0 : this.#clock.realtime() + expirySeconds * 1000
     const headers = encodeMessageProperties(properties)
-    const sender = { publisher: SYSTEM_UID, sequence: -1, author: AUTHOR }
+    const sender = { publisher, sequence: -1, author: AUTHOR }
     return { topic, qos, qosFloor: 0, retain, mustRetain: retain, expiryMs, headers, payload, ...sender }
   }
 

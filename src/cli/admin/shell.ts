@@ -40,6 +40,8 @@ export interface Shell {
   sizeOf(file: string): Promise<number>
   /** Writes a new file, or standard output, and takes each chunk only when the last is written. A failure leaves no file. */
   writeStream(file: string | undefined, chunks: AsyncIterable<string>): Promise<void>
+  /** Resolves on the next SIGINT, SIGTERM or SIGHUP, which then does not end the process. */
+  interrupted(): Promise<void>
   /** Throws an error that names the file and line. */
   parseToml(file: string, text: string): JsonObject
   readonly logins: UserFile

@@ -26,6 +26,7 @@ const CONNECTION_KEYS = ['username', 'password', 'id', 'version', 'cafile', 'cer
 export const RETAINED_OPTIONS: readonly Option[] = [
   option('topic', '-t --topic FILTER', 'Topics to copy (default #); may be repeated', 'list'),
   option('wait', '--wait SECONDS', `Silence after which a broker has sent everything (default ${WAIT_SECONDS})`, { from: 1, to: 3600 }),
+  option('overwrite', '--overwrite', 'Replace the retained messages that the target already has'),
   option('dryRun', '--dry-run', 'Only count the retained messages of the source'),
   ...Object.entries(SIDES).flatMap(([side, title]) =>
     CONNECTION.filter(({ key }) => CONNECTION_KEYS.includes(key)).map((shared) => ({
@@ -60,13 +61,18 @@ export async function copyRetained(args: ParsedArgs, shell: MessageShell, report
       )
   }
   if (!args.has('dryRun')) {
-    let count = 0
+    // MQTT does not tell a retained message's age, so the target's may be the newer one.
+    const present = args.has('overwrite') ? new Set<string>() : new Set(await target.list(filters, report))
+    let [count, kept] = [0, 0]
     for (const batch of slicesOf(topics, BATCH_TOPICS)) {
-      await copyBatch(batch, source, target, report)
+      const missing = batch.filter((topic) => !present.has(topic))
+      kept += batch.length - missing.length
+      await copyBatch(missing, source, target, report)
       count += batch.length
       report.progress(count, `of ${topics.length} topics done`)
     }
-    report.info(`copied ${topics.length - report.errors} of ${plural(topics.length, 'retained message')} to ${to.url}`)
+    report.info(`copied ${topics.length - kept - report.errors} of ${plural(topics.length, 'retained message')} to ${to.url}`)
+    if (kept > 0) report.warn(to.url, `kept ${plural(kept, 'retained message')} that it already had: --overwrite replaces them`)
   }
   await Promise.all([source.client.close(), target.client.close()])
   return report.errors === 0

@@ -18,6 +18,8 @@ export interface NewMessage {
   /** With an empty payload, the retained message of the topic is removed. */
   readonly retain: boolean
   readonly expirySeconds?: number | undefined
+  /** By default, that of the server's own messages. */
+  readonly publisher?: number
   readonly properties: MessageProperties
 }
 

@@ -7,7 +7,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { IMPORT_BYTES_MAX, IMPORT_LINES_MAX } from './import-limits.ts'
 import { type LineForm, parseLine } from './import-line.ts'
-import { RequestProblem } from './route.ts'
+import { FLAG_PARAM, RequestProblem } from './route.ts'
 
 const NEWLINE = 0x0a
 
@@ -18,11 +18,16 @@ const IMPORT_REPORT = z
     expired: COUNT.optional().describe('Messages within `count` that were skipped because they had expired.'),
     unstored: COUNT.optional().describe('Messages within `count` that went only to connected subscribers, as QoS 0 does by default.'),
     deadLetters: COUNT.optional().describe('Messages within `count` that a schema has turned into dead letters.'),
+    superseded: COUNT.optional().describe(
+      'Messages within `count` whose topic or key has a newer value. A retained message is published without its flag, and a Kafka record is skipped.',
+    ),
+    next: z.string().optional().describe('For a compacted Kafka topic: pass it as `after` with the next lines.'),
     stop: z
       .object({
         code: z.string(),
         problem: z.string(),
         uncertain: COUNT.describe('How many of the remaining lines were stored, or may have been.'),
+        isFull: z.boolean().optional().describe('The queue has reached its length limit.'),
       })
       .optional()
       .describe('Why the next line was not imported. An invalid first line gets status 400 instead.'),
@@ -45,6 +50,8 @@ export const IMPORT_ROUTE = {
   reply: IMPORT_REPORT,
   risk: 'none',
 } as const
+
+export const OVERWRITE = FLAG_PARAM.optional().describe('Also replace values that are newer than their line.')
 
 export const IGNORED = z.unknown().optional()
 

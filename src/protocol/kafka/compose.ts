@@ -135,7 +135,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
       () => kafkaAclRoutes(broker),
       () => kafkaProduceRoute(context, topics, produce),
       () => kafkaExportRoute(context, topics, records),
-      () => kafkaImportRoute(context, topics, produce),
+      () => kafkaImportRoute(context, topics, produce, records),
       () => kafkaGroupRoutes(groups.directory, ports.clock),
       () => kafkaTransactionRoutes(transactions.cluster),
       ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test'
 import { type ConfirmChannel, connect as connectAmqp, type Message } from 'amqplib'
 import kafkajs from 'kafkajs'
 import { connectAsync, type IClientPublishOptions, type IPublishPacket } from 'mqtt'
-import { finished } from '../../unit/roles/robustmq-process.ts'
+import { finished, launch } from '../../unit/roles/robustmq-process.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
@@ -135,7 +135,7 @@ test('a bad line is named, and the import continues from there', async () => {
   )
   assert.match(
     second.stderr,
-    /line 1205: expected a whole message .*\n.*1 message imported before that line; continue with --from-line 1205\n$/,
+    /line 1205: invalid JSON: the line ends early.*; expected a whole message .*\n.*1 message imported before that line; continue with --from-line 1205\n$/,
   )
   writeFileSync(join(directory, 'windows.ndjson'), `\ufeff${JSON.stringify(good(1201))}\r\n`)
   await succeeds('messages import windows.ndjson')
@@ -311,6 +311,58 @@ test('a bad property among very many is named', async () => {
     write('overladen.ndjson', [{ topic: 'overladen', payload: 'x', properties: { userProperties } }])
     assert.match((await ctl('messages import overladen.ndjson')).stderr, problem)
   }
+})
+
+test('an import stops at the length limit of a queue, whatever its overflow', async () => {
+  write(
+    'long.ndjson',
+    range(10).map((n) => ({ payload: `old ${n}` })),
+  )
+  for (const [queue, table] of Object.entries({ short: { 'x-max-length': 5 }, narrow: { 'x-max-length-bytes': 25 } })) {
+    await channel.assertQueue(queue, { arguments: table })
+    for (const n of range(2)) channel.sendToQueue(queue, Buffer.from(`new ${n}`))
+    await channel.waitForConfirms()
+
+    assert.match((await ctl(`messages import long.ndjson --queue ${queue}`)).stderr, /line 4: the queue '\w+' is full\n.*--from-line 4\n$/)
+    assert.deepEqual(
+      linesOf((await succeeds(`messages export --queue ${queue}`)).stdout).map(({ payload }) => payload),
+      ['new 0', 'new 1', 'old 0', 'old 1', 'old 2'],
+    )
+  }
+})
+
+test('a compacted topic keeps a newer record, and takes the others in the order of the file, whatever their timestamps', async () => {
+  await api.ask('POST', '/kafka/topics', { name: 'prices', partitions: 1, settings: { 'cleanup.policy': 'compact' } })
+  await api.ask('POST', '/kafka/topics/prices/messages', { key: 'key-0', payload: 'live' })
+  const startMs = Date.now() - 60_000
+  write(
+    'prices.ndjson',
+    range(2500).map((n) => ({ kafkaTopic: 'prices', key: `key-${n % 5}`, payload: `${n}`, timestamp: startMs - n })),
+  )
+
+  const { stdout, stderr } = await succeeds('messages import prices.ndjson')
+
+  assert.match(stderr + stdout, /500 messages did not replace the newer value.*\n2000 messages imported/)
+  const latest = new Map(linesOf((await succeeds('messages export prices')).stdout).map(({ key, payload }) => [key, payload]))
+  assert.deepEqual([...latest.values()], ['live', '2496', '2497', '2498', '2499'])
+})
+
+test('an interrupted import names the line to continue from, also while it waits for input', async () => {
+  const lines = range(1500).map((n) => ({ topic: 'stopped', payload: `${n}`, qos: 1 }))
+  write('stopped.ndjson', lines)
+  const run = launch(['ctl', 'messages', 'import', '-'], { ROBUSTMQ_URL: `http://127.0.0.1:${api.port}`, ROBUSTMQ_TOKEN: token })
+  run.child.stdin?.on('error', () => {}).write(readFileSync(join(directory, 'stopped.ndjson')))
+  await until(async () => ((await api.ask('GET', '/messages?topic=stopped&limit=1')) as { data: unknown[] }).data.length > 0)
+
+  run.child.kill('SIGINT')
+
+  assert.equal(await run.exited, 1)
+  assert.match(run.stderr, /interrupted\n.*1000 messages imported before that line; continue with --from-line 1001\n$/)
+  await succeeds('messages import stopped.ndjson --from-line 1001')
+  assert.deepEqual(
+    linesOf((await succeeds('messages export stopped')).stdout).map(({ payload }) => Number(payload)),
+    range(1500),
+  )
 })
 
 test('a failed export leaves no file', async () => {

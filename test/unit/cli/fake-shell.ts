@@ -41,6 +41,7 @@ export function shellOf(answers: readonly (object | number)[], parts: Partial<Sh
       return { kind: 'answered', status, contentType: 'application/json', body: JSON.stringify(answer) }
     },
     readText: async (file) => `text of ${file}`,
+    interrupted: () => new Promise(() => {}),
     readStream: async function* () {},
     sizeOf: async () => 0,
     writeStream: async (_file, chunks) => {

@@ -338,11 +338,12 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
   }),
   command('messages import', 'POST /messages/import', 'Publish exported messages, in order, to the topics or queue that they came from', {
     shows: 'import',
-    operands: [operand('FILE', 'local.file', 'NDJSON as `messages export` writes it, or - for standard input')],
+    operands: [operand('FILE', 'local.file', 'NDJSON as `messages export` or `kcat -J` writes it, or - for standard input')],
     options: [
       option('queue NAME', 'query.queue', "Import a queue's messages into this queue instead"),
       option('vhost NAME', 'query.vhost', "Import a queue's messages into this virtual host instead"),
       option('kafka-topic NAME', 'query.topic', 'Import Kafka records into this topic instead'),
+      option('overwrite', 'query.overwrite', 'Replace retained messages and compacted keys that have a newer value', 'flag'),
       option('from-line NUMBER', 'local.fromLine', 'Skip the lines before this one', 'number'),
     ],
   }),

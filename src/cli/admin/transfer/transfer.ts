@@ -45,10 +45,10 @@ export class Progress {
     this.#report(`${this.text} so far`)
   }
 
-  /** Pauses before another attempt. Resolves with false, at once, if nothing has advanced for a minute. */
-  async wait(reason: string): Promise<boolean> {
+  /** Pauses before another attempt. Resolves with false, at once, if nothing has advanced for `patienceMs`. */
+  async wait(reason: string, patienceMs = PATIENCE_MS): Promise<boolean> {
     const { clock } = this.#shell
-    if (clock.monotonic() - this.#advancedMs >= PATIENCE_MS) return false
+    if (clock.monotonic() - this.#advancedMs >= patienceMs) return false
     this.#report(`${this.text} so far; waiting: ${reason}`)
     await sleep(clock, backoffMs(RETRY, this.#retries++))
     return true

@@ -25,6 +25,7 @@ import { integerOf, tableFromTypedJson, tableToTypedJson } from '../codec/typed-
 import { type AmqpMessage, decodeMessage } from '../message.ts'
 import { browseStream } from '../stream/streams.ts'
 import type { Queue } from '../topology/model.ts'
+import { OrderedWriter, type Prefix } from '../transfer/ordered-writer.ts'
 import { type AdminDeps, CHANGE, checkField, NAME_PARAMS, READ, SHORT_STRING, TABLE, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
 import { createMessage, publish } from './publish.ts'
 
@@ -141,8 +142,11 @@ function importRoute(deps: AdminDeps): ApiRoute {
         queue: z.string().optional().describe('Replaces the `queue` of each line.'),
       }),
     },
-    ({ query, body }) =>
-      importLines(body, deps.share, {
+    async ({ query, body }) => {
+      // Only its checks are used: a full queue would drop its oldest messages, or dead-letter the imported ones.
+      const writer = new OrderedWriter(deps, deps.shared.scopes.http)
+      let fitting: Prefix | undefined
+      const report = await importLines(body, deps.share, {
         line: LINE,
         headersPath: ['properties', 'headers'],
         withHeaders: async (line, json, field) => {
@@ -166,10 +170,23 @@ function importRoute(deps: AdminDeps): ApiRoute {
               payload,
             ),
           )
-          return { queue, message }
+          const routed = { key: line, message, targets: [queue] } as const
+          const refusal = writer.refusalOf(routed)
+          if (refusal !== undefined) throw new PlatformError(ERROR_CODES.invalid, refusal)
+          return routed
         },
-        store: (lines) => lines.map(({ queue, message }) => enqueue(deps, queue, message)),
-      }),
+        store: (lines) => {
+          const fitted = writer.fit(lines)
+          return lines.map(async ({ message, targets: [queue] }, at) => {
+            fitting = await fitted
+            if (at >= fitting.count) throw new PlatformError(ERROR_CODES.quotaExceeded, fitting.stop?.reason ?? '')
+            await enqueue(deps, queue, message)
+          })
+        },
+      })
+      const isFull = fitting?.stop?.kind === 'full' && fitting.count === report.count
+      return isFull && report.stop !== undefined ? { ...report, stop: { ...report.stop, isFull } } : report
+    },
   )
 }
 

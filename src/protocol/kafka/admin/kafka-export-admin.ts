@@ -38,7 +38,7 @@ export const EXPORTED_RECORD = z
   .object({
     kafkaTopic: z.string(),
     partition: WHOLE,
-    partitionCount: WHOLE.describe('An import into a topic with another count chooses the partition by the key.'),
+    partitionCount: WHOLE.describe('An import into a topic with another count chooses the partition by the key. 0 means unknown.'),
     offset: WHOLE,
     timestamp: z.number().int().describe('In milliseconds since 1970, or -1.'),
     key: z.string().optional().describe('Absent if it is null.'),
@@ -60,9 +60,11 @@ interface OffsetSpan {
   readonly end: Position
 }
 
+export type RecordVisitor = (record: KafkaRecordCursor, partition: TopicPartition, offset: Position) => void
+
 interface Page {
   readonly range: ExportRange
-  readonly data: Line[]
+  readonly add: RecordVisitor
   bytes: number
 }
 
@@ -83,7 +85,10 @@ export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, rec
     async ({ query }) => {
       const cursor = decodeCursor(CURSOR, query.after)
       const nowMs = cursor?.nowMs ?? context.ports.clock.realtime()
-      const page: Page = { range: exportRangeOf(query, nowMs), data: [], bytes: 0 }
+      const data: Line[] = []
+      const add: RecordVisitor = (record, { topic, index }, offset) =>
+        void data.push({ kafkaTopic: topic.name, partition: index, partitionCount: topic.partitionCount, offset, ...fieldsOf(record) })
+      const page: Page = { range: exportRangeOf(query, nowMs), add, bytes: 0 }
       if (cursor === undefined) await topics.upToDate()
       for (const topic of topics.all()) {
         const { name, filter, partitionCount } = topic
@@ -92,16 +97,16 @@ export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, rec
         for (let index = resumed?.index ?? 0; index < partitionCount; index++) {
           const span = await reader.fill(page, { topic, index }, index === resumed?.index ? resumed.span : undefined)
           const place = span.next < span.end ? { index, span } : { index: index + 1 }
-          if (page.bytes > EXPORT_PAGE_BYTES) return { data: page.data, meta: { next: encodeCursor({ nowMs, name, ...place }) } }
+          if (page.bytes > EXPORT_PAGE_BYTES) return { data, meta: { next: encodeCursor({ nowMs, name, ...place }) } }
         }
       }
       const viewed = topics.byName(query.topic)?.filter
-      return { data: page.data, meta: { warning: viewed && `the Kafka topic '${query.topic}' is a view: export its filter, ${viewed}` } }
+      return { data, meta: { warning: viewed && `the Kafka topic '${query.topic}' is a view: export its filter, ${viewed}` } }
     },
   )
 }
 
-class RecordExport {
+export class RecordExport {
   readonly #context: KafkaContext
   readonly #topics: KafkaTopics
   readonly #records: RecordComponents
@@ -141,7 +146,7 @@ class RecordExport {
   }
 
   /** Returns false, and advances `span`, if the page is full before the last record. */
-  *#collect(page: Page, { topic, index }: TopicPartition, batches: readonly ServedBatch[], span: OffsetSpan): Sliced<boolean> {
+  *#collect(page: Page, partition: TopicPartition, batches: readonly ServedBatch[], span: OffsetSpan): Sliced<boolean> {
     const { fromMs, toMs } = page.range
     for (const { bytes, baseOffset } of batches) {
       const record = yield* openRecords(this.#context.ports.compression, bytes)
@@ -155,7 +160,7 @@ class RecordExport {
         }
         page.bytes += OVERHEAD_BYTES.record + record.end - record.start
         if (Math.max(0, record.timeMs) < fromMs || record.timeMs >= toMs) continue
-        page.data.push({ kafkaTopic: topic.name, partition: index, partitionCount: topic.partitionCount, offset, ...fieldsOf(record) })
+        page.add(record, partition, offset)
       }
     }
     return true

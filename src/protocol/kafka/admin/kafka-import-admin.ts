@@ -6,16 +6,18 @@ import { groupBy } from '#base/collection/group-by'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseHeaderList } from '#contract/http/import-line'
-import { IMPORT_ROUTE, importLines } from '#contract/http/message-import'
+import { IMPORT_ROUTE, importLines, OVERWRITE } from '#contract/http/message-import'
 import { decodeBytes, decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, RequestProblem, tenantRoute } from '#contract/http/route'
+import type { RecordComponents } from '../compose-records.ts'
 import type { KafkaContext } from '../context.ts'
 import type { ProduceService } from '../produce/produce-service.ts'
 import { encodeHeaders, type Header } from '../record/kafka-batch-writer.ts'
 import { partitionOfKey } from '../record/key-partition.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
-import { EXPORTED_RECORD } from './kafka-export-admin.ts'
+import { EXPORTED_RECORD, RecordExport } from './kafka-export-admin.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
+import { LatestImport, type NewerKeys } from './newer-keys.ts'
 import { type NewRecord, produceBatch, requirePartition, writableTopic } from './operator-producer.ts'
 
 const BATCH_BYTES = 256 * 1024
@@ -25,11 +27,15 @@ const HEADER = EXPORTED_RECORD.shape.headers.element
 type Line = z.output<typeof LINE>
 
 interface PlacedRecord extends NewRecord {
+  readonly topic: KafkaTopic
   readonly name: string
   readonly partition: number
 }
 
-export function kafkaImportRoute({ ports: { clock }, shared }: KafkaContext, topics: KafkaTopics, produce: ProduceService): ApiRoute {
+export function kafkaImportRoute(context: KafkaContext, topics: KafkaTopics, produce: ProduceService, records: RecordComponents): ApiRoute {
+  const { ports, shared } = context
+  const { clock } = ports
+  const latest = new LatestImport(ports, new RecordExport(context, topics, records))
   const share = new LoopShare(clock)
   return tenantRoute(
     {
@@ -37,14 +43,31 @@ export function kafkaImportRoute({ ports: { clock }, shared }: KafkaContext, top
       path: '/kafka/import',
       tag: KAFKA_TAG,
       summary: 'Produce exported records',
-      query: z.object({ topic: z.string().optional().describe('Replaces the `kafkaTopic` of each line.') }),
+      query: z.object({
+        topic: z.string().optional().describe('Replaces the `kafkaTopic` of each line.'),
+        overwrite: OVERWRITE,
+        after: z.string().max(100).optional().describe('`next` of the previous reply.'),
+      }),
     },
     async ({ query, body }) => {
       await topics.upToDate()
       let deadLetters = 0
+      let keys: NewerKeys | undefined
+      const superseded = new Set<PlacedRecord>()
       const send = async (batch: readonly PlacedRecord[]): Promise<void> => {
-        deadLetters += (await produceBatch(produce, shared.scopes.http, batch[0] as PlacedRecord, batch)).deadLetters.length
+        const first = batch[0] as PlacedRecord
+        const place = { topic: first.topic, index: first.partition }
+        const keepsNewer = first.topic.rules.isCompacted && query.overwrite !== true
+        if (keepsNewer) keys ??= latest.take(query.after)
+        const known = keepsNewer ? keys : undefined
+        for (const record of (await known?.supersededAmong(place, batch)) ?? []) superseded.add(record)
+        const current = batch.filter((record) => !superseded.has(record))
+        if (current.length === 0) return
+        const produced = await produceBatch(produce, shared.scopes.http, first, current)
+        deadLetters += produced.deadLetters.length
+        if (produced.offset >= 0) known?.onImported(place, produced.offset, current.length - produced.deadLetters.length)
       }
+      let lines: readonly PlacedRecord[] = []
       const report = await importLines(body, share, {
         line: LINE,
         headersPath: ['headers'],
@@ -54,17 +77,19 @@ export function kafkaImportRoute({ ports: { clock }, shared }: KafkaContext, top
           if (name === undefined) throw new PlatformError(ERROR_CODES.invalid, 'kafkaTopic: expected the name of a topic')
           const topic = writableTopic(topics, name)
           const record = await recordOf(line, Math.floor(clock.realtime()), share)
-          return { ...record, name, partition: partitionFor(topic, line, record.key) }
+          return { ...record, topic, name, partition: partitionFor(topic, line, record.key) }
         },
-        store: (records) => {
-          const outcomes = produceInOrder(records, send)
-          return records.map(async (record) => {
+        store: (all) => {
+          lines = all
+          const outcomes = produceInOrder(all, send)
+          return all.map(async (record) => {
             const { stored, failed, error } = await outcomes
             if (!stored.has(record)) throw failed.includes(record) ? error : notAttempted(error)
           })
         },
       })
-      return { ...report, deadLetters }
+      const skipped = lines.slice(0, report.count).filter((record) => superseded.has(record)).length
+      return { ...report, deadLetters, superseded: skipped, next: keys && latest.keep(keys) }
     },
   )
 }
@@ -89,7 +114,8 @@ async function recordOf(line: Line, nowMs: number, share: LoopShare): Promise<Ne
 
 /** In a topic of another size, the former partition would separate a record from the later ones with its key. */
 function partitionFor(topic: KafkaTopic, { partition, partitionCount = topic.partitionCount }: Line, key: Buffer | null): number {
-  if (partition === undefined || partitionCount !== topic.partitionCount)
+  const isAlike = partitionCount === 0 ? (partition ?? 0) < topic.partitionCount : partitionCount === topic.partitionCount
+  if (partition === undefined || !isAlike)
     return key === null ? (partition ?? 0) % topic.partitionCount : partitionOfKey(key, topic.partitionCount)
   requirePartition(topic, partition)
   return partition

@@ -7,7 +7,9 @@ import { openShell } from '../../../../roles/command/shell.ts'
 it('output is cut to the width of a terminal, and not at all where there is none', () => {
   const widthOf = (isTTY: boolean, columns: number | undefined) => {
     const output = { isTTY, columns } as NodeJS.WriteStream
-    const { columns: width } = openShell({ environment: {}, input: process.stdin, output, errors: output }, () => assert.fail())
+    const { columns: width } = openShell({ environment: {}, input: process.stdin, output, errors: output, signals: process }, () =>
+      assert.fail(),
+    )
     return width
   }
   assert.equal(widthOf(true, 80), 80)
