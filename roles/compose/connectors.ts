@@ -24,7 +24,7 @@ import { decodeMessageProperties, encodeMessageProperties } from '#contract/reco
 import { shortestAgeIn } from '#contract/topic/backlog-age'
 import type { MessagingEngine } from '#engine'
 import type { TenantMeta } from '#meta'
-import { decompress } from '#protocol'
+import { decompress, readKafkaClusterId } from '#protocol'
 import type { Searches } from '#search'
 
 interface NodeServices {
@@ -66,6 +66,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
       return log === undefined ? Number.POSITIVE_INFINITY : shortestAgeIn(router.topics, log, filters, () => broker.partitionedTopics())
     },
     schemas: broker.catalog,
+    kafkaClusterId: () => readKafkaClusterId(meta.tables),
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   }
   const connectors = new Connectors(ports, config, host)

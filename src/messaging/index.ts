@@ -17,6 +17,7 @@ export { type DeliveryGrant, mergeSubscriptions, type Subscriber, type Target } 
 export { DirtyLogs } from './directory/dirty-logs.ts'
 export { durableLogsOf, type LogSet } from './directory/durable-logs.ts'
 export {
+  CLUSTER_PROPERTY,
   extendIdHistory,
   ID_HISTORY_KEY,
   ID_PREFIX_KEY,
@@ -26,6 +27,7 @@ export {
   loadIdentity,
   loadIdHistory,
   loadIdPrefix,
+  loadPublicId,
   loadRebuildCount,
   nextRebuildCount,
   REBUILD_COUNT_KEY,

@@ -2,6 +2,7 @@
 export { DefinitionsLoader } from './amqp/admin/definitions/startup/loader.ts'
 export { readDefinitionsFile } from './amqp/admin/definitions/startup/read-file.ts'
 export { amqpProtocol } from './amqp/compose.ts'
+export { readKafkaClusterId } from './kafka/cluster/cluster-id.ts'
 export { kafkaProtocol } from './kafka/compose.ts'
 export { markRestoredOffsets } from './kafka/group/store/group-store.ts'
 export { decompress } from './kafka/record/compression/decompress.ts'

@@ -40,11 +40,13 @@ const CONNECTOR = z
     lost: z
       .number()
       .int()
-      .describe('Messages that retention removed before they could be forwarded, or that were given up with their filter.'),
+      .describe(
+        'Messages that retention removed before they could be forwarded, that were given up with their filter, or that a source could not store.',
+      ),
     inputs: z
       .object({
         forwarded: z.number().int().describe('All outputs were written.'),
-        filtered: z.number().int().describe('`where` or `each` left no output.'),
+        filtered: z.number().int().describe('`where` or `each` left no output, or the message had expired or would have looped.'),
         deadLettered: z.number().int().describe('The input or one of its outputs became a dead letter.'),
       })
       .optional()

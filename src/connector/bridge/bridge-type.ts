@@ -2,7 +2,7 @@
 // The `mqtt-bridge` connector type: its settings, and how a message is translated in each direction.
 import { isBridgeable } from '#base/bridge-topic'
 import { isValidTopic, matches } from '#base/topic-filter'
-import { byName } from '../sink/headers.ts'
+import { publishProperties } from '../sink/mqtt-properties.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord, SinkType } from '../sink/sink.ts'
 import { ReceivedMessage } from '../source/received-message.ts'
@@ -26,15 +26,7 @@ export function outgoingOf({ topics, retain }: BridgeSettings, message: LocalMes
     throw new RecordError('no outgoing topic line matches the topic')
   const topic = topics.outgoing.rename(message.topic)
   if (!isValidTopic(topic, LEVELS_MAX)) throw new RecordError(`'${topic}' is not a valid topic name`)
-  const { contentType, responseTopic, correlationData, isText, userProperties = [] } = message.properties
-  const properties = {
-    ...(contentType !== undefined && { contentType }),
-    ...(responseTopic !== undefined && { responseTopic }),
-    ...(correlationData !== undefined && { correlationData }),
-    ...(isText !== undefined && { payloadFormatIndicator: isText }),
-    ...(userProperties.length > 0 && { userProperties: byName(userProperties) }),
-    ...(expiryMs !== 0 && { messageExpiryInterval: Math.ceil((expiryMs - nowMs) / 1000) }),
-  }
+  const properties = publishProperties(message.properties, expiryMs === 0 ? undefined : expiryMs - nowMs)
   const qos = topics.outgoing.qosOf(message.topic, message.qos)
   return { id, packet: { topic, payload, qos, retain: retain && message.retain, properties } }
 }

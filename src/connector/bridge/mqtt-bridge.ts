@@ -4,7 +4,7 @@ import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { lifetimeBase } from '#base/port/clock'
 import type { Hashing } from '#base/port/hashing'
-import { encodeEach, RecordError } from '../sink/record-error.ts'
+import { encodeEach, RecordError, SKIP } from '../sink/record-error.ts'
 import type { Sink, SinkRecord, WriteOutcome } from '../sink/sink.ts'
 import { type ConnectOptions, clientIdOf } from '../source/mqtt/remote-connection.ts'
 import { ReceivedMessage } from '../source/received-message.ts'
@@ -206,8 +206,11 @@ export class MqttBridge implements Source {
     const link = this.#ready
     if (link?.connection.isOpen !== true) return { kind: 'retry', reason: this.#lastEnd }
     const { clock } = this.#services
-    const { encoded, refused } = encodeEach(records, (record) => outgoingOf(this.#settings, record, lifetimeBase(clock, record.expiryMs)))
-    const messages = encoded.flatMap(({ index, value }) => (value === undefined ? [] : { index, ...value }))
+    const { encoded, refused } = encodeEach(
+      records,
+      (record) => outgoingOf(this.#settings, record, lifetimeBase(clock, record.expiryMs)) ?? SKIP,
+    )
+    const messages = encoded.map(({ index, value }) => ({ index, ...value }))
     const refusals = await link.publish(messages)
     // An MQTT 3 broker can reject a message only by disconnecting.
     if (refusals === undefined) return { kind: 'suspect', reason: 'the connection ended before the remote broker acknowledged the message' }

@@ -3,6 +3,7 @@
 import { type BridgeTopic, parseBridgeTopic } from '#base/bridge-topic'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import { matches } from '#base/topic-filter'
+import { replacePrefix } from '../sink/topic-name.ts'
 
 export const LEVELS_MAX = 256
 
@@ -35,7 +36,8 @@ class Direction {
   rename(topic: string): string {
     const route = this.#renaming.find(({ filter }) => matches(filter, topic))
     if (route === undefined) return topic
-    return route.to + (topic.startsWith(route.from) ? topic.slice(route.from.length) : topic)
+    // Without a prefix on the other side, the parent topic has no other name.
+    return replacePrefix(topic, route.from, route.to) || topic
   }
 
   /** Whether a message could cross for ever if both ends were one broker. A line that shortens topics cannot do that alone. */

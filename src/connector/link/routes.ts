@@ -4,7 +4,7 @@ import * as z from 'zod'
 import { filterLevels, overlaps } from '#base/filter-relation'
 import { countLevels, isValidFilter, isValidTopic, matches } from '#base/topic-filter'
 import { RecordError } from '../sink/record-error.ts'
-import { LEVELS_MAX } from '../sink/topic-name.ts'
+import { LEVELS_MAX, replacePrefix } from '../sink/topic-name.ts'
 
 export const ROUTES_MAX = 32
 const TEXT_LENGTH_MAX = 256
@@ -54,7 +54,7 @@ export function renamed(routes: readonly Route[], topic: string): string {
   const route = routes.find(({ filter }) => matches(filter, topic))
   if (route === undefined) throw new RecordError('no route matches the topic')
   const { prefix = '', strip_prefix = '' } = route
-  const name = prefix + topic.slice(strip_prefix.length)
+  const name = replacePrefix(topic, strip_prefix, prefix)
   if (!isLinkable(name)) throw new RecordError(`'${name}' is not a topic that a link may publish to`)
   return name
 }

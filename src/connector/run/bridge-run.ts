@@ -85,6 +85,7 @@ export class BridgeRun implements Run, BridgeHost {
       written: incoming.written + outgoing.written,
       deadLetters: incoming.deadLetters + outgoing.deadLetters,
       lost: incoming.lost + outgoing.lost,
+      lostAtMs: incoming.lostAtMs,
       buffered: incoming.buffered + outgoing.buffered,
     }
   }

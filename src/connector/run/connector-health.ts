@@ -21,10 +21,12 @@ export function configurationProblems(name: string, supervisor: Watched): readon
 }
 
 /** Health warnings need no login, so these omit the target's error, which may quote a payload. */
-export function deliveryProblems(name: string, supervisor: Watched): readonly string[] {
-  const { trouble, deadLettersInARow = 0 } = supervisor.stats() ?? {}
+export function deliveryProblems(name: string, supervisor: Watched, nowMs: number): readonly string[] {
+  const { trouble, deadLettersInARow = 0, lostAtMs } = supervisor.stats() ?? {}
   if (trouble === 'retrying' && supervisor.link?.isConnected !== false)
     return [`connector '${name}' keeps failing: robustmq ctl connectors list shows why`]
+  if (lostAtMs !== undefined && nowMs - lostAtMs <= LOSS_ALARM_MS)
+    return [`connector '${name}' has lost messages that it could not store: robustmq ctl connectors show '${name}' shows why`]
   if (deadLettersInARow < DEAD_LETTERS_IN_A_ROW_MAX) return []
   return [
     `connector '${name}' dead-lettered its last ${deadLettersInARow} messages: robustmq ctl connectors dead-letters '${name}' shows why`,

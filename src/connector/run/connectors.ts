@@ -97,6 +97,7 @@ export interface ConnectorHost {
   readonly schemas: RunServices['schemas']
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
+  readonly kafkaClusterId: SourceServices['kafkaClusterId']
   /** Undefined on a node that runs without AMQP. */
   readonly amqp: AmqpGateway | undefined
 }
@@ -176,7 +177,7 @@ export class Connectors implements Component {
       whereErrors: metrics.counter('robustmq_connector_where_errors_total', 'Failed evaluations of the conditions of connectors.'),
       lost: metrics.counter(
         'robustmq_connector_lost_total',
-        'Messages that retention removed before connectors could forward them, or that were given up with a filter.',
+        'Messages that retention removed before connectors could forward them, that were given up with a filter, or that a source could not store.',
       ),
     }
     metrics.gauge('robustmq_connectors', 'Connectors that run on this node.', () => this.#runningCount)
@@ -483,6 +484,7 @@ export class Connectors implements Component {
         isBirthCovered: this.births.covers,
         decompress: this.#host.decompress,
         connectionsOf: this.#host.connectionsOf,
+        kafkaClusterId: this.#host.kafkaClusterId,
         amqp: this.#host.amqp,
         messageBytesMax: this.#messageBytesMax,
         bufferBytes: () => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / Math.max(1, this.#runningCount)),

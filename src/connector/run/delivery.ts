@@ -284,7 +284,9 @@ export class Delivery {
   async #settle(records: readonly StoredRecord[], refused: readonly Refusal[] = []): Promise<void> {
     for (const refusal of refused) {
       const record = records[refusal.index]
-      if (record !== undefined && !(await this.#deadLetter(record, refusal))) return
+      if (record === undefined) continue
+      if (refusal.isSkipped === true) record.isSkipped = true
+      else if (!(await this.#deadLetter(record, refusal))) return
     }
     this.#deps.finished(records)
   }

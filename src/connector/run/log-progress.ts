@@ -42,10 +42,11 @@ export class LogProgress implements Origin {
   }
 
   #advance(): void {
-    const { position, isRefused, filteredAfter } = this.#open[this.#head++] as StoredRecord
+    const { position, isRefused, isSkipped, filteredAfter } = this.#open[this.#head++] as StoredRecord
     this.#hasRefusedOutput ||= isRefused
     if (this.#open[this.#head]?.position === position) return
     if (this.#hasRefusedOutput) this.inputs.deadLettered++
+    else if (isSkipped) this.inputs.filtered++
     else this.inputs.forwarded++
     this.inputs.filtered += filteredAfter
     this.#hasRefusedOutput = false

@@ -17,6 +17,8 @@ export interface RunStats {
   /** Since the last record that was written. Absent for sources. */
   readonly deadLettersInARow?: number
   readonly lost: number
+  /** When a source last acknowledged a message that it could not store. */
+  readonly lostAtMs?: number | undefined
   /** Read and not written yet. */
   readonly buffered: number
   /** Still to be read; messages of other topics in the same logs are counted with them. */

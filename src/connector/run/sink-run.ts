@@ -116,6 +116,7 @@ export interface RunServices {
   readonly quota: DeadLetterDeps['quota']
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
+  readonly kafkaClusterId: SourceServices['kafkaClusterId']
   readonly amqp: AmqpGateway | undefined
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
@@ -156,6 +157,7 @@ export class SinkRun implements Run, ReaderOwner {
     const sink = openAdaptive(definition.sink, definition.settings, {
       name,
       cluster: frame.identity,
+      kafkaClusterId: services.kafkaClusterId,
       clock,
       hashing: ports.hashing,
       logger,
@@ -413,7 +415,7 @@ export class SinkRun implements Run, ReaderOwner {
     let written = 0
     for (const record of records) {
       record.origin.finish(record)
-      if (!record.isRefused) written++
+      if (!record.isRefused && !record.isSkipped) written++
       this.#deadLettersInARow = record.isRefused ? this.#deadLettersInARow + 1 : 0
       this.#bufferedBytes -= record.sizeBytes
     }

@@ -2,12 +2,13 @@
 // A source connector running on this node: keeps the source connected and publishes the messages it receives.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { Ingest } from '#contract/http/ingest'
 import type { PublishOwner } from '#messaging'
 import type { SourceDefinition } from '../definition/definition.ts'
-import type { ReceivedMessage } from '../source/received-message.ts'
+import { oversizeReason, type ReceivedMessage } from '../source/received-message.ts'
 import type { DrainServices, Ingress, Receiver, Source, SourceEnd } from '../source/source.ts'
 import { ConnectorStatus } from './connector-status.ts'
 import { DeadLetters } from './dead-letters.ts'
@@ -17,6 +18,8 @@ import type { RunServices, SourceScope } from './sink-run.ts'
 
 /** Append rejections that a retry may overcome. */
 const TRANSIENT_REASONS: readonly string[] = ['busy', 'stopping', 'removed']
+
+const LOSS_LOG_MS = 10_000
 
 /** The producer identity by which the logs deduplicate a source's messages. */
 export interface SourceIdentity {
@@ -35,14 +38,16 @@ export class SourceRun implements Run {
   readonly #status: ConnectorStatus
   readonly #deadLetters: DeadLetters
   readonly #waits: RetryWaits
+  readonly #losses: RateLimitedLog
   #working: Promise<void> | undefined
-  /** The current attempt has had a healthy connection. */
   /** The topic whose unusable schema has refused a message. Later messages wait too, or each redelivery would store them again. */
   #blockedTopic: string | undefined
+  /** The current attempt has had a healthy connection. */
   #hasWorked = false
   #written = 0
   #filtered = 0
   #lost = 0
+  #lostAtMs: number | undefined
   #waiting = 0
   #backlog: number | undefined
 
@@ -56,9 +61,11 @@ export class SourceRun implements Run {
     this.#status = new ConnectorStatus(name, clock, logger, 'starting', definition.redact)
     this.#deadLetters = new DeadLetters(services, name, this.#status)
     this.#waits = new RetryWaits(clock, random.stream('connectors'))
+    this.#losses = new RateLimitedLog({ clock, logger }, 'error', 'a source has lost a message that cannot be stored', LOSS_LOG_MS)
     this.#source = source.open(settings, filters, {
       name,
       cluster: frame.identity,
+      kafkaClusterId: services.kafkaClusterId,
       filtersBefore: identity.filtersBefore,
       clock,
       hashing: ports.hashing,
@@ -97,7 +104,18 @@ export class SourceRun implements Run {
     const { trouble, lastError } = this.#status
     const { count: deadLetters } = this.#deadLetters
     const [written, lost, buffered] = [this.#written, this.#lost, this.#backlog ?? this.#waiting]
-    return { trouble, lastError, written, deadLetters, lost, buffered, unread: 0, oldestMs: undefined, isAtRisk: false }
+    return {
+      trouble,
+      lastError,
+      written,
+      deadLetters,
+      lost,
+      lostAtMs: this.#lostAtMs,
+      buffered,
+      unread: 0,
+      oldestMs: undefined,
+      isAtRisk: false,
+    }
   }
 
   accounts() {
@@ -180,6 +198,8 @@ export class SourceRun implements Run {
         const log = this.#take(message, sequence, receiver, owner, tag)
         if (sequence >= 0 && log !== undefined) logs.set(sequence, log)
       },
+      skip: () => void this.#filtered++,
+      lose: (reason) => this.#lose(reason),
       throttled: () => (this.#scope.gate() === 'rate' ? this.#scope.resumed() : undefined),
       quotaRefusal: () => (['rate', 'quota'].includes(this.#scope.gate()) ? this.#scope.refusal() : undefined),
       sequences: async () => new Set((await store.unreleased(publisher)).map(({ sequence }) => sequence)),
@@ -229,7 +249,7 @@ export class SourceRun implements Run {
       if (compute !== undefined) message.fields = compute(message)
       const { topic, payload, qos, retain, properties } = source.publishedAs(settings, message, frame.identity)
       if (payload.length > messageBytesMax)
-        throw new PlatformError(ERROR_CODES.tooLarge, `a message of ${payload.length} bytes is too large`)
+        throw new PlatformError(ERROR_CODES.tooLarge, `a message of ${payload.length} bytes exceeds mqtt.max_packet_size`)
       // The sender of any other source cannot be told, so the message becomes a dead letter.
       const sizeProblem = this.ingest === undefined ? this.#scope.checkSize(payload.length, topic) : undefined
       if (sizeProblem !== undefined) throw new PlatformError(ERROR_CODES.invalid, sizeProblem)
@@ -270,12 +290,20 @@ export class SourceRun implements Run {
   }
 
   /** Resolves with false when the message must be redelivered. */
-  async #refuse(message: ReceivedMessage, { code, message: reason }: PlatformError): Promise<boolean> {
-    if (code !== ERROR_CODES.tooLarge) return await this.#deadLetter(message, reason)
-    this.#status.refused(reason)
-    this.#lost++
-    this.#services.counters.lost.add(1)
+  async #refuse(message: ReceivedMessage, error: PlatformError): Promise<boolean> {
+    const { topic, payload } = message
+    if (payload.length <= this.#services.messageBytesMax) return await this.#deadLetter(message, error.message)
+    this.#lose(oversizeReason(topic, payload.length))
     return true
+  }
+
+  #lose(reason: string): void {
+    const { name, redact } = this.#definition
+    this.#lost++
+    this.#lostAtMs = this.#services.ports.clock.realtime()
+    this.#services.counters.lost.add(1)
+    this.#status.refused(reason)
+    this.#losses.log({ connector: name, reason: redact(reason) })
   }
 
   #deadLetter(message: ReceivedMessage, reason: string): Promise<boolean> {
@@ -285,7 +313,7 @@ export class SourceRun implements Run {
 
   /** Whether to acknowledge the message: it is stored, or permanently rejected. */
   #isSafe(outcome: AppendOutcome): boolean {
-    const { written, lost } = this.#services.counters
+    const { written } = this.#services.counters
     if (outcome.kind === 'appended') {
       this.#written++
       written.add(1)
@@ -293,9 +321,7 @@ export class SourceRun implements Run {
     }
     const refusal = refusalOf(outcome)
     if (refusal === undefined) return false
-    this.#status.refused(refusal.message)
-    this.#lost++
-    lost.add(1)
+    this.#lose(refusal.message)
     return true
   }
 }

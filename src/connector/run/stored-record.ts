@@ -73,6 +73,8 @@ export class StoredRecord implements SinkRecord {
   isDone = false
   /** Dead-lettered. */
   isRefused = false
+  /** Finished without being sent. */
+  isSkipped = false
   /** The inputs without an output between this record and the next buffered one of its log. */
   filteredAfter = 0
   readonly #frame: RecordContext

@@ -2,6 +2,7 @@
 // Records that a sink cannot encode exactly. They become dead letters without being sent.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { type Clock, lifetimeBase } from '#base/port/clock'
 import { parseValue, trimJson } from '#base/value/json'
 import { DEPTH_MAX, JsonScan } from '#base/value/json-scan'
 import { isMisreadNumber } from '#base/value/number'
@@ -34,6 +35,19 @@ export function requireWithinLimits({ json, payload, payloadType }: SinkRecord):
     throw new RecordError(`the payload cannot be read as JSON: ${exceeded}`)
 }
 
+/** Makes `encodeEach` skip a record. */
+export const SKIP = Symbol('skip')
+
+/** The time that a record has left: undefined if it does not expire, and SKIP once it has. */
+export function lifetimeOf(
+  { expiryMs = 0 }: Pick<SinkRecord, 'expiryMs'>,
+  clock: Pick<Clock, 'realtime' | 'expiry'>,
+): number | undefined | typeof SKIP {
+  if (expiryMs === 0) return undefined
+  const leftMs = expiryMs - lifetimeBase(clock, expiryMs)
+  return leftMs > 0 ? leftMs : SKIP
+}
+
 export interface Encoded<T> {
   /** The record's index in its batch. */
   readonly index: number
@@ -44,13 +58,15 @@ export interface Encoded<T> {
 /** Turns the RecordErrors of `encode` into refusals. */
 export function encodeEach<T>(
   records: readonly SinkRecord[],
-  encode: (record: SinkRecord) => T,
+  encode: (record: SinkRecord) => T | typeof SKIP,
 ): { encoded: Encoded<T>[]; refused: Refusal[] } {
   const encoded: Encoded<T>[] = []
   const refused: Refusal[] = []
   for (const [index, record] of records.entries()) {
     try {
-      encoded.push({ index, record, value: encode(record) })
+      const value = encode(record)
+      if (value === SKIP) refused.push({ index, reason: 'skipped', isUnsent: true, isSkipped: true })
+      else encoded.push({ index, record, value })
     } catch (error) {
       if (!(error instanceof RecordError)) throw error
       refused.push({ index, reason: error.message, isUnsent: true })

@@ -77,6 +77,8 @@ export interface Refusal {
   readonly reason: string
   /** The sink could not encode the record, so the target never saw it. */
   readonly isUnsent?: true
+  /** The record is not meant for the target, because it has expired or would loop. It counts as filtered, and is no dead letter. */
+  readonly isSkipped?: true
 }
 
 /** The prefix of a batch that is durably written, except for the records in `refused`. */
@@ -154,6 +156,8 @@ export interface SinkServices {
   readonly name: string
   /** The cluster's unique record id prefix. */
   readonly cluster: string
+  /** Undefined if the cluster has never served Kafka, and for a tenant, which shares the id with others. */
+  readonly kafkaClusterId: () => Promise<string | undefined>
   readonly clock: Clock
   readonly hashing: Hashing
   readonly logger: Logger

@@ -11,6 +11,10 @@ export const LEVELS_MAX = 256
 
 export const STRIP_PREFIX = z.string().optional().describe('Removed from the start of ${topic} in `topic`, such as "site-7/".')
 
+/** Renames a topic that matches a filter which begins with `from`. The filter 'a/#' also matches 'a', which becomes the parent of `to`. */
+export const replacePrefix = (topic: string, from: string, to: string): string =>
+  topic.startsWith(from) ? to + topic.slice(from.length) : to.replace(/\/$/, '')
+
 /** Throws a RecordError when the result is not a valid topic. */
 export function topicFor(template: Template, record: SinkRecord, stripPrefix?: string): string {
   const isStripped = stripPrefix !== undefined && record.topic.startsWith(stripPrefix)

@@ -9,6 +9,11 @@ import type { SinkRecord } from '../sink/sink.ts'
 const NOTHING: Readonly<Record<string, unknown>> = Object.freeze({})
 const UNPARSED = Symbol('unparsed')
 
+const TOPIC_LENGTH_SHOWN = 200
+
+export const oversizeReason = (topic: string, bytes: number): string =>
+  `a message of ${bytes} bytes on '${topic.slice(0, TOPIC_LENGTH_SHOWN)}' exceeds mqtt.max_packet_size`
+
 export class ReceivedMessage implements SinkRecord {
   /** Ids are assigned by storage. */
   readonly id = ''

@@ -14,7 +14,7 @@ import type { SourceClients } from '#base/port/source-client'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { NewMessage } from '#contract/client/message-client'
 import type { Ingest } from '#contract/http/ingest'
-import type { SinkRecord } from '../sink/sink.ts'
+import type { SinkRecord, SinkServices } from '../sink/sink.ts'
 import type { ReceivedMessage } from './received-message.ts'
 
 /** Receives the storage outcome of each message of a connection. */
@@ -32,6 +32,10 @@ export interface Ingress {
    * it is released.
    */
   take(message: ReceivedMessage, sequence: number, tag: number): void
+  /** Counts a message that would loop as filtered. */
+  skip(): void
+  /** Counts a message that cannot even become a dead letter, and raises the alarm. */
+  lose(reason: string): void
   /** Set while the tenant's rates are exceeded, which `take` ignores. Resolves when the source may take more. */
   throttled(): Promise<void> | undefined
   /** The tenant's quota that refuses a new request, if any. */
@@ -86,6 +90,7 @@ export interface SourceServices {
   readonly name: string
   /** The unique id of this cluster. */
   readonly cluster: string
+  readonly kafkaClusterId: SinkServices['kafkaClusterId']
   /** The previous run's filters, whose subscriptions may still exist. */
   readonly filtersBefore: readonly string[]
   readonly clock: Clock

@@ -46,6 +46,13 @@ export async function loadIdPrefix(kv: KvClient, random: Random): Promise<string
   return found === undefined ? await loadIdPrefix(kv, random) : found.value.toString()
 }
 
+/** The user property in which a connector's CONNECT gives its cluster's identity, and the CONNACK answers with the server's. */
+export const CLUSTER_PROPERTY = 'robustmq-cluster'
+
+/** The id by which other systems know this cluster. */
+export const loadPublicId = async (kv: KvClient, random: Random): Promise<string> =>
+  (await loadIdentity(kv)) ?? (await kv.get(ID_PREFIX_KEY)).item?.value.toString() ?? (await loadIdPrefix(kv, random))
+
 /** Undefined for a record that this cluster stored. */
 export function inheritedPrefix(history: IdHistory, log: LogId, position: Position): string | undefined {
   for (const { prefix, ends } of history) if (position < (ends[log] ?? 0)) return prefix

@@ -17,7 +17,7 @@ import {
   topicRescue,
 } from '#broker'
 import { EXPIRY_NEVER } from '#contract/record/session'
-import { Draft, SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
+import { Draft, loadPublicId, SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
 import { MQTT_ACCESS } from './access-checker.ts'
 import { LargePayloads, OutgoingPublish, PACKET_SIZE_MAX, PropertyCursor, prepareReplies, READER_LIMITS } from './codec/index.ts'
 import { Connection } from './connection/connection.ts'
@@ -138,6 +138,7 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     handOvers: services.handOvers,
     quota: shared.quota,
     compatibility: meta.compatibility,
+    clusterId: () => loadPublicId(meta.kv, ports.random.stream('connector ids')),
     meta,
     clock,
     logger,

@@ -46,6 +46,8 @@ export interface MqttContext
   /** Undefined in a tenant other than `default`. */
   readonly handOvers: HandOvers | undefined
   readonly meta: MetaClient
+  /** The id by which other clusters' connectors know this one. */
+  readonly clusterId: () => Promise<string>
   readonly compatibility: Compatibility
   readonly clock: Clock
   readonly logger: Logger

@@ -138,12 +138,17 @@ async function run(context: TestScope, adapt: (one: Bridge) => Bridge, start: (c
   return { deliveries: () => deliveriesTo(peers), flush }
 }
 
+/** Mosquitto leaves the prefix on the topic that `prefix/#` matches above it, whereas we rename that topic too. */
+const isParentOfPrefix = (pair: readonly Bridge[], payload: string): boolean =>
+  / s\d+(\/l)? \d$/.test(payload) && pair.some(({ lines }) => lines.some(({ pattern, prefixes }) => pattern === '#' && prefixes !== null))
+
 function deliveriesTo(peers: readonly Awaited<ReturnType<typeof connect>>[]): Deliveries {
   const found: Deliveries = new Map()
   for (const [side, { packets }] of peers.entries())
     for (const { topic, payload, qos, retain, properties: { userProperties, contentType, messageExpiryInterval } = {} } of packets) {
       const pair = /^(sync|\$SYS)/.test(topic) ? undefined : scenarios[Number.parseInt(String(payload), 10)]
       if (pair === undefined) continue
+      if (isParentOfPrefix(pair, String(payload))) continue
       // Without the bridge bit, a remote broker clears the retain flag.
       const flag = pair.some(hasEchoes) && !String(payload).includes('before') ? '-' : retain
       const key = `${BROKERS[side]} ${topic} ${flag} ${userProperties?.['k']},${contentType},${messageExpiryInterval !== undefined} ${payload}`

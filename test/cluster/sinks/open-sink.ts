@@ -25,6 +25,7 @@ export async function openSink(
   const services = {
     name: 'test',
     cluster: 'c1',
+    kafkaClusterId: async () => undefined,
     sql: new NodeSources().sqlWriter,
     clock: new NodeClock(),
     backends: new NodeBackends(),

@@ -74,7 +74,7 @@ function requestOf({ method, url, headers, body, escape_formulas: isEscaped }: S
     method,
     url: fillTemplate(url, record, urlComponent),
     headers: { 'content-type': contentType, ...filled },
-    body: (isEscaped ?? (body !== undefined && CSV_TYPE.test(contentType))) ? escapeFormulas(content) : content,
+    body: (isEscaped ?? (body !== undefined && CSV_TYPE.test(filled['content-type'] ?? ''))) ? escapeFormulas(content) : content,
   }
 }
 

@@ -2,9 +2,10 @@
 // Fills the body template of a request. The content type decides how values are encoded, so that none can change the structure of the body.
 import { parseValue, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
+import { RecordError } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
-import { fillTemplate, isWholePayload, quotedPlaces, type Template, textOf } from '../template.ts'
+import { fillTemplate, isWholePayload, placeholderName, quotedPlaces, type Template, textOf } from '../template.ts'
 
 interface Body {
   readonly contentType: string
@@ -20,9 +21,18 @@ export const JSON_TYPE = 'application/json'
 const asJson: Encode = (value, isQuoted) =>
   isQuoted ? JSON.stringify(textOf(value)).slice(1, -1) : stringifyValue(Buffer.isBuffer(value) ? textOf(value) : (value ?? null))
 
+const CSV_SIGN = /[",;\r\n]/
+
 const asCsv: Encode = (value, isQuoted) => {
   const text = utf8Text(value).replaceAll('"', '""')
-  return isQuoted || !/[",;\r\n]/.test(text) ? text : `"${text}"`
+  return isQuoted || !CSV_SIGN.test(text) ? text : `"${text}"`
+}
+
+/** Quotes protect a value only if they open and close its cell. */
+function isWholeCell({ texts }: Template, at: number): boolean {
+  const before = (at === 0 ? '\n' : '') + texts[at]
+  const after = texts[at + 1] + (at === texts.length - 2 ? '\n' : '')
+  return /[,;\t|\r\n]$/.test(before) && /^[,;\t|\r\n]/.test(after)
 }
 
 /** Every other content type gets JSON. */
@@ -43,7 +53,10 @@ export function requestBody(template: Template, record: SinkRecord, contentType:
   const quoted = quotedPlaces(template)
   let at = 0
   const content = fillTemplate(template, record, (value, placeholder) => {
-    const isQuoted = quoted[at++] === true
+    const isQuoted = quoted[at] === true
+    if (encode === asCsv && !isQuoted && !isWholeCell(template, at) && CSV_SIGN.test(utf8Text(value)))
+      throw new RecordError(`${placeholderName(placeholder)} needs quotes, and is only a part of its cell: put the cell in double quotes`)
+    at++
     const isDocument = encode === asJson && !isQuoted && isWholePayload(placeholder) && message.json !== undefined
     return isDocument ? trimJson(message.payload.toString()).replaceAll(/[\r\n]+/g, ' ') : encode(value, isQuoted)
   })
@@ -62,7 +75,12 @@ export function bodyDefects(template: Template, contentType = JSON_TYPE): string
 
 const looksLikeJson = ({ texts }: Template): boolean => /^\s*(\{|\[\s*["{[])/.test(texts[0] as string)
 
+/** MQTT allows any text as a content type, but HTTP does not. */
+const MEDIA_TYPE = /^[\w.+-]+\/[\w.+-]+( *;[\x20-\x7e]*)?$/
+
 function payloadType(record: SinkRecord): string {
+  const { contentType = '' } = record.properties
+  if (MEDIA_TYPE.test(contentType)) return contentType
   if (record.json !== undefined) return JSON_TYPE
   return typeof payloadOf(record) === 'string' ? 'text/plain; charset=utf-8' : 'application/octet-stream'
 }

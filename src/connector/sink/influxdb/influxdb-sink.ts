@@ -22,7 +22,7 @@ const SCHEMA = z.strictObject({
     .meta({ examples: ['http://host:8086/api/v2/write?org=o&bucket=b'] }),
   token: z.string().optional().describe('InfluxDB API token, as "${env:CONNECTOR_INFLUX}".'),
   measurement: TEMPLATE.describe('Name of the measurement, as "plant" or "${topic.0}".').meta({ examples: ['plant'] }),
-  tags: NAMED.default({}).describe('Tags of the point: { room = "${topic.1}" }.'),
+  tags: NAMED.optional().describe('Tags of the point: { room = "${topic.1}" }. By default, the topic is the tag `topic`.'),
   fields: NAMED.refine((fields) => Object.keys(fields).length > 0, 'expected at least one field')
     .describe('Fields of the point: { temp = "${payload.temp}" }. Numbers are floats; "${payload.count}i" is a 64-bit integer.')
     .meta({ examples: [{ temp: '${payload.temp}' }] }),

@@ -7,21 +7,26 @@ import { epochNanoseconds, type TimeUnit } from '../device-time.ts'
 import { RecordError } from '../record-error.ts'
 import { fitsFloat, integerIn, isNumeric, numberIn, payloadNumberOf, utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
-import { fillTemplate, type Placeholder, placeholderName, type Template, textOf, valueAt } from '../template.ts'
+import { fillTemplate, type Placeholder, placeholderName, TEMPLATE, type Template, textOf, valueAt } from '../template.ts'
 import { excerptOf } from '../web-sink.ts'
 
 export interface PointTemplate {
   readonly measurement: Template
-  readonly tags: Readonly<Record<string, Template>>
+  readonly tags?: Readonly<Record<string, Template>> | undefined
   readonly fields: Readonly<Record<string, Template>>
   readonly time?: Template | undefined
   readonly time_unit?: TimeUnit | undefined
 }
 
+const TOPIC = TEMPLATE.parse('${topic}')
+
+/** Without a tag, devices that report at the same time would overwrite each other. A tag cannot share its name with a field. */
+const defaultTags = (fields: PointTemplate['fields']): PointTemplate['fields'] => ({ ['topic' in fields ? 'mqtt_topic' : 'topic']: TOPIC })
+
 /** Throws a RecordError when the record has none of the fields, or a value that a line cannot hold. */
 export function lineOf({ measurement, tags, fields, time, time_unit }: PointTemplate, record: SinkRecord): string {
   const name = fillTemplate(measurement, record, utf8Text)
-  const tagSet = Object.entries(tags).flatMap(([tag, template]) => {
+  const tagSet = Object.entries(tags ?? defaultTags(fields)).flatMap(([tag, template]) => {
     const value = fillTemplate(template, record, utf8Text)
     return value === '' ? [] : [`,${escapeName(tag)}=${escapeName(value)}`]
   })
@@ -35,7 +40,7 @@ export function lineOf({ measurement, tags, fields, time, time_unit }: PointTemp
   return `${escapeName(name, /[, ]/g)}${tagSet.join('')} ${fieldSet.join(',')} ${timestamp}`
 }
 
-export function pointDefects({ measurement, tags, fields, time, time_unit }: PointTemplate): string[] {
+export function pointDefects({ measurement, tags = {}, fields, time, time_unit }: PointTemplate): string[] {
   const defects = Object.entries({ tags, fields }).flatMap(([key, named]) =>
     Object.keys(named)
       .filter((name) => name === 'time' || UNESCAPABLE.test(name))
@@ -50,14 +55,16 @@ export function pointDefects({ measurement, tags, fields, time, time_unit }: Poi
 const NANOSECONDS_PER_MS = 1_000_000
 /** Separates records that have the same position in different logs. */
 const LOG_STEP = 61_803
+/** Separates the elements of `each`. */
+const ELEMENT_STEP = 7_919
 
 /**
  * The server keeps one point per series and timestamp, and many messages are stored in one millisecond. The fraction of the millisecond is derived from the record's
  * id, so that each record has its own timestamp, and the same one when it is redelivered.
  */
 function storedTime({ id, timeMs }: SinkRecord): string {
-  const [log, position] = id.split('-').slice(-2).map(Number) as [number, number]
-  return `${timeMs}${String((log * LOG_STEP + position) % NANOSECONDS_PER_MS).padStart(6, '0')}`
+  const [log = 0, position = 0, element = 0] = id.split('-').slice(-2).join('.').split('.').map(Number)
+  return `${timeMs}${String((log * LOG_STEP + position + element * ELEMENT_STEP) % NANOSECONDS_PER_MS).padStart(6, '0')}`
 }
 
 function deviceTime(text: string, unit: TimeUnit | undefined): bigint {
@@ -102,15 +109,23 @@ function inferred(value: unknown, placeholder: Placeholder): string {
 const misfit = (placeholder: Placeholder, value: unknown, why: string): RecordError =>
   new RecordError(`${placeholderName(placeholder)}: '${excerptOf(textOf(value))}' ${why}`)
 
-const quoted = (value: unknown): string => `"${utf8Text(value).replaceAll(/[\\"]/g, '\\$&')}"`
+/** The protocol has no escape for a line break, and most servers end the point there even within quotes. */
+function quoted(value: unknown): string {
+  const text = utf8Text(value)
+  if (text.includes('\n')) throw new RecordError(`a string field cannot contain a line break: ${excerptOf(text)}`)
+  return `"${text.replaceAll(/[\\"]/g, '\\$&')}"`
+}
 
-/** A line break ends the point, and a final backslash would escape the separator after it. */
-const UNESCAPABLE = /[\r\n]|\\$/
+/** A line break ends the point. Servers disagree on whether a backslash escapes another, so none may precede one, a separator or the end. */
+const UNESCAPABLE = /[\r\n]|\\([\\,= ]|$)/
 
 /** The server skips leading tabs and NULs, and takes '#' for a comment. */
 const isMeasurement = (name: string): boolean => /^[^#\t\0]/.test(name) && !UNESCAPABLE.test(name)
 
 function escapeName(text: string, separators = /[,= ]/g): string {
-  if (UNESCAPABLE.test(text)) throw new RecordError(`a name or tag cannot contain a line break or end with a backslash: ${excerptOf(text)}`)
+  if (UNESCAPABLE.test(text))
+    throw new RecordError(
+      `a name or tag cannot contain a line break, or a backslash at its end or before \\ , = or a space: ${excerptOf(text)}`,
+    )
   return text.replaceAll(separators, '\\$&')
 }

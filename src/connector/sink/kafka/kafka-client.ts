@@ -90,6 +90,17 @@ export async function openClient(settings: ClusterSettings, name: string, dialer
   return { library, kafka }
 }
 
+/** The remote cluster's id, if it has one. */
+export async function clusterIdOf({ kafka }: KafkaClient): Promise<string | undefined> {
+  const admin = kafka.admin()
+  try {
+    await admin.connect()
+    return (await admin.describeCluster()).clusterId || undefined
+  } finally {
+    await admin.disconnect()
+  }
+}
+
 const KEEP_ALIVE_MS = 60_000
 
 /** Also checks the brokers that the cluster advertises. */

@@ -29,6 +29,16 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, ex
   return [...extra.filter(([name]) => !RESERVED_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
 }
 
+/** As kafkajs takes them. Values of one name keep their order. */
+export function byName(headers: readonly Header[]): IHeaders {
+  const values = Object.create(null) as Record<string, Header[1][]>
+  for (const [name, value] of headers) {
+    values[name] ??= []
+    values[name].push(value)
+  }
+  return values
+}
+
 /** Omits headers that MQTT cannot represent. `metadata` is appended as user properties. */
 export function propertiesOf(headers: IHeaders, payload: Buffer, metadata: readonly (readonly [string, string])[]): MessageProperties {
   const userProperties: (readonly [string, string])[] = []

@@ -5,15 +5,14 @@ import type { Message, Producer } from 'kafkajs'
 import * as z from 'zod'
 import { BoundedMap } from '#base/collection/bounded-map'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
-import { byName } from '../headers.ts'
-import { type BridgeRoute, markLeaving, mayLeave } from '../loop-detection.ts'
-import { encodeEach, RecordError } from '../record-error.ts'
+import { type BridgeRoute, hasMarks, markLeaving, mayLeave } from '../loop-detection.ts'
+import { encodeEach, RecordError, SKIP } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
 import { payloadFor, requiredText } from '../template-bytes.ts'
-import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, classifyKafkaError, openClient } from './kafka-client.ts'
-import { HEADER, type Header, headersOf } from './kafka-headers.ts'
+import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, classifyKafkaError, clusterIdOf, openClient } from './kafka-client.ts'
+import { byName, type Header, headersOf } from './kafka-headers.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
 const SCHEMA = z.strictObject({
@@ -51,12 +50,13 @@ interface KafkaRecord {
 /** A record with its index in the batch. */
 type Numbered = KafkaRecord & { readonly index: number }
 
-const isOfKafkaSink = ({ properties }: SinkRecord): boolean => properties.userProperties?.some(([name]) => name === HEADER.id) === true
-
 class KafkaSink implements Sink {
   readonly #settings: Settings
   readonly #services: SinkServices
   #producer: Promise<Producer> | undefined
+  #alias: { readonly id: string | undefined } | undefined
+  /** The remote cluster's id, once a record has needed it. */
+  #peer: { readonly id: string | undefined } | undefined
   /** By topic: since when its requests have failed with UNKNOWN_TOPIC_OR_PARTITION. */
   readonly #unknownSinceMs = new BoundedMap<string, number>(UNKNOWN_TOPICS_MAX)
 
@@ -70,11 +70,19 @@ class KafkaSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const route = bridgeRouteOf(this.#settings, this.#services.cluster)
+    const { name, cluster, dialer, kafkaClusterId } = this.#services
+    this.#alias ??= { id: await kafkaClusterId() }
+    try {
+      if (this.#peer === undefined && records.some(({ properties }) => hasMarks(properties)))
+        this.#peer = { id: await clusterIdOf(await openClient(this.#settings, name, dialer)) }
+    } catch (error) {
+      return this.#classify(error, [])
+    }
+    const route = { ...bridgeRouteOf(this.#settings, cluster), alias: this.#alias.id, peer: this.#peer?.id }
     const { encoded, refused } = encodeEach(records, (record) =>
-      mayLeave(record.properties, route, isOfKafkaSink(record)) ? kafkaRecordOf(this.#settings, record, route) : undefined,
+      mayLeave(record.properties, route) ? kafkaRecordOf(this.#settings, record, route) : SKIP,
     )
-    const leaving = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
+    const leaving = encoded.map(({ index, value }) => ({ index, ...value }))
     for (const request of requestsOf(leaving)) {
       const outcome = await this.#send(request)
       const { index } = request[0] as Numbered
@@ -107,6 +115,7 @@ class KafkaSink implements Sink {
       // The next request begins with new connections and metadata. Another lane may have seen to that already.
       if (this.#producer === producer) {
         this.#producer = undefined
+        this.#peer = undefined
         void disconnect(producer)
       }
       return this.#classify(

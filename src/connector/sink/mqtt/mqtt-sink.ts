@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Publishes messages to a remote MQTT broker. A hop count prevents loops between bridged brokers.
+// Publishes messages to a remote MQTT broker. Marks in user properties prevent loops between bridged brokers.
 
 import type { IClientOptions, IClientPublishOptions, IConnackPacket, MqttClient } from 'mqtt'
 import * as z from 'zod'
@@ -10,9 +10,10 @@ import { mqttUrlOptions } from '#base/mqtt-url'
 import { loadOptional } from '#base/optional-package'
 import type { Dialer } from '#base/port/dialer'
 import { serverNameOptions } from '#base/server-name'
-import { byName } from '../headers.ts'
-import { type BridgeRoute, HOPS_SETTING, markLeaving, mayLeave } from '../loop-detection.ts'
-import { encodeEach } from '../record-error.ts'
+import { CLUSTER_PROPERTY } from '#messaging'
+import { type BridgeRoute, HOPS_SETTING, markLeaving, mayLeave, peerOf } from '../loop-detection.ts'
+import { publishProperties } from '../mqtt-properties.ts'
+import { encodeEach, lifetimeOf, SKIP } from '../record-error.ts'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, connectionOutcome, SERVER_NAME } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
@@ -84,7 +85,8 @@ const RECEIVE_MAXIMUM = 65_535
 class MqttSink implements Sink {
   readonly #settings: Settings
   readonly #services: Pick<SinkServices, 'name' | 'cluster' | 'clock' | 'dialer'>
-  readonly #route: BridgeRoute
+  /** Has the peer of the latest connection. */
+  #route: BridgeRoute
   #connection: Promise<Connection> | undefined
   readonly #lock = new ConnectionLock()
   /** The smallest payload size that has caused a disconnect. */
@@ -102,11 +104,17 @@ class MqttSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const { encoded, refused: unsent } = encodeEach(records, (record) =>
-      mayLeave(record.properties, this.#route) ? messageOf(this.#settings, record, this.#route) : undefined,
-    )
+    // Loop detection needs the peer's id from CONNACK.
+    const reached = await this.reach()
+    if (reached.kind !== 'done') return reached
+    const { encoded, refused: unsent } = encodeEach(records, (record) => {
+      const lifetimeMs = lifetimeOf(record, this.#services.clock)
+      return lifetimeMs === SKIP || !mayLeave(record.properties, this.#route)
+        ? SKIP
+        : messageOf(this.#settings, record, this.#route, lifetimeMs)
+    })
     const refused: Refused = new Map(unsent.map((refusal) => [refusal.index, refusal]))
-    const messages = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
+    const messages = encoded.map(({ index, value }) => ({ index, ...value }))
     const { count, trouble } = await this.#publishAll(messages, refused)
     if (trouble === undefined) return { kind: 'done', refused: refusalsOf(refused, records.length) }
     if (count === 0) return trouble
@@ -237,6 +245,7 @@ class MqttSink implements Sink {
     const client = mqtt.connect({
       ...mqttUrlOptions(url),
       ...options,
+      properties: { userProperties: { [CLUSTER_PROPERTY]: cluster } },
       ...confined,
       ...named,
       wsOptions: { ...confined?.wsOptions, ...named },
@@ -254,6 +263,7 @@ class MqttSink implements Sink {
         client.on('error', reject)
         client.once('close', () => reject(new Error('the remote broker can not be reached')))
       })
+      this.#route = { ...this.#route, peer: peerOf(properties?.userProperties) }
       return { client, window: new SendWindow(properties?.receiveMaximum ?? RECEIVE_MAXIMUM) }
     } catch (error) {
       client.end(true)
@@ -278,22 +288,16 @@ function messageOf(
   { topic, strip_prefix: stripPrefix, payload, qos, retain }: Settings,
   record: SinkRecord,
   route: BridgeRoute,
+  lifetimeMs?: number,
 ): Omit<Message, 'index'> {
-  const { contentType, responseTopic, correlationData, isText } = record.properties
-  const userProperties = byName(markLeaving(record.properties, route))
+  const { properties } = record
   return {
     topic: topicFor(topic, record, stripPrefix),
     payload: payloadFor(payload, record),
     options: {
       qos,
       retain: retain && record.retain,
-      properties: {
-        userProperties,
-        ...(contentType !== undefined && { contentType }),
-        ...(responseTopic !== undefined && { responseTopic }),
-        ...(correlationData !== undefined && { correlationData }),
-        ...(isText !== undefined && { payloadFormatIndicator: isText }),
-      },
+      properties: publishProperties({ ...properties, userProperties: markLeaving(properties, route) }, lifetimeMs),
     },
   }
 }

@@ -7,13 +7,13 @@ import { urlEndpoint } from '#base/allowed-hosts'
 import { waitAtMost } from '#base/async/deadline'
 import { loadOptional } from '#base/optional-package'
 import { serverNameOptions } from '#base/server-name'
-import { type Encoded, encodeEach } from '../record-error.ts'
+import { type Encoded, encodeEach, lifetimeOf, SKIP } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
 import { answerWithin, CA_CERTIFICATE, connectionOutcome, SERVER_NAME, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE } from '../template.ts'
-import { propertiesOf, shortString } from './properties.ts'
+import { propertiesOf, routingKeyOf, shortString } from './properties.ts'
 
 const CLOSE_MS_MAX = 1_000
 
@@ -74,7 +74,10 @@ class RabbitmqSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const { encoded, refused } = encodeEach(records, (record) => messageOf(this.#settings, record))
+    const { encoded, refused } = encodeEach(records, (record) => {
+      const lifetimeMs = lifetimeOf(record, this.#services.clock)
+      return lifetimeMs === SKIP ? SKIP : messageOf(this.#settings, record, lifetimeMs)
+    })
     const inTime = <T>(response: Promise<T>): Promise<T> => answerWithin(this.#services.clock, this.#settings.timeout, response)
     const forget = (): void => {
       if (this.#connection === opening) this.#connection = undefined
@@ -142,12 +145,12 @@ const isRoutedPerRecord = ({ exchange, routing_key }: Settings): boolean => exch
 function routeOf({ queue, exchange, routing_key }: Settings, record: SinkRecord): string {
   if (exchange === undefined) return queue
   if (routing_key !== undefined) return fillTemplate(routing_key, record, utf8Text)
-  return record.topic.replaceAll(/[/.]/g, (sign) => (sign === '/' ? '.' : '/'))
+  return routingKeyOf(record.topic)
 }
 
-const messageOf = (settings: Settings, record: SinkRecord): Message => ({
+const messageOf = (settings: Settings, record: SinkRecord, lifetimeMs?: number): Message => ({
   routingKey: shortString('a routing key', routeOf(settings, record)),
-  properties: propertiesOf(record),
+  properties: propertiesOf(record, lifetimeMs),
 })
 
 async function openConnection(

@@ -28,7 +28,7 @@ export async function partsOf(body: Buffer, contentType: string | undefined, isS
     if (type === JSON_TYPE) throw new PlatformError(ERROR_CODES.invalid, json.reason)
   }
   const isText = type === FORM_TYPE || type?.startsWith('text/') === true
-  return [{ payload: body, contentType: type === FORM_TYPE ? 'text/plain' : type, isText }]
+  return [{ payload: body, contentType: type === FORM_TYPE ? 'text/plain' : contentType?.trim(), isText }]
 }
 
 const jsonPart = (payload: Buffer): Part => ({ payload, contentType: JSON_TYPE, isText: true })

@@ -5,9 +5,9 @@
 import type { Consumer, EachBatchPayload, KafkaMessage, TopicPartitionOffset } from 'kafkajs'
 import { waitAtMost } from '#base/async/deadline'
 import { LoopShare } from '#base/async/loop-share'
-import { bridgeRouteOf, causeOf, classifyKafkaError, type KafkaClient, openClient } from '../../sink/kafka/kafka-client.ts'
+import { bridgeRouteOf, causeOf, classifyKafkaError, clusterIdOf, type KafkaClient, openClient } from '../../sink/kafka/kafka-client.ts'
 import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
-import { mayEnter } from '../../sink/loop-detection.ts'
+import { type BridgeRoute, mayEnter, receivedFrom } from '../../sink/loop-detection.ts'
 import { ReceivedMessage } from '../received-message.ts'
 import type { Ingress, OpenIngress, SourceEnd, SourceServices } from '../source.ts'
 import type { Settings } from './settings.ts'
@@ -38,12 +38,14 @@ export class Membership {
   #isEnded = false
   #consumer: Consumer | undefined
   #window: Window | undefined
+  #route: BridgeRoute
 
   constructor(settings: Settings, topics: readonly string[], services: SourceServices, open: OpenIngress) {
     this.#settings = settings
     this.#topics = topics
     this.#share = new LoopShare(services.clock)
     this.#services = services
+    this.#route = bridgeRouteOf(settings, services.cluster)
     this.#ingress = open({ settled: (_tag, isSafe) => this.#settled(isSafe) })
     this.#ended = new Promise((resolve) => {
       this.#resolve = resolve
@@ -68,6 +70,9 @@ export class Membership {
     const { group: groupId = `robustmq-${cluster}-${name}`, start } = this.#settings
     const client = await openClient(this.#settings, name, dialer)
     provideCodecs(client, this.#services.decompress)
+    // Records can only return to the remote cluster if it reads this one with Kafka too.
+    const alias = await this.#services.kafkaClusterId()
+    if (alias !== undefined) this.#route = { ...this.#route, alias, peer: await clusterIdOf(client) }
     const consumer = client.kafka.consumer({
       groupId,
       sessionTimeout: SESSION_MS,
@@ -102,15 +107,17 @@ export class Membership {
 
   /** Resolves with false when the membership ended before all messages were stored. */
   async #store(messages: readonly ReceivedMessage[]): Promise<boolean> {
-    const passage = bridgeRouteOf(this.#settings, this.#services.cluster)
     const stored = new Promise<boolean>((settled) => {
       this.#window = { waiting: messages.length, settled }
     })
     for (const message of messages) {
       await (this.#ingress.throttled() ?? this.#share.enter())
       if (this.#isEnded) return false
-      if (mayEnter(message.properties, passage)) this.#ingress.take(message, -1, 0)
-      else this.#settled(true)
+      if (mayEnter(message.properties, this.#route)) this.#ingress.take(message, -1, 0)
+      else {
+        this.#ingress.skip()
+        this.#settled(true)
+      }
     }
     return await stored
   }
@@ -126,8 +133,13 @@ export class Membership {
     { key, value, headers = {}, offset, timestamp }: KafkaMessage,
   ): ReceivedMessage {
     const payload = value ?? Buffer.alloc(0)
-    const place = [...keyProperties(key), ['kafka.topic', topic], ['kafka.partition', String(partition)], ['kafka.offset', offset]] as const
-    const properties = propertiesOf(headers, payload, place)
+    const place = [
+      ['kafka.topic', topic],
+      ['kafka.partition', String(partition)],
+      ['kafka.offset', offset],
+    ] as const
+    const own = propertiesOf(headers, payload, [...keyProperties(key), ...place, ['kafka.timestamp', timestamp]])
+    const properties = receivedFrom(own, this.#route)
     const original = this.#settings.original_topic ? properties.userProperties?.find(([name]) => name === HEADER.topic)?.[1] : undefined
     // Producers choose the time, and may give none, or one that is no date.
     const timeMs = /^\d{1,14}$/.test(timestamp) ? Number(timestamp) : this.#services.clock.realtime()

@@ -34,7 +34,14 @@ class MqttSource implements Source, ConnectionOwner {
   async receive(open: OpenIngress): Promise<SourceEnd> {
     const protocolLevel = this.#settings.version === '5' ? 5 : 4
     const connection = new RemoteConnection(
-      { ...this.#settings, protocolLevel, hasBridgeBit: this.#hasBridgeBit, isClean: false, keepAliveSeconds: KEEP_ALIVE_SECONDS },
+      {
+        ...this.#settings,
+        protocolLevel,
+        hasBridgeBit: this.#hasBridgeBit,
+        isClean: false,
+        marksPeer: true,
+        keepAliveSeconds: KEEP_ALIVE_SECONDS,
+      },
       this,
       this.#services,
     )

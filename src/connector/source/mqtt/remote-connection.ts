@@ -2,15 +2,17 @@
 // One connection to a remote broker, and the messages that arrive on it. Messages are acknowledged once stored locally. QoS 2 messages
 // are deduplicated by packet id, also across failover. The connection's owner subscribes and publishes.
 
-import { generate, type IConnackPacket, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet'
+import { generate, type IConnackPacket, type IConnectPacket, type IPublishPacket, type Packet } from 'mqtt-packet'
 import { LoopShare } from '#base/async/loop-share'
-import { messageOf } from '#base/error'
+import { isPlatformError, messageOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import { withServerNameAdvice } from '#base/server-name'
-import type { MessageProperties } from '#contract/client/message-client'
-import { ReceivedMessage } from '../received-message.ts'
+import { CLUSTER_PROPERTY } from '#messaging'
+import { peerOf, receivedFrom } from '../../sink/loop-detection.ts'
+import { oversizeReason, ReceivedMessage } from '../received-message.ts'
 import type { Ingress, OpenIngress, Receiver, SourceEnd, SourceServices } from '../source.ts'
+import { PacketReader, type Publish, type RemotePacket } from './packet-reader.ts'
 import { ReplyQueue } from './reply-queue.ts'
 import type { Settings } from './settings.ts'
 
@@ -40,6 +42,8 @@ export interface ConnectOptions
   readonly hasBridgeBit: boolean
   readonly isClean: boolean
   readonly keepAliveSeconds: number
+  /** Asks for the remote cluster's id, and marks its messages with it. */
+  readonly marksPeer?: boolean
   readonly will?: IConnectPacket['will']
   /** The recorded packet ids belong to a session at another server. */
   readonly isOtherServer?: boolean
@@ -67,14 +71,15 @@ export class RemoteConnection implements SocketHandler, Receiver {
   readonly #owner: ConnectionOwner
   readonly #share: LoopShare
   readonly #services: SourceServices
-  readonly #parser: ReturnType<typeof parser>
+  readonly #reader: PacketReader
   readonly #replies = new ReplyQueue()
   /** Packet ids of QoS 2 that are stored and not released. */
   #stored = new Set<number>()
   #ingress: Ingress | undefined
   #socket: OutgoingSocket | undefined
   /** Parsed packets that await processing. */
-  #packets: Packet[] = []
+  #packets: RemotePacket[] = []
+  #peer: string | undefined
   #isHeld = false
   #isPaused = false
   #timer: Timer | undefined
@@ -89,9 +94,7 @@ export class RemoteConnection implements SocketHandler, Receiver {
     this.#share = new LoopShare(services.clock)
     this.#services = services
     this.#keepAliveSeconds = options.keepAliveSeconds
-    this.#parser = parser({ protocolVersion: options.protocolLevel } as never)
-    this.#parser.on('packet', (packet: Packet) => this.#packets.push(packet))
-    this.#parser.on('error', (error: Error) => this.finish('retry', `the remote broker sent a malformed packet: ${error.message}`))
+    this.#reader = new PacketReader(options.protocolLevel, services.messageBytesMax, (packet) => this.#packets.push(packet))
   }
 
   async receive(open: OpenIngress): Promise<SourceEnd> {
@@ -173,7 +176,8 @@ export class RemoteConnection implements SocketHandler, Receiver {
         properties: {
           sessionExpiryInterval: isClean ? 0 : Math.min(Math.ceil(expiryMs / 1000), 0xffff_ffff),
           receiveMaximum: WAITING_MAX,
-          maximumPacketSize: this.#services.messageBytesMax,
+          // No Maximum Packet Size: the remote broker would discard larger messages without telling anyone [MQTT-3.1.2-25].
+          ...(this.#options.marksPeer === true && { userProperties: { [CLUSTER_PROPERTY]: this.#services.cluster } }),
         },
       }),
     }
@@ -183,7 +187,12 @@ export class RemoteConnection implements SocketHandler, Receiver {
   received(chunk: Buffer): void {
     if (this.#end !== undefined) return
     this.#lastReceivedMs = this.#services.clock.monotonic()
-    this.#parser.parse(chunk)
+    try {
+      this.#reader.push(chunk)
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.finish('retry', `the remote broker sent a malformed packet: ${error.message}`)
+    }
     this.#work()
     if (this.#isHeld) this.#socket?.pause()
   }
@@ -243,7 +252,7 @@ export class RemoteConnection implements SocketHandler, Receiver {
     )
   }
 
-  #handle(packet: Packet): void {
+  #handle(packet: RemotePacket): void {
     switch (packet.cmd) {
       case 'publish':
         this.#take(packet)
@@ -268,6 +277,7 @@ export class RemoteConnection implements SocketHandler, Receiver {
   #connected(connack: IConnackPacket): void {
     const { reasonCode, returnCode, properties } = connack
     const { keepAliveSeconds, checkServer } = this.#options
+    this.#peer = peerOf(properties?.userProperties)
     const code = reasonCode ?? returnCode ?? 0
     // A Server Keep Alive replaces the client's own [MQTT-3.2.2-21]. Pinging more often is allowed.
     this.#keepAliveSeconds = Math.min(properties?.serverKeepAlive || keepAliveSeconds, keepAliveSeconds)
@@ -296,7 +306,7 @@ export class RemoteConnection implements SocketHandler, Receiver {
     }
   }
 
-  #take(packet: IPublishPacket): void {
+  #take(packet: Publish): void {
     const { qos, dup, messageId = 0 } = packet
     // The remote broker reused a packet id whose release was never recorded locally.
     if (qos === 2 && !dup && this.#stored.has(messageId)) {
@@ -306,9 +316,13 @@ export class RemoteConnection implements SocketHandler, Receiver {
     }
     const tag = this.#replies.push(qos, messageId)
     const message = this.#messageOf(packet)
-    const storedQos = qos === 2 && this.#stored.has(messageId) ? undefined : this.#owner.admit(message, packet)
-    if (storedQos === undefined) this.settled(tag, true)
-    else
+    const isRepeat = qos === 2 && this.#stored.has(messageId)
+    const storedQos = isRepeat ? undefined : this.#owner.admit(message, packet)
+    if (storedQos === undefined || packet.oversizeBytes !== undefined) {
+      if (storedQos !== undefined) this.#ingress?.lose(oversizeReason(packet.topic, packet.oversizeBytes as number))
+      else if (!isRepeat) this.#ingress?.skip()
+      this.settled(tag, true)
+    } else
       this.#ingress?.take(
         storedQos === qos ? message : this.#messageOf({ ...packet, qos: storedQos }),
         storedQos === 2 ? messageId : -1,
@@ -329,19 +343,10 @@ export class RemoteConnection implements SocketHandler, Receiver {
     this.#ingress?.release(packetId).then(released, (error: unknown) => this.finish('retry', messageOf(error)))
   }
 
-  #messageOf({ topic, payload, qos, retain, properties }: IPublishPacket): ReceivedMessage {
-    const { contentType, responseTopic, correlationData, payloadFormatIndicator, userProperties, messageExpiryInterval } = properties ?? {}
-    const passed: MessageProperties = {
-      ...(contentType !== undefined && { contentType }),
-      ...(responseTopic !== undefined && { responseTopic }),
-      ...(correlationData !== undefined && { correlationData }),
-      ...(payloadFormatIndicator === true && { isText: true }),
-      ...(userProperties !== undefined && {
-        userProperties: Object.entries(userProperties).flatMap(([name, values]) => [values].flat().map((value) => [name, value] as const)),
-      }),
-    }
-    const timeMs = this.#services.clock.realtime()
-    return new ReceivedMessage(topic, payload as Buffer, passed, { timeMs, qos, retain, expirySeconds: messageExpiryInterval })
+  #messageOf({ topic, payload, qos, retain, properties, forwarded }: Publish): ReceivedMessage {
+    const { clock, cluster } = this.#services
+    const flags = { timeMs: clock.realtime(), qos, retain, expirySeconds: properties?.messageExpiryInterval }
+    return new ReceivedMessage(topic, payload, receivedFrom(forwarded, { cluster, peer: this.#peer }), flags)
   }
 
   // ---- time

@@ -65,6 +65,8 @@ export interface ClusterTables {
    * the entry is logged and treated as missing.
    */
   table<Entry>(name: string, read: (value: unknown) => Entry | undefined, cipher?: EntryCipher<Entry>): ClusterTable<Entry>
+  /** Reads one entry of a table that need not be open. Rejects as reads of KvClient do. */
+  readEntry(table: string, name: string): Promise<unknown>
   /** As `table`. */
   serialTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): SerialTable<Entry>
   /** As `table`. */

@@ -10,6 +10,7 @@ import { keyAfter } from '#base/binary/bytes'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { parseJsonObject } from '#base/text/json'
 import type {
   ClusterTable,
   ClusterTables,
@@ -366,6 +367,11 @@ export class KvTables implements ClusterTables {
 
   versionedTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): VersionedTable<Entry> {
     return this.#make(name, read)
+  }
+
+  async readEntry(table: string, name: string): Promise<unknown> {
+    const { item } = await this.#kv.get(Buffer.from(prefixOfTable(table) + name))
+    return item && parseJsonObject(item.value)?.['entry']
   }
 
   written(): TableRevisions {

@@ -6,8 +6,14 @@ import { isPlatformError } from '#base/error'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 
+const TABLE = 'kafka-cluster'
 const ENTRY = 'id'
 const RETRY_MS = 100
+
+const idIn = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined)
+
+/** Also works on a node without a Kafka listener. */
+export const readKafkaClusterId = async (tables: ClusterTables): Promise<string | undefined> => idIn(await tables.readEntry(TABLE, ENTRY))
 
 /** Loads or generates the id, waiting for the meta service if needed. Resolves with '' once `isWanted` returns false. */
 export async function loadClusterId(
@@ -15,7 +21,7 @@ export async function loadClusterId(
   tables: ClusterTables,
   isWanted: () => boolean,
 ): Promise<string> {
-  const table = tables.table('kafka-cluster', (value) => (typeof value === 'string' ? value : undefined))
+  const table = tables.table(TABLE, idIn)
   await table.watch(() => {})
   while (!table.entries.has(ENTRY) && isWanted()) {
     // Command lines would take an id that begins with '-' for an option.

@@ -5,6 +5,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Access, ClientScope, LoginClient, Principal, ScopeClient } from '#broker'
 import { type ExpirySeconds, type Session, TENANT, type Will } from '#contract/record/session'
+import { CLUSTER_PROPERTY } from '#messaging'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
 import { type MqttContext, PROTOCOL_NAME } from '../context.ts'
 import { sessionStorageOf } from '../memory/storage-rules.ts'
@@ -27,6 +28,8 @@ export interface Accepted {
   readonly keepsWill: boolean
   /** The connection stops it when it ends. */
   readonly overdueWill: OverdueWill | undefined
+  /** For another cluster's connector, which detects loops by it. */
+  readonly clusterId?: string
 }
 
 interface ConnectingClient extends LoginClient {
@@ -154,6 +157,8 @@ export async function openSession(
 ): Promise<Accepted | number | 'left'> {
   const { meta, quota, clock } = context
   const sinceMs = clock.monotonic()
+  const isConnector = packet.userProperties.some(([name]) => name === CLUSTER_PROPERTY)
+  const clusterId = isConnector ? await context.clusterId() : undefined
   for (let isOvertaken = false; ; isOvertaken = true) {
     const stored = await meta.sessionRecord({ tenant: TENANT, clientId: scope.principal.clientId })
     if (client.hasLeft) return 'left'
@@ -166,7 +171,8 @@ export async function openSession(
     const reservation = stored === undefined && quota !== undefined ? await quota.reserve('sessions') : undefined
     if (quota !== undefined && reservation?.count === 0) return refuseForQuota(context, scope.principal, quota.refuse('sessions'))
     try {
-      return (await openOver(stored, context, link, packet, scope, listener, client)) ?? REASON.clientIdentifierNotValid
+      const accepted = (await openOver(stored, context, link, packet, scope, listener, client)) ?? REASON.clientIdentifierNotValid
+      return clusterId !== undefined && typeof accepted === 'object' ? { ...accepted, clusterId } : accepted
     } catch (error) {
       if (!isPlatformError(error, ERROR_CODES.conflict) || stored?.holder !== undefined) throw error
     } finally {

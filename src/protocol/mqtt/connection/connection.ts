@@ -674,6 +674,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
       sessionExpirySeconds: expirySeconds === packet.sessionExpirySeconds ? undefined : expirySeconds,
       serverKeepAliveSeconds: granted === packet.keepAliveSeconds ? undefined : granted,
       proof,
+      clusterId: accepted.clusterId,
     })
     // CONNACK exceeds the client's Maximum Packet Size, and no DISCONNECT may precede it [MQTT-3.14.0-1].
     if (!isSent) this.#endQuietly()

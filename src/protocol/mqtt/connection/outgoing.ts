@@ -6,6 +6,7 @@ import type { Channel } from '#base/port/network'
 import type { ClientScope, Congestible, Flushable, ListenerTraffic, Stallable } from '#broker'
 import type { RetainedMessage } from '#contract/client/meta-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { CLUSTER_PROPERTY } from '#messaging'
 import {
   type AckType,
   encodeAuth,
@@ -48,6 +49,7 @@ export interface ConnackTerms {
   readonly assignedClientId: string | undefined
   readonly sessionExpirySeconds: number | undefined
   readonly serverKeepAliveSeconds: number | undefined
+  readonly clusterId: string | undefined
   /** The server's final data of enhanced authentication. */
   readonly proof: { readonly method: string; readonly data: Buffer | undefined } | undefined
 }
@@ -334,6 +336,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
       maximumPacketSize: config.maxPacketSize,
       topicAliasMaximum: config.topicAliasMaximum === 0 ? undefined : config.topicAliasMaximum,
       sharedAvailable: config.sharedAvailable ? undefined : false,
+      userProperties: terms.clusterId === undefined ? undefined : ([[CLUSTER_PROPERTY, terms.clusterId]] as const),
     }
     const bytes = encodeConnack(this.#version, present, 0, properties, this.#sizeMax)
     this.sendBytes(bytes)

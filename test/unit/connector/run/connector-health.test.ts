@@ -20,6 +20,11 @@ it('a connector lags once a message has waited five minutes beyond batch_time', 
 })
 
 it('a run of ten dead letters is a problem', () => {
-  assert.deepEqual(deliveryProblems('c', healthWith({ deadLettersInARow: 9 })), [])
-  assert.match(deliveryProblems('c', healthWith({ deadLettersInARow: 10 })).join(), /dead-lettered its last 10 messages/)
+  assert.deepEqual(deliveryProblems('c', healthWith({ deadLettersInARow: 9 }), 0), [])
+  assert.match(deliveryProblems('c', healthWith({ deadLettersInARow: 10 }), 0).join(), /dead-lettered its last 10 messages/)
+})
+
+it('a message that a source has lost is a problem for an hour', () => {
+  assert.match(deliveryProblems('c', healthWith({ lostAtMs: 0 }), 3_600_000).join(), /'c' has lost messages/)
+  assert.deepEqual(deliveryProblems('c', healthWith({ lostAtMs: 0 }), 3_600_001), [])
 })

@@ -90,6 +90,13 @@ it('values in a body are encoded for its content type', async () => {
   }
 })
 
+it('a value that is part of a CSV cell cannot begin another row', async () => {
+  const { sink, requests } = open({ body: 'room ${payload.v},1', headers: { 'Content-Type': 'text/csv' } })
+  const outcome = await sink.write([recordOf('t', { v: 'a,2\nroom b' })])
+  assert.match(JSON.stringify(outcome), /put the cell in double quotes/)
+  assert.deepEqual(requests, [])
+})
+
 it('every formula cell of a CSV body becomes text by default, and numbers are kept', async () => {
   const headers = { 'Content-Type': 'text/csv' }
   for (const [body, v, expected] of [

@@ -60,6 +60,25 @@ it('a bare payload is a number however it was printed, and a failed reading is r
   assert.throws(() => lineFor('a\nb', { tags: { t: '${payload}' } }), /line break/)
 })
 
+it('no text can end a point or add a tag', () => {
+  assert.throws(() => lineFor('x\nm,room=a v=9\n'), /string field cannot contain a line break/)
+  for (const tag of ['d\\,site=other', 'a\\ v=9', 'a\\=b', 'a\\\\b', 'a\\'])
+    assert.throws(() => lineFor(tag, { tags: { t: '${payload}' } }), /backslash/)
+})
+
+it('the topic is a tag unless there are others', () => {
+  const seriesOf = (settings: Readonly<Record<string, unknown>>) => lineFor('1', settings)[0]
+  const cases = [{}, { tags: { a: 'b' } }, { tags: {} }, { fields: { topic: '${topic}' } }]
+  assert.deepEqual(cases.map(seriesOf), ['m,topic=t', 'm,a=b', 'm', 'm,mqtt_topic=t'])
+})
+
+it('each element of a message has a timestamp of its own', () => {
+  const settings = INFLUXDB_SINK.schema.parse({ url: 'http://influx.test/write', measurement: 'm', fields: { v: '${qos}' } })
+  const lines = [0, 1, 10].map((index) => INFLUXDB_SINK.preview(settings, recordOf('t', '', { id: `7a-3-5.${index}` })) as { line: string })
+  for (const { line } of lines) assert.match(line, / \d{19}$/)
+  assert.equal(new Set(lines.map(({ line }) => line)).size, 3)
+})
+
 it("the device's time is read in any unit, and never guessed for an uptime", () => {
   const timed = { fields: { v: '${qos}' }, time: '${payload}' }
   for (const time of ['1769851800.12', '1769851800120', '1.76985180012e15', '2026-01-31T10:30:00.12+0100'])

@@ -38,6 +38,7 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     drain: undefined,
     clock,
     hashing: { hmac: () => Buffer.alloc(0), isEqual: () => false },
+    kafkaClusterId: async () => undefined,
     connectionsOf: async () => [],
     decompress: () => assert.fail('nothing is compressed'),
     messageBytesMax: 1000,
@@ -59,6 +60,8 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     sequences: async () => new Set(sequences),
     release: async (sequence) => void calls.push(`release ${sequence}`),
     forget: async () => void calls.push('forget'),
+    skip: () => calls.push('skip'),
+    lose: (reason) => calls.push(`lose ${reason}`),
     throttled: () => undefined,
     quotaRefusal: () => undefined,
     reportHealthy: () => calls.push('worked'),
@@ -77,7 +80,16 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     for (const packet of packets) handler?.received(generate(packet as Packet, options))
     await turn()
   }
-  return { subscription: receiver as Receiver, clock, end, takeSent, fromBroker, calls, address: address as SocketAddress }
+  return {
+    handler: handler as SocketHandler,
+    subscription: receiver as Receiver,
+    clock,
+    end,
+    takeSent,
+    fromBroker,
+    calls,
+    address: address as SocketAddress,
+  }
 }
 
 function wordsOf(packet: Packet): string {
@@ -148,11 +160,37 @@ it('forgets the packet ids of a session that the remote broker has lost, before 
 it('skips messages that have already passed through this cluster', async () => {
   const { takeSent, fromBroker, calls } = await connected()
   const been = { properties: { userProperties: { 'robustmq-via': 'c1' } } }
-  const passed = { properties: { userProperties: { 'robustmq-hops': '1', 'robustmq-via': 'c2/here:1883' } } }
+  const passed = { properties: { userProperties: { 'robustmq-hops': '1', 'robustmq-via': 'c1/there:1883' } } }
   await fromBroker(CONNACK, publish(7, 1, been), publish(8, 1, passed))
-  assert.deepEqual(calls, [])
+  assert.deepEqual(calls, ['skip', 'skip'])
   assert.deepEqual(takeSent().slice(-2), ['puback 7', 'puback 8'])
 })
+
+for (const chunkBytes of [1, 1000, 1_000_000])
+  it(`counts a message above the size limit as lost, and reads on, in chunks of ${chunkBytes} bytes`, async () => {
+    const { handler, subscription, takeSent, fromBroker, calls } = await connected()
+    await fromBroker(CONNACK)
+    takeSent()
+    const packets = [publish(1, 1), publish(2, 1, { payload: Buffer.alloc(100_000) }), publish(3, 1)]
+    const bytes = Buffer.concat(packets.map((packet) => generate(packet as Packet, { protocolVersion: 5 } as never)))
+
+    for (let at = 0; at < bytes.length; at += chunkBytes) handler.received(bytes.subarray(at, at + chunkBytes))
+    for (const tag of [0, 2]) subscription.settled(tag, true)
+
+    assert.deepEqual(calls, [
+      'take 0 plant/1 qos 1 sequence -1',
+      "lose a message of 100012 bytes on 'plant/1' exceeds mqtt.max_packet_size",
+      'take 2 plant/1 qos 1 sequence -1',
+    ])
+    assert.deepEqual(takeSent(), ['puback 1', 'puback 2', 'puback 3'])
+  })
+
+for (const hex of ['30ffffffff01', '3003000561', '3603000161', '30060001610123ff', '2003000001'])
+  it(`disconnects from a broker that sends ${hex}`, async () => {
+    const { handler, end } = await connected()
+    handler.received(Buffer.from(hex, 'hex'))
+    assert.match((await end).reason, /malformed packet/)
+  })
 
 it('disconnects when a message cannot be stored, so that it is redelivered', async () => {
   const { subscription, end, takeSent, fromBroker } = await connected()

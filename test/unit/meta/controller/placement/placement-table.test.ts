@@ -50,7 +50,14 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
   const stored = { placement, nodeDuties: new MemoryTable(), drainedNodes: new MemoryTable() }
   for (const node of voters) stored.nodeDuties.entries.set(String(node), { roles: ['meta', 'engine'] })
   const open = (name: string): never => stored[name as keyof typeof stored] as never
-  const tables = { table: open, serialTable: open, versionedTable: open, written: () => ({}), reached: async () => {} }
+  const tables = {
+    table: open,
+    serialTable: open,
+    versionedTable: open,
+    readEntry: async () => undefined,
+    written: () => ({}),
+    reached: async () => {},
+  }
   const ports = { clock: new HandClock(), logger: SILENT }
   const conf = { voters, learners: [], outgoing: [], learnersNext: [] }
   const nodes = new NodeProfiles(ports, tables, {} as never, { conf: () => conf } as never)
