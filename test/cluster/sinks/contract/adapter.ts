@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a sink supplies to the contract suite: how to create a destination on its server, and how to read values back.
 import type { SinkType } from '../../../../src/connector/sink/sink.ts'
+import type { Arrived } from './messages.ts'
 import type { DevicePayload } from './payloads.ts'
 
 /** A scenario that does not apply to a sink, with the reason. */
@@ -23,6 +24,12 @@ export interface Destination {
   read(): Promise<readonly unknown[]>
 }
 
+interface MessageDestination extends Pick<Destination, 'settings'> {
+  /** Matches the title of the sink's row in the manual. By default, the row that names its type. */
+  readonly route?: RegExp
+  read(count: number): Promise<readonly Arrived[]>
+}
+
 type Create<Extra = unknown> = (options: DestinationOptions) => Promise<Destination & Extra> | (Destination & Extra)
 
 /** Per column type: JSON text sent as `{"v":TEXT}`, and the value read back or a RegExp for the dead letter's reason. */
@@ -34,6 +41,8 @@ export interface SinkAdapter {
   readonly port: number | Omitted
   /** Stores whole payloads. The network scenarios send it `{"v":N}`. */
   readonly destination: Create
+  /** A destination with default settings, for generated messages. `read` gives `count` or more, in stored order if there is one. */
+  readonly messages: (options: DestinationOptions) => Promise<MessageDestination> | MessageDestination
   /** What `read` returns for a payload, or a RegExp for the dead letter's reason. */
   expected(payload: DevicePayload): unknown
   /** Whether a record that is written twice is stored once. */

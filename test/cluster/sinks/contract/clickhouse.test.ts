@@ -101,6 +101,16 @@ test('the ClickHouse sink keeps the contract', async (context) => {
     type: CLICKHOUSE_SINK,
     port: server.port,
     destination,
+    // This server is too old for the default table and its DateTime64.
+    messages: async (options) => ({
+      settings: await table(options, 'topic String, time String, qos UInt8, retain UInt8, payload String, payload_base64 String'),
+      read: async () =>
+        (await query(`select hex(topic), time, qos, retain, hex(payload), payload_base64 from ${options.name} final`)).map((row) => {
+          const [topic = '', time = '', qos, retain, hex = '', base64 = ''] = row.split('\t')
+          const payload = Buffer.concat([Buffer.from(hex, 'hex'), Buffer.from(base64, 'base64')])
+          return { payload, key: String(Buffer.from(topic, 'hex')), timeMs: Date.parse(time), qos: Number(qos), retain: retain === '1' }
+        }),
+    }),
     expected: ({ bytes }) => bytes,
     deduplicates: true,
     shortTimeout: { timeout: '1s' },

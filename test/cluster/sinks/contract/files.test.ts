@@ -6,7 +6,7 @@ import { NodeDisk } from '#runtime'
 import { FILE_SINK } from '../../../../src/connector/sink/file/file-sink.ts'
 import { DIRECTORY_SINK } from '../../../../src/connector/sink/files/directory-sink.ts'
 import { temporaryDirectory } from '../../server-process.ts'
-import { FORMATS } from './record-files.ts'
+import { destinationsOf, FORMATS } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
 const NO_SERVER = { omitted: 'the sink writes to the local disk' }
@@ -28,11 +28,11 @@ for (const [type, format] of [
     await sinkContract(context, {
       type: { ...type, open: (settings, services) => type.open(settings, { ...services, disk }) },
       port: NO_SERVER,
-      destination: ({ name }) => ({
+      ...destinationsOf(({ name }) => ({
         settings: type === FILE_SINK ? { file: name } : { directory: name, format },
         read: async () =>
           (await Promise.all(filesAt(join(data, 'export', name)).map((file) => FORMATS[format].read(readFileSync(file))))).flat(),
-      }),
+      })),
       expected: FORMATS[format].expected,
       deduplicates: type !== FILE_SINK,
       shortTimeout: NO_SERVER,

@@ -13,10 +13,10 @@ import { S3_SINK } from '../../../../src/connector/sink/files/s3-sink.ts'
 import { HTTP_SINK } from '../../../../src/connector/sink/http/http-sink.ts'
 import { temporaryDirectory } from '../../server-process.ts'
 import { openSink, recordAt } from '../open-sink.ts'
-import type { DestinationOptions } from './adapter.ts'
+import { type Arrived, CONTENT_TYPES } from './messages.ts'
 import type { DevicePayload } from './payloads.ts'
 import { behindRateLimiter } from './rate-limiter.ts'
-import { type Envelope, enveloped, parseDigits, payloadIn } from './record-files.ts'
+import { destinationsOf, type Envelope, enveloped, messageIn, parseDigits } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
 async function listen(context: TestContext, server: Server): Promise<number> {
@@ -30,35 +30,39 @@ const BODIES = {
     settings: { array: true },
     poisonStatus: 500,
     expected: enveloped,
-    read: (body: Buffer) => parseDigits<Envelope[]>(body.toString()).map(payloadIn),
+    read: (body: Buffer) => parseDigits<Envelope[]>(body.toString()).map(messageIn),
+    route: /^`http` and/,
   },
   'bare payloads': {
     settings: { body: '${payload}' },
     poisonStatus: 422,
     expected: ({ bytes }: DevicePayload) => bytes,
-    read: (body: Buffer) => [body],
+    read: (payload: Buffer, type?: string) => [{ payload, contentType: CONTENT_TYPES.find((known) => known === type) }],
+    route: /bare payload/,
   },
 }
 
-for (const [title, { settings, poisonStatus, expected, read }] of Object.entries(BODIES))
+for (const [title, { settings, poisonStatus, expected, read, route }] of Object.entries(BODIES))
   test(`the HTTP sink keeps the contract with ${title}`, async (context) => {
-    const received: { readonly path: string | undefined; readonly body: Buffer }[] = []
+    const received: { readonly path: string | undefined; readonly body: Buffer; readonly type: string | undefined }[] = []
     const server = createServer((request, response) => {
       const answer = (body: Buffer): void => {
         if (body.includes('poison')) response.statusCode = poisonStatus
-        else received.push({ path: request.url, body })
+        else received.push({ path: request.url, body, type: request.headers['content-type'] })
         response.end()
       }
       buffer(request).then(answer, () => response.destroy())
     })
-    const destination = ({ name, port }: DestinationOptions) => ({
+    const { destination, messages } = destinationsOf(({ name, port }) => ({
       settings: { url: `http://127.0.0.1:${port}/${name}`, ...settings },
-      read: async () => received.filter(({ path }) => path === `/${name}`).flatMap(({ body }) => read(body)),
-    })
+      read: async () =>
+        received.filter(({ path }) => path === `/${name}`).flatMap(({ body, type }): readonly Arrived[] => read(body, type)),
+    }))
     await sinkContract(context, {
       type: HTTP_SINK,
       port: await listen(context, server),
       destination,
+      messages: (options) => ({ ...messages(options), route }),
       expected,
       deduplicates: false,
       shortTimeout: { timeout: '1s' },

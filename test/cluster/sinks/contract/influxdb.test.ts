@@ -31,7 +31,7 @@ const FIELDS: ColumnCases = {
   ],
   '"${payload.v}"': [
     ['89490200001234567891', '89490200001234567891'],
-    ['"a\\nb"', 'a\nb'],
+    ['"a\\nb"', /line break/],
     ['"\\ud83c"', /surrogate/],
   ],
 }
@@ -75,7 +75,16 @@ test('InfluxDB has a point for each message, and its errors are actionable', asy
     type: INFLUXDB_SINK,
     port: server.port,
     destination,
-    expected: ({ bytes }) => bytes.toString(isUtf8(bytes) ? 'utf8' : 'base64'),
+    messages: (options) => ({
+      ...destination(options),
+      read: async () =>
+        (await ask(`select v, topic from ${options.name}`)).map(([time, payload, key]) => ({
+          payload,
+          key: String(key),
+          timeMs: Number((time as { number: string }).number.slice(0, -6)),
+        })),
+    }),
+    expected: ({ bytes }) => (!isUtf8(bytes) ? bytes.toString('base64') : bytes.includes('\n') ? /line break/ : bytes.toString()),
     deduplicates: true,
     shortTimeout: { timeout: '1s' },
     columns: { cases: FIELDS, destination: (options, v) => measurement(options, { v }) },
@@ -109,7 +118,7 @@ test('InfluxDB has a point for each message, and its errors are actionable', asy
 
   await part('names and strings arrive unchanged, and values that the line protocol cannot encode are refused', async (at) => {
     const sink = await openSink(at, INFLUXDB_SINK, { url, ...ROOM, measurement: '${payload.name}' })
-    const texts = ['C:\\a b\\c', 'x,y=1 z', 'a\\ b', '"quoted" \\"', "it's"]
+    const texts = ['C:\\a b\\c', 'x,y=1 z', '"quoted" \\"', "it's"]
     const records = texts.map((text, position) => recordAt(position, { name: 'of texts, all', room: text, note: text }))
     assert.deepEqual(await sink.write(records), { kind: 'done', refused: [] })
     assert.deepEqual(

@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import { KAFKA_SINK } from '../../../../src/connector/sink/kafka/kafka-sink.ts'
 import { FaultProxy } from '../../fault-proxy.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../../server-process.ts'
+import { readKafka } from './message-clients.ts'
 import { Pipeline } from './pipeline.ts'
 import { sinkContract } from './sink-contract.ts'
 
@@ -19,7 +20,7 @@ test('the Kafka sink keeps the contract', { skip: withoutKcat }, async (context)
   await ServerProcess.start({
     context,
     directory: temporaryDirectory(context),
-    settings: [`kafka.port=${port}`, `kafka.advertised_address=${brokers}`],
+    settings: [`kafka.port=${port}`, `kafka.advertised_address=${brokers}`, 'kafka.initial_rebalance_delay=0s'],
   })
   const destination = (topic: string, payload = '${payload}') => ({
     settings: { brokers, topic, payload },
@@ -38,6 +39,7 @@ test('the Kafka sink keeps the contract', { skip: withoutKcat }, async (context)
     type: KAFKA_SINK,
     port: advertised,
     destination: ({ name }) => destination(name),
+    messages: ({ name }) => ({ settings: { brokers, topic: name }, read: () => readKafka(brokers, name) }),
     expected: ({ bytes }) => bytes,
     deduplicates: false,
     shortTimeout: advertised,

@@ -7,6 +7,7 @@ import { MONGODB_SINK } from '../../../../src/connector/sink/mongodb/mongodb-sin
 import { startMongodb } from '../message-servers.ts'
 import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import type { DestinationOptions } from './adapter.ts'
+import type { Header } from './messages.ts'
 import { sinkContract } from './sink-contract.ts'
 
 /** Canonical Extended JSON, which names the type of every number. */
@@ -16,7 +17,6 @@ const typed = (value: unknown): unknown => BSON.EJSON.serialize(value, { relaxed
 const EXACT: Readonly<Record<string, unknown>> = {
   '64-bit integers': { serial: { $numberLong: '9007199254740993' }, ns: { $numberLong: '1769851800123456789' } },
   'trailing zero': { temp: { $numberDouble: '21.0' } },
-  'hex id that looks like a number': /Decimal128/,
 }
 
 test('the MongoDB sink keeps the contract', async (context) => {
@@ -40,6 +40,21 @@ test('the MongoDB sink keeps the contract', async (context) => {
     type: MONGODB_SINK,
     port: server.port,
     destination,
+    messages: (options) => ({
+      ...destination(options),
+      read: async () => {
+        const row = ['$payload', '$topic', { $toString: { $toLong: '$time' } }, { $toString: '$qos' }, '$retain', '$properties']
+        const rows = (await find(options.name, row)) as readonly [unknown, string, string, string, boolean, Header[] | null][]
+        return rows.map(([payload, key, time, qos, retain, headers]) => ({
+          payload,
+          key,
+          timeMs: Number(time),
+          qos: Number(qos),
+          retain,
+          headers: headers ?? [],
+        }))
+      },
+    }),
     expected: ({ name, bytes, json }) => {
       if (json !== undefined) return EXACT[name] ?? typed(JSON.parse(json))
       const payload = payloadOf({ payload: bytes })

@@ -9,6 +9,7 @@ import { Authority } from '../../certificates.ts'
 import { freePort, temporaryDirectory } from '../../server-process.ts'
 import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import type { DestinationOptions } from './adapter.ts'
+import { subscribeMqtt } from './message-clients.ts'
 import { sinkContract } from './sink-contract.ts'
 
 test('the MQTT sink keeps the contract', { skip: withoutMosquitto }, async (context) => {
@@ -39,6 +40,7 @@ test('the MQTT sink keeps the contract', { skip: withoutMosquitto }, async (cont
     type: MQTT_SINK,
     port: broker.port,
     destination,
+    messages: async ({ name }) => ({ settings: { url }, read: await subscribeMqtt(context, broker.port, `${name}/#`) }),
     expected: ({ bytes }) => bytes,
     deduplicates: false,
     shortTimeout: { timeout: '1s' },

@@ -7,6 +7,7 @@ import { startMariadb } from '../../sources/user-servers.ts'
 import { mysqlSession, mysqlUrl } from '../sql-servers.ts'
 import type { ColumnCases, Destination, DestinationOptions, SinkAdapter } from './adapter.ts'
 import { Pipeline } from './pipeline.ts'
+import { messageInRow } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
 // biome-ignore format: one line per column type
@@ -51,6 +52,12 @@ test('the MySQL sink keeps the sink contract on MariaDB', async (context) => {
       settings: { url: mysqlUrl(port), table: name },
       read: () => ask(`select coalesce(cast(payload as binary), payload_bytes) as v from ${name}`),
     }),
+    messages: ({ name, port }) => {
+      const time = "timestampdiff(microsecond, '1970-01-01', time) / 1000"
+      const row = `json_array(topic, ${time}, qos, retain, hex(coalesce(cast(payload as binary), payload_bytes)))`
+      const read = async () => (await ask(`select cast(${row} as binary) as v from ${name}`)).map(messageInRow)
+      return { settings: { url: mysqlUrl(port), table: name }, read }
+    },
     expected: ({ bytes }) => bytes,
     columns: { cases: COLUMNS, destination: (options, column) => table(options, column, '${payload.v}', 'cast(v as char)') },
     async poison(options) {

@@ -6,7 +6,7 @@ import { ELASTICSEARCH_SINK } from '../../../../src/connector/sink/elasticsearch
 import { openSink, recordAt } from '../open-sink.ts'
 import { startOpensearch } from '../web-servers.ts'
 import type { ColumnCases, DestinationOptions } from './adapter.ts'
-import { type Envelope, parseDigits, payloadIn } from './record-files.ts'
+import { type Envelope, messageIn, parseDigits, payloadIn } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
 const INVALID_PAYLOAD = /parsing_exception/
@@ -32,7 +32,7 @@ const MAPPINGS: ColumnCases = {
 }
 
 interface Hit {
-  readonly _source: Envelope & { readonly payloadText?: string }
+  readonly _source: Envelope & { readonly payloadText?: string; readonly '@timestamp': string }
   readonly fields: Readonly<Record<string, readonly unknown[]>>
 }
 
@@ -68,6 +68,13 @@ test('OpenSearch has each message once, and its errors are actionable', async (c
     type: ELASTICSEARCH_SINK,
     port: server.port,
     destination,
+    messages: async (options) => ({
+      ...(await destination(options)),
+      read: async () =>
+        (await hits(options.name)).map(({ _source: source }) =>
+          messageIn({ ...source, time: source['@timestamp'], payload: source.payloadText ?? source.payload }),
+        ),
+    }),
     expected: ({ json, bytes }) => (json?.startsWith('{') ? parseDigits(json) : isUtf8(bytes) ? bytes.toString() : bytes),
     deduplicates: true,
     shortTimeout: { timeout: '1s' },

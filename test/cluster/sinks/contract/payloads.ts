@@ -31,7 +31,7 @@ export const DEVICE_PAYLOADS: readonly DevicePayload[] = [
   jsonPayload('NUL terminator', '{"temp":24.5}', '{"temp":24.5}\0'),
   jsonPayload('array', '[1,2,3]'),
   jsonPayload('padded number', '25.50', ' 25.50\r\n'),
-  jsonPayload('hex id that looks like a number', '12E45678'),
+  text('hex id that looks like a number', '12E45678'),
   text('word', 'ON'),
   text('leading zeros', '007'),
   text('NaN', '{"temp":NaN}'),

@@ -2,6 +2,7 @@
 // A real sink behind the real Delivery, without a node. Backoff runs on an accelerated clock.
 import type { TestContext } from 'node:test'
 import type { Logger } from '#base/port/logger'
+import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import { ConnectorStatus } from '../../../../src/connector/run/connector-status.ts'
 import { Delivery } from '../../../../src/connector/run/delivery.ts'
 import { LogProgress } from '../../../../src/connector/run/log-progress.ts'
@@ -10,10 +11,11 @@ import type { Sink, SinkType } from '../../../../src/connector/sink/sink.ts'
 import { NodeClock } from '../../../../src/runtime/node-clock.ts'
 import { until } from '../../eventually.ts'
 import { openSink } from '../open-sink.ts'
+import type { Message } from './messages.ts'
 
 const SPEED_UP = 25
 const LOGGER: Logger = { log: () => undefined, scope: () => LOGGER }
-const FRAME = { cluster: '7a7a7a7a', decode: () => ({}) }
+const FRAME = { cluster: '7a7a7a7a', decode: decodeMessageProperties }
 
 class FastClock extends NodeClock {
   override monotonic(): number {
@@ -75,6 +77,15 @@ export class Pipeline {
       const position = this.#position++
       const stored = { timeMs: this.#startMs + position, qos: 1, retain: false }
       return new StoredRecord(FRAME, this.#origin, position, `contract/${position}`, Buffer.from(payload), Buffer.alloc(0), stored)
+    })
+  }
+
+  recordsOf(messages: readonly Message[]): readonly StoredRecord[] {
+    return messages.map(({ key, payload, headers, contentType, reply, lifetimeMs, ...stored }) => {
+      const userProperties = headers
+      const encoded = encodeMessageProperties({ userProperties, contentType, responseTopic: reply.topic, correlationData: reply.data })
+      const expiryMs = lifetimeMs === undefined ? 0 : Date.now() + lifetimeMs
+      return new StoredRecord(FRAME, this.#origin, this.#position++, key, payload.bytes, encoded, { ...stored, expiryMs })
     })
   }
 

@@ -5,6 +5,7 @@ import { until } from '../../eventually.ts'
 import { startPostgresql } from '../../sources/user-servers.ts'
 import { postgresqlSession, postgresqlUrl, startPgbouncer } from '../sql-servers.ts'
 import type { ColumnCases, Destination, DestinationOptions, SinkAdapter } from './adapter.ts'
+import { messageInRow } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
 const UUID = '123e4567-e89b-12d3-a456-426614174000'
@@ -59,6 +60,11 @@ async function adapterFor(context: TestContext, serverPort: number, sinkPort: nu
       settings: { url: postgresqlUrl(port), table: name },
       read: () => ask(`select coalesce(convert_to(payload, 'UTF8'), payload_bytes) as v from ${name}`),
     }),
+    messages: ({ name, port }) => {
+      const payload = "encode(coalesce(convert_to(payload, 'UTF8'), payload_bytes), 'hex')"
+      const sql = `select json_build_array(topic, extract(epoch from time) * 1000, qos, retain, ${payload})::text as v from ${name}`
+      return { settings: { url: postgresqlUrl(port), table: name }, read: async () => (await ask(sql)).map(messageInRow) }
+    },
     expected: ({ bytes }) => bytes,
     columns: { cases: COLUMNS, destination: (options, column) => table(options, column, '${payload.v}', 'v::text') },
     async poison(options) {

@@ -7,6 +7,7 @@ import { until } from '../../eventually.ts'
 import { startRabbitmq } from '../message-servers.ts'
 import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import type { DestinationOptions } from './adapter.ts'
+import { consumeAmqp } from './message-clients.ts'
 import { sinkContract } from './sink-contract.ts'
 
 test('the RabbitMQ sink keeps the contract', async (context) => {
@@ -30,6 +31,7 @@ test('the RabbitMQ sink keeps the contract', async (context) => {
     type: RABBITMQ_SINK,
     port: server.port,
     destination,
+    messages: async (options) => ({ ...(await destination(options)), read: await consumeAmqp(channel, options.name) }),
     expected: ({ bytes }) => bytes,
     deduplicates: false,
     shortTimeout: { timeout: '1s' },

@@ -26,6 +26,13 @@ test('the Redis sink keeps the contract', async (context) => {
     type: REDIS_SINK,
     port: server.port,
     destination,
+    messages: async ({ name, port }) => {
+      await ask('FLUSHDB')
+      const entries = async () => (await ask('XRANGE', name, '-', '+')) as unknown as readonly (readonly [Buffer, readonly Buffer[]])[]
+      const read = async () =>
+        (await entries()).map(([, [, , , topic, , time, , payload]]) => ({ payload, key: String(topic), timeMs: Number(time) }))
+      return { settings: { url: urlOf(port), stream: name }, read }
+    },
     expected: ({ bytes }) => bytes,
     deduplicates: true,
     shortTimeout: { timeout: '1s' },

@@ -4,9 +4,8 @@ import { type TestContext, test } from 'node:test'
 import { S3_SINK } from '../../../../src/connector/sink/files/s3-sink.ts'
 import { askS3, createBucket, startSeaweedfs } from '../message-servers.ts'
 import { openSink, recordAt } from '../open-sink.ts'
-import type { DestinationOptions } from './adapter.ts'
 import { behindRateLimiter } from './rate-limiter.ts'
-import { FORMATS } from './record-files.ts'
+import { destinationsOf, FORMATS } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
 test('a bucket gets each batch as one object, and its errors are actionable', async (context) => {
@@ -59,15 +58,16 @@ test('a bucket gets each batch as one object, and its errors are actionable', as
 
   for (const [format, { expected, read }] of Object.entries(FORMATS)) {
     const readObject = async (key: string) => read(Buffer.from(await (await ask('GET', `/plant/${key}`)).arrayBuffer()))
-    const destination = ({ name, port }: DestinationOptions) => ({
+    const { destination, messages } = destinationsOf(({ name, port }) => ({
       settings: { ...settings, url: `http://127.0.0.1:${port}/plant/${name}`, format },
       read: async () => (await Promise.all((await names(name)).map(readObject))).flat(),
-    })
+    }))
     await part(`the contract holds with ${format}`, (at) =>
       sinkContract(at, {
         type: S3_SINK,
         port: server.port,
         destination,
+        messages,
         expected,
         deduplicates: true,
         shortTimeout: { timeout: '1s' },

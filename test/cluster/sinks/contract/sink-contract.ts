@@ -8,6 +8,7 @@ import { inspect } from 'node:util'
 import { eventually, until } from '../../eventually.ts'
 import { FaultProxy } from '../../fault-proxy.ts'
 import type { Destination, DestinationOptions, Omitted, SinkAdapter } from './adapter.ts'
+import { assertCarried, carriesExpiry, generateMessages } from './messages.ts'
 import { DEVICE_PAYLOADS, jsonPayload } from './payloads.ts'
 import { Pipeline } from './pipeline.ts'
 
@@ -40,6 +41,7 @@ export async function sinkContract(context: TestContext, adapter: SinkAdapter): 
         })
     })
   }
+  await context.test('generated messages keep what the manual says', (test) => generatedMessages(test, adapter))
   await scenario('a poison record is dead-lettered and the others arrive', adapter.poison, async (test, create) => {
     const destination = await create(optionsFor(adapter.port))
     await roundTrip(test, adapter, destination, readings(adapter, 8).toSpliced(3, 0, [destination.payload, destination.reason]))
@@ -76,6 +78,21 @@ async function roundTrip(
   const pipeline = await Pipeline.open(test, adapter.type, destination.settings)
   await pipeline.deliver(pipeline.records(payloadsOf(cases)), batchSize)
   await assertOutcome(pipeline, destination, cases, false)
+}
+
+/** The destination gets newer messages of the same topics first. */
+async function generatedMessages(test: TestContext, adapter: SinkAdapter): Promise<void> {
+  const options = optionsFor(adapter.port)
+  const { settings, read, route = new RegExp(`\`${adapter.type.type}\`.* sinks?$`) } = await adapter.messages(options)
+  const pipeline = await Pipeline.open(test, adapter.type, settings)
+  const messages = [1, 0].flatMap((round) => generateMessages(options.name, round))
+  const expired = carriesExpiry(route) ? messages.slice(0, 1).map((message) => ({ ...message, lifetimeMs: -1000 })) : []
+  await pipeline.deliver(pipeline.recordsOf([...messages, ...expired]))
+  const sent = messages.map((message) => ({ ...message, payload: adapter.expected(message.payload) }))
+  const refused = sent.flatMap(({ payload }, position) => (payload instanceof RegExp ? [position] : []))
+  assert.deepEqual(new Set(pipeline.deadLetters.keys()), new Set(refused), [...pipeline.deadLetters.values()].join('\n'))
+  const stored = sent.filter(({ payload }) => !(payload instanceof RegExp))
+  await eventually(async () => assertCarried(route, stored, await read(stored.length)), { timeoutMs: 10_000, intervalMs: 250 })
 }
 
 /** Delivers two records through a proxy, then lets `disturb` write the rest. */
