@@ -77,14 +77,9 @@ export function rescueText({ state, total, moved, source = '', to, notes = [] }:
 }
 
 /** Undefined if the rescue has done all that was asked. */
-export function rescueFailure({
-  state,
-  moved,
-  total,
-  skipped,
-  problem = 'it was cancelled',
-  isResumable,
-}: RescueReply): string | undefined {
-  if (state === 'done') return skipped === 0 ? undefined : `${skipped} skipped; the first because ${printable(problem)}`
-  return isResumable ? `the rescue has stopped at ${moved} of ${total} messages: ${printable(problem)}; ${RESUME}` : printable(problem)
+export function rescueFailure({ state, moved, total, skipped, problem, isResumable }: RescueReply): string | undefined {
+  const reason = printable(problem ?? 'it was cancelled')
+  if (state === 'done')
+    return problem === undefined ? undefined : skipped === 0 ? reason : `${skipped} skipped; the first because ${reason}`
+  return isResumable ? `the rescue has stopped at ${moved} of ${total} messages: ${reason}; ${RESUME}` : reason
 }

@@ -5,6 +5,9 @@ import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { stringify } from 'smol-toml'
 import { eventually, until } from '../eventually.ts'
+import { runKcat } from '../kafka/kcat.ts'
+import { TopicClient } from '../kafka/shared/shared-topic.ts'
+import { WireClient } from '../kafka/wire-client.ts'
 import { done, refused } from '../operator-command.ts'
 import { ProtocolTraffic } from '../protocol-traffic.ts'
 import { type TestScope, temporaryDirectory } from '../server-process.ts'
@@ -57,9 +60,23 @@ test('three nodes under traffic get deleted objects back through a kill, and no 
     texts.slice(0, 12_000).map((text, at) => [`plant/${at % 3}`, text]),
   )
   await channel.bindQueue('copies', 'amq.topic', 'plant.#')
+  const kcat = (words: string, input?: string): Promise<string[]> => runKcat(`127.0.0.1:${cluster.broker.kafka}`, words, input)
+  const dump = async (): Promise<readonly string[]> => (await kcat('-C -e -q -t orders -f %p|%o|%T|%k|%h|%s\n')).sort()
+  const consume = (limit: string): Promise<string[]> => kcat(`-G billing ${limit} -q -X auto.offset.reset=earliest -f %p|%o\n orders`)
+  const definition = async (): Promise<readonly unknown[]> => {
+    const { partitions, replicas, settings } = await cluster.ask<Record<string, unknown>>('GET', '/kafka/topics/orders')
+    return [partitions, replicas, settings]
+  }
+  await done(cluster.ctl('kafka-topics', 'create', 'orders', '--partitions', '2', 'retention.ms=86400000'))
+  for (const partition of [0, 1])
+    await kcat(`-P -t orders -p ${partition} -k key -H h=1 -X enable.idempotence=true -X batch.num.messages=10`, `${texts.join('\n')}\n`)
+  await new TopicClient(await WireClient.connect(context, cluster.broker.kafka), 'orders').deleteBefore(0, 7)
+  const before = { definition: await definition(), records: await dump(), consumed: await consume('-c 1000') }
+  await channel.bindQueue('copies', 'amq.topic', 'orders')
   await traffic.progress()
   await cluster.writePoint()
   await channel.deleteQueue('refunds')
+  await cluster.ask('DELETE', '/kafka/topics/orders')
   await done(cluster.ctl('topics', 'delete', 'plant/0'))
   await cluster.writePoint()
 
@@ -69,6 +86,15 @@ test('three nodes under traffic get deleted objects back through a kill, and no 
     channel.publish('events', 'refund.new', Buffer.from('new'))
     await channel.waitForConfirms()
     assert.deepEqual(textsOf(await drain(channel, 'refunds')), ['routed', ...texts, 'new'])
+  })
+
+  await context.test('a Kafka topic with a group', async () => {
+    await traffic.during(async () => assert.match(await rescueWithKill(cluster, '--kafka-topic', 'orders'), /^rescued 59993 messages/))
+    assert.deepEqual([await definition(), await dump()], [before.definition, before.records])
+    assert.deepEqual(
+      [...before.consumed, ...(await consume('-e'))].sort(),
+      before.records.map((line) => line.split('|', 2).join('|')).sort(),
+    )
   })
 
   await context.test('MQTT topics', async () => {
@@ -95,11 +121,18 @@ test('with split roles, an engine rescues from a point and from an uploaded file
   await channel.assertQueue('jobs', QUORUM)
   await channel.bindQueue('jobs', 'amq.topic', 'job.#')
   await enqueue(channel, 'jobs', texts)
+  const kcat = (words: string, input?: string): Promise<string[]> => runKcat(`127.0.0.1:${cluster.broker.kafka}`, words, input)
+  const consume = (limit: string): Promise<string[]> => kcat(`-G billing ${limit} -q -X auto.offset.reset=earliest orders`)
+  await kcat('-P -t orders', 'read\nunread\n')
+  await consume('-c 1')
   await cluster.writePoint()
   await done(cluster.ctl('backup', file))
+  await cluster.ask('DELETE', '/kafka/topics/orders')
   await channel.deleteQueue('jobs')
 
   await done(cluster.ctl('backups', 'rescue', '--queue', 'jobs'))
+  await done(cluster.ctl('backups', 'rescue', '--kafka-topic', 'orders'))
+  assert.deepEqual(await consume('-e'), ['unread'])
   await refused(cluster.ctl('backups', 'rescue', '--queue', 'jobs'), /exists already/)
   await done(runCommand(['ctl', 'backups', 'rescue', '--queue', 'jobs', '--as', 'copy', '--file', file, '--config', cluster.configFile(1)]))
   await publishAll(cluster.process().port, [['job/1', 'by MQTT']])
