@@ -367,8 +367,8 @@ export class SpaceReclaimer {
   async #dropOldest(): Promise<void> {
     const { owedBytes = 0, transientBytes = 0 } = this.#deps.unread().outlook ?? {}
     const missing = (await this.#shortfall()) - Math.min(owedBytes, transientBytes)
-    const { droppableBytes, causedBytes } = this.#attribute(missing)
-    if (missing <= 0 || missing > droppableBytes - owedBytes) return
+    const { droppableBytes, causedBytes } = this.#attribute(missing, owedBytes)
+    if (missing <= 0 || missing > droppableBytes) return
     const exhausted = new Set<PurgeGroup>()
     const [effort, budget] = this.#hasRefusedBacklog ? [EFFORT.besideBacklog, missing] : [EFFORT.last, causedBytes]
     // The budget exceeds the shortfall because messages keep arriving, and is finite because other programs may take the space.
@@ -419,7 +419,7 @@ export class SpaceReclaimer {
    * Finds the most that dropping could free, and the part of the shortfall for which the droppable logs answer. That is what would be
    * missing without the node's other data, or else their growth since the disk last had enough space, if it explains the shortfall.
    */
-  #attribute(missing: number): { readonly droppableBytes: number; readonly causedBytes: number } {
+  #attribute(missing: number, owedBytes: number): { readonly droppableBytes: number; readonly causedBytes: number } {
     const droppable = new Set(this.#droppableGroups())
     const own = { fileBytes: 0, inlineBytes: 0, grownBytes: 0 }
     let otherFileBytes = this.#deps.queueUsage().fileBytes
@@ -443,8 +443,10 @@ export class SpaceReclaimer {
     const otherTableCost = tableBytes - ownTableBytes + this.#freeBytesWanted(tableBytes) - this.#freeBytesWanted(ownTableBytes)
     // The first half of the margin is left to queues, whose publishers are blocked within it.
     const isGrowthTheCause = missing > purgeMargin(this.#sizeBytes) / 2 && own.grownBytes * GROWTH_FACTOR_MAX > missing
+    // Smaller tables also need less headroom for their compaction.
+    const keptTableBytes = tableBytes - Math.max(0, ownTableBytes - owedBytes)
     return {
-      droppableBytes: tableBytes + own.fileBytes,
+      droppableBytes: tableBytes + own.fileBytes - owedBytes + this.#freeBytesWanted(tableBytes) - this.#freeBytesWanted(keptTableBytes),
       causedBytes: Math.max(missing - otherFileBytes - otherTableCost, isGrowthTheCause ? Math.min(missing, own.grownBytes) : 0),
     }
   }
