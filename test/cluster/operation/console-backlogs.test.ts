@@ -35,7 +35,7 @@ async function createBacklogs(scope: TestContext, api: ConnectorApi, mqttPort: n
     await client.endAsync()
   }
   for (const [topic, count] of Object.entries({ payments: 30, 'jobs/print': 20, 'plant/line1': 10 }))
-    await api.ask('POST', '/publish/bulk', new Array(count).fill({ topic, payload: '{}', qos: 1 }))
+    await api.ask('POST', '/publish/bulk', new Array(count).fill({ topic, payload: JSON.stringify('x'.repeat(1000)), qos: 1 }))
 }
 
 /** Submits the open dialog, accepts any effects, and waits for `notice`. */
@@ -61,6 +61,12 @@ const STEPS: Readonly<Record<string, (page: Page, api: ConnectorApi) => Promise<
       await checkLayout(page, type)
       await page.goBack()
     }
+  },
+  'the message logs name the readers that hold disk space, and how to release it': async (page) => {
+    await visit(page, 'cluster?show=logs')
+    const row = page.getByRole('table', { name: 'Unread messages' }).getByRole('row', { name: /^archive / })
+    await row.getByText('robustmq ctl sessions delete archive').waitFor()
+    await checkLayout(page, 'unread')
   },
   'a tenant sees none of them, and the menu fits a laptop with any group expanded': async (page, api) => {
     await api.ask('PUT', '/tenants/acme', {})

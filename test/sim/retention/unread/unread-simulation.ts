@@ -152,6 +152,8 @@ export class UnreadSimulation {
     const cluster = this.#cluster
     const isEngine = (id: number): number => Number(cluster.withRole('engine').some((node) => node.id === id))
     const voters = cluster.withRole('meta').toSorted((a, b) => isEngine(a.id) - isEngine(b.id))
+    // Refusals are announced through the metadata, so a backlog that outgrew its limit now would take the space of the others.
+    if (this.#plan.hasSmallDisks) this.#flood.isActive = false
     cluster.freeze(voters.slice(0, Math.ceil(voters.length / 2)))
     await this.world.runFor(OUTAGE_MS)
     cluster.thaw()
