@@ -27,6 +27,7 @@ export interface PointChoice {
 export interface Located extends Pick<PointChoice, 'owners'> {
   readonly id: string
   readonly logs: readonly LogId[]
+  readonly notes: readonly string[]
 }
 
 export interface OpenedCopy {

@@ -10,7 +10,7 @@ export class CopyProcesses {
   readonly #running: () => LoadedConfig
 
   constructor(dataPath: string, running: () => LoadedConfig) {
-    this.#directory = `${dataPath}/rescue`
+    this.#directory = `${dataPath}/rescue-scratch`
     this.#running = running
   }
 

@@ -3,7 +3,7 @@
 // which the name belongs to another object than now. Only the root group is replayed, once for all points that share its base (D-4101).
 import { type ChosenPoint, decodeEntries, decodePairs, loadManifest, PointReader } from '#backup'
 import { slicesOf } from '#base/collection/slices'
-import { isPlatformError } from '#base/error'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isJsonObject } from '#base/text/json'
 import type { DefiningRow } from '#contract/client/rescue'
@@ -25,32 +25,61 @@ interface RootCut {
 
 const MANIFESTS_AT_ONCE = 16
 
+export interface FoundPoint {
+  readonly point: Point
+  readonly isDeleted: boolean
+  /** Later points could not be read, and may have the object too. */
+  readonly hasLaterDamage: boolean
+}
+
+type WithScratch = (reader: PointReader, use: (scratch: Scratch) => Promise<void>) => Promise<void>
+
 /**
  * `points` has the oldest first. Resolves with the last point that has a deleted object of the name, and otherwise with the last that has
- * the present one. `withScratch` supplies an empty store. Rejects as `PointReader.open` does.
+ * the present one. `withScratch` supplies an empty store. Rejects with dataDamaged if only a damaged point can have the object.
  */
 export async function findLastPoint(
   points: readonly Point[],
   tenant: TenantId,
-  { table, key, idMember, liveId }: DefiningRow,
-  withScratch: (reader: PointReader, use: (scratch: Scratch) => Promise<void>) => Promise<void>,
-): Promise<{ readonly point: Point; readonly isDeleted: boolean } | undefined> {
-  const rows = new RestoredTable(GROUP.metadata, table, tenant)
-  let present: Point | undefined
+  row: DefiningRow,
+  withScratch: WithScratch,
+): Promise<FoundPoint | undefined> {
+  let present: FoundPoint | undefined
+  let damage: unknown
   for await (const cuts of cutsByBase(points)) {
-    const found: { deleted?: Point; present?: Point } = {}
-    const { objects, point } = (cuts[0] as RootCut).point
-    const reader = await PointReader.open(objects, point, (group) => group === GROUP.metadata)
-    await withScratch(reader, async (scratch) => {
-      for await (const cut of replay(scratch, reader, cuts.toReversed())) {
-        const row = await rows.read(scratch.kv, key)
-        if (isJsonObject(row)) found[row[idMember] === liveId ? 'present' : 'deleted'] = cut.point
+    let found: Awaited<ReturnType<typeof search>> = {}
+    // A point needs all objects of those before it, so bisection finds how many are intact.
+    for (let [intact, count, damaged] = [0, cuts.length, cuts.length + 1]; count > intact; count = (intact + damaged) >>> 1)
+      try {
+        found = await search(cuts.slice(-count), tenant, row, withScratch)
+        intact = count
+      } catch (error) {
+        if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
+        damage = error
+        damaged = count
       }
-    })
-    if (found.deleted !== undefined) return { point: found.deleted, isDeleted: true }
-    present ??= found.present
+    const hasLaterDamage = damage !== undefined
+    if (found.deleted !== undefined) return { point: found.deleted, isDeleted: true, hasLaterDamage }
+    present ??= found.present && { point: found.present, isDeleted: false, hasLaterDamage }
   }
-  return present && { point: present, isDeleted: false }
+  if (present === undefined && damage !== undefined)
+    throw new PlatformError(ERROR_CODES.dataDamaged, `no intact recovery point has this name, and some are damaged: ${messageOf(damage)}`)
+  return present
+}
+
+/** The last points of one run that have a deleted and the present object. */
+async function search(cuts: readonly RootCut[], tenant: TenantId, { table, key, idMember, liveId }: DefiningRow, withScratch: WithScratch) {
+  const rows = new RestoredTable(GROUP.metadata, table, tenant)
+  const found: { deleted?: Point; present?: Point } = {}
+  const { objects, point } = (cuts[0] as RootCut).point
+  const reader = await PointReader.open(objects, point, (group) => group === GROUP.metadata)
+  await withScratch(reader, async (scratch) => {
+    for await (const cut of replay(scratch, reader, cuts.toReversed())) {
+      const row = await rows.read(scratch.kv, key)
+      if (isJsonObject(row)) found[row[idMember] === liveId ? 'present' : 'deleted'] = cut.point
+    }
+  })
+  return found
 }
 
 /** The runs of points that have the same base of the root group, and the points of each, the newest first. */

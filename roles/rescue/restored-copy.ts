@@ -42,6 +42,7 @@ class RestoredCopy implements CopyCalls {
   readonly #crash: (reason: Error) => void
   #given: CopySetup | undefined
   #step = ''
+  readonly #notes: string[] = []
   #source: RescueSource | undefined
   /** Passes the next part of the file to the restore, which resolves `taken` when it wants another. */
   #deliver: ((part: Buffer | undefined, taken: () => void) => void) | undefined
@@ -66,15 +67,15 @@ class RestoredCopy implements CopyCalls {
     const chosen = await this.#choose(choice)
     const title = titleOf(chosen)
     const { logs } = await this.#start(await this.#restorePoint(chosen, [], `restoring the metadata of ${title}`), title)
-    return { owners: choice.owners, id: pointIdOf(chosen.point), logs }
+    return { owners: choice.owners, id: pointIdOf(chosen.point), logs, notes: this.#notes }
   }
 
-  async openPoint({ owners, id, logs }: Located): Promise<OpenedCopy> {
+  async openPoint({ owners, id, logs, notes }: Located): Promise<OpenedCopy> {
     const chosen = await this.#choose({ owners, id, atMs: undefined, row: undefined, deletedAtMs: undefined })
     const title = titleOf(chosen)
     const restored = await this.#restorePoint(chosen, logs, `restoring ${title}`)
-    const notes = restored.lacking.map((log) => `${log} was unavailable: the point has only its earlier messages, if any`)
-    return { id, title, notes, takenAtMs: await this.#openSource(restored, title) }
+    const lacking = restored.lacking.map((log) => `${log} was unavailable: the point has only its earlier messages, if any`)
+    return { id, title, notes: [...notes, ...lacking], takenAtMs: await this.#openSource(restored, title) }
   }
 
   async feed(part: Buffer | undefined): Promise<void> {
@@ -125,6 +126,7 @@ class RestoredCopy implements CopyCalls {
     if (row === undefined) return lastBy(deletedAtMs ?? 0) ?? complete.at(-1) ?? missing('is complete')
     const found = await findLastPoint(complete, tenant.id, row, (reader, use) => this.#withScratch(reader, use))
     if (found === undefined) return missing(`has ${describeObject(request)}`)
+    if (found.hasLaterDamage) this.#notes.push('later points are damaged, and may have had newer messages')
     if (found.isDeleted || !request.isMerge) return found.point
     throw new PlatformError(
       ERROR_CODES.conflict,

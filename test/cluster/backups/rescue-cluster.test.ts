@@ -35,10 +35,10 @@ async function rescueWithKill(cluster: Deployment, ...words: readonly string[]):
   }
   await until(isCopying, { intervalMs: 5 })
   await cluster.process(1).kill()
-  assert.ok(existsSync(`${cluster.dataPath(1)}/rescue`))
+  assert.ok(existsSync(`${cluster.dataPath(1)}/rescue-scratch`))
   await cluster.startNodes([1])
   assert.equal((await command).code, 1)
-  assert.ok(!existsSync(`${cluster.dataPath(1)}/rescue`))
+  assert.ok(!existsSync(`${cluster.dataPath(1)}/rescue-scratch`))
   await cluster.writePoint()
   return await done(cluster.ctl('backups', 'rescue', ...words))
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `ctl backups rescue` on a standalone node: each kind of object, the choice of the point, backup files, tenants and refusals.
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { GetMessage } from 'amqplib'
 import { connectAsync } from 'mqtt'
@@ -13,7 +13,7 @@ import { buildReleased } from '../released/program.ts'
 import { type TestScope, temporaryDirectory } from '../server-process.ts'
 import { publishAll, readStored } from '../transform/transform-fixture.ts'
 import { channelAt, drain, enqueue, textsOf } from './rescued-queues.ts'
-import { directoryArchive, numbered, Site } from './site.ts'
+import { directoryArchive, numbered, pathsIn, Site } from './site.ts'
 
 const PROPERTIES = {
   ...{ contentType: 'text/plain', contentEncoding: 'identity', correlationId: 'c', replyTo: 'r', messageId: 'm', timestamp: 7 },
@@ -62,7 +62,7 @@ test('queues and streams', async (context) => {
     channel.publish('events', 'refund.new', Buffer.from('new'))
     await channel.waitForConfirms()
     assert.deepEqual(textsOf(await drain(channel, 'refunds')), ['leased', 'ready', 'new'])
-    assert.equal(existsSync(`${site.directory}/rescue`), false)
+    assert.equal(existsSync(`${site.directory}/rescue-scratch`), false)
     const entries = await site.list<{ after: object; outcome: string }>('/audit?action=rescues')
     assert.deepEqual(
       entries.map(({ after, outcome }) => [after, outcome]),
@@ -327,4 +327,30 @@ test('MQTT topics keep their order across a split and a handover, and archived a
       await site.stored(`${prefix}${topic}`),
       ['first', 'second', 'third'].map((text) => `${topic} ${text}`),
     )
+})
+
+test('the search for the point passes damaged ones, and goes on in an older base', async (context) => {
+  const vault = temporaryDirectory(context)
+  const site = await Site.start(
+    context,
+    stringify({ archive: [directoryArchive('vault', vault)], backup: { archive: 'vault', interval: '1h' } }),
+  )
+  const channel = await channelAt(site.ports.amqp)
+  await site.writePoint()
+  await channel.assertQueue('jobs')
+  await enqueue(channel, 'jobs', ['intact'])
+  const intact = await site.writePoint()
+  const kept = new Set(pathsIn(vault))
+  await channel.assertQueue('other')
+  await enqueue(channel, 'jobs', ['lost'])
+  await site.writePoint()
+  await channel.deleteQueue('jobs')
+  for (const path of pathsIn(vault)) if (path.includes('/entries/') && !kept.has(path)) rmSync(`${vault}/${path}`)
+  await site.writePoint()
+
+  assert.match(await site.ctl('backups', 'rescue', '--queue', 'jobs'), new RegExp(`point ${intact} .*\\nnote: later points are damaged`))
+  assert.deepEqual(textsOf(await drain(channel, 'jobs')), ['intact'])
+  await refused(rescuerOf(site)('--queue typo'), /no intact recovery point has this name, and some are damaged: .* is missing/)
+  await site.process.reload(`limits.disk_free_min = "1000TiB"\n${site.config}`)
+  await refused(rescuerOf(site)('--queue jobs --as copy'), /too little disk space: the temporary restore needs/)
 })
