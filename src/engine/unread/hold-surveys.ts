@@ -13,9 +13,9 @@ import { TopicFocus } from './retention-hold-table.ts'
 /** 'urgent': publishers wait for the deletion of records that the last survey does not cover. 'exact': someone is about to be refused. */
 export type SurveyNeed = 'routine' | 'urgent' | 'exact'
 
-/** The pause after a survey: per hold that it has read, which takes about 15 µs, per ms that it took, or per surveyed tenant. */
+/** The pause after a survey: per hold that it has read, which takes about 20 µs, per ms that it took, or per surveyed tenant. */
 const PAUSES = {
-  routine: { msPerHold: 0.75, factor: 10, minMs: 100 },
+  routine: { msPerHold: 1.5, factor: 10, minMs: 100 },
   urgent: { msPerHold: 0.05, factor: 1, minMs: 0 },
   exact: { msPerHold: 0.05, factor: 0, minMs: 0 },
 } as const

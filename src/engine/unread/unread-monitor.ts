@@ -85,6 +85,8 @@ interface Assessment {
   readonly filters: readonly FilterBacklog[]
   readonly refused: readonly RefusedFilter[]
   readonly isAlarming: boolean
+  /** Added up when they are first asked for. */
+  readers?: readonly ReaderBacklog[]
 }
 
 export class UnreadMonitor {
@@ -119,7 +121,13 @@ export class UnreadMonitor {
 
   /** The readers to name in the alarm; undefined if there is no reason for one. */
   get alarmingReaders(): readonly ReaderBacklog[] | undefined {
-    return this.#last?.isAlarming === true ? backlogsByReader(this.#last.usage.backlogs, this.refused) : undefined
+    return this.#last?.isAlarming === true ? this.#readers : undefined
+  }
+
+  get #readers(): readonly ReaderBacklog[] {
+    if (this.#last === undefined) return []
+    this.#last.readers ??= backlogsByReader(this.#last.usage.backlogs, this.#last.refused)
+    return this.#last.readers
   }
 
   /** See `UnreadSource`. Undefined before the first assessment. */
@@ -157,7 +165,7 @@ export class UnreadMonitor {
 
   async readers(): Promise<readonly ReaderBacklog[]> {
     await this.assess()
-    return backlogsByReader(this.#last?.usage.backlogs ?? [], this.refused)
+    return this.#readers
   }
 
   /** Surveys early if much was stored since the last time. Resolves with whether the surveys cover nearly all records. */

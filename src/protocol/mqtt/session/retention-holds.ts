@@ -12,8 +12,8 @@ import type { MqttContext } from '../context.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
 import type { SessionReplays } from './session-replays.ts'
 
-/** Subscriptions between two checks of the event loop's budget. */
-const STEP = 256
+/** Subscriptions between two checks of the event loop's budget. Each may touch new pages of a sketch. */
+const STEP = 32
 
 type HoldSettings = Pick<MqttContext['config'], 'storeQos0' | 'offline'>
 

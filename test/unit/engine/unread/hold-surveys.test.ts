@@ -13,8 +13,8 @@ import { ManualClock } from '../engine-node.ts'
 
 const LOG = 2
 const NOT_HELD = Number.POSITIVE_INFINITY
-/** They make a survey cost a pause of 1.5 s, or of 100 ms if it is urgent. */
-const FILTERS = 2_000
+/** They make a survey cost a pause of 1.5 s, or of 50 ms if it is urgent. */
+const FILTERS = 1_000
 
 async function setUp() {
   const meta = (await createMetaNode({ dataGroups: 2 })).service.defaultTenant
