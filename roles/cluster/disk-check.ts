@@ -55,6 +55,13 @@ interface MemberResponse {
   readonly state: RejoinState | undefined
 }
 
+interface Membership {
+  /** By the last answer of a member, which holds while the members restart. */
+  readonly wasRemoved: boolean
+  /** No member that has a quorum has answered in this round. */
+  readonly isUnanswered: boolean
+}
+
 /** A member whose release is below the version floor. */
 interface OutdatedMember {
   readonly outdated: number
@@ -74,6 +81,7 @@ export async function checkDisk(ports: StartupPorts, config: Config): Promise<Co
     )
   const named = [...(local.refusal?.witnesses ?? []), ...config.metaAddrs].map(({ node, address }) => [node, address] as const)
   const members = new Map([...local.peers.addresses, ...named].filter(([node]) => node !== config.nodeId && !isBrokerNode(node)))
+  let wasRemoved = false
   return await queryMembers(ports, config, WAITING, async (operator) => {
     operator.setPeers(members)
     const replies = await Promise.all([...members.keys()].map((member) => queryMember(ports.clock, operator, member, config.nodeId, local)))
@@ -83,9 +91,16 @@ export async function checkDisk(ports: StartupPorts, config: Config): Promise<Co
       throw new PlatformError(ERROR_CODES.dataVersion, belowFloorText(outdated))
     if (!hasPassedFloor(local, responses)) await Promise.all(responses.map(({ hello }) => requireFinalized(operator, hello)))
     // The directory is not locked yet. Reading it after the responses keeps it from looking stale when another process is using it.
-    return await decideStartup(ports, config, await inspect(ports, config), responses)
+    const current = await inspect(ports, config)
+    const states = responses.flatMap(({ state }) => state ?? [])
+    wasRemoved = states.length > 0 ? states.some(({ isRemoved }) => isRemoved) : wasRemoved || hasUnclaimedGeneration(current, responses)
+    return await decideStartup(ports, config, current, responses, { wasRemoved, isUnanswered: members.size > 0 && states.length === 0 })
   })
 }
+
+/** A member without a quorum still shows in its handshake that this node's id waits for a new disk. */
+const hasUnclaimedGeneration = ({ peers }: LocalData, responses: readonly MemberResponse[]): boolean =>
+  responses.some(({ hello: { evidence } }) => evidence?.record.disk === '' && evidence.record.generation > peers.lineage.generation)
 
 /** Whether the cluster version has reached the floor. An outdated member is then refused, and stops nobody. */
 const hasPassedFloor = ({ peers }: LocalData, responses: readonly MemberResponse[]): boolean =>
@@ -141,6 +156,7 @@ async function decideStartup(
   config: Config,
   local: LocalData,
   responses: readonly MemberResponse[],
+  { wasRemoved, isUnanswered }: Membership,
 ): Promise<Reply<Config>> {
   const { nodeId: node } = config
   const witnesses = responses.map(({ hello }) => ({ node: hello.node, address: hello.address }))
@@ -151,7 +167,7 @@ async function decideStartup(
     await beginGeneration(ports, local.disk, readmission)
     return { answer: config }
   }
-  if (!local.hasLog && responses.some(({ state }) => state?.isRemoved === true))
+  if (!local.hasLog && wasRemoved)
     return { problem: `node ${node} was removed from the cluster; readmit it with: robustmq ctl cluster add ${node} HOST:PORT` }
   const text = evidenceAgainst(config, local, responses)
   const refusal = text === undefined ? local.refusal : { node, text, witnesses }
@@ -168,6 +184,8 @@ async function decideStartup(
     )
   // A cluster that began with the data of one node has no other founders, whatever meta_addrs says.
   const isFounded = responses.some(({ hello }) => hello.evidence?.origin === 'standalone' || hello.evidence?.origin === 'restored')
+  // A running node could not adopt the new generation that the id of a former member needs.
+  if (!local.hasLog && isUnanswered && (config.join || isFounded)) return { problem: 'no member in meta_addrs has a quorum' }
   return { answer: isFounded && !local.hasLog ? { ...config, join: true } : config }
 }
 

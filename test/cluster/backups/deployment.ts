@@ -58,6 +58,8 @@ export class Deployment {
   readonly nodes: readonly number[]
   /** The end of every configuration file. A change applies at the next start or reload. */
   tables: string
+  /** Runs in a restore of combined nodes, while the empty ones wait to be added. */
+  beforeJoining: (() => Promise<void>) | undefined
   readonly #scope: TestScope
   readonly #layout: Layout
   readonly #plans: readonly NodePlan[]
@@ -123,6 +125,13 @@ export class Deployment {
     await this.startNodes([node])
   }
 
+  /** Unlike `restart`, waits for no other node. */
+  async restartAlone(node: number): Promise<void> {
+    assert.equal(await this.process(node).stop(), 0)
+    await this.#spawn(node)
+    await this.process(node).untilReady()
+  }
+
   async reload(tables: string): Promise<void> {
     this.tables = tables
     await Promise.all(this.nodes.map((node) => this.process(node).reload(this.#configOf(node))))
@@ -147,6 +156,7 @@ export class Deployment {
     for (const node of this.nodes) await this.#spawn(node)
     if (this.#hasJoiners) {
       await this.process(1).untilReady()
+      await this.beforeJoining?.()
       for (const node of [2, 3]) await this.#ctlCluster('add', String(node), this.#addressOf(node))
       await this.#ctlCluster('promote', '2', '3')
     }
