@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The per-log state in an archive snapshot: series, packs, trim position, topics and log state. Records are excluded. So are sequences
-// and producers, whose stale state would make the restored cluster reject new messages.
+// The per-log state in an archive snapshot: series, packs, trim position, group progress, topics and log state. Records are excluded.
+// So are sequences and producers, whose stale state would make the restored cluster reject new messages.
 
 import { readUint64 } from '#base/binary/bytes'
 import { pagesIn } from '#base/collection/kv-pages'
@@ -11,10 +11,12 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../log/archived/archive-keys.ts'
 import type { Pack } from '../../log/archived/pack.ts'
 import { Series, type SeriesDefinition, type SeriesProgress } from '../../log/archived/series.ts'
+import { QueueTable } from '../../log/state/queue-table.ts'
 import { restorePolicyOf, tableRanges } from '../../log/state/table-set.ts'
 import { TrimTable } from '../../log/state/trim-table.ts'
 import { decodeState, isWithin, keysFromLog, kindOfKey, LogKeys, logOfKey, topicNameOf } from '../../log/store/key-layout.ts'
 import { parsePackName } from '../pack-name.ts'
+import { groupProgressPairs } from './group-progress.ts'
 
 export interface SnapshotSeries {
   readonly definition: SeriesDefinition
@@ -57,7 +59,7 @@ export class SnapshotLogs {
     const known = this.of(logOfKey(key))
     if (kindOfKey(key) === TrimTable.keyKind) known.trim = readUint64(value, 0)
     if (isWithin(key, known.archiveKeys.all)) this.#takeArchived(known, pair)
-    else if (restorePolicyOf(key) === 'always') known.rows.push(copyOf(pair))
+    else if (restorePolicyOf(key) === 'always' || kindOfKey(key) === QueueTable.keyKind) known.rows.push(copyOf(pair))
     else if (key.equals(known.keys.state)) known.end = decodeState(value).end
     else if (isWithin(key, known.keys.topics)) known.topics.push(topicNameOf(key))
   }
@@ -101,6 +103,7 @@ export const emptySeries = (definition: SeriesDefinition): SnapshotSeries => ({
 export async function* logTablePairs(kv: Kv, log: LogId): AsyncGenerator<readonly KvPair[], void> {
   const keys = new LogKeys(log)
   for (const range of tableRanges(log, 'always')) yield* pagesIn(kv, range)
+  yield* groupProgressPairs(kv, log)
   yield* pagesIn(kv, keys.topics)
   const state = await kv.get(keys.state)
   if (state !== undefined) yield [{ key: keys.state, value: state }]
