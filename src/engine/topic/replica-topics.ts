@@ -72,8 +72,7 @@ export async function readLastMessage(
   try {
     const end = await lastOfReads(read, { from: machine.first, to: row.last + 1 })
     if (end === undefined) return undefined
-    const [stored] = (await read(end - 1, 1, 1)).batches
-    const batch = stored?.hasPointers ? await readExternal(engine, machine.log, name, end - 1) : stored
+    const batch = await readAsClient(engine, machine.log, name, end - 1)
     if (batch === undefined) return undefined
     const record = new RecordCursor()
     record.reset(batch)
@@ -85,7 +84,8 @@ export async function readLastMessage(
   }
 }
 
-async function readExternal(
+/** Resolves a pointer, and waits like any read while a restored log repeats its removals. */
+async function readAsClient(
   engine: Pick<EngineClient, 'read'>,
   log: LogId,
   topic: string,
