@@ -49,6 +49,12 @@ interface RestoreOptions extends ConfigOptions {
   /** Only verify the input. */
   readonly isCheck: boolean
   readonly purpose: RestorePurpose
+  /** Accepts a partial point, and the loss of archived messages. */
+  readonly allowsPartial: boolean
+}
+
+export interface FileRestoreOptions extends RestoreOptions {
+  readonly backup: string
 }
 
 export interface PointRestoreOptions extends RestoreOptions {
@@ -56,11 +62,10 @@ export interface PointRestoreOptions extends RestoreOptions {
   readonly at: string | undefined
   readonly point: string | undefined
   readonly cluster: string | undefined
-  readonly allowsPartial: boolean
 }
 
 export type Command =
-  | ({ readonly kind: 'restore'; readonly backup: string } & RestoreOptions)
+  | ({ readonly kind: 'restore' } & FileRestoreOptions)
   | ({ readonly kind: 'point-restore' } & PointRestoreOptions)
   | ({ readonly kind: 'recover' } & ConfigOptions)
   | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOptions)
@@ -83,7 +88,7 @@ export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]
        robustmq restore BACKUP [[--config] FILE] [--set section.key=value]...
                                         restore a backup from "robustmq ctl backup" into an empty data_path;
                                         with --check, only verify the backup and list its contents
-       robustmq restore [--config] FILE --archive NAME [--at TIME | --point ID] [--cluster NAME] [--allow-partial]
+       robustmq restore [--config] FILE --archive NAME [--at TIME | --point ID] [--cluster NAME]
                                         restore a recovery point of continuous backup, by default the newest;
                                         with --check, only verify its objects
        robustmq recover [[--config] FILE] [--set section.key=value]...
@@ -103,6 +108,7 @@ export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]
                            FORM is scram-sha-256 (default), scram-sha-512, or scrypt, which is stronger but rules out SCRAM logins
   --trial                  restore a copy that runs no connector or link and changes no archive, beside the original
   --take-over              restore a successor that keeps the original's client ids and groups at other systems
+  --allow-partial          restore a partial recovery point, or take over although archived messages are missing
   -V, --version            print the version and exit; with --verbose, also the commit and the build
   -h, --help               print this help and exit
 
@@ -185,15 +191,13 @@ function restore(argv: readonly string[]): Command {
     return rest.kind === 'misused' ? rest : invalidUsage('restore takes only a configuration, and --check')
   if (args.has('trial') && args.has('takeOver')) return invalidUsage('--trial and --take-over are mutually exclusive')
   const purpose = args.has('trial') ? 'trial' : args.has('takeOver') ? 'take-over' : 'plain'
-  const common = { isCheck: rest.kind === 'check', file: rest.file, settings: rest.settings, purpose } as const
-  const [archive = '', at, point, cluster] = ['archive', 'at', 'point', 'cluster'].map((key) => args.text(key))
   const allowsPartial = args.has('allowPartial')
+  const common = { isCheck: rest.kind === 'check', file: rest.file, settings: rest.settings, purpose, allowsPartial } as const
+  const [archive = '', at, point, cluster] = ['archive', 'at', 'point', 'cluster'].map((key) => args.text(key))
   if (at !== undefined && point !== undefined) return invalidUsage('--at and --point are mutually exclusive')
-  if (backup === undefined) return { kind: 'point-restore', ...common, archive, at, point, cluster, allowsPartial }
-  if ((at ?? point ?? cluster) === undefined && !allowsPartial) return { kind: 'restore', backup, ...common }
-  return invalidUsage(
-    '--at, --point, --cluster and --allow-partial choose a recovery point, and need --archive NAME in place of a backup file',
-  )
+  if (backup === undefined) return { kind: 'point-restore', ...common, archive, at, point, cluster }
+  if ((at ?? point ?? cluster) === undefined) return { kind: 'restore', backup, ...common }
+  return invalidUsage('--at, --point and --cluster choose a recovery point, and need --archive NAME in place of a backup file')
 }
 
 function recover(options: readonly string[]): Command {

@@ -218,16 +218,17 @@ async function restore(
     const { recoverNode } = await import('./command/recover/recovery.ts')
     return await recoverNode(load(command), crash)
   }
+  const shell = { environment: process.env, crash, say: printError }
   if (command.kind === 'archive-restore') {
     const { restoreFromArchives } = await import('./command/archive-restore.ts')
-    return await restoreFromArchives(command, load(command), process.env, crash)
+    return await restoreFromArchives(command, load(command), shell)
   }
   if (command.kind === 'point-restore') {
     const { restorePoint } = await import('./command/point-restore.ts')
-    return await restorePoint(command, load(command), { environment: process.env, crash, say: printError })
+    return await restorePoint(command, load(command), shell)
   }
   const { checkBackup, restoreNode } = await import('./command/restore.ts')
-  return await (command.isCheck ? checkBackup(command.backup) : restoreNode(command.backup, load(command), command.purpose, crash))
+  return await (command.isCheck ? checkBackup(command.backup) : restoreNode(command, load(command), shell))
 }
 
 /** Reads a password and prints its hash. Returns false if none was entered. */

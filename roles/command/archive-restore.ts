@@ -12,22 +12,18 @@ import type { ArchiveRestoreOptions } from '#cli'
 import type { Archive } from '#contract/client/pack-store'
 import { NodeClock, NodeDisk, NodeFileReader } from '#runtime'
 import { withAssignedId } from '../cluster/assigned-id.ts'
+import { requireArchived } from '../restore/archived-objects.ts'
 import { archiveInput } from '../restore/load/archive.ts'
 import { type ArchiveReport, restoreText } from '../restore/load/archive-report.ts'
 import { outcomeOf, partOf } from '../restore/part.ts'
 import { restore } from '../restore/restore.ts'
-import { type Environment, formatNotices, inheritedPacksNotice, openArchives, restorePorts, withBackupCounts } from './restore.ts'
+import { formatNotices, inheritedPacksNotice, openArchives, type RestoreShell, restorePorts, withBackupCounts } from './restore.ts'
 
 /**
  * Returns the report to print. Rejects with configInvalid, with conflict if data_path has data, with notFound if the archives are
- * empty, or with an archive's error.
+ * empty or a take-over lacks packs, or with an archive's error.
  */
-export async function restoreFromArchives(
-  options: ArchiveRestoreOptions,
-  given: LoadedConfig,
-  environment: Environment,
-  crash: (reason: Error) => void,
-): Promise<string> {
+export async function restoreFromArchives(options: ArchiveRestoreOptions, given: LoadedConfig, shell: RestoreShell): Promise<string> {
   const loaded = await withAssignedId(new NodeFileReader(), given)
   const { config } = loaded
   const part = options.isCheck ? 'all' : partOf(config)
@@ -37,7 +33,7 @@ export async function restoreFromArchives(
   }
   const disk = options.isCheck ? undefined : await NodeDisk.open(config.dataPath)
   if (disk !== undefined) await requireEmpty(disk)
-  const archives = openArchives(config, environment)
+  const archives = openArchives(config, shell.environment, shell.say)
   try {
     const input = await archiveInput(archives.all(), options.cluster, (cluster) =>
       cluster.newest === undefined ? withoutSnapshot(cluster, loaded) : withBackupCounts(cluster.newest.head, loaded),
@@ -46,10 +42,11 @@ export async function restoreFromArchives(
       const points = await newerPoints(archives.all(), { cluster: options.cluster, snapshotAt: undefined })
       throw points.length === 0 ? error : new PlatformError(error.code, [error.message, ...points].join('\n'), { cause: error })
     })
+    requireArchived(input.lostPacks, disk === undefined || options.purpose !== 'take-over' || options.allowsPartial)
     const restored =
       disk === undefined
         ? { report: input.report, warnings: [], notices: [] }
-        : await restore(restorePorts(disk, crash), input, part, options.purpose)
+        : await restore(restorePorts(disk, shell.crash), input, part, options.purpose)
     const report = { ...restored.report, missing: [...restored.report.missing, ...restored.warnings] }
     const outcome = disk === undefined ? 'nothing was written' : outcomeOf(part, config.dataPath)
     const isInherited = disk !== undefined && report.archivedMessages > 0 && options.purpose !== 'take-over'

@@ -10,38 +10,32 @@ import type { Archive, Archives } from '#contract/client/pack-store'
 import { NodeClock, NodeDisk, NodeFileReader } from '#runtime'
 import type { PointRestoreOptions } from '../arguments.ts'
 import { withAssignedId } from '../cluster/assigned-id.ts'
+import { requireArchived, verifyPoint } from '../restore/archived-objects.ts'
 import { rowsOfPart } from '../restore/load/point-records.ts'
 import { outcomeOf, partOf } from '../restore/part.ts'
 import { pointInput } from '../restore/point-input.ts'
 import { restore } from '../restore/restore.ts'
 import {
-  type Environment,
   formatContents,
   formatNotices,
   formatWarnings,
   inheritedPacksNotice,
   openArchives,
+  type RestoreShell,
   restorePorts,
   withBackupCounts,
 } from './restore.ts'
-
-export interface PointRestoreShell {
-  readonly environment: Environment
-  readonly crash: (reason: Error) => void
-  /** Prints a line of progress. */
-  readonly say: (line: string) => void
-}
 
 const PROGRESS_MS = 2_000
 const MB = 1e6
 const TRY_EARLIER = 'an earlier point may be intact: find one with --at and --check'
 
 /** Returns the report to print. Rejects with configInvalid, conflict, notFound, diskFull, dataDamaged, or the archive's error. */
-export async function restorePoint(options: PointRestoreOptions, given: LoadedConfig, shell: PointRestoreShell): Promise<string> {
+export async function restorePoint(options: PointRestoreOptions, given: LoadedConfig, shell: RestoreShell): Promise<string> {
   const loaded = await withAssignedId(new NodeFileReader(), given)
   const { dataPath } = loaded.config
   const part = options.isCheck ? 'all' : partOf(loaded.config)
-  const archives = openArchives(loaded.config, shell.environment)
+  const archives = openArchives(loaded.config, shell.environment, shell.say)
   try {
     const archive = archiveNamed(archives, options.archive)
     const query = { ...options, id: options.point, atMs: timeOf(options.at) }
@@ -57,8 +51,14 @@ export async function restorePoint(options: PointRestoreOptions, given: LoadedCo
     reader.onProgress = progressOf(shell)
     const about = { ...summary, beganAt: reader.head.createdAt, version: reader.head.version }
     const warnings = warningsOf(chosen, reader)
-    if (disk === undefined)
-      return `the point is intact\n${formatContents({ ...about, bytes: await reader.verify() })}${formatWarnings(warnings)}`
+    if (disk === undefined) {
+      const { bytes, references } = await verifyPoint(reader)
+      const { objects: archivedObjects, problems } = await references.check(archives, 'contents')
+      const losses = requireArchived(problems, options.allowsPartial)
+      const outcome = losses.length === 0 ? 'the point is intact' : 'the point lacks archived messages'
+      const contents = { ...about, bytes, ...(archivedObjects > 0 && { archivedObjects }) }
+      return `${outcome}\n${formatContents(contents)}${formatWarnings([...warnings, ...losses])}`
+    }
     const neededBytes = PointReader.spaceFor(rowsOfPart(reader, part))
     // The remains of an interrupted restore are removed first, so that their space counts as free.
     const { freeBytes } = await fillEmpty(disk, () => disk.space())
@@ -66,7 +66,8 @@ export async function restorePoint(options: PointRestoreOptions, given: LoadedCo
       throw new PlatformError(ERROR_CODES.diskFull, `the restore needs ${neededBytes} bytes, and ${dataPath} has ${freeBytes} free`)
     const input = pointInput(reader, about, withBackupCounts(reader.head, loaded))
     const isInherited = options.purpose !== 'take-over' && (await hasPacks(archives, objects.owner))
-    const restored = await restore(restorePorts(disk, shell.crash), input, part, options.purpose)
+    const ports = { ...restorePorts(disk, shell.crash), archived: { archives, allowsPartial: options.allowsPartial } }
+    const restored = await restore(ports, input, part, options.purpose)
     const notices = [...restored.notices, ...(isInherited ? [inheritedPacksNotice(objects.owner)] : [])]
     const report = formatContents(restored.report.contents) + formatWarnings([...warnings, ...restored.warnings]) + formatNotices(notices)
     return `${outcomeOf(part, dataPath)}\n${report}`
@@ -99,7 +100,7 @@ function timeOf(text: string | undefined): number | undefined {
   throw new PlatformError(ERROR_CODES.configInvalid, `--at ${text} is in the future: it is now ${formatRfc3339(nowMs)}`)
 }
 
-function progressOf({ say }: PointRestoreShell): PointReader['onProgress'] {
+function progressOf({ say }: RestoreShell): PointReader['onProgress'] {
   const clock = new NodeClock()
   let saidMs = clock.monotonic()
   return (bytes, totalBytes) => {

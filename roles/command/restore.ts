@@ -8,8 +8,10 @@ import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { printable, recordText } from '#cli'
+import type { Archives } from '#contract/client/pack-store'
 import { CryptoRandom, NodeBackends, NodeClock, NodeDisk, NodeFileReader, NodeHashing, readChunks, sizeOfFile } from '#runtime'
-import { ConfiguredArchives } from '#storage'
+import { ConfiguredArchives, patientArchives } from '#storage'
+import type { FileRestoreOptions } from '../arguments.ts'
 import { withAssignedId } from '../cluster/assigned-id.ts'
 import { openStore } from '../ports.ts'
 import { restoreBackup } from '../restore/backup-input.ts'
@@ -21,6 +23,13 @@ import { SILENT } from '../wiring/silent-logger.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
+export interface RestoreShell {
+  readonly environment: Environment
+  readonly crash: (reason: Error) => void
+  /** Prints a line of progress. */
+  readonly say: (line: string) => void
+}
+
 export async function checkBackup(file: string): Promise<string> {
   const contents = await verifyBackup(readChunks(file))
   return formatContents(contents) + formatWarnings(contents.warnings)
@@ -31,10 +40,9 @@ export async function checkBackup(file: string): Promise<string> {
  * error of `restoreBackup`.
  */
 export async function restoreNode(
-  file: string,
+  { backup: file, purpose, allowsPartial }: FileRestoreOptions,
   given: LoadedConfig,
-  purpose: RestorePurpose,
-  crash: (reason: Error) => void,
+  shell: RestoreShell,
 ): Promise<string> {
   const loaded = await withAssignedId(new NodeFileReader(), given)
   const { dataPath } = loaded.config
@@ -46,7 +54,13 @@ export async function restoreNode(
   const { freeBytes } = await fillEmpty(disk, () => disk.space())
   if (part !== 'metadata' && freeBytes < bytes)
     throw new PlatformError(ERROR_CODES.diskFull, `the backup takes ${bytes} bytes, and ${dataPath} has ${freeBytes} free`)
-  return `${outcomeOf(part, dataPath)}\n${await restoreInto(disk, readChunks(file), loaded, crash, { part, purpose, keyDisk: disk })}`
+  const archives = openArchives(loaded.config, shell.environment, shell.say)
+  try {
+    const options = { part, purpose, keyDisk: disk, archived: { archives, allowsPartial } }
+    return `${outcomeOf(part, dataPath)}\n${await restoreInto(disk, readChunks(file), loaded, shell.crash, options)}`
+  } finally {
+    await archives.stop()
+  }
 }
 
 /** Resolves with a description of what was restored. Rejects as `restoreBackup` does. */
@@ -60,13 +74,14 @@ export async function restoreInto(
     purpose,
     otherSurvivors,
     keyDisk,
-  }: Pick<RestorePorts, 'keyDisk'> & {
+    archived,
+  }: Pick<RestorePorts, 'keyDisk' | 'archived'> & {
     readonly part: RestoredPart
     readonly purpose: RestorePurpose
     readonly otherSurvivors?: AsyncIterable<Survivor>
   },
 ): Promise<string> {
-  const ports = { ...restorePorts(disk, crash), keyDisk }
+  const ports = { ...restorePorts(disk, crash), keyDisk, archived }
   const { report, warnings, notices } = await restoreBackup(
     ports,
     chunks,
@@ -79,10 +94,16 @@ export async function restoreInto(
   return summary + formatWarnings(report.contents.warnings) + formatWarnings(warnings) + formatNotices(notices)
 }
 
-/** The caller stops them. */
-export function openArchives(config: Config, environment: Environment): ConfiguredArchives {
+/** They wait for a store that fails. The caller stops them. */
+export function openArchives(
+  config: Config,
+  environment: Environment,
+  say: RestoreShell['say'] = () => {},
+): Archives & { stop(): Promise<void> } {
   const outside = { hashing: new NodeHashing(1), files: new NodeFileReader(), backends: new NodeBackends(), environment }
-  return new ConfiguredArchives({ clock: new NodeClock(), random: new CryptoRandom(), logger: SILENT, disk: undefined, ...outside }, config)
+  const ports = { clock: new NodeClock(), random: new CryptoRandom(), logger: SILENT, disk: undefined, ...outside }
+  const archives = new ConfiguredArchives(ports, config)
+  return { ...patientArchives(ports, archives, say), stop: () => archives.stop() }
 }
 
 export const inheritedPacksNotice = (owner: string): string =>
@@ -93,6 +114,7 @@ export function restorePorts(disk: NodeDisk, crash: (reason: Error) => void): Re
   return {
     disk,
     keyDisk: disk,
+    archived: undefined,
     clock,
     random: new CryptoRandom(),
     hashing: new NodeHashing(1),

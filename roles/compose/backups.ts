@@ -18,6 +18,7 @@ import {
   SeriesMarks,
   Snapshots,
   StateVersions,
+  shareArchivedFindings,
 } from '#backup'
 import type { Alarms } from '#base/alarms'
 import { VERSION_FLOOR } from '#base/compatibility/releases'
@@ -135,6 +136,7 @@ export function composeBackups(
     owner: () => archiving.owner(),
     mayDelete: (archive) => archiving.writer.mayDelete(archive),
     intakeFrom: async () => (await engine.intakeEpochs?.firstNeeded()) ?? 0,
+    archived: shareArchivedFindings(nodes, archiving.verifier, () => cluster?.roster.serving('engine') ?? [config.nodeId]),
   })
   const local = localArchives(archiving, archives, snapshots, collector)
   const paused = (): readonly string[] =>

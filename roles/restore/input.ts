@@ -3,6 +3,7 @@
 import type { Config } from '#base/config/schema'
 import type { Kv } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
+import type { Archives } from '#contract/client/pack-store'
 import type { RestoredEpochs } from './repair/restored-epochs.ts'
 import type { RestoredIds } from './repair/restored-ids.ts'
 import type { LogEnds, StoredLogs } from './stored-state.ts'
@@ -14,6 +15,8 @@ export interface RestorePorts extends Pick<Ports, 'disk' | 'clock' | 'random' | 
   openKv(): Promise<Kv>
   /** The directory with the key file. It differs from `disk` if the data will move there. */
   readonly keyDisk: Ports['disk']
+  /** Where to look for the packs and intake objects that the data refers to. A take-over needs them all, unless `allowsPartial`. */
+  readonly archived: { readonly archives: Archives; readonly allowsPartial: boolean } | undefined
 }
 
 /** What a node keeps of the old cluster. */

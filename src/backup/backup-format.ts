@@ -155,6 +155,29 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
   }
 }
 
+/** Where the check of a stream stands after one of its parts. */
+export interface CheckedParts {
+  readonly chain: number
+  /** In hex, the header of a record whose bytes begin the next part. */
+  readonly header: string
+}
+
+/** Verifies one part of a stream of group records, so that a check can resume. Parts end with a record or its header. Throws dataDamaged. */
+export function checkPart(part: Buffer, before: CheckedParts | undefined, isLast: boolean): CheckedParts {
+  const bytes = before?.header ? Buffer.concat([Buffer.from(before.header, 'hex'), part]) : part
+  if (before === undefined && !bytes.subarray(0, GROUPS_MAGIC.length).equals(GROUPS_MAGIC)) throw corruptAt(0)
+  let [at, chain] = [before === undefined ? GROUPS_MAGIC.length : 0, before?.chain ?? 0]
+  while (bytes.length - at > HEADER_BYTES + 1) {
+    const end = at + HEADER_BYTES + bytes.readUInt32BE(at)
+    if (end > bytes.length || crc32c(bytes, 0, at + HEADER_BYTES, end) !== bytes.readUInt32BE(at + 4)) throw corruptAt(at)
+    chain = crc32c(bytes, chain, at, at + HEADER_BYTES)
+    at = end
+  }
+  if (isLast && (bytes.length - at !== HEADER_BYTES || bytes.readUInt32BE(at) !== 0 || bytes.readUInt32BE(at + 4) !== chain))
+    throw corruptAt(at)
+  return { chain, header: bytes.toString('hex', at) }
+}
+
 export interface OpenBackup {
   readonly head: BackupHead
   /** The records after the head. */

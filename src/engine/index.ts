@@ -24,6 +24,7 @@ export {
 export { logTablePairs, SnapshotLogs } from './archive/restore/log-tables.ts'
 export { continuesPacks, type PackLoss, type PacksFound, searchPacks } from './archive/restore/pack-search.ts'
 export { originPairs, type PackedMarks, readPackedMarks } from './archive/restore/packed-marks.ts'
+export { type CheckDepth, ReferencedObjects } from './archive/restore/referenced-objects.ts'
 export { RESTORED_INDEX, RestoredLog } from './archive/restore/restored-log.ts'
 export { createEmptyLog, droppedLogOf, SurvivingLog } from './archive/restore/surviving-log.ts'
 export type { LogGroups, LogLayout, OpenedGroup, ReplicatedGroup } from './catalogue/dynamic-logs.ts'

@@ -8,13 +8,14 @@ import { isSame } from '#base/config/same-value'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import type { ByteRange, PackStore, PutOptions, StoredObject } from '#contract/client/pack-store'
+import type { ByteRange, PackStore, PutOptions, StoreCondition, StoredObject } from '#contract/client/pack-store'
 import { resolveLocation, withoutSecrets } from './archive-location.ts'
 import {
   type ArchiveLocation,
   type ArchivePorts,
   type Backend,
   bytesOf,
+  conditionOf,
   isObjectName,
   misconfigured,
   type Transfer,
@@ -125,7 +126,7 @@ export class ArchiveStore implements PackStore {
       const code = isPlatformError(error, ERROR_CODES.configInvalid) ? ERROR_CODES.configInvalid : ERROR_CODES.unreachable
       // The operator may correct a credential file before the next call.
       if (code === ERROR_CODES.configInvalid) this.#location = undefined
-      throw this.#failure(code, `cannot ${operation}: ${messageOf(error)}`)
+      throw this.#failure(code, `cannot ${operation}: ${messageOf(error)}`, conditionOf(error))
     }
   }
 
@@ -165,7 +166,7 @@ export class ArchiveStore implements PackStore {
       return await work(opened.backend, transfer)
     } catch (error) {
       // No `cause`, because client library errors may contain credentials.
-      throw (isPermanent(error) ? misconfigured : unreachable)(withoutSecrets(messageOf(error), location))
+      throw (isPermanent(error) ? misconfigured : unreachable)(withoutSecrets(messageOf(error), location), conditionOf(error))
     } finally {
       if (--opened.users === 0 && opened !== this.#opened) opened.backend.close()
     }
@@ -195,9 +196,9 @@ export class ArchiveStore implements PackStore {
     this.#warning = message
   }
 
-  #failure(code: ErrorCode, reason: string): PlatformError {
+  #failure(code: ErrorCode, reason: string, condition?: StoreCondition): PlatformError {
     const { name } = this.#row
-    return new PlatformError(code, `archive '${name}': ${reason}`, { detail: { archive: name } })
+    return new PlatformError(code, `archive '${name}': ${reason}`, { detail: { archive: name, ...(condition && { condition }) } })
   }
 }
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The interface of an archive type. Timeouts, retries and secret redaction are handled by archive-store.ts.
 import type { ArchiveRow } from '#base/config/check/archive-check'
-import { PlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Backends } from '#base/port/backends'
 import type { Disk } from '#base/port/disk'
 import type { Ports } from '#base/port/ports'
-import type { ByteRange, StoredObject } from '#contract/client/pack-store'
+import type { ByteRange, StoreCondition, StoredObject } from '#contract/client/pack-store'
 
 export interface ArchivePorts extends Pick<Ports, 'clock' | 'random' | 'hashing' | 'files' | 'logger' | 'backends' | 'environment'> {
   /** The node's data directory. Absent for commands that only read an archive. */
@@ -54,9 +54,14 @@ export const isObjectName = (name: string): boolean =>
   name.length <= 255 && name.split('/').every((part) => /^(?!\.\.?$)[a-z0-9._-]+$/.test(part))
 
 /** A transient failure. */
-export const unreachable = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
+export const unreachable = (reason: string, condition?: StoreCondition): PlatformError =>
+  new PlatformError(ERROR_CODES.unreachable, reason, condition && { detail: { condition } })
 
 /** A failure that an operator must fix. */
-export const misconfigured = (reason: string): PlatformError => new PlatformError(ERROR_CODES.configInvalid, reason)
+export const misconfigured = (reason: string, condition?: StoreCondition): PlatformError =>
+  new PlatformError(ERROR_CODES.configInvalid, reason, condition && { detail: { condition } })
+
+export const conditionOf = (error: unknown): StoreCondition | undefined =>
+  isPlatformError(error) ? (error.detail['condition'] as StoreCondition | undefined) : undefined
 
 export const bytesOf = (parts: readonly { readonly length: number }[]): number => parts.reduce((sum, { length }) => sum + length, 0)

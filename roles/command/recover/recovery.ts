@@ -133,6 +133,7 @@ export class Recovery {
         purpose: 'take-over',
         otherSurvivors: survivors,
         keyDisk: this.#disk,
+        archived: undefined,
       })
       const { nodeId, dataPath } = this.#loaded.config
       const running = others.length === 0 ? '' : `Stop the nodes of the old cluster that still run: ${others.join(', ')}.\n`

@@ -82,7 +82,7 @@ const lineOf = ({ log, packs, records, newestMs, end }: RestoredLog): LogLine =>
 
 const offsetsText = (from: number, to: number): string => (to - from === 1 ? `offset ${from}` : `offsets ${from} to ${to - 1}`)
 
-function lossText(loss: PackLoss): string {
+export function lossText(loss: PackLoss): string {
   switch (loss.kind) {
     case 'gone':
       return `log ${loss.log}, ${offsetsText(loss.from, loss.to)}: packed, but no longer in archive ${loss.archive} (expired or lost)`

@@ -17,7 +17,7 @@ import { directoryOfLog } from '../log-directory.ts'
 import { RestoredEpochs } from '../repair/restored-epochs.ts'
 import { RestoredIds } from '../repair/restored-ids.ts'
 import { type StoredLogs, storedLogsOf } from '../stored-state.ts'
-import { type ArchiveReport, reportRestore } from './archive-report.ts'
+import { type ArchiveReport, lossText, reportRestore } from './archive-report.ts'
 import { loadArchivedMarks } from './archived-marks.ts'
 
 /** Collects the metadata and the log states of one snapshot. */
@@ -58,7 +58,7 @@ export async function archiveInput(
   archives: readonly Archive[],
   wanted: string | undefined,
   configure: (cluster: FoundCluster<unknown>) => Config,
-): Promise<RestoreInput<ArchiveReport> & Pick<Plan, 'report'>> {
+): Promise<RestoreInput<ArchiveReport> & Pick<Plan, 'report'> & { readonly lostPacks: readonly string[] }> {
   const createScan = (): SnapshotScan => new SnapshotScan(archives)
   const clusters = await findClusters(archives, wanted, createScan)
   const cluster = await chooseCluster(clusters)
@@ -74,7 +74,8 @@ export async function archiveInput(
   const ofSnapshot = reportRestore(clusters, cluster, restored, found, (log) => logs.get(log)?.holdsQueues === true)
   const report = { ...ofSnapshot, missing: [...ofSnapshot.missing, ...(await describePoints(archives, owner))] }
   const plan = { archives, cluster, logs, restored, report }
-  return { config, clusterVersion: newest?.head.clusterVersion ?? VERSION_FLOOR, report, load: (target) => load(target, plan) }
+  const lostPacks = [...new Set(found.losses.filter(({ kind }) => kind !== 'unknown-log').map(lossText))]
+  return { config, clusterVersion: newest?.head.clusterVersion ?? VERSION_FLOOR, report, lostPacks, load: (target) => load(target, plan) }
 }
 
 /** A recovery point has more than a snapshot with its packs, even if it is a little older. */

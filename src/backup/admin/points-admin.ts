@@ -7,8 +7,8 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, PAGE_QUERY, RequestProblem, route, TIME } from '#contract/http/route'
-import type { BackupStatus, ContinuousBackup } from '../continuous/continuous-backup.ts'
-import { type ManifestName, pointIdOf } from '../continuous/object-names.ts'
+import type { BackupStatus, ContinuousBackup, ListedPoint } from '../continuous/continuous-backup.ts'
+import { pointIdOf } from '../continuous/object-names.ts'
 import { outcomeOf } from './outcome.ts'
 
 /** Below the one-minute timeout of API clients. */
@@ -18,7 +18,12 @@ const POINT = z
   .object({
     id: z.string().describe('For `robustmq restore --point`.'),
     completedAt: TIME.describe('`robustmq restore --at` takes the last point that was completed by its time.'),
-    state: z.enum(['complete', 'partial']).describe('A partial point lacks the newest messages of logs that were unavailable.'),
+    state: z
+      .enum(['complete', 'partial', 'damaged'])
+      .describe(
+        'A partial point lacks the newest messages of logs that were unavailable. A damaged one needs an object that cannot be read.',
+      ),
+    problem: z.string().optional().describe('What a damaged point lacks.'),
   })
   .meta({ id: 'RecoveryPoint' })
 
@@ -26,7 +31,9 @@ const STATUS = z
   .object({
     state: z
       .enum(['off', 'waiting', 'starting', 'ok', 'failing'])
-      .describe('`waiting`: until a trial ends. `starting`: there is no complete point yet.'),
+      .describe(
+        '`waiting`: until a trial ends. `starting`: there is no complete point yet. `ok`: the newest point is recent, and has no known damage.',
+      ),
     problem: z.string().optional(),
     archive: z.string().optional(),
     interval: z.string().optional(),
@@ -34,6 +41,8 @@ const STATUS = z
     node: z.number().int().optional().describe('The engine that writes the points.'),
     oldestAt: TIME.optional(),
     newestAt: TIME.optional().describe('When the newest complete point was completed.'),
+    damagedPoints: z.number().int().optional().describe('How many points cannot be restored.'),
+    damage: z.string().optional().describe('What those points lack.'),
   })
   .meta({ id: 'BackupStatus' })
 
@@ -48,10 +57,11 @@ type NodeStatus = BackupStatus & { readonly node: number }
 const turnedOff = (): PlatformError =>
   new PlatformError(ERROR_CODES.conflict, 'continuous backup is off: set backup.archive on every engine')
 
-const pointOf = (name: ManifestName): Point => ({
+const pointOf = (name: ListedPoint): Point => ({
   id: pointIdOf(name),
   completedAt: formatRfc3339(name.completedMs),
-  state: name.kind === 'point' ? 'complete' : 'partial',
+  state: name.problem === undefined ? (name.kind === 'point' ? 'complete' : 'partial') : 'damaged',
+  problem: name.problem,
 })
 
 const shareWriter = (nodes: ClusterQueries, local: ContinuousBackup | undefined) =>
@@ -137,7 +147,17 @@ export function pointRoutes(nodes: ClusterQueries, local: ContinuousBackup | und
   ]
 }
 
-function toResponse({ state, problem, settings, node, isWriter, oldestMs, newestMs }: NodeStatus): z.input<typeof STATUS> {
+function toResponse({
+  state,
+  problem,
+  settings,
+  node,
+  isWriter,
+  oldestMs,
+  newestMs,
+  damagedPoints,
+  damage,
+}: NodeStatus): z.input<typeof STATUS> {
   if (state === 'off') return { state }
   return {
     state,
@@ -148,5 +168,7 @@ function toResponse({ state, problem, settings, node, isWriter, oldestMs, newest
     ...(isWriter && { node }),
     ...(oldestMs !== undefined && { oldestAt: formatRfc3339(oldestMs) }),
     ...(newestMs !== undefined && { newestAt: formatRfc3339(newestMs) }),
+    damagedPoints,
+    damage,
   }
 }

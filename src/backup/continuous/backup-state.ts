@@ -10,6 +10,8 @@ import { type ChangeHolder, type HeldChange, NO_DEADLINE_MS, type UndoOutcome } 
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { KeptPoints, RecoveryPoints } from '#contract/client/kept-points'
 import type { StoredObject } from '#contract/client/pack-store'
+import type { VerifiedState } from './verify/content-checks.ts'
+import type { Mark } from './verify/marks.ts'
 
 export interface BackupRow {
   readonly archive: string
@@ -22,7 +24,7 @@ export interface BackupRow {
   readonly isEnded?: true | undefined
   /** The last accepted manifest. Its number is 0 before the first. */
   readonly head: { readonly number: number; readonly nextObject: number; readonly manifest?: StoredObject | undefined }
-  /** An object that `head` needs is gone, so the next manifest begins anew. */
+  /** The manifest of `head` or its table cannot be read, so the next manifest begins anew. */
   readonly isLost?: true | undefined
   /** When the last point began, complete or not. */
   readonly beganMs?: number | undefined
@@ -30,6 +32,9 @@ export interface BackupRow {
   readonly newest?: { readonly number: number; readonly completedMs: number } | undefined
   readonly oldestMs?: number | undefined
   readonly kept: Omit<KeptPoints, 'last'>
+  /** 0.4.0 keeps these two members without reading them. */
+  readonly marks?: readonly Mark[] | undefined
+  readonly verified?: VerifiedState | undefined
 }
 
 const ROW = 'state'
@@ -99,7 +104,8 @@ export class BackupState implements Component, RecoveryPoints, ChangeHolder {
       const isHeld = keepMs < row.keepMs
       const held = isHeld ? { keepMs: Math.max(row.keepMs, active?.keepMs ?? 0), changedMs: nowMs, untilMs: NO_DEADLINE_MS } : active
       const isNew = row.isEnded === true || row.archive !== archive
-      const fresh = isNew && { sinceMs: nowMs, isEnded: undefined, beganMs: undefined, newest: undefined, oldestMs: undefined }
+      const ofPoints = { beganMs: undefined, newest: undefined, oldestMs: undefined, marks: undefined }
+      const fresh = isNew && { sinceMs: nowMs, isEnded: undefined, ...ofPoints }
       return { ...row, ...fresh, archive, keepMs, held: held !== undefined && held.keepMs > keepMs ? held : undefined }
     })
   }

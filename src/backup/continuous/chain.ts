@@ -17,6 +17,7 @@ export interface BaseCopy {
   readonly beganMs: number
   readonly start: EntriesStart
   entryBytes: number
+  lastStored?: GroupRow['lastStored']
   base?: Base
   /** A survey has begun since the base was finished, and so covers its state, whose tables can be ahead of its applied index. */
   isCovered?: true
@@ -119,9 +120,14 @@ export class Chain {
       if (track === undefined) continue
       const { row, copy } = track
       track.sent = stored.last
-      if (copy !== undefined) copy.entryBytes += stored.bytes
-      if (row !== undefined && !track.needsBase)
-        track.row = { ...row, start: row.start ?? start, changedMs: row.changedMs ?? nowMs, entryBytes: row.entryBytes + stored.bytes }
+      const lastStored = [start.object, stored.last.index] as const
+      if (copy !== undefined) {
+        copy.entryBytes += stored.bytes
+        copy.lastStored = lastStored
+      }
+      if (row === undefined || track.needsBase) continue
+      const entryBytes = row.entryBytes + stored.bytes
+      track.row = { ...row, start: row.start ?? start, lastStored, changedMs: row.changedMs ?? nowMs, entryBytes }
     }
   }
 
@@ -141,6 +147,29 @@ export class Chain {
       }
     }
     return broken
+  }
+
+  /** Gives up these bases and objects of entries, and has the groups copied again that may need them. Returns how many. */
+  discard(bases: ReadonlySet<string>, entries: readonly number[]): number {
+    const [from, to] = [Math.min(...entries), Math.max(...entries)]
+    const isLost = ({ base, start }: Pick<GroupRow, 'base' | 'start'>, lastObject = Number.POSITIVE_INFINITY): boolean =>
+      bases.has(base?.id ?? '') || (start !== undefined && start.object <= to && lastObject >= from)
+    let count = 0
+    for (const track of this.#tracks.values()) {
+      const { row, copy } = track
+      if (copy !== undefined && isLost(copy)) track.copy = undefined
+      const [lastObject, lastIndex = 0] = row?.lastStored ?? []
+      if (row === undefined || !isLost(row, row.index <= lastIndex ? lastObject : undefined)) continue
+      track.row = undefined
+      track.needsBase = true
+      count++
+    }
+    const around = ([stamp, first, last]: EntryRun): readonly EntryRun[] => [
+      [stamp, first, Math.min(last, from - 1)],
+      [stamp, Math.max(first, to + 1), last],
+    ]
+    if (entries.length > 0) this.#runs = this.#runs.flatMap(around).filter(([, first, last]) => first <= last)
+    return count
   }
 
   /** Whether the group can be restored at this position. */
@@ -237,8 +266,8 @@ export class Chain {
     const { row, copy } = track
     track.position = position
     if (copy?.base !== undefined && copy.isCovered && copy.base.index <= index) {
-      const { group, base, start, entryBytes, beganMs } = copy
-      const entries = index > base.index ? { start, entryBytes, changedMs: beganMs } : { entryBytes: 0 }
+      const { group, base, start, lastStored, entryBytes, beganMs } = copy
+      const entries = index > base.index ? { start, lastStored, entryBytes, changedMs: beganMs } : { entryBytes: 0 }
       track.row = { group, index, term, end, retainedUpTo, base, ...entries }
       track.needsBase = false
       track.copy = undefined

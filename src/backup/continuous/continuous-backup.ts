@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Schedules continuous backup, and reports on it. Every engine runs this, and one of them is the writer. Points, bases and pruning are
-// separate jobs, so that a long one delays no other.
+// Schedules continuous backup, and reports on it. Every engine runs this, and one of them is the writer. Points, bases, verification
+// and pruning are separate jobs, so that a long one delays no other.
 import { type Alarms, summarize } from '#base/alarms'
+import { waitAtMost } from '#base/async/deadline'
 import { PeriodicTask } from '#base/async/periodic-task'
+import { Semaphore } from '#base/async/semaphore'
 import { ageOf } from '#base/clock-correction'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -16,6 +18,7 @@ import { notWhileReadOnly, type Restoration } from '#contract/client/restoration
 import { RetriedJob } from '../retried-job.ts'
 import { BackupObjects, type StoredManifest } from './object-names.ts'
 import { type BaseLane, type PointSource, PointWriter, type WriterPorts } from './point-writer.ts'
+import { isOpen, type Mark, markOf } from './verify/marks.ts'
 
 export interface ContinuousSource extends PointSource {
   readonly archives: Archives
@@ -35,21 +38,35 @@ export interface BackupStatus {
   readonly isWriter: boolean
   readonly newestMs?: number | undefined
   readonly oldestMs?: number | undefined
+  /** Only the writer counts them. */
+  readonly damagedPoints?: number | undefined
+  /** Why points are marked. */
+  readonly damage?: string | undefined
 }
 
-type JobName = 'points' | BaseLane | 'pruning'
+export interface ListedPoint extends StoredManifest {
+  /** Why it cannot be restored. */
+  readonly problem?: string | undefined
+}
+
+type JobName = 'points' | BaseLane | 'verifying' | 'pruning'
 
 const ROUND_MS = 1_000
 const POLL_MS = 5_000
 const MISSED_POINTS_MAX = 3
 /** Pruning runs this many times in each `keep`, but not more often than points. */
 const PRUNINGS_PER_KEEP = 100
+/** Verification runs with every point, and at least this often, unless its listing is large. */
+const VERIFYING_MS = 60_000
+/** How long a point waits for a verification. */
+const VERIFYING_WAIT_MS = 20_000
 const BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const FAILURES: Readonly<Record<JobName, string>> = {
   points: 'no recovery point could be written',
   required: 'data could not be copied to the backup',
   renewal: 'an outdated copy in the backup could not be renewed',
-  pruning: 'old recovery points could not be verified and deleted',
+  verifying: 'the recovery points could not be verified',
+  pruning: 'old recovery points could not be deleted',
 }
 const LATE_ERASURE = 'continuous backup is on; archives now keep deleted and expired messages until no recovery point lists them'
 const UNENCRYPTED =
@@ -61,12 +78,15 @@ export class ContinuousBackup implements Component {
   readonly #source: ContinuousSource
   readonly #rounds: PeriodicTask
   readonly #jobs: Readonly<Record<JobName, RetriedJob>>
+  /** Verification would take what pruning deletes for a loss. */
+  readonly #storeWalks = new Semaphore(1)
   #config: Config
   #writer: PointWriter | undefined
   /** Monotonic. Infinite until the node has started. */
   #startedMs = Number.POSITIVE_INFINITY
   #polledMs = 0
   #prunedMs = 0
+  #verifiedMs = 0
   /** Monotonic. Undefined unless a point is being written. */
   #pointSinceMs: number | undefined
   #lastPointTookMs = 0
@@ -88,7 +108,13 @@ export class ContinuousBackup implements Component {
         isStopping: () => this.#isStopping,
         onFailing: (reason) => ports.logger.log(this.#mayWrite ? 'warn' : 'debug', `${FAILURES[name]}; trying again`, { reason }),
       })
-    this.#jobs = { points: jobOf('points'), required: jobOf('required'), renewal: jobOf('renewal'), pruning: jobOf('pruning') }
+    this.#jobs = {
+      points: jobOf('points'),
+      required: jobOf('required'),
+      renewal: jobOf('renewal'),
+      verifying: jobOf('verifying'),
+      pruning: jobOf('pruning'),
+    }
     ports.metrics.gauge(
       'robustmq_backup_age_seconds',
       'Age of the newest complete recovery point, or the time without one; 0 while continuous backup is off.',
@@ -119,38 +145,64 @@ export class ContinuousBackup implements Component {
     const common = { settings: this.#config.backup, isWriter: this.#mayWrite, newestMs: row?.newest?.completedMs, oldestMs: row?.oldestMs }
     if (!this.#isOn) return { ...common, state: 'off' }
     if (this.#obstacle !== undefined) return { ...common, state: 'waiting', problem: this.#obstacle }
-    const failures = this.#failures()
+    const failures = [...this.#unrestorable(), ...this.#failures()]
     const problem = failures[0] ?? summarize(this.#delays())
-    if (row?.newest === undefined) return { ...common, state: failures.length > 0 ? 'failing' : 'starting', problem }
-    return { ...common, state: failures.length > 0 || this.#isOverdue ? 'failing' : 'ok', problem }
+    const marks = row?.marks?.filter(({ last = row.kept.first }) => last >= row.kept.first) ?? []
+    const damage = {
+      damage: summarize([...new Set(marks.map((mark) => mark.problem))]),
+      damagedPoints: this.#activeWriter?.verifier.damagedPoints,
+    }
+    const found = { ...common, problem, ...(marks.length > 0 && damage) }
+    if (row?.newest === undefined) return { ...found, state: failures.length > 0 ? 'failing' : 'starting' }
+    return { ...found, state: failures.length > 0 || this.#isOverdue ? 'failing' : 'ok' }
   }
 
   warnings(): readonly string[] {
     if (!this.#isOn || !this.#isRunning || this.#source.restoration.isTrial) return []
-    return this.#obstacle === undefined ? this.#failures().slice(0, 1) : [this.#obstacle]
+    return this.#obstacle === undefined ? [...this.#unrestorable(), ...this.#failures()].slice(0, 1) : [this.#obstacle]
   }
 
   reportAlarms(alarms: Alarms): void {
-    const isRaised = this.#isOn && this.#isRunning && this.#obstacle === undefined && this.#isOverdue
-    alarms.report('backup', isRaised ? this.#describeDelay() : undefined)
+    const isWatched = this.#isOn && this.#isRunning && this.#obstacle === undefined
+    alarms.report('backup', isWatched ? (this.#unrestorable()[0] ?? (this.#isOverdue ? this.#describeDelay() : undefined)) : undefined)
   }
 
   /** Writes a point with everything acknowledged before the call. Undefined on all nodes but the writer. Rejects with notReady. */
   async writeNow(): Promise<StoredManifest | undefined> {
     if (!this.#mayWrite) return undefined
-    // An operator who has deleted a corrupt object gets a point that does not need it.
-    await this.#jobs.points.run(async () => await (await this.#openWriter()).verify())
+    await this.#jobs.points.run(() => this.#openWriter())
+    const unverified = this.#activeWriter && (await this.#verifyNow(this.#activeWriter))
     let point: StoredManifest | undefined
     const reason = await this.#jobs.points.run(async () => {
       point = await (await this.#openWriter()).writePoint()
     })
     if (reason !== undefined) throw new PlatformError(ERROR_CODES.notReady, `${FAILURES.points}: ${reason}`)
+    const [problem = unverified && `a point was written, but ${FAILURES.verifying}: ${unverified}`] = this.#unrestorable()
+    if (problem !== undefined) throw new PlatformError(ERROR_CODES.notReady, problem)
     return point
   }
 
   /** The oldest first. Rejects with the store's error. */
-  async points(): Promise<readonly StoredManifest[]> {
-    return await new BackupObjects(this.#archive().store, await this.#source.owner()).points()
+  async points(): Promise<readonly ListedPoint[]> {
+    const points = await new BackupObjects(this.#archive().store, await this.#source.owner()).points()
+    return points.map((point) => ({ ...point, problem: markOf(this.#source.state.row?.marks, point.number)?.problem }))
+  }
+
+  get #activeWriter(): PointWriter | undefined {
+    return this.#writer?.isActive === true ? this.#writer : undefined
+  }
+
+  /** An open mark also counts before it has a point, because it will have the next. */
+  get #newestMark(): Mark | undefined {
+    const { marks, newest } = this.#source.state.row ?? {}
+    return marks?.find(isOpen) ?? (newest && markOf(marks, newest.number))
+  }
+
+  #unrestorable(): readonly string[] {
+    const mark = this.#newestMark
+    if (mark === undefined) return []
+    const next = mark.log === undefined ? '; what it lacks is being copied again' : ''
+    return [`the newest recovery point cannot be restored, nor can others that robustmq ctl backups list marks: ${mark.problem}${next}`]
   }
 
   get #isOn(): boolean {
@@ -190,13 +242,15 @@ export class ContinuousBackup implements Component {
 
   #failures(): readonly string[] {
     if (!this.#mayWrite) return []
-    return Object.entries(this.#jobs).flatMap(([name, { failure }]) =>
+    const ofJobs = Object.entries(this.#jobs).flatMap(([name, { failure }]) =>
       failure === undefined ? [] : `${FAILURES[name as JobName]}: ${failure.reason}`,
     )
+    const reason = this.#activeWriter?.verifier.archiveFailure
+    return reason === undefined ? ofJobs : [...ofJobs, `the archived messages of the recovery points could not be verified: ${reason}`]
   }
 
   #delays(): readonly string[] {
-    const { missingBases = 0, lacking = [] } = (this.#writer?.isActive === true && this.#writer) || {}
+    const { missingBases = 0, lacking = [] } = this.#activeWriter ?? {}
     if (missingBases > 0) return [`${missingBases} raft groups are still being copied`]
     if (lacking.length > 0 || !this.#mayWrite) return lacking.map((log) => `${log} is unavailable`)
     const { archive, interval } = this.#config.backup
@@ -222,6 +276,7 @@ export class ContinuousBackup implements Component {
     const { state } = this.#source
     const { beganMs = Number.NEGATIVE_INFINITY } = state.row ?? {}
     const { backup } = this.#config
+    if (this.#activeWriter?.hasDiscarded === true && this.#activeWriter.lacking.length === 0) return true
     return !state.isCurrent(backup) || Math.abs(this.#ports.clock.realtime() - beganMs) >= backup.interval - ROUND_MS / 2
   }
 
@@ -254,6 +309,7 @@ export class ContinuousBackup implements Component {
     } finally {
       this.#startBases(writer, 'required')
       this.#startBases(writer, 'renewal')
+      this.#startVerifying(writer)
       this.#startPruning(writer)
     }
   }
@@ -277,16 +333,36 @@ export class ContinuousBackup implements Component {
     else job.failure = undefined
   }
 
+  #startVerifying(writer: PointWriter): void {
+    const { verifying } = this.#jobs
+    const pauseMs = Math.max(Math.min(this.#config.backup.interval, VERIFYING_MS) - ROUND_MS / 2, writer.verifier.pauseMs)
+    const isDue = verifying.failure !== undefined || this.#ports.clock.monotonic() - this.#verifiedMs >= pauseMs
+    if (verifying.isReady && writer.isActive && isDue) void this.#verify(writer, false)
+  }
+
+  /** Resolves with the reason of a failure. */
+  async #verifyNow(writer: PointWriter): Promise<string | undefined> {
+    let failure: string | undefined
+    const verifying = this.#verify(writer, true).then((reason) => (failure = reason))
+    await waitAtMost(this.#ports.clock, VERIFYING_WAIT_MS, verifying)
+    return failure
+  }
+
+  async #verify(writer: PointWriter, isUrgent: boolean): Promise<string | undefined> {
+    const reason = await this.#jobs.verifying.run(() => this.#storeWalks.run(() => writer.verifier.run(isUrgent)))
+    if (!isUrgent) this.#verifiedMs = this.#ports.clock.monotonic()
+    return reason
+  }
+
   #startPruning(writer: PointWriter): void {
+    // The expired points may be the only ones that restore.
+    if (this.#newestMark !== undefined && this.#newestMark.log === undefined) return
     const nowMs = this.#ports.clock.monotonic()
     const { pruning } = this.#jobs
     const periodMs = Math.max(this.#config.backup.interval, this.#source.state.keepMs / PRUNINGS_PER_KEEP)
     if (!pruning.isReady || !writer.isActive || (pruning.failure === undefined && nowMs - this.#prunedMs < periodMs)) return
     this.#prunedMs = nowMs
-    void pruning.run(async () => {
-      await writer.verify()
-      await writer.prune()
-    })
+    void pruning.run(() => this.#storeWalks.run(() => writer.prune()))
   }
 
   /** Stores the settings first, because archives keep what points list only from then on. */
@@ -308,9 +384,10 @@ export class ContinuousBackup implements Component {
       isWanted: () => this.#mayWrite && this.#config.backup.archive === name && archives.get(name)?.store === store,
       mayDelete: async () => await mayDelete(this.#archive()),
       onBasesRequired: () => this.#startBases(writer, 'required'),
+      verifyNow: () => this.#verifyNow(writer),
     })
     this.#writer = writer
-    this.#prunedMs = Number.NEGATIVE_INFINITY
+    this.#prunedMs = this.#verifiedMs = Number.NEGATIVE_INFINITY
     return writer
   }
 }

@@ -49,6 +49,8 @@ export interface GroupRow extends GroupPosition {
   readonly base?: Base | undefined
   /** Absent while there are no entries after the base. */
   readonly start?: EntriesStart | undefined
+  /** The last object with entries of the group, and the last of them. Stale if the row is beyond that, because 0.4.0 does not update it. */
+  readonly lastStored?: readonly [object: number, index: LogIndex] | undefined
   readonly entryBytes: number
   /** Since when the group has differed from its base, which may therefore hold deleted data. */
   readonly changedMs?: number | undefined
@@ -106,10 +108,16 @@ export async function readManifest(store: PackStore, object: StoredObject): Prom
 /** Also reads the table. Rejects like `readManifest`. */
 export async function loadManifest(store: PackStore, object: StoredObject): Promise<LoadedManifest> {
   const manifest = await readManifest(store, object)
-  const table = await readChecked<readonly GroupRow[]>(store, manifest.table)
-  const rows = byGroup([...table, ...manifest.changed])
+  return withTable(manifest, await readTable(store, manifest.table))
+}
+
+export const readTable = async (store: PackStore, object: StoredObject): Promise<GroupRows> =>
+  byGroup(await readChecked<readonly GroupRow[]>(store, object))
+
+export function withTable(manifest: Manifest, table: GroupRows): LoadedManifest {
+  const rows = byGroup([...table.values(), ...manifest.changed])
   for (const group of manifest.removed) rows.delete(group)
-  return { manifest, table: byGroup(table), rows }
+  return { manifest, table, rows }
 }
 
 async function readChecked<Value extends object>(store: PackStore, object: StoredObject): Promise<Value> {
@@ -121,14 +129,20 @@ async function readChecked<Value extends object>(store: PackStore, object: Store
 export const partsOfBase = (objects: BackupObjects, { id, parts }: Base): readonly string[] =>
   Array.from({ length: parts }, (_, part) => partName(objects.baseFolder(id), part, part === parts - 1))
 
+/** The number of the first object that holds entries of the rows. Infinity if there is none. */
+export function firstEntriesOf(rows: Iterable<GroupRow>): number {
+  let from = Number.POSITIVE_INFINITY
+  for (const { start } of rows) from = Math.min(from, start?.object ?? from)
+  return from
+}
+
 /** The objects that hold the entries of the rows, in order. */
 export function entryObjectsOf(
   objects: BackupObjects,
   { runs }: Manifest,
   rows: Iterable<GroupRow>,
 ): readonly { readonly number: number; readonly name: string }[] {
-  let from = Number.POSITIVE_INFINITY
-  for (const { start } of rows) from = Math.min(from, start?.object ?? from)
+  const from = firstEntriesOf(rows)
   const found: { number: number; name: string }[] = []
   for (const [stamp, first, last] of runs)
     for (let number = Math.max(first, from); number <= last; number++) found.push({ number, name: objects.entries(number, stamp) })

@@ -32,6 +32,7 @@ export type ObjectFolder = 'points' | 'tables' | 'bases' | 'entries'
 const VERSION = 'v1'
 const MANIFEST = /\/points\/(\d{10})-(\d{13})-([0-9a-f]+)\.(point|partial|progress)$/
 const NUMBERED = /\/(?:tables|bases)\/(\d{10})-|\/entries\/(\d{9})\/(\d{3})-/
+const FOLDER = /\/backups\/v1\/(points|tables|bases|entries)\//
 const BASE = /\/bases\/(\d{10}-(\d{13})-[0-9a-f]+)\//
 
 export const newStamp = (random: Random): string => random.bytes(4).toString('hex')
@@ -51,6 +52,8 @@ export function numberOf(name: string): number | undefined {
   const [match, number, thousands, rest] = NUMBERED.exec(name) ?? []
   return match === undefined ? undefined : Number(number ?? `${thousands}${rest}`)
 }
+
+export const folderOf = (name: string): ObjectFolder | undefined => FOLDER.exec(name)?.[1] as ObjectFolder | undefined
 
 /** The base that an object is a part of. */
 export function baseOf(name: string): { readonly id: string; readonly beganMs: number } | undefined {
@@ -86,8 +89,9 @@ export class BackupObjects {
     return `${this.#prefix}entries/${digits(Math.floor(number / 1000), 9)}/${digits(number % 1000, 3)}-${stamp}`
   }
 
-  list(folder: ObjectFolder): AsyncIterable<StoredObject> {
-    return listAllObjects(this.store, `${this.#prefix}${folder}/`)
+  /** By default all folders. */
+  list(folder?: ObjectFolder): AsyncIterable<StoredObject> {
+    return listAllObjects(this.store, folder === undefined ? this.#prefix : `${this.#prefix}${folder}/`)
   }
 
   /** Of every kind, the oldest first. */

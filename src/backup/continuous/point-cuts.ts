@@ -2,7 +2,6 @@
 // Chooses the entry of each group that a recovery point ends with. The groups are read in the order of a collected backup, and between
 // transactions, so the same repairs make the result consistent. No view is opened and nothing is persisted.
 import { sleep } from '#base/async/sleep'
-import { PAUSE_MS_MAX } from '#base/async/write-gate'
 import { isSameList } from '#base/collection/same-list'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -32,10 +31,8 @@ export interface CutDeps {
 
 type CutPorts = Pick<Ports, 'clock' | 'probe'>
 
-/** Leaves a margin below the 250 ms that a point may delay a client. */
+/** Leaves a margin below the 250 ms that a point may delay a client. A slower cut counts only if nothing was written after the pause. */
 const PAUSE_MS = 200
-/** A cluster that is too slow for that pause gets longer ones after this many attempts, because it would otherwise have no backups. */
-const SHORT_ATTEMPTS = 5
 const SURVEY_MS = 1_000
 /** The delay of an injected fault, which outlasts the pause. */
 const SLOW_CUT_MS = 1_000
@@ -45,9 +42,6 @@ const NO_BARRIER: TransactionBarrier = { pause: async () => ({ isUnchanged: asyn
 export class PointCuts {
   readonly #ports: CutPorts
   readonly #deps: CutDeps
-  #pauseMs = PAUSE_MS
-  /** The consecutive pauses that were too short. */
-  #failures = 0
 
   constructor(ports: CutPorts, deps: CutDeps) {
     this.#ports = ports
@@ -96,38 +90,24 @@ export class PointCuts {
           positions.set(group, { ...position, retainedUpTo: survey.positions.get(group)?.retainedUpTo ?? 0 })
       return positions
     }
-    const maxMs = this.#pauseMs
     const capture = async () => {
-      for (const kind of kinds.slice(0, -1)) await read(kind, maxMs)
-      const { logs } = await this.#withCatalogue(() => read(kinds.at(-1) ?? [], maxMs))
+      for (const kind of kinds.slice(0, -1)) await read(kind, SURVEY_MS)
+      const { logs } = await this.#withCatalogue(() => read(kinds.at(-1) ?? [], SURVEY_MS))
       const captured = await groups.captured()
       probe.reached('backup.metadata-cut')
       if (probe.fault('backup.slow-cut')) await sleep(clock, SLOW_CUT_MS)
-      for (const kind of captured) await read(kind, maxMs)
-      // A log that is created meanwhile may have no leader yet, which is no reason for a longer pause.
+      for (const kind of captured) await read(kind, SURVEY_MS)
+      // A log that is created meanwhile may have no leader yet, which is no reason to fail.
       const isLate = (group: GroupId): boolean => survey.positions.has(group) && !positions.has(group)
       if ([...kinds, ...captured].flat().some(isLate)) throw new PlatformError(ERROR_CODES.notReady, 'a leader did not respond in time')
       return { logs, captured: new Set(captured.flat()) }
     }
-    const paused = captureOnce(barrier, capture, async () => {}, { maxMs, silent })
-    const { logs, captured } = (await this.#adaptingPause(paused)).capture
+    const { logs, captured } = (await captureOnce(barrier, capture, async () => {}, { maxMs: PAUSE_MS, silent })).capture
     await read(
       logs.filter((log) => !captured.has(log)),
       SURVEY_MS,
     )
     return { logs, positions }
-  }
-
-  async #adaptingPause<Result>(attempt: Promise<Result>): Promise<Result> {
-    try {
-      const result = await attempt
-      this.#pauseMs = Math.max(PAUSE_MS, this.#pauseMs / 2)
-      this.#failures = 0
-      return result
-    } catch (error) {
-      if (++this.#failures >= SHORT_ATTEMPTS || this.#pauseMs > PAUSE_MS) this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX)
-      throw error
-    }
   }
 
   /** Ids are never reused, so a catalogue that is equal before and after `read` is the one at the root's index. */

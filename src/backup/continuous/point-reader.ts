@@ -4,10 +4,11 @@
 // The objects of entries mix all groups, so they are first sorted into a log store on the local disk.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import type { StoredObject } from '#contract/client/pack-store'
 import { type Entry, entryPages, FileLogStore, type GroupId, soleMemberLog } from '#raft'
-import { type BackupHead, type BackupRecord, readBackup } from '../backup-format.ts'
+import { type BackupHead, type BackupRecord, decodePairs, readBackup } from '../backup-format.ts'
 import { decodeEntries, entriesRecord, groupEndRecord } from '../group/group-records.ts'
 import { removeDirectory, SORTED_ENTRIES } from '../log-files.ts'
 import { bytesOfParts, readObjects } from '../stored-parts.ts'
@@ -16,6 +17,12 @@ import type { BackupObjects, StoredManifest } from './object-names.ts'
 
 /** Called with the bytes read so far, and those of all objects. */
 export type ReadProgress = (bytes: number, totalBytes: number) => void
+
+/** Gets the entries after the bases first, and then each base. */
+export interface PointVisitor {
+  pairs(pairs: readonly KvPair[]): void
+  entries(group: GroupId, entries: readonly Entry[]): void
+}
 
 const READS_AHEAD = 8
 /** The store of sorted entries has no members. */
@@ -74,11 +81,14 @@ export class PointReader {
     return rows.reduce((sum, { base, entryBytes }) => sum + (base?.bytes ?? 0) + 2 * entryBytes, 0)
   }
 
-  /** Reads and verifies every object. Resolves with their size, and rejects like `open`. */
-  async verify(): Promise<number> {
+  /** Reads and verifies every object of the backup itself. Resolves with their size, and rejects like `open`. */
+  async verify(visitor?: PointVisitor): Promise<number> {
     this.#beginProgress(this.rows)
-    for await (const _ of this.#entries(this.rows));
-    for (const row of this.rows) for await (const _ of this.#base(row));
+    for await (const { group, entries } of this.#entries(this.rows)) visitor?.entries(group, entries)
+    for (const row of this.rows)
+      for await (const { kind, bytes } of this.#base(row))
+        if (kind === 'pairs') visitor?.pairs(decodePairs(bytes))
+        else if (kind === 'entries') visitor?.entries(row.group, decodeEntries(bytes).entries)
     return this.#progress.totalBytes
   }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes recovery points while this node is the writer. An instance continues the manifest that the cluster has accepted last, and ends
-// when another node's manifest is accepted, or when the store has lost what it continues.
+// when another node's manifest is accepted.
+import { backoffMs } from '#base/async/backoff'
 import { sleep } from '#base/async/sleep'
 import { ageOf } from '#base/clock-correction'
 import type { Config } from '#base/config/schema'
@@ -10,7 +11,7 @@ import { expiryTime } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import { encodeCheckedJson } from '#base/text/checked-json'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { hasObject } from '#contract/client/pack-listing'
+import { flawByListing, isCold } from '#contract/client/object-flaw'
 import type { StoredObject } from '#contract/client/pack-store'
 import type { GroupId, NodeId } from '#raft'
 import type { BackupHead } from '../backup-format.ts'
@@ -21,9 +22,20 @@ import { BaseUpload } from './base-upload.ts'
 import { Chain } from './chain.ts'
 import { type EntrySource, EntryUpload } from './entry-upload.ts'
 import { differenceOf, type GroupRows, type LoadedManifest, loadManifest, type Manifest } from './manifest.ts'
-import { type BackupObjects, type ManifestKind, type ManifestName, newStamp, type StoredManifest } from './object-names.ts'
+import {
+  type BackupObjects,
+  baseOf,
+  folderOf,
+  type ManifestKind,
+  type ManifestName,
+  newStamp,
+  numberOf,
+  type StoredManifest,
+} from './object-names.ts'
 import { type CutDeps, type GroupSurvey, PointCuts } from './point-cuts.ts'
-import { findMissing, type PruneRules, pruneManifests, pruneObjects, pruneUnfinished } from './pruning.ts'
+import { type PruneRules, pruneManifests, pruneObjects, pruneUnfinished } from './pruning.ts'
+import { closeMarks, type Mark, withMarks } from './verify/marks.ts'
+import { PointVerifier, type VerifierDeps } from './verify/point-verifier.ts'
 
 export interface PointSource extends CutDeps {
   readonly state: BackupState
@@ -34,6 +46,7 @@ export interface PointSource extends CutDeps {
   readonly origins: () => readonly string[]
   /** The first epoch of intake objects that a log may refer to from now on. */
   readonly intakeFrom: () => Promise<number>
+  readonly archived: VerifierDeps['archived']
 }
 
 export interface WriterOptions {
@@ -45,6 +58,16 @@ export interface WriterOptions {
   readonly mayDelete: () => Promise<boolean>
   /** Called when groups wait for a base. */
   readonly onBasesRequired: () => void
+  /** Resolves after a round of `verifier`, or after a while. */
+  readonly verifyNow: () => Promise<unknown>
+}
+
+interface CutPoint {
+  readonly beganMs: number
+  readonly intakeFrom: number
+  readonly lacking: readonly GroupId[]
+  /** What had been discarded before the cut. */
+  readonly discarded?: ReadonlySet<string>
 }
 
 export type WriterPorts = Pick<Ports, 'clock' | 'random' | 'logger' | 'probe'>
@@ -55,6 +78,8 @@ export type BaseLane = 'required' | 'renewal'
 /** How long a point waits for a log, which covers an election. It is then written without that log's newest entries. */
 const PATIENCE_MS = 10_000
 const RETRY_MS = 250
+/** Each attempt to cut pauses clients. */
+const CUT_BACKOFF = { initialMs: RETRY_MS, maxMs: 1_000 }
 /** Entries are uploaded between points once a node has written this much, so that they need not stay on its disk. */
 const BACKLOG_BYTES = 32 * 1024 * 1024
 /** How long nodes keep entries for a writer that makes no progress, beyond the interval. */
@@ -69,6 +94,7 @@ const UNFINISHED_AGE_MS = 3_600_000
 
 export class PointWriter {
   readonly objects: BackupObjects
+  readonly verifier: PointVerifier
   readonly #ports: WriterPorts
   readonly #source: PointSource
   readonly #options: WriterOptions
@@ -82,6 +108,8 @@ export class PointWriter {
   /** Undefined before the first manifest of a new chain. */
   #last: LoadedManifest | undefined
   #survey: Pick<GroupSurvey, 'logs' | 'silent'> = { logs: [], silent: [] }
+  /** The objects that points from now on do not need, until a complete one has ended their marks. */
+  readonly #discarded = new Set<string>()
   #marksComparedMs: number
   #isEnded = false
 
@@ -94,8 +122,8 @@ export class PointWriter {
       const last = head.manifest === undefined || isLost ? undefined : await loadManifest(options.objects.store, head.manifest)
       return new PointWriter(ports, source, options, head, last)
     } catch (error) {
-      if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
-      await markLost(ports, state, head.number, error.message)
+      if (!isPlatformError(error) || !(error.code === ERROR_CODES.dataDamaged || isCold(error))) throw error
+      await markLost(ports, state, head, error.message)
       return new PointWriter(ports, source, options, head, undefined)
     }
   }
@@ -126,6 +154,13 @@ export class PointWriter {
     }
     const createLane = (): BaseUpload => new BaseUpload(ports, objects, this.#chain, copied)
     this.#bases = { required: createLane(), renewal: createLane() }
+    this.verifier = new PointVerifier(ports, {
+      ...{ objects, requireActive },
+      state: source.state,
+      archived: source.archived,
+      head: () => this.#last && this.#head.manifest && { ...this.#last, number: this.#head.number, object: this.#head.manifest },
+      discard: (names) => this.#discard(names),
+    })
   }
 
   get isActive(): boolean {
@@ -144,6 +179,11 @@ export class PointWriter {
     return this.#chain.missingBases
   }
 
+  /** Whether the next point would end a mark. */
+  get hasDiscarded(): boolean {
+    return this.#discarded.size > 0
+  }
+
   /** The descriptions of the logs that the last point lacks. */
   get lacking(): readonly string[] {
     return this.#last?.manifest.lacking.map(([, description]) => description) ?? []
@@ -152,10 +192,11 @@ export class PointWriter {
   /** Writes a point with everything acknowledged before the call. Calls must not overlap with each other or with `poll`. */
   async writePoint(): Promise<StoredManifest> {
     const { clock } = this.#ports
-    await this.#requireHeadStored()
+    await this.#checkHeadStored()
     const deadlineMs = clock.monotonic() + PATIENCE_MS
-    for (; ; await sleep(clock, RETRY_MS)) {
+    for (let failedCuts = 0; ; await sleep(clock, backoffMs(CUT_BACKOFF, Math.max(0, failedCuts - 1)))) {
       this.#requireActive()
+      const discarded = new Set(this.#discarded)
       const isLate = clock.monotonic() >= deadlineMs
       const [beganMs, intakeFrom] = [this.#nowMs, await this.#source.intakeFrom()]
       const survey = await this.#takeSurvey()
@@ -163,13 +204,14 @@ export class PointWriter {
       if (!isLate && [...survey.meta, ...survey.logs].some(isAwaited)) continue
       const cut = await this.#cuts.cut(survey).catch((error: unknown) => {
         if (isLate || !isPlatformError(error)) throw error
+        failedCuts++
       })
       if (cut === undefined) continue
       await this.#upload(cut)
       const isLacking = (group: GroupId): boolean => !this.#chain.hasReached(group, cut.positions.get(group))
       const [meta, logs] = [cut.meta.filter(isLacking), cut.logs.filter(isLacking)]
       if (meta.length === 0 && (isLate || logs.length === 0))
-        return await this.#commit(logs.length === 0 ? 'point' : 'partial', cut, { beganMs, intakeFrom, lacking: logs })
+        return await this.#commit(logs.length === 0 ? 'point' : 'partial', cut, { beganMs, intakeFrom, lacking: logs, discarded })
       if (isLate)
         throw new PlatformError(ERROR_CODES.notReady, `the metadata (raft group ${meta[0]}) has no leader, or is still being copied`)
     }
@@ -217,12 +259,6 @@ export class PointWriter {
     if (failure !== undefined) throw failure
   }
 
-  /** Ends this writer if the store lacks an object that the last manifest needs. */
-  async verify(): Promise<void> {
-    const missing = this.#last && (await findMissing(this.objects, this.#last))
-    if (missing !== undefined) await this.#lose(missing)
-  }
-
   /** Deletes what has expired, and notes the logs whose base holds records that retention has removed. */
   async prune(): Promise<void> {
     const { clock, probe } = this.#ports
@@ -268,16 +304,16 @@ export class PointWriter {
   }
 
   /** Notices an emptied store at the next point. */
-  async #requireHeadStored(): Promise<void> {
-    const name = this.#last && this.#head.manifest?.name
-    if (name !== undefined && !(await hasObject(this.objects.store, name))) await this.#lose(name)
+  async #checkHeadStored(): Promise<void> {
+    const object = this.#last && this.#head.manifest
+    if (object !== undefined && (await flawByListing(this.objects.store, object, undefined)) !== undefined) await this.#options.verifyNow()
   }
 
-  async #lose(name: string): Promise<never> {
-    this.#requireActive()
-    this.#isEnded = true
-    await markLost(this.#ports, this.#source.state, this.#head.number, `${name} is gone`)
-    throw new PlatformError(ERROR_CODES.dataDamaged, `${name} is gone, so everything is copied again`)
+  #discard(names: readonly string[]): void {
+    const bases = new Set(names.flatMap((name) => baseOf(name)?.id ?? []))
+    const entries = names.flatMap((name) => (folderOf(name) === 'entries' ? (numberOf(name) ?? []) : []))
+    for (const name of names) this.#discarded.add(name)
+    if (this.#chain.discard(bases, entries) > 0) this.#options.onBasesRequired()
   }
 
   async #takeSurvey(): Promise<GroupSurvey> {
@@ -316,11 +352,7 @@ export class PointWriter {
   }
 
   /** Stores the manifest after everything that it refers to, has the cluster accept it, and only then lets the nodes compact. */
-  async #commit(
-    kind: ManifestKind,
-    { hosts }: GroupSurvey,
-    point: { readonly beganMs: number; readonly intakeFrom: number; readonly lacking: readonly GroupId[] },
-  ): Promise<StoredManifest> {
+  async #commit(kind: ManifestKind, { hosts }: GroupSurvey, point: CutPoint): Promise<StoredManifest> {
     const { state, groups, about, origins } = this.#source
     const { rows, nextObject } = this.#chain
     const before = this.#head
@@ -341,16 +373,18 @@ export class PointWriter {
     const name = { number, completedMs: this.#nowMs, stamp: newStamp(this.#ports.random), kind }
     const stored = await this.#put(this.objects.manifest(name), manifest)
     const head = { number, nextObject, manifest: stored }
+    const replaced = (kind === 'point' && point.discarded) || new Set<string>()
     try {
       await state.update((row) => {
         this.#requireActive()
-        return withHead(row, before, head, name, point.beganMs)
+        return { ...withHead(row, before, head, name, point.beganMs), marks: row.marks && closeMarks(row.marks, replaced, number) }
       })
     } catch (error) {
       // The next writer reads which manifest was accepted.
       this.#isEnded = true
       throw error
     }
+    for (const object of replaced) this.#discarded.delete(object)
     this.#head = head
     this.#last = { manifest, table: table.rows, rows }
     this.#ports.probe.reached(`backup.${kind}`)
@@ -363,7 +397,7 @@ export class PointWriter {
   /** Writes a new table once the differences from the last one have cost as much. */
   async #differenceOf(number: number, rows: GroupRows) {
     const last = this.#last
-    if (last !== undefined) {
+    if (last !== undefined && !this.#discarded.has(last.manifest.table.name)) {
       const difference = differenceOf(last.table, rows)
       const differenceBytes = last.manifest.differenceBytes + JSON.stringify(difference).length
       if (differenceBytes < last.manifest.table.bytes)
@@ -389,8 +423,12 @@ function withHead(row: BackupRow, before: BackupRow['head'], head: BackupRow['he
   return { ...row, head, isLost: undefined, ...ofPoint, ...(kind === 'point' && { newest: { number, completedMs } }) }
 }
 
-/** The points so far may be incomplete, so none counts as the newest. */
-async function markLost({ logger }: WriterPorts, state: BackupState, number: number, reason: string): Promise<void> {
-  logger.log('warn', 'the last recovery point cannot be continued; copying everything again', { reason })
-  await state.update((row) => (row.head.number === number ? { ...row, isLost: true, newest: undefined, beganMs: undefined } : row))
+/** A store that was configured since the last point never had its objects, so nothing is marked there. */
+async function markLost({ logger }: WriterPorts, state: BackupState, head: BackupRow['head'], problem: string): Promise<void> {
+  logger.log('warn', 'the last recovery point cannot be continued; copying everything again', { reason: problem })
+  await state.update((row) => {
+    if (row.head.number !== head.number) return row
+    const mark: Mark = { first: row.newest?.number ?? 0, last: head.number, object: head.manifest?.name ?? '', flaw: 'missing', problem }
+    return { ...row, isLost: true, beganMs: undefined, marks: row.newest && withMarks(row.marks ?? [], [mark]) }
+  })
 }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Deletes the objects that no kept point needs, and notices when needed ones are gone.
+// Deletes the objects that no kept point needs.
 //
 // A deposed writer may have stored a manifest that the cluster never accepted. Its predecessor was accepted, however, and every later
 // manifest needs only what that one needs, and newer objects. Such a predecessor is therefore the anchor of a deletion (D-3702).
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { hasObject } from '#contract/client/pack-listing'
+import { isCold } from '#contract/client/object-flaw'
 import type { StoredObject } from '#contract/client/pack-store'
-import { entryObjectsOf, type LoadedManifest, loadManifest, partsOfBase, readManifest } from './manifest.ts'
+import { type LoadedManifest, loadManifest, readManifest } from './manifest.ts'
 import { type BackupObjects, baseOf, numberOf, type ObjectFolder, parseManifestName, type StoredManifest } from './object-names.ts'
 
 export interface PruneRules {
@@ -75,18 +75,6 @@ export async function pruneUnfinished(
   await removeAll(rules, parts, (name) => !kept.has(baseOf(name)?.id))
 }
 
-/** The name of an object that the manifest needs and the store lacks, if there is one. */
-export async function findMissing(objects: BackupObjects, { manifest, rows }: LoadedManifest): Promise<string | undefined> {
-  const needed = new Set([
-    manifest.table.name,
-    ...[...rows.values()].flatMap(({ base }) => (base === undefined ? [] : partsOfBase(objects, base))),
-    ...entryObjectsOf(objects, manifest, rows.values()).map(({ name }) => name),
-  ])
-  for (const folder of ['bases', 'entries', 'tables'] as const) for await (const { name } of objects.list(folder)) needed.delete(name)
-  for (const name of needed) if (!(await hasObject(objects.store, name))) return name
-  return undefined
-}
-
 async function* before(objects: BackupObjects, folder: ObjectFolder, number: number): AsyncGenerator<StoredObject, void> {
   for await (const object of objects.list(folder)) {
     const own = numberOf(object.name)
@@ -107,6 +95,6 @@ async function removeAll(
 
 /** A later round finds another anchor. */
 function unlessReadable(error: unknown): undefined {
-  if (isPlatformError(error, ERROR_CODES.dataDamaged)) return undefined
+  if (isPlatformError(error, ERROR_CODES.dataDamaged) || isCold(error)) return undefined
   throw error
 }

@@ -3,15 +3,11 @@
 import type { RoleSource } from '../s3-credentials.ts'
 import type { Dialer } from './dialer.ts'
 
-export interface DirectoryEntry {
-  readonly name: string
-  readonly isDirectory: boolean
-}
-
 export interface FileStat {
   readonly bytes: number
   /** By the clock of the file system. */
   readonly modifiedMs: number
+  readonly isDirectory: boolean
 }
 
 /**
@@ -30,8 +26,8 @@ export interface ExternalDirectory {
   ): Promise<Buffer[]>
   /** Undefined if the path does not exist. */
   stat(path: string, signal: AbortSignal): Promise<FileStat | undefined>
-  /** Files and directories, in any order. None when there is no such directory. */
-  entries(path: string, signal: AbortSignal): Promise<readonly DirectoryEntry[]>
+  /** The names of files and directories, in any order. None when there is no such directory. */
+  entries(path: string, signal: AbortSignal): Promise<readonly string[]>
   /** Not recursive. Succeeds if the directory exists. */
   makeDirectory(path: string, signal: AbortSignal): Promise<void>
   rename(from: string, to: string, signal: AbortSignal): Promise<void>

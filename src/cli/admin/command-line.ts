@@ -238,6 +238,7 @@ export interface ArchiveRestoreOptions {
   readonly cluster: string | undefined
   readonly isCheck: boolean
   readonly purpose: 'plain' | 'trial' | 'take-over'
+  readonly allowsPartial: boolean
   readonly isJson: boolean
 }
 
@@ -253,6 +254,7 @@ export function parseArchiveRestore(words: readonly string[]): ArchiveRestoreOpt
     isCheck: values.has('local.check'),
     // The safer one wins.
     purpose: values.has('local.trial') ? 'trial' : values.has('local.takeOver') ? 'take-over' : 'plain',
+    allowsPartial: values.has('local.allowPartial'),
     isJson: common.isJson,
   }
 }

@@ -9,6 +9,13 @@ export async function* listAllObjects(store: Pick<PackStore, 'list'>, prefix: st
   for (let page = await store.list(prefix); page.length > 0; page = await store.list(prefix, page.at(-1)?.name)) yield* page
 }
 
+/** `listAllObjects` by name. */
+export async function mapObjects(store: Pick<PackStore, 'list'>, prefix: string): Promise<ReadonlyMap<string, StoredObject>> {
+  const objects = new Map<string, StoredObject>()
+  for await (const object of listAllObjects(store, prefix)) objects.set(object.name, object)
+  return objects
+}
+
 /** Reads the object, because a listing may lag. */
 export async function hasObject(store: Pick<PackStore, 'read'>, name: string): Promise<boolean> {
   try {

@@ -10,7 +10,12 @@ export interface ByteRange {
 export interface StoredObject {
   readonly name: string
   readonly bytes: number
+  /** A listing shows it in a storage class such as Glacier, which only a temporary copy makes readable. */
+  readonly isCold?: true
 }
+
+/** The `condition` in the detail of a store's error: the server is throttling or failing, or the object's storage class cannot be read. */
+export type StoreCondition = 'busy' | 'cold'
 
 export interface PutOptions {
   /** Cancels the upload. */

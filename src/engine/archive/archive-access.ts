@@ -19,6 +19,7 @@ const READ_RECOVERY_MS = 5_000
 const CORRUPT_PACKS_MAX = 1000
 const CORRUPT_PACKS_SHOWN = 10
 const REWRITES_MAX = 4096
+export const NOT_FOUND = 'this node does not find it there'
 
 /** Failures are tracked per operation, because a backend may refuse only one kind. */
 export type ArchiveOperation = 'writing' | 'reading' | 'deleting'
@@ -38,6 +39,7 @@ export interface CorruptPack {
   /** Revision of the series at detection. A later revision may have dropped the pack. */
   readonly revision: number
   readonly pack: Pack
+  /** A reader has missed it, and waits. */
   readonly isMissing: boolean
   readonly reason: string
 }
@@ -110,19 +112,29 @@ export class ArchiveAccess {
       return result
     } catch (error) {
       if (!isPlatformError(error) || !isObjectError(error)) throw error
-      // A replica that lags still lists packs that were dropped, and may have been deleted.
-      if (this.#isStopping() || !(await this.#isListed(log, series.id, pack)))
-        throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
       const isMissing = error.code === ERROR_CODES.notFound
-      const reason = isMissing ? 'this node does not find it there' : error.message
-      const corrupt = { log, series, revision: series.progress.revision, pack, isMissing, reason }
-      if (this.#corruptPacks.has(pack.name)) this.#corruptPacks.set(pack.name, corrupt)
-      else if (this.#corruptPacks.size < CORRUPT_PACKS_MAX) {
-        this.#corruptPacks.set(pack.name, corrupt)
-        this.#logger.log('error', 'a pack is missing or corrupt', { archive: series.archive, pack: pack.name, reason })
-      }
-      throw new PlatformError(ERROR_CODES.dataDamaged, describeCorruption(corrupt), { cause: error, detail: { archive: series.archive } })
+      const problem = await this.noteCorrupt({ log, series, pack, isMissing, reason: isMissing ? NOT_FOUND : error.message })
+      if (problem === undefined) throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
+      throw new PlatformError(ERROR_CODES.dataDamaged, problem, { cause: error, detail: { archive: series.archive } })
     }
+  }
+
+  /** Resolves with the warning, or undefined if the pack is no longer listed. Rejects with notReady. */
+  async noteCorrupt(found: Omit<CorruptPack, 'revision'>): Promise<string | undefined> {
+    const { log, series, pack, reason } = found
+    // A replica that lags still lists packs that were dropped, and may have been deleted.
+    if (this.#isStopping() || !(await this.#isListed(log, series.id, pack))) return undefined
+    const corrupt = { ...found, revision: series.progress.revision }
+    if (this.#corruptPacks.has(pack.name)) this.#corruptPacks.set(pack.name, corrupt)
+    else if (this.#corruptPacks.size < CORRUPT_PACKS_MAX) {
+      this.#corruptPacks.set(pack.name, corrupt)
+      this.#logger.log('error', 'a pack is missing or corrupt', { archive: series.archive, pack: pack.name, reason })
+    }
+    return describeCorruption(corrupt)
+  }
+
+  noteIntact({ name }: Pack): void {
+    this.#corruptPacks.delete(name)
   }
 
   async #readWithFallback<Result>({ store, pack }: LocatedPack, call: (located: LocatedPack) => Promise<Result>): Promise<Result> {

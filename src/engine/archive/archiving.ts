@@ -41,6 +41,7 @@ import { ArchivedReads } from './read/archived-reads.ts'
 import { ArchivedSearches } from './read/archived-searches.ts'
 import { RunningOrigins } from './running-origins.ts'
 import { SoleWriter } from './sole-writer.ts'
+import { ArchiveVerifier } from './verify/archive-verifier.ts'
 import { PackScheduler } from './write/pack-scheduler.ts'
 import { Packer } from './write/packer.ts'
 import { SeriesReconciler } from './write/series-reconciler.ts'
@@ -97,6 +98,7 @@ export class Archiving {
   readonly searches: ArchivedSearches
   readonly writer: SoleWriter
   readonly origins: RunningOrigins
+  readonly verifier: ArchiveVerifier
   readonly #ports: ArchivingPorts
   readonly #options: ArchiveOptions
   readonly #context: ArchiveContext
@@ -120,7 +122,7 @@ export class Archiving {
 
   constructor(ports: ArchivingPorts, options: ArchiveOptions, deps: ArchivingDeps) {
     const { kv, clock, logger, probe, metrics } = ports
-    const { archives, random } = options
+    const { archives, random, points } = options
     const owner = new ArchiveOwner(options.kv, random, options.clusterName)
     this.#ports = ports
     this.#options = options
@@ -157,13 +159,14 @@ export class Archiving {
     this.#sweeper = new Sweeper(context, {
       lost,
       writer: this.writer,
-      points: options.points,
+      points,
       removedLogs,
       catchUp: deps.catchUp,
     })
     this.#series = new SeriesReconciler(context, this.#sweeper)
     this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper))
     this.#payloads = new PackPayloads(context, deps.payloads)
+    this.verifier = new ArchiveVerifier(context, { points, removedLogs, payloads: this.#payloads, wake: () => this.#schedule(0) })
     this.#markers = new MarkerKeeper(context, deps.stores)
     const packer = new Packer(context, this.#sweeper, this.#payloads)
     this.#packing = new PackScheduler(context, packer, deps.onCorruption)
@@ -171,7 +174,7 @@ export class Archiving {
     this.#intake = new IntakeLifecycle(context, {
       epochs: new IntakeEpochs(options.kv, owner),
       writer: this.writer,
-      points: options.points,
+      points,
       epochMs: options.intakeEpochMs,
       removedLogs,
       startJob: (name, work) => this.#startJob(name, work),
@@ -248,6 +251,7 @@ export class Archiving {
     const failures = [
       ...conflicts,
       ...access.warnings(),
+      ...this.verifier.warnings(),
       ...this.#payloads.warnings(),
       ...this.#markers.warnings(),
       ...this.#series.warnings(),
@@ -384,6 +388,7 @@ export class Archiving {
     this.#intake.round()
     for (const one of this.#context.access.damaged)
       if (one.isMissing) this.#startJob(`unlist ${one.log} ${one.series.id}`, () => unlistInherited(this.#context, one))
+    this.#startJob('verify', () => this.verifier.poll())
     this.#startJob('lost logs', () => this.#adoption.round(this.#intake.isCoordinator))
     for (const archive of archives.all()) {
       this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))

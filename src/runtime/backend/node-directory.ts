@@ -5,7 +5,7 @@ import { promises as files } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Semaphore } from '#base/async/semaphore'
 import { isPlatformError } from '#base/error'
-import type { DirectoryEntry, ExternalDirectory, FileStat } from '#base/port/backends'
+import type { ExternalDirectory, FileStat } from '#base/port/backends'
 import { fileError } from '../file/file-error.ts'
 import { NodeFile } from '../file/node-file.ts'
 import { fsyncDirectory } from '../file/sync-directory.ts'
@@ -64,18 +64,13 @@ export class NodeDirectory implements ExternalDirectory {
   stat(path: string, signal: AbortSignal): Promise<FileStat | undefined> {
     return this.#call('look up', path, signal, async (full) => {
       const stats = await files.stat(full).catch(ignoring(ABSENT))
-      return stats === undefined ? undefined : { bytes: stats.size, modifiedMs: stats.mtimeMs }
+      return stats === undefined ? undefined : { bytes: stats.size, modifiedMs: stats.mtimeMs, isDirectory: stats.isDirectory() }
     })
   }
 
-  entries(path: string, signal: AbortSignal): Promise<readonly DirectoryEntry[]> {
-    return this.#call('list', path, signal, async (full) => {
-      const entries: DirectoryEntry[] = []
-      // readdir would block the event loop on a large directory.
-      const directory = await files.opendir(full, { bufferSize: 1024 }).catch(ignoring(ABSENT))
-      for await (const entry of directory ?? []) entries.push({ name: entry.name, isDirectory: entry.isDirectory() })
-      return entries
-    })
+  /** Where a share lists no file types, Node.js would look each one up: `opendir` on the event loop, and `readdir` in all pool threads. */
+  entries(path: string, signal: AbortSignal): Promise<readonly string[]> {
+    return this.#call('list', path, signal, async (full) => (await files.readdir(full).catch(ignoring(ABSENT))) ?? [])
   }
 
   async makeDirectory(path: string, signal: AbortSignal): Promise<void> {

@@ -15,7 +15,8 @@ const ADVICE: Readonly<Record<string, string>> = {
   EDQUOT: 'raise the disk quota of this user',
   EACCES: 'this user needs read and write permission',
   EPERM: 'this user needs read and write permission',
-  EROFS: 'the file system is mounted read-only',
+  EROFS:
+    'the file system is mounted read-only; under systemd, run systemctl edit robustmq and add the directory to ReadWritePaths= below [Service]',
   EMFILE: 'raise the limit on open files (ulimit -n)',
   ENFILE: 'raise the limit on open files of the system',
 }

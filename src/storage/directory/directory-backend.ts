@@ -40,8 +40,8 @@ export class DirectoryBackend implements Backend {
       .catch(rethrowClassified)
   }
 
-  list(prefix: string, after: string, { signal }: Transfer): Promise<readonly StoredObject[]> {
-    return this.#whileMounted(signal, () => this.#listing.page(prefix, after, signal)).catch(rethrowClassified)
+  list(prefix: string, after: string, transfer: Transfer): Promise<readonly StoredObject[]> {
+    return this.#whileMounted(transfer.signal, () => this.#listing.page(prefix, after, transfer)).catch(rethrowClassified)
   }
 
   remove(names: readonly string[], transfer: Transfer): Promise<void> {
@@ -104,7 +104,7 @@ export class DirectoryBackend implements Backend {
     const { clock } = this.#deps
     if (clock.monotonic() < this.#cleansAtMs) return
     this.#cleansAtMs = clock.monotonic() + CLEANING_INTERVAL_MS
-    for (const { name } of await this.#directory.entries(INCOMING, signal)) {
+    for (const name of await this.#directory.entries(INCOMING, signal)) {
       const facts = await this.#directory.stat(`${INCOMING}/${name}`, signal)
       if (facts !== undefined && facts.modifiedMs < clock.realtime() - LEFTOVER_AGE_MS)
         await this.#directory.remove(`${INCOMING}/${name}`, signal)

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists a directory tree in pages, sorted by name. A page reads only the directories of its objects and their ancestors.
-import type { ExternalDirectory } from '#base/port/backends'
+import type { ExternalDirectory, FileStat } from '#base/port/backends'
 import type { StoredObject } from '#contract/client/pack-store'
-import { isObjectName, PAGE_OBJECTS } from '../backend.ts'
+import { isObjectName, PAGE_OBJECTS, type Transfer } from '../backend.ts'
 
-/** Sorted child paths by directory. Directory paths end in '/', so that they sort like their contents. */
+/** Child paths by directory, in the order of their objects. */
 type Contents = Map<string, readonly string[]>
 
 interface Page {
   readonly prefix: string
   readonly after: string
-  readonly signal: AbortSignal
+  readonly transfer: Transfer
   /** Contents of the directories being walked. */
   readonly contents: Contents
   readonly objects: StoredObject[]
@@ -25,10 +25,10 @@ export class Listing {
     this.#directory = directory
   }
 
-  async page(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
+  async page(prefix: string, after: string, transfer: Transfer): Promise<readonly StoredObject[]> {
     const contents = this.#continuation?.prefix === prefix && this.#continuation.after === after ? this.#continuation.contents : new Map()
     this.#continuation = undefined
-    const page: Page = { prefix, after, signal, contents, objects: [] }
+    const page: Page = { prefix, after, transfer, contents, objects: [] }
     await this.#walk('', page)
     const last = page.objects[PAGE_OBJECTS - 1]
     if (last !== undefined) this.#continuation = { prefix, after: last.name, contents }
@@ -36,24 +36,35 @@ export class Listing {
   }
 
   async #walk(directory: string, page: Page): Promise<void> {
-    const { prefix, after, signal, contents, objects } = page
-    const paths = contents.get(directory) ?? (await this.#pathsIn(directory, signal))
+    const { prefix, after, transfer, contents, objects } = page
+    const paths = contents.get(directory) ?? (await this.#pathsIn(directory, transfer))
     contents.set(directory, paths)
     for (const path of paths) {
-      if (path.endsWith('/')) {
-        const mayHold = (path.startsWith(prefix) || prefix.startsWith(path)) && (path > after || after.startsWith(path))
-        if (mayHold && isObjectName(path.slice(0, -1))) await this.#walk(path, page)
-      } else if (path > after && path.startsWith(prefix) && isObjectName(path)) {
-        const facts = await this.#directory.stat(path, signal)
-        if (facts !== undefined) objects.push({ name: path, bytes: facts.bytes })
-      }
+      const folder = `${path}/`
+      const isWanted = path > after && path.startsWith(prefix)
+      const mayHold = (folder.startsWith(prefix) || prefix.startsWith(folder)) && (folder > after || after.startsWith(folder))
+      const facts = (isWanted || mayHold) && isObjectName(path) ? await this.#stat(path, transfer) : undefined
+      if (facts?.isDirectory === true && mayHold) await this.#walk(folder, page)
+      else if (facts?.isDirectory === false && isWanted) objects.push({ name: path, bytes: facts.bytes })
       if (objects.length === PAGE_OBJECTS) return
     }
     contents.delete(directory)
   }
 
-  async #pathsIn(directory: string, signal: AbortSignal): Promise<readonly string[]> {
-    const entries = await this.#directory.entries(directory, signal)
-    return entries.map(({ name, isDirectory }) => `${directory}${name}${isDirectory ? '/' : ''}`).sort()
+  /** The contents of a directory 'a' sort after 'a-b' and 'a.b', so only a name that begins such another is looked up. */
+  async #pathsIn(directory: string, transfer: Transfer): Promise<readonly string[]> {
+    const names = (await this.#directory.entries(directory, transfer.signal)).toSorted()
+    const keys: string[] = []
+    for (const [at, name] of names.entries()) {
+      const isAmbiguous = (names[at + 1] ?? `${name}/`) < `${name}/`
+      keys.push(isAmbiguous && (await this.#stat(directory + name, transfer))?.isDirectory ? `${name}/` : name)
+    }
+    return keys.sort().map((key) => directory + key.replace(/\/$/, ''))
+  }
+
+  async #stat(path: string, { signal, progressed }: Transfer): Promise<FileStat | undefined> {
+    const facts = await this.#directory.stat(path, signal)
+    progressed()
+    return facts
   }
 }

@@ -10,6 +10,8 @@ import { codeOf, elementOf } from './s3-error.ts'
 
 /** Concurrent requests per call. */
 const REQUESTS_AT_ONCE = 4
+/** Listings do not show the archive tiers of INTELLIGENT_TIERING, so only a read reveals those. */
+const COLD_CLASSES = ['GLACIER', 'DEEP_ARCHIVE']
 
 export class S3Backend implements Backend {
   readonly #bucket: Bucket
@@ -90,7 +92,9 @@ export class S3Backend implements Backend {
     return [...xml.matchAll(/<Contents>.*?<\/Contents>/gs)].flatMap(([contents]) => {
       const key = elementOf(contents, 'Key') ?? ''
       const name = key.slice(this.#prefix.length)
-      return key.startsWith(this.#prefix) && isObjectName(name) ? [{ name, bytes: Number(elementOf(contents, 'Size')) }] : []
+      if (!key.startsWith(this.#prefix) || !isObjectName(name)) return []
+      const isCold = COLD_CLASSES.includes(elementOf(contents, 'StorageClass') ?? '')
+      return [{ name, bytes: Number(elementOf(contents, 'Size')), ...(isCold && { isCold }) }]
     })
   }
 

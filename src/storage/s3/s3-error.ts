@@ -49,9 +49,9 @@ export function s3ErrorOf(response: WebResponse, context: RequestContext): Platf
   const xml = response.body.toString()
   const code = codeOf(response)
   const detail = detailOf(response)
-  if (status === 429 || THROTTLING_CODES.test(code)) return unreachable(`the server asks for fewer requests ${detail}`)
+  if (status === 429 || THROTTLING_CODES.test(code)) return unreachable(`the server asks for fewer requests ${detail}`, 'busy')
   if (status === 507 || FULL_CODES.test(code)) return unreachable(`the bucket or its server is full ${detail}`)
-  if (status >= 500) return unreachable(`the server is ${status === 503 ? 'overloaded or out of service' : 'failing'} ${detail}`)
+  if (status >= 500) return unreachable(`the server is ${status === 503 ? 'overloaded or out of service' : 'failing'} ${detail}`, 'busy')
   const region = String(headers['x-amz-bucket-region'] ?? elementOf(xml, 'Region') ?? '')
   if (region !== '' && region !== context.region && (status < 400 || /^AuthorizationHeaderMalformed$|Region|Location/.test(code)))
     return misconfigured(
@@ -74,5 +74,5 @@ export function s3ErrorOf(response: WebResponse, context: RequestContext): Platf
   if (code === '') return misconfigured(`this is not an S3 response: check url and addressing ${detail}`)
   if (code.startsWith('KMS.') || (code === 'AccessDenied' && /\bkms:/.test(xml)))
     return misconfigured(`the KMS key must be enabled, in the bucket's region, and allow kms:GenerateDataKey and kms:Decrypt ${detail}`)
-  return misconfigured(`${ADVICE.get(code) ?? 'the server refuses'} ${detail}`)
+  return misconfigured(`${ADVICE.get(code) ?? 'the server refuses'} ${detail}`, code === 'InvalidObjectState' ? 'cold' : undefined)
 }

@@ -81,7 +81,7 @@ test('a directory that fails', async (context) => {
   await context.test('is emptied, and so counts as unmounted until its marker is back', async () => {
     for (const name of readdirSync(disk.directory)) rmSync(`${disk.directory}/${name}`, { recursive: true, maxRetries: 10 })
     await assertOutage(/has lost its archive marker/, () => writeFileSync(`${disk.directory}/+robustmq-archive`, ''))
-    await node.process().untilWritten('is gone')
+    await node.process().untilWritten('is missing')
   })
   await context.test('and nothing is missing afterwards', assertRestorable)
 })

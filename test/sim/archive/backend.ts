@@ -93,6 +93,11 @@ export class SimBackend {
     this.cutOff.clear()
   }
 
+  /** Loses or replaces an object behind the back of the processes and the observer. */
+  damage(name: string, bytes: Buffer | undefined): void {
+    this.#change(name, bytes, false)
+  }
+
   /** One process's handle on the store. A call in flight continues after the process dies. */
   storeFor(incarnation: Incarnation): PackStore & { close(): void } {
     const waiting = new Set<(error: unknown) => void>()
@@ -199,10 +204,10 @@ export class SimBackend {
     for (const name of names) this.#change(name, undefined)
   }
 
-  #change(name: string, bytes: Buffer | undefined): void {
+  #change(name: string, bytes: Buffer | undefined, isObserved = true): void {
     if (bytes === undefined) this.objects.delete(name)
     else this.objects.set(name, bytes)
-    this.#observer.onChange?.(name)
+    if (isObserved) this.#observer.onChange?.(name)
     const show = (): void => {
       const now = this.objects.get(name)
       if (now === undefined) this.#listed.delete(name)

@@ -132,6 +132,7 @@ export async function restoredData({ cluster, random }: Pick<OperationContext, '
   const ports = {
     disk,
     keyDisk: disk,
+    archived: undefined,
     clock: node.time.clock(world, incarnation, random.stream('clock')),
     random: random.stream('process'),
     hashing: new SimHashing(world, incarnation, random.stream('hashing')),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the recovery points after every change of their store, without its faults and its lag. Each must be whole for as long as its
+// Reads the recovery points after every change of their store, without its faults, its lag and its damage. Each must be whole for as long as its
 // manifest exists, and so must the packs and intake objects that it refers to.
 
 import { PointReader } from '#backup'
@@ -37,6 +37,8 @@ export const ownerOf = (name: string): string => name.slice(0, name.indexOf('/')
 export class PointChecker {
   /** Called for each new point. */
   onPoint: (point: StoredPoint) => void = () => {}
+  /** The objects that were lost or corrupted, as they had been. */
+  readonly originals = new Map<string, Buffer>()
   readonly #cluster: BrokerCluster
   readonly #backend: SimBackend
   readonly #keepMs: number
@@ -75,6 +77,7 @@ export class PointChecker {
   onChange(name: string): void {
     const bytes = this.#backend.objects.get(name)?.length
     const parsed = parseManifestName(name)
+    this.originals.delete(name)
     if (parsed === undefined) {
       if (bytes === undefined && name.includes('/backups/')) this.#checkAfterRemoval()
     } else if (bytes === undefined) this.#points.delete(name)
@@ -128,7 +131,7 @@ export class PointChecker {
     read: (objects: BackupObjects) => Promise<Result>,
   ): Promise<Result | undefined> {
     try {
-      return await read(new BackupObjects(frozenStore(this.#backend.objects), ownerOf(manifest.name)))
+      return await read(new BackupObjects(frozenStore([...this.#backend.objects, ...this.originals]), ownerOf(manifest.name)))
     } catch (error) {
       if (this.#isPassedOver(manifest.name)) return undefined
       throw new PointViolation(checker, `point ${pointIdOf(manifest)}: ${messageOf(error)}`)
@@ -146,7 +149,7 @@ export class PointChecker {
 }
 
 /** A read-only copy that responds at once. */
-function frozenStore(current: ReadonlyMap<string, Buffer>): PackStore {
+export function frozenStore(current: Iterable<readonly [string, Buffer]>): PackStore {
   const objects = new Map(current)
   const refuse = (): Promise<never> => Promise.reject(new PlatformError(ERROR_CODES.configInvalid, 'a restore writes to its archive'))
   return {

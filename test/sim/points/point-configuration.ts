@@ -19,6 +19,8 @@ export interface PointFaultRates {
   readonly slowBaseRatio: number
   /** Replaces `slowBaseRatio` from a gap until the next complete point. */
   readonly slowRepairRatio: number
+  /** Mean time between two losses or corruptions of an object that the newest point needs; 0 for none. */
+  readonly damagePeriodMs: number
 }
 
 export interface PointConfiguration {
@@ -51,6 +53,7 @@ export function drawPointConfiguration(random: SimRandom, isCalm: boolean): Poin
       slowRepairRatio: isCalm ? 0 : 0.3,
       shortagePeriodMs: random.pick([0, 3_000, 8_000]),
       slowCutRatio: random.pick([0, 0.2, 0.5]),
+      damagePeriodMs: random.stream('damage').pick([0, 0, 6_000]),
     },
     hasSmallWal: random.chance(0.5),
     hasBacklog: random.chance(0.5),

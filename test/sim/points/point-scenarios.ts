@@ -38,6 +38,17 @@ export const POINT_SCENARIOS = {
     others: ['deleteTopic'],
     configure: (drawn) => ({ ...keeping(drawn, 12_000), restoresLate: true }),
   },
+  'objects of the newest point are lost and corrupted': {
+    workload: ['queues', (options) => new QueueSimulation(options)],
+    backup: 'image',
+    others: [],
+    configure: (drawn) => ({
+      ...keeping(drawn, 60_000),
+      backend: { ...drawn.backend, delayMs: 1 },
+      faults: { ...drawn.faults, shortagePeriodMs: 0, damagePeriodMs: 2_000 },
+      restoresLate: true,
+    }),
+  },
   'points expire within seconds': {
     workload: ['queues', (options) => new QueueSimulation(options)],
     backup: 'image',

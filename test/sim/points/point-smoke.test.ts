@@ -33,3 +33,8 @@ it('the packs and intake objects of external topics outlive the points that need
   seeds.reach(create, ['points.with-archived-objects', 'backup.pruned', 'operation.restore.collected'], {
     where: ({ configuration }) => configuration.workload === 'external' && configuration.backup === 'image',
   }))
+
+it('a point that the status calls ok restores, although objects were lost and corrupted', () =>
+  seeds.reach(create, ['points.object-lost', 'points.object-corrupted', 'points.ok-after-damage'], {
+    where: (run) => isFaultyNode(run) && settingsOf(run).faults.damagePeriodMs > 0 && settingsOf(run).backend.delayMs <= 10,
+  }))

@@ -13,6 +13,7 @@ import type { BrokerConfiguration } from '../cluster/broker/broker-configuration
 import { type Backup, type OperationContext, type PointSource, SPREAD_MS } from '../operation/operation.ts'
 import { restoredData } from '../operation/restore.ts'
 import type { Incarnation } from '../world/incarnation.ts'
+import { ObjectDamage } from './object-damage.ts'
 import { ownerOf, PointChecker, type StoredPoint } from './point-checker.ts'
 import type { PointConfiguration } from './point-configuration.ts'
 import { PointFaults } from './point-faults.ts'
@@ -34,6 +35,7 @@ const REHEARSAL_RATIO = 0.25
 interface Status {
   readonly state: string
   readonly problem?: string
+  readonly newestAt?: string
 }
 
 export const vaultOn = (backend: SimBackend, incarnation: Incarnation): SimArchive => ({
@@ -47,6 +49,7 @@ export class Vault implements PointSource {
   readonly configuration: PointConfiguration
   #attached: { readonly backend: SimBackend; readonly checker: PointChecker } | undefined
   #faults: PointFaults | undefined
+  #damage: ObjectDamage | undefined
   /** The ledgers do not know the state before this time. */
   #startedMs = NEVER
   /** The cluster that the restore has replaced. */
@@ -95,10 +98,13 @@ export class Vault implements PointSource {
     this.#attached = { backend, checker }
   }
 
-  start({ cluster, admin, random, workload }: OperationContext): void {
+  start(context: OperationContext): void {
+    const { cluster, admin, random, workload } = context
     const { backend, checker } = this.#parts
     this.#startedMs = cluster.world.nowMs
     this.#faults = new PointFaults(cluster, backend, this.configuration, random.stream('point faults'))
+    this.#damage = new ObjectDamage(backend, checker, this.configuration, random.stream('object damage'))
+    this.#damage.run(context).catch((error: unknown) => cluster.world.fail(error))
     if (workload.archived !== undefined) checker.watch(workload.archived)
     void admin.until(() => !cluster.isInFaultPhase).then(() => backend.heal())
   }
@@ -129,17 +135,24 @@ export class Vault implements PointSource {
     return this.#parts.checker.points.filter(({ manifest, beganMs }) => manifest.kind === 'point' && beganMs > fromMs)
   }
 
-  /** No operator helps. */
-  async #untilResumed({ cluster: { world, probe }, admin }: OperationContext): Promise<void> {
+  async #untilResumed(context: OperationContext): Promise<void> {
+    await this.#untilOk(context)
+    await this.#damage?.check(context, () => this.#untilOk(context))
+  }
+
+  /** No operator helps. Resolves with the time of the newest point. */
+  async #untilOk({ cluster: { world, probe }, admin }: OperationContext): Promise<string | undefined> {
     const fromMs = world.nowMs
     let enabledMs = fromMs
-    for (let status: Status | undefined; status?.state !== 'ok' || this.#completeSince(fromMs).length === 0; await admin.sleep(POLL_MS)) {
+    let status: Status | undefined
+    for (; status?.state !== 'ok' || this.#completeSince(fromMs).length === 0; await admin.sleep(POLL_MS)) {
       if (status?.state === 'waiting') enabledMs = world.nowMs
       if (world.nowMs > enabledMs + RESUMPTION_MS_MAX || enabledMs > fromMs + FINALIZING_MS_MAX)
         throw new PointViolation('resumption', `${this.#completeSince(fromMs).length} points after the faults; ${JSON.stringify(status)}`)
       status = await admin.request<Status>('GET /backups', {})
     }
     probe.reached('points.resumed')
+    return status.newestAt
   }
 }
 

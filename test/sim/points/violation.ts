@@ -3,7 +3,7 @@
 import { SimFailure } from '../world/world.ts'
 
 export class PointViolation extends SimFailure {
-  readonly checker: 'unreadable point' | 'pruned point' | 'archived object' | 'resumption' | 'foreign backup'
+  readonly checker: 'unreadable point' | 'pruned point' | 'ok point' | 'archived object' | 'resumption' | 'foreign backup'
 
   constructor(checker: PointViolation['checker'], message: string) {
     super(`${checker}: ${message}`)

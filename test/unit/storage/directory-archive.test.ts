@@ -1,7 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { closeSync, existsSync, mkdirSync, openSync, readdirSync, renameSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -116,4 +127,23 @@ test('a directory that hangs leaves threads to the node and to other archives', 
     await openStore(context, { type: 'directory', path }, { backends }).list('none')
     closeSync(end)
   }
+})
+
+test('a listing is in byte order, although it looks up the type of a file only when it gets there', async (context) => {
+  const store = openStore(context, { type: 'directory', path: temporaryDirectory(context) })
+  const names = ['a-b', 'a.b/c', 'a.b0', 'a/b', 'a/c', 'a0', 'b', 'b-c/d']
+  for (const name of names) await store.put(name, [BYTES])
+  for (const [at, after] of ['', ...names].entries())
+    assert.deepEqual(
+      (await store.list('', after)).map(({ name }) => name),
+      names.slice(at),
+      after,
+    )
+})
+
+test("the Debian unit lets a node write to the manual's archive directories", () => {
+  const writable = /^ReadWritePaths=-(.+)$/m.exec(readFileSync('deploy/debian/robustmq.service', 'utf8'))?.[1]
+  const pages = ['operate/backup.md', 'data/archives.md', 'data/archive-types.md'].map((page) => readFileSync(`docs/${page}`, 'utf8'))
+  const paths = Array.from(pages.join('\n').matchAll(/^path = "(.+?)"/gm), ([, path = '']) => path)
+  assert.deepEqual([paths.length > 0, paths.filter((path) => !path.startsWith(`${writable}/`))], [true, []])
 })

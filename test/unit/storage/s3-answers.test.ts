@@ -10,7 +10,10 @@ import { type TestContext, test } from 'node:test'
 import { AwsV4Signer } from 'aws4fetch'
 import type { WebRequest, WebResponse } from '#base/port/backends'
 import { regionOfHost, signS3 } from '#base/s3-signature'
-import { NodeBackends, NodeHashing } from '#runtime'
+import { flawByListing } from '#contract/client/object-flaw'
+import type { Archive, PackStore } from '#contract/client/pack-store'
+import { CryptoRandom, NodeBackends, NodeClock, NodeHashing } from '#runtime'
+import { patientArchives } from '#storage'
 import { Authority, withoutOpenssl } from '../../cluster/certificates.ts'
 import { FaultProxy } from '../../cluster/fault-proxy.ts'
 import { freePort, temporaryDirectory } from '../../cluster/server-process.ts'
@@ -187,4 +190,26 @@ test('encryption that is incomplete, ignored or denied is an error', async (cont
   await failure(put(error(400, 'KMS.DisabledException')), 'configInvalid', /KMS key must be enabled/)
   await failure(put(error(403, 'AccessDenied', '<Message>may not kms:Decrypt</Message>')), 'configInvalid', /kms:GenerateDataKey/)
   assert.throws(() => scripted(context, [], { kms_key_id: 'alias/plant' }), /kms_key_id.*sse-kms/s)
+})
+
+test('a storage class that cannot be read shows in listings and in errors', async (context) => {
+  const row = (key: string, name: string) => `<Contents><Key>${key}</Key><Size>1</Size><StorageClass>${name}</StorageClass></Contents>`
+  const listing = page([], row('a', 'GLACIER') + row('b', 'DEEP_ARCHIVE') + row('c', 'GLACIER_IR'))
+  const { store } = scripted(context, [listing, error(403, 'InvalidObjectState')])
+  const listed = await store.list('')
+  const flaws = await Promise.all(listed.map((object) => flawByListing(store, object, object)))
+  assert.deepEqual(flaws, ['cold', 'cold', undefined])
+})
+
+test('a restore waits for a server that throttles, but not for an address that has never responded', async (context) => {
+  const said: string[] = []
+  const patient = (store: PackStore) => {
+    const archives = { all: () => [{ name: 'cold', store } as Archive], get: () => undefined }
+    const ports = { clock: new NodeClock(), random: new CryptoRandom() }
+    return patientArchives(ports, archives, (line) => said.push(line)).get('cold')?.store ?? assert.fail()
+  }
+  const throttled = scripted(context, [...Array(4).fill(error(503, 'SlowDown')), page(['a'])])
+  assert.deepEqual(await patient(throttled.store).list(''), [{ name: 'a', bytes: 1 }])
+  assert.match(said.join(), /asks for fewer requests .*; trying again for up to 10 minutes$/)
+  await failure(patient(openStore(context, { ...TABLE, url: `http://127.0.0.1:${await freePort()}` })).list(''), 'unreachable')
 })

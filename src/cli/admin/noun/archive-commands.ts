@@ -29,6 +29,7 @@ export const ARCHIVE_RESTORE = command(
       option('check', 'local.check', 'Only report what would be restored, and what is missing'),
       option('trial', 'local.trial', 'Restore a copy that runs no connector and changes no archive, beside the original'),
       option('take-over', 'local.takeOver', "Keep the original's client ids and groups at other systems"),
+      option('allow-partial', 'local.allowPartial', 'Take over although packs are missing or corrupt'),
     ],
   },
 )
@@ -51,7 +52,7 @@ export const ARCHIVE_COMMANDS: readonly Command[] = [
   ARCHIVE_RESTORE,
   command('backups list', 'GET /backups/points', 'List the recovery points of continuous backup, the newest first', {
     shows: 'pages',
-    columns: columns('POINT id', 'COMPLETED completedAt time', 'STATE state'),
+    columns: columns('POINT id', 'COMPLETED completedAt time', 'STATE state', 'PROBLEM problem'),
   }),
   command('backups status', 'GET /backups', 'Show whether continuous backup works, and the range of its points'),
   command('backups now', 'POST /backups/points', 'Write a recovery point with everything acknowledged so far', { isSlow: true }),

@@ -51,6 +51,7 @@ export function ContinuousBackup({ api, role }: Pick<PageProps, 'api' | 'role'>)
           rows={[
             pointRow('Newest point', status.newestAt),
             pointRow('Oldest point', status.oldestAt),
+            ...(status.damage === undefined ? [] : [['Damaged points', String(status.damagedPoints ?? 'some'), status.damage] as const]),
             ['Schedule', `every ${status.interval}, kept for ${status.keep}`],
             ['Archive', status.archive, status.node === undefined ? '' : `written by node ${status.node}`],
           ]}

@@ -77,6 +77,7 @@ export const QUERY_SERVICES = Object.freeze([
   'tenantCapacity',
   'queueBarrier',
   'archives',
+  'archiveChecks',
   'archiveClaims',
   'archiveSeries',
   'groupCommits',

@@ -87,6 +87,12 @@ export class PackPayloads {
     return objects.filter((object) => object.archive === archiveIdOf(archive)).map(intakeNameOf)
   }
 
+  /** The name of the intake object that stops the packing of a log. */
+  lostObjectOf(log: LogId): string | undefined {
+    const loss = this.#lossOf(log)
+    return loss && intakeNameOf(loss.object)
+  }
+
   warnings(): readonly string[] {
     return [...this.#losses.keys()].slice(0, LOSSES_SHOWN).flatMap((log) => {
       const loss = this.#lossOf(log)
