@@ -53,11 +53,11 @@ export async function restorePoint(options: PointRestoreOptions, given: LoadedCo
     const warnings = warningsOf(chosen, reader)
     if (disk === undefined) {
       const { bytes, references } = await verifyPoint(reader)
-      const { objects: archivedObjects, problems } = await references.check(archives, 'contents')
+      const { objects: archivedObjects, problems, unchecked } = await references.check(archives, 'contents')
       const losses = requireArchived(problems, options.allowsPartial)
       const outcome = losses.length === 0 ? 'the point is intact' : 'the point lacks archived messages'
       const contents = { ...about, bytes, ...(archivedObjects > 0 && { archivedObjects }) }
-      return `${outcome}\n${formatContents(contents)}${formatWarnings([...warnings, ...losses])}`
+      return `${outcome}\n${formatContents(contents)}${formatWarnings([...warnings, ...losses, ...unchecked])}`
     }
     const neededBytes = PointReader.spaceFor(rowsOfPart(reader, part))
     // The remains of an interrupted restore are removed first, so that their space counts as free.

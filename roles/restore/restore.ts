@@ -49,6 +49,6 @@ export function restore<Report>(
 /** Returns warnings. The original of any other restore may still run, and delete its objects. */
 async function checkArchived({ archived }: RestorePorts, target: RestoreTarget): Promise<readonly string[]> {
   if (archived === undefined) return []
-  const { problems } = await (await loadedReferences(target)).check(archived.archives, 'listing')
-  return requireArchived(problems, archived.allowsPartial || target.purpose !== 'take-over')
+  const { problems, unchecked } = await (await loadedReferences(target)).check(archived.archives, 'listing')
+  return [...requireArchived(problems, archived.allowsPartial || target.purpose !== 'take-over'), ...unchecked]
 }

@@ -74,7 +74,7 @@ export async function archiveInput(
   const ofSnapshot = reportRestore(clusters, cluster, restored, found, (log) => logs.get(log)?.holdsQueues === true)
   const report = { ...ofSnapshot, missing: [...ofSnapshot.missing, ...(await describePoints(archives, owner))] }
   const plan = { archives, cluster, logs, restored, report }
-  const lostPacks = [...new Set(found.losses.filter(({ kind }) => kind !== 'unknown-log').map(lossText))]
+  const lostPacks = [...new Set(found.losses.filter(({ kind }) => kind === 'gone' || kind === 'damaged').map(lossText))]
   return { config, clusterVersion: newest?.head.clusterVersion ?? VERSION_FLOOR, report, lostPacks, load: (target) => load(target, plan) }
 }
 

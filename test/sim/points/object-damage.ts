@@ -46,6 +46,8 @@ export class ObjectDamage {
       const corrupts = this.#configuration.backend.delayMs <= CORRUPTING_DELAY_MS_MAX && this.#random.chance(0.5)
       this.#checker.originals.set(name, bytes)
       this.#backend.damage(name, corrupts ? this.#flipped(bytes) : undefined)
+      // A point without a manifest is gone, and pruning may delete its objects.
+      if (!corrupts && name === point?.manifest.name) this.#checker.onChange(name)
       if (corrupts) this.#hasCorruption = true
       else this.#hasLoss = true
       cluster.probe.reached(corrupts ? 'points.object-corrupted' : 'points.object-lost')

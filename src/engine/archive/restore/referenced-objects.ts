@@ -47,8 +47,10 @@ export type CheckDepth = 'listing' | 'contents'
 export interface ReferenceReport {
   /** How many objects were checked. */
   readonly objects: number
-  /** One sentence for each object that cannot be read, and for each archive that cannot be checked. */
+  /** One sentence for each object that cannot be read, and for each archive that fails. */
   readonly problems: readonly string[]
+  /** One sentence for each archive that is not configured. */
+  readonly unchecked: readonly string[]
 }
 
 const LOG_KEYS = keysFromLog(0)
@@ -96,7 +98,7 @@ export class ReferencedObjects {
       for (const [archive, pack] of packsOf(log, references)) await check.pack(archive, pack)
       for (const batch of references.pointers) if (batch.to > references.releasedTo) await check.pointers(log, batch)
     }
-    return { objects: check.objects.size, problems: [...check.problems] }
+    return { objects: check.objects.size, problems: [...check.problems], unchecked: [...check.unchecked] }
   }
 
   #takeBatch(log: LogId, batch: RecordBatch): void {
@@ -136,6 +138,7 @@ function* packsOf(log: LogId, { rows, changes }: LogReferences): Generator<reado
 class ReferenceCheck {
   readonly objects = new Set<string>()
   readonly problems = new Set<string>()
+  readonly unchecked = new Set<string>()
   readonly #archives: Archives
   readonly #depth: CheckDepth
   /** By archive and folder. */
@@ -151,7 +154,7 @@ class ReferenceCheck {
 
   async pack(name: string, pack: Pack): Promise<void> {
     const archive = this.#archives.get(name)
-    if (archive === undefined) return void this.problems.add(`the configuration has no [[archive]] table named '${name}'`)
+    if (archive === undefined) return void this.unchecked.add(`no [[archive]] table is named '${name}', so its packs were not checked`)
     await this.#check(archive, pack.name, async () => {
       const flaw = await this.#flawOfPack(archive, pack)
       const rewrite = flaw === 'missing' ? await findRewrite(archive.store, pack) : undefined
@@ -161,7 +164,7 @@ class ReferenceCheck {
 
   async pointers(log: LogId, batch: PointerBatch): Promise<void> {
     const archive = this.#archives.all().find(({ name }) => archiveIdOf(name) === batch.object.archive)
-    if (archive === undefined) return void this.problems.add('the configuration lacks the [[archive]] table of an external topic')
+    if (archive === undefined) return void this.unchecked.add('an external topic has no [[archive]] table, so its objects were not checked')
     const name = intakeNameOf(batch.object)
     const ranges = Array.from({ length: batch.payloads.length / 3 }, (_, at): PayloadRange => {
       const [offset = 0, length = 0, crc = 0] = batch.payloads.subarray(3 * at, 3 * at + 3)
