@@ -114,7 +114,7 @@ restore:
   purpose: ""
   # Defaults to backup.archive.
   archive: ""
-  # Accepts a point that lacks the newest messages of some logs.
+  # Accepts a point that lacks the newest messages of some logs, and a take-over without some archived messages.
   allowPartial: false
 
 scaleDown:
