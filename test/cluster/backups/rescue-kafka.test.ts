@@ -12,8 +12,9 @@ import { EARLIEST, LATEST, TopicClient } from '../kafka/shared/shared-topic.ts'
 import { WireClient } from '../kafka/wire-client.ts'
 import { WireProducer } from '../kafka/wire-producer.ts'
 import { ACK, WireShareConsumer } from '../kafka/wire-share-consumer.ts'
-import { refused } from '../operator-command.ts'
+import { done, refused } from '../operator-command.ts'
 import { type TestScope, temporaryDirectory } from '../server-process.ts'
+import { Deployment } from './deployment.ts'
 import { channelAt, drain, textsOf } from './rescued-queues.ts'
 import { directoryArchive, numbered, Site } from './site.ts'
 
@@ -183,4 +184,29 @@ test('Kafka topics', async (context) => {
     context.diagnostic(`resumed in ${Math.round(performance.now() - startMs)} ms`)
     assert.deepEqual(await stateOf('large'), before)
   })
+})
+
+test('a rescued partition that starts above 0 and has gaps is replicated, restored and copied to new nodes', async (context) => {
+  const archive = [directoryArchive('vault', temporaryDirectory(context))]
+  const cluster = await Deployment.start(context, 'combined', stringify({ archive, backup: { archive: 'vault' } }))
+  const dump = () => runKcat(`127.0.0.1:${cluster.broker.kafka}`, '-C -e -q -t payments -f %o|%T|%s\n')
+  await cluster.ask('POST', '/kafka/topics', { name: 'payments' })
+  const wire = await WireClient.connect(context, cluster.broker.kafka)
+  const producer = new WireProducer(wire, 'payments')
+  await producer.init()
+  for (const decision of ['commit', 'commit', 'abort', 'commit', 'abort'] as const)
+    assert.deepEqual([await producer.send(decision), await producer.end(decision)], [0, 0])
+  assert.equal(await new TopicClient(wire, 'payments').deleteBefore(0, 2), 2)
+  await cluster.writePoint()
+  const before = await dump()
+  await cluster.ask('DELETE', '/kafka/topics/payments')
+  await done(cluster.ctl('backups', 'rescue', '--kafka-topic', 'payments'))
+  assert.deepEqual([before.length, await dump()], [2, before])
+
+  await cluster.writePoint()
+  await cluster.destroy()
+  await cluster.restoreAndStart('--take-over')
+  await cluster.process(1).kill()
+  await eventually(async () => assert.deepEqual(await dump(), before))
+  assert.equal(await new TopicClient(await WireClient.connect(context, cluster.broker.kafka), 'payments').produce(0, ['new']), 10)
 })

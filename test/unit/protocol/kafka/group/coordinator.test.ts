@@ -526,6 +526,25 @@ describe('an operator', () => {
     await assert.rejects(world.settle(groups.describe(JOIN.groupId)), { code: ERROR_CODES.notFound })
   })
 
+  it('copies offsets only into an unfinished topic, and only while no member can see it', async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    const topic = { ...(one.side.topics.byName('t') ?? assert.fail()), replicas: undefined, settings: {} }
+    const copy = (offset: number, unfinished: typeof topic.unfinished, isShare = false): Promise<void> => {
+      const topics = { stored: () => ({ ...topic, unfinished }) }
+      const groups = new LocalGroups(one.side, { ends, shares: NO_SHARES, topics, search: { firstSince: async () => undefined } })
+      return world.settle(groups.copyOffsets('g', { topic, isShare, offsets: [{ partition: 0, offset, metadata: '' }] }))
+    }
+    await copy(1, 'read-only')
+    await assert.rejects(copy(2, undefined), /no longer being copied/)
+    await assert.rejects(copy(2, 'hidden', true), /no longer a share group/)
+    await member(one)
+    await assert.rejects(copy(2, 'read-only'), /has members/)
+    assert.equal(await committed(one), 1)
+    await copy(3, 'hidden')
+    assert.equal(await committed(one), 3)
+  })
+
   it('finds the lag of a group in the metrics, until the group is gone', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)

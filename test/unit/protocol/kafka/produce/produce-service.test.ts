@@ -215,6 +215,12 @@ test('nothing is stored for a view, without permission, with wrong acks, or by a
   assert.deepEqual([appended, waits], [[], []])
 })
 
+test('nothing is stored in a topic that is still being copied', async () => {
+  const { send, logs, appended } = rig()
+  Object.assign(logs.topic ?? {}, { unfinished: 'read-only' })
+  assert.deepEqual([await send(sentBatch(['a'])), appended], [KAFKA_ERROR.policyViolation, []])
+})
+
 test('with acks=0 there is no answer, and a failure ends the connection', async () => {
   const { send, caller, answerAll } = rig()
   const stored = send(sentBatch(['a']), { acks: 0 })
