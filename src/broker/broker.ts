@@ -218,6 +218,7 @@ export class Broker implements Component {
   setTopics(topics: TopicResolver): void {
     this.guards.setTopics(topics)
     this.shared.messaging.router.setTopics(topics)
+    this.shared.messaging.views.setTopicRows(topics.rows)
     for (const protocol of this.protocols) protocol.setTopics?.(topics)
     this.#warnOfMissedRules()
   }
@@ -231,7 +232,8 @@ export class Broker implements Component {
     const { schema } = table
     if (table.archive !== undefined && this.#deps.tenancy.kind === 'tenant')
       return 'archives and external storage are not available to tenants'
-    const obstacle = schema === undefined ? undefined : this.schemas.obstacleToUse(schema)
+    const obstacle =
+      (schema === undefined ? undefined : this.schemas.obstacleToUse(schema)) ?? this.shared.messaging.views.conflictWith(table)
     if (obstacle !== undefined) return obstacle
     return this.protocols.map((protocol) => protocol.validateTopic?.(table, policy)).find((problem) => problem !== undefined)
   }

@@ -3,7 +3,9 @@
 // metadata, and their messages are stored at every QoS (D-2823).
 import { CoalescedCall } from '#base/async/coalesced-call'
 import type { Component } from '#base/component'
+import { retainsViewName } from '#base/config/check/view-check'
 import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Random } from '#base/port/random'
@@ -43,6 +45,9 @@ const keyOf = ({ protocol, name }: ViewName): string => `${protocol}/${name}`
 
 export const describeView = ({ protocol, name }: ViewName): string => `the ${VIEW_NOUNS[protocol]} '${name}'`
 
+const misplacedRetention = (view: View): string =>
+  `retention settings on '${view.name}' do not apply to ${describeView(view)}, which stores nothing itself; put them on its filter '${view.filter}'`
+
 export type ViewMeta = Pick<TenantMeta, 'tables'>
 
 export class ViewRegistry implements Component {
@@ -54,6 +59,7 @@ export class ViewRegistry implements Component {
   readonly #listeners: (() => void)[] = []
   #inFile: ReadonlyMap<string, View> = new Map()
   #all: readonly View[] = []
+  #rows: readonly TopicRow[] = []
   readonly #byName: Partial<Record<ViewProtocol, ReadonlyMap<string, View>>> = {}
 
   constructor(config: Config, meta: ViewMeta, router: Pick<ShardRouter, 'forceDurable'>, random: Random) {
@@ -76,10 +82,22 @@ export class ViewRegistry implements Component {
     this.#update()
   }
 
+  setTopicRows(rows: readonly TopicRow[]): void {
+    this.#rows = rows
+  }
+
+  /** The reason to refuse topic settings that are meant for a view, if they are. */
+  conflictWith(row: TopicRow): string | undefined {
+    const view = this.#all.find((one) => retainsViewName(row, one))
+    return view && misplacedRetention(view)
+  }
+
   warnings(): readonly string[] {
-    return [...this.#inFile.values()]
+    const hidden = [...this.#inFile.values()]
       .filter(({ protocol, name, filter }) => this.find(protocol, name)?.filter !== filter)
       .map((view) => `${describeView(view)} of [[${view.protocol}.topic]] has no effect: a stored one has its name; remove one of them`)
+    // A file is read without knowing what is stored.
+    return [...hidden, ...this.#rows.flatMap((row) => this.conflictWith(row) ?? [])]
   }
 
   /** Sorted by name. */
@@ -117,6 +135,8 @@ export class ViewRegistry implements Component {
       const place = this.isStored(view) ? '' : ` in [[${view.protocol}.topic]]`
       throw new PlatformError(ERROR_CODES.conflict, `${describeView(view)} exists already${place}, with the filter '${existing.filter}'`)
     }
+    if (existing === undefined && this.#rows.some((row) => retainsViewName(row, view)))
+      throw new PlatformError(ERROR_CODES.conflict, misplacedRetention(view))
     if (!this.isStored(view) && this.#table.entries.size >= STORED_VIEWS_MAX)
       throw new PlatformError(
         ERROR_CODES.quotaExceeded,

@@ -166,6 +166,14 @@ test('on one node', async (context) => {
       for (const query of ['?dryRun=true', '']) await assert.rejects(api.ask('POST', path + query, { name, filter }), reason)
   })
 
+  await context.test("retention on a view's name is refused, whichever comes first", async () => {
+    const retain = (name: string, filter: string) => done(ctl(process, 'topic-settings', 'update', name, `filter=${filter}`, 'max_age=30d'))
+    await assert.rejects(retain('of-name', 'plant'), /do not apply to the Kafka view 'plant'.* its filter 'plant\/#'/)
+    await retain('earlier', 'doors')
+    for (const path of ['/kafka/views', '/rocketmq/topics'])
+      await assert.rejects(api.ask('POST', path, { name: 'doors', filter: 'doors/+' }), /retention settings on 'doors' do not apply/)
+  })
+
   await context.test("a transform's preview and the diagnosis say that a view is needed", async (inner) => {
     const advice = /need a view: robustmq ctl kafka-views create orders-mqtt orders/
     const settings = { type: 'republish', filter: 'in/#', topic: 'orders' }

@@ -17,6 +17,7 @@ import { checkListeners } from './listener-check.ts'
 import { checkOidc } from './oidc-check.ts'
 import { checkPorts } from './port-check.ts'
 import { checkDefaultUser, checkSecurity } from './security-check.ts'
+import { checkViewRetention } from './view-check.ts'
 
 /** Checks constraints that span keys and lists. `isSet` tells an explicit value from a default. */
 export function checkRelations(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
@@ -39,6 +40,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
 export const checkLists = (config: Config): readonly Conflict[] => [
   ...checkTopics(config),
   ...checkViews(config),
+  ...checkViewRetention(config),
   ...checkSecurity(config),
   ...checkDefaultUser(config),
   ...checkSources(config),

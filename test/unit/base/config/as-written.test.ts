@@ -89,6 +89,15 @@ describe('values', () => {
     assert.match(refused(one + other), /users\[1\]\.user_name = .* a name that security\.users\[0\] does not have already/)
   })
 
+  it("retention on a view's name is refused", () => {
+    const tables = (section: string, filter: string): string =>
+      `[[${section}.topic]]\nname = "doors"\nfilter = "doors/+"\n[[topic]]\nfilter = "${filter}"\nmax_age = "1h"\n`
+    for (const section of ['kafka', 'rocketmq']) {
+      assert.match(refused(tables(section, 'doors')), /topic\[0\]\.filter = "doors": expected "doors\/\+"/)
+      loaded(tables(section, 'doors/+'))
+    }
+  })
+
   it('a number without a unit is refused where seconds are not the only reading', () => {
     assert.match(refused('engine.retention.max_age = 7'), /max_age = 7: expected a unit after the number, as in "7s"/)
     assert.match(refused('meta.heartbeat_interval = "100"'), /heartbeat_interval = "100": expected a unit/)
