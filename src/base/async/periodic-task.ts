@@ -13,6 +13,8 @@ export class PeriodicTask {
   readonly #task: () => Promise<void>
   readonly #hasWork: (() => boolean) | undefined
   #timer: Timer | undefined
+  #isRunning = false
+  #isBusy = false
 
   /** With `hasWork`, the task is polled: it runs only while there is work, and on shared ticks, so a delay may be shorter. */
   constructor(clock: Pick<Clock, 'after' | 'poller'>, pauseMs: number, task: () => Promise<void>, hasWork?: () => boolean) {
@@ -23,17 +25,20 @@ export class PeriodicTask {
   }
 
   get isRunning(): boolean {
-    return this.#timer !== undefined
+    return this.#isRunning
   }
 
-  /** The first run follows one delay. */
+  /** The first run follows one delay, which begins after a run in progress. Does nothing if the task is started. */
   start(): void {
-    this.#schedule(this.#hasWork !== undefined)
+    if (!this.#isRunning && !this.#isBusy) this.#schedule(this.#hasWork !== undefined)
+    this.#isRunning = true
   }
 
   #schedule(isPolled: boolean): void {
     const run = (): void => {
+      this.#isBusy = true
       void this.#task().then(() => {
+        this.#isBusy = false
         if (this.isRunning) this.#schedule(isPolled || this.#pauseMs <= SHARED_PAUSE_MS_MAX)
       })
     }
@@ -43,6 +48,6 @@ export class PeriodicTask {
   /** Does not interrupt a run in progress. */
   stop(): void {
     this.#timer?.cancel()
-    this.#timer = undefined
+    this.#isRunning = false
   }
 }
