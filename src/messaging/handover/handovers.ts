@@ -36,6 +36,8 @@ const DEFER_MS = 500
 /** How long a request or a start waits for a handover. One that takes longer causes a warning. */
 const WAIT_MS = 5_000
 const POLL_MS = 10
+/** How long a start waits for a metadata leader, as it does for the tables. */
+const FIRST_PLAN_MS_MAX = 60_000
 
 export type HandoversDeps = DriverDeps &
   LocalRoutesDeps & {
@@ -84,6 +86,7 @@ export class Handovers implements Component {
     const wanted = new Placements(this.#deps.plan())
     const first = new Placements(this.#deps.firstPlan())
     this.#local = { routes: new LocalRoutes(this.#deps, () => this.#followed(first)), wanted }
+    if (this.#deps.isBroker) await this.#storeFirstPlan(first, FIRST_PLAN_MS_MAX)
     this.#onStateChanged()
     // The old plan may name an archive that the file no longer has.
     await (isStandalone ? this.settled() : this.#local.routes.update())
@@ -126,13 +129,23 @@ export class Handovers implements Component {
     if (this.#local !== undefined) await waitAtMost(clock, WAIT_MS, this.#local.routes.update())
   }
 
-  /**
-   * Call before a stored setting changes. Brokers store the first plan soon after they start. If none has yet, the next one
-   * to start would take the changed settings for the plan in use, and skip the handover.
-   */
-  async storeFirstPlan(): Promise<void> {
-    while (this.#table.state === undefined)
-      if (!(await this.#table.replace(undefined, this.#followed(this.#requireRunning().wanted)))) await this.#table.upToDate()
+  /** Call before a stored setting changes on a node that may be no broker, and so may have started before any plan was stored. */
+  storeFirstPlan(): Promise<void> {
+    return this.#storeFirstPlan(this.#requireRunning().wanted, 0)
+  }
+
+  /** Precedes a broker's first message. Otherwise its next start could take edited settings for the plan in use, and skip the handover. */
+  async #storeFirstPlan(first: Placements, waitMs: number): Promise<void> {
+    const { clock } = this.#deps.ports
+    const deadlineMs = clock.monotonic() + waitMs
+    while (this.#table.state === undefined) {
+      try {
+        if (!(await this.#table.replace(undefined, this.#followed(first)))) await this.#table.upToDate()
+      } catch (error) {
+        if (!isPlatformError(error) || error.code === ERROR_CODES.stopping || clock.monotonic() >= deadlineMs) throw error
+        await sleep(clock, DEFER_MS)
+      }
+    }
   }
 
   /** The boundaries before which messages are still stored. */
@@ -226,8 +239,7 @@ export class Handovers implements Component {
     const { ports, roster, nodes } = this.#deps
     const { wanted } = this.#requireRunning()
     const { state } = this.#table
-    if (state === undefined) return await this.#table.replace(state, this.#followed(wanted)).then(() => DEFER_MS)
-    if (state.pending !== undefined) return undefined
+    if (state === undefined || state.pending !== undefined) return undefined
     if (this.#due === undefined) return await this.#expire(state)
     const isFirst = (roster?.serving('broker')[0] ?? nodes.self) === nodes.self
     if (!isFirst) await sleep(ports.clock, DEFER_MS)

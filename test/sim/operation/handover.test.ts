@@ -5,7 +5,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { PagedState } from '../../../src/messaging/settings/paged-state.ts'
 import { rowOf } from '../archive/archive-cluster.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerConfiguration } from '../cluster/broker/broker-configuration.ts'
@@ -120,4 +123,21 @@ test('`order_by` in the file of an installation that had no ordering keys gets a
   const { cluster } = await setUp('three engines and a broker', { upgrade, votersServe: false, adjust })
   await cluster.world.runFor(10_000)
   assert.equal(cluster.nodes.probe.counts().get('handover.completed'), 1)
+})
+
+test('a node whose first plan is slow to be stored hands over after a restart with an edited file', async (context) => {
+  const { replace } = PagedState.prototype
+  let failuresLeft = 20
+  const { mock } = context.mock.method(PagedState.prototype, 'replace', function (this: never, ...change: [never, object]) {
+    const fails = 'boundaries' in change[1] && failuresLeft-- > 0
+    return fails ? Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'no leader')) : replace.apply(this, change)
+  })
+  let topic: Config['topic'] = []
+  const { cluster, publish, states, read } = await setUp('a standalone node', { adjust: (config) => ({ ...config, topic }) })
+  await publish('first')
+  topic = [rowOf({ filter: 'a', storage: 'rocksdb' })]
+  await cluster.restart()
+  mock.restore()
+  await publish('second')
+  assert.deepEqual([await states(), await read()], [['ordered'], ['first', 'second']])
 })
