@@ -19,7 +19,7 @@ import { BatchOwners, type PublishOwner } from './batch-owners.ts'
 import type { Draft } from './draft.ts'
 import { KeyOrder } from './key-order.ts'
 import type { LagTracker } from './lag-tracker.ts'
-import type { RetainedQuota } from './retained-quota.ts'
+import type { RetainedChanges, RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
 import { TopicTraffic } from './topic-traffic.ts'
 
@@ -46,9 +46,9 @@ class Lane {
   /** Set if the log was external when the open batch was begun. */
   intake: LogIntake | undefined
   owners = new BatchOwners()
-  /** Records that are to be retained, and the bytes of their payloads. */
+  /** Records that are to be retained, and how they change the totals. */
   retained = 0
-  retainedBytes = 0
+  retainedChanges: RetainedChanges | undefined
   /** Number of the open batch among the retained writes; 0 when it has no retained message. */
   retainedWrite = 0
   /** In a cluster: the shards that switched from a memory log in the open batch. */
@@ -256,8 +256,7 @@ export class Publisher {
     // Every SUBSCRIBE of the node waits for the retained writes, and must not depend on an external store.
     if (lane.retainedWrite === 0 && lane.intake === undefined) lane.retainedWrite = this.retainedWrites.begin()
     lane.retained++
-    lane.retainedBytes += end - start
-    this.#quota?.started(end - start)
+    lane.retainedChanges = this.#quota?.started(shard, end - start, lane.retainedChanges)
   }
 
   #encodeAuthor(author: MessageAuthor): Buffer<ArrayBuffer> {
@@ -349,7 +348,7 @@ export class Publisher {
 
   /** Appends the open batch, or fails it with `refusal`. */
   #submit(lane: Lane, refusal?: AppendOutcome): void {
-    const { owners, retained, retainedBytes, retainedWrite, switched } = lane
+    const { owners, retainedChanges, retainedWrite, switched } = lane
     if (this.#lingering.size > 0) this.#lingering.delete(lane)
     if (this.#lagTracker.any && (lane.log === PAUSED_LOG || this.#lagTracker.has(lane.log))) lane.builder.keep()
     lane.builder.followsForwarded = switched !== undefined
@@ -361,7 +360,7 @@ export class Publisher {
     lane.owners = new BatchOwners()
     lane.switched = undefined
     lane.retained = 0
-    lane.retainedBytes = 0
+    lane.retainedChanges = undefined
     lane.retainedWrite = 0
     const startedMs = lane.startedMs === 0 ? this.#clock.monotonic() : lane.startedMs
     lane.startedMs = 0
@@ -378,7 +377,7 @@ export class Publisher {
       if (lane.appends === 0) lane.settled = lane.batch - 1
       else if (outcome.kind === 'appended' && lane.outdated === 0) lane.settled = Math.max(lane.settled, number)
       if (switched !== undefined && outcome.kind !== 'appended' && !isRemoved) for (const shard of switched) switchAgain(shard, lane.log)
-      if (retained > 0) this.#quota?.settled(retained, retainedBytes)
+      if (retainedChanges !== undefined) this.#quota?.settled(retainedChanges)
       if (retainedWrite !== 0) this.retainedWrites.settle(retainedWrite)
       if (owners.count > 0 && outcome.kind === 'appended') this.#ackLatency?.observe(this.#clock.monotonic() - startedMs, owners.count)
       owners.notify(outcome)

@@ -3,7 +3,8 @@
 // even at these limits.
 //
 // Only topics retained through this process are known to have a message. At a limit, a caller that can wait looks the others
-// up first. Otherwise they are looked up after a refusal, so that the next attempt succeeds.
+// up first. Otherwise they are looked up after a refusal, so that the next attempt succeeds. Such a caller also waits for the
+// messages in flight, which may be in the stored totals already, replace a message or delete one.
 import type { Counter } from '#base/port/metrics'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
@@ -25,6 +26,14 @@ type QuotaMeta = Pick<MetaClient, 'retained' | 'retainedCount' | 'retainedBytes'
 
 /** Maximum concurrent lookups, so that a flood of refusals causes no flood of reads. */
 const LOOKUPS_MAX = 64
+/** Other publishers may keep adding and deleting retained messages at a limit, so the wait for them ends after this many batches. */
+const WAITS_MAX = 16
+
+/** The messages of one batch that may add a retained message, and their bytes. A batch that only deletes some has none. */
+export interface RetainedChanges {
+  added: number
+  bytes: number
+}
 
 export class RetainedQuota {
   readonly #meta: QuotaMeta
@@ -35,9 +44,13 @@ export class RetainedQuota {
   /** Shards known to have a retained message. */
   readonly #holders = new WeakSet<Shard>()
   readonly #lookups = new Set<Shard>()
-  /** Uncommitted retained messages. Replacements count too, so a new topic may be refused slightly early but never late. */
+  /** Shards that were admitted as new topics, until their message is appended. */
+  readonly #admitted = new WeakSet<Shard>()
+  /** The sum of the changes that the stored totals may lack. */
   #inFlight = 0
   #inFlightBytes = 0
+  #batches = 0
+  #waiters: (() => void)[] = []
 
   constructor(
     meta: QuotaMeta,
@@ -66,28 +79,43 @@ export class RetainedQuota {
     if (limit === 'tenant') this.#tenant?.refuse('retained')
     if (limit !== undefined) return this.#refuse(this.#counters()[limit === 'bytes' ? 'bytes' : 'messages'], shard)
     this.#holders.add(shard)
+    this.#admitted.add(shard)
     return true
   }
 
   /**
    * Undefined unless `admits` would refuse the shard as a new topic. Resolves once it is known whether the shard has a
-   * message, or the read has failed.
+   * message, or the read has failed, and whether the limit is really reached.
    */
   lookUp(shard: Shard, payloadBytes: number): Promise<void> | undefined {
-    return this.#holders.has(shard) || this.#limitReached(payloadBytes) === undefined ? undefined : this.#lookUp(shard)
+    const isRefused = (): boolean => !this.#holders.has(shard) && this.#limitReached(payloadBytes) !== undefined
+    if (!isRefused()) return undefined
+    return this.#lookUp(shard).then(async () => {
+      for (let left = WAITS_MAX; left > 0 && this.#batches > 0 && isRefused(); left--)
+        await new Promise<void>((resolve) => this.#waiters.push(resolve))
+    })
   }
 
-  /** Counts a retained message as in flight. */
-  started(payloadBytes: number): void {
-    this.#inFlight++
+  /** Adds a retained message to the changes of its batch, which are undefined as long as it only replaces messages. */
+  started(shard: Shard, payloadBytes: number, batch: RetainedChanges | undefined): RetainedChanges | undefined {
+    if (payloadBytes > 0 && !this.#admitted.delete(shard)) return batch
+    if (batch === undefined) this.#batches++
+    const changes = batch ?? { added: 0, bytes: 0 }
+    const added = Math.sign(payloadBytes)
+    changes.added += added
+    changes.bytes += payloadBytes
+    this.#inFlight += added
     this.#inFlightBytes += payloadBytes
+    return changes
   }
 
-  /** Call when in-flight messages have any outcome. They keep counting until the stored totals include them. */
-  settled(count: number, payloadBytes: number): void {
+  /** Call when the batch has any outcome. Its changes keep counting until the stored totals include them. */
+  settled({ added, bytes }: RetainedChanges): void {
     const release = (): void => {
-      this.#inFlight -= count
-      this.#inFlightBytes -= payloadBytes
+      this.#inFlight -= added
+      this.#inFlightBytes -= bytes
+      this.#batches--
+      for (const wake of this.#waiters.splice(0)) wake()
     }
     const refreshed = this.#meta.refreshRetainedTotals?.()
     if (refreshed === undefined) release()
