@@ -3,7 +3,7 @@
 
 import type { ReaderBacklog } from '#contract/client/cluster/disk-pressure'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
-import type { TopicDirectory } from '#contract/client/directory/topic-directory'
+import type { LocalTopics } from '#contract/client/directory/topic-directory'
 import type { EngineClient, LogId, StorageType } from '#contract/client/engine-client'
 import type { HandoverClient } from '#contract/client/handover-client'
 import type { LogIntakes } from '#contract/client/log-intake'
@@ -18,7 +18,7 @@ import type { TopicPlace } from '../topic/topic-locator.ts'
 
 /** The logs of one tenant. Every method treats another tenant's log like one that does not exist. */
 export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
-  readonly topics: TopicDirectory
+  readonly topics: LocalTopics
   readonly handover: HandoverClient
   readonly partitions: PartitionClient
   readonly queues: QueueClient

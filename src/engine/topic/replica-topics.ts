@@ -113,6 +113,31 @@ export async function measureTopic({ machine }: Stripe, name: string): Promise<(
   return { ...topicOf(row), size: await withExternalPayloads(machine, name, await sizeOfTopic(machine, stored, row)) }
 }
 
+/** A memory log has no dictionary, so its records are scanned. */
+export async function measureInMemory({ machine }: Stripe, name: string): Promise<(TopicInLog & { readonly size: TopicSize }) | undefined> {
+  const filters = new FilterSet([name])
+  const record = new RecordCursor()
+  const size = { messages: 0, bytes: 0, isMore: false }
+  let lastOffset = -1
+  for (let from = machine.first, { end } = machine; from < end; ) {
+    const { batches, next, atEnd } = await machine.catchUp.readMatching(filters, from, POINTER_SCAN.pageBytes)
+    for (const batch of batches)
+      for (record.reset(batch); record.next(); lastOffset = record.position) {
+        size.messages++
+        size.bytes += record.end - record.start
+      }
+    from = atEnd ? end : next
+  }
+  return size.messages === 0 ? undefined : { topic: name, lastOffset, size }
+}
+
+/** Hides the topic's records in a memory log from all readers. */
+export async function deleteInMemory(stripe: Stripe, name: string): Promise<void> {
+  const { first, tables } = stripe.machine
+  for (const [topic, before] of tables.topicDeletions.pending) if (before <= first) tables.topicDeletions.complete(topic)
+  await stripe.removeTopic(name)
+}
+
 /** The index counts a pointer as it is stored. */
 async function withExternalPayloads(machine: StripeMachine, name: string, size: TopicSize): Promise<TopicSize> {
   const filters = new FilterSet([name])

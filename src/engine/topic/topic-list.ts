@@ -7,13 +7,22 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isCount, isString } from '#base/text/json-shape'
 import { hasWildcard, isInternalTopic } from '#base/topic-filter'
-import type { StoredTopic, TopicDirectory, TopicPage, TopicSize } from '#contract/client/directory/topic-directory'
+import type { LocalTopics, MeasuredTopic, StoredTopic, TopicPage } from '#contract/client/directory/topic-directory'
 import { childOf, type LevelRange, mergeChildren, type TopicChild } from '#contract/client/directory/topic-level'
 import type { EngineClient, LogDescription, LogId, StorageType } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
 import type { LogQueries, LogQuery } from '../catalogue/log-queries.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
-import { findTopic, listLevel, listTopics, locateTopic, measureTopic, readLastMessage } from './replica-topics.ts'
+import {
+  deleteInMemory,
+  findTopic,
+  listLevel,
+  listTopics,
+  locateTopic,
+  measureInMemory,
+  measureTopic,
+  readLastMessage,
+} from './replica-topics.ts'
 
 /** Bounds the topics scanned per page when few of them match. */
 const SCANNED_MAX = 50_000
@@ -50,7 +59,7 @@ export const defineTopicQueries = (queries: LogQueries, engine: Pick<EngineClien
 export type TopicQueries = ReturnType<typeof defineTopicQueries>
 
 /** Methods reject with notReady instead of omitting the topics of a log that has no reachable replica. */
-export class TopicList implements TopicDirectory {
+export class TopicList implements LocalTopics {
   readonly #tenant: TenantId
   readonly #table: LogTable
   readonly #queries: TopicQueries
@@ -101,8 +110,21 @@ export class TopicList implements TopicDirectory {
     return (await this.#queries.find(log, topic)) !== undefined
   }
 
-  measureTopic(name: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]> {
+  measureTopic(name: string): Promise<readonly MeasuredTopic[]> {
     return queryAll(this.#engine.logsOf(name), this.#queries.measure, name)
+  }
+
+  async inMemory(name: string, deletes: boolean): Promise<readonly MeasuredTopic[]> {
+    const found: MeasuredTopic[] = []
+    // A split reroutes memory topics without a trace, so every shared log is searched.
+    for (const log of this.#table.topicLogsOf(this.#tenant)) {
+      const stripe = isDurable(log) || (log.topic ?? name) !== name ? undefined : this.#table.get(log.id)
+      const measured = stripe && (await measureInMemory(stripe, name))
+      if (stripe === undefined || measured === undefined) continue
+      found.push({ ...measured, log })
+      if (deletes) await deleteInMemory(stripe, name)
+    }
+    return found
   }
 
   /** Never deletes partitions, which their creator manages. Rejects with conflict if the topic has only partitions. */

@@ -191,6 +191,14 @@ it('a client that reconnects at once, to any node, finds its deleted session gon
   }
 })
 
+it('any node deletes a memory topic whose messages are on another', async () => {
+  await change(1, '/topic-settings/volatile', 'PUT', { settings: { filter: 'volatile', storage: 'memory' } })
+  await change(1, '/publish', 'POST', { topic: 'volatile', payload: 'x', qos: 1 })
+  assert.equal((await get<Page<{ readonly storage: string }>>(2, '/topics/volatile')).data[0]?.storage, 'memory')
+  await change(3, '/topics/volatile', 'DELETE')
+  assert.equal((await call(1, '/topics/volatile')).status, 404)
+})
+
 it('any node deletes a shared subscription with its backlog, and with its members on the others', async () => {
   const name = '$share/pool/jobs/#'
   const [away, present, clean] = [await connect(1, 'away', true), await connect(2, 'present', true), await connect(1, 'clean')]

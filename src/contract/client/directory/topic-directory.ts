@@ -32,7 +32,15 @@ export interface TopicDirectory {
   /** One level of the topic tree, with each topic's last stored message. Internal topics are left out. */
   topicLevel(range: LevelRange): Promise<readonly TopicChild[]>
   /** Scans the topic's index in each log that holds it. A moved topic may be in several. */
-  measureTopic(topic: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]>
+  measureTopic(topic: string): Promise<readonly MeasuredTopic[]>
   /** Removes all stored messages of the topic. False when there are none. */
   deleteTopic(topic: string): Promise<boolean>
+}
+
+export type MeasuredTopic = StoredTopic & { readonly size: TopicSize }
+
+/** Every node has memory logs of its own, which the methods of `TopicDirectory` leave out. */
+export interface LocalTopics extends TopicDirectory {
+  /** Measures the topic in this node's memory logs, and with `deletes` removes its messages there. */
+  inMemory(topic: string, deletes: boolean): Promise<readonly MeasuredTopic[]>
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics that were deleted cluster-wide and whose records this replica has yet to remove. Topic retention completes each deletion.
+// Topics that were deleted cluster-wide and whose records this replica has yet to remove. Topic retention completes each deletion,
+// and in a memory log the eviction of the records does.
 //
 //   row     := 'd' topic name -> position u64
 //   command := topic name
@@ -55,9 +56,8 @@ export class TopicDeletionTable implements ReplicatedTable<Deletion, string> {
   /** An unknown topic is recorded too, because telling would need a lookup in the store. */
   applyCommand(topic: string, context: CommandContext): void {
     context.endsChunk = true
-    if (!this.#host.isStored) return
     this.#pending.set(topic, context.end)
-    context.operations.push({ key: this.#key(topic), value: uint64Bytes(context.end) })
+    if (this.#host.isStored) context.operations.push({ key: this.#key(topic), value: uint64Bytes(context.end) })
   }
 
   /** Deletions are only sent along with the topic names. */
