@@ -18,7 +18,7 @@ import { createOperatorClient } from '../../src/server/grpc/operator-client.ts'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
 import { eventually, until } from './eventually.ts'
 import { emulationEnvironment, type Release } from './release.ts'
-import { EXECUTABLE, freePort, ServerProcess, type TestScope, temporaryDirectory } from './server-process.ts'
+import { EXECUTABLE, freePort, requireRunning, ServerProcess, type TestScope, temporaryDirectory } from './server-process.ts'
 
 const SECRET = 'a_secret_of_this_test'
 
@@ -223,7 +223,9 @@ export class MetaCluster {
   /** As `ctl`, with the program of another release. */
   async ctlOf(executable: string, ...words: readonly string[]): Promise<CommandOutcome> {
     const settings = ['roles=meta', `meta_addrs=${this.#addresses()}`, `cluster.secret=${SECRET}`]
+    requireRunning(this.#context)
     const command = await ServerProcess.run(['ctl', 'cluster', ...settings.flatMap((setting) => ['--set', setting]), ...words], executable)
+    this.#context.after(() => command.kill())
     const code = await command.exited
     return { code, stdout: command.stdout, stderr: command.stderr }
   }

@@ -13,7 +13,7 @@ import { until } from './eventually.ts'
 import { runKcat } from './kafka/kcat.ts'
 import { WireClient } from './kafka/wire-client.ts'
 import { messageOf, RocketmqWireClient } from './rocketmq/wire-client.ts'
-import { freePort, type ServerProcess, type TestScope } from './server-process.ts'
+import { freePort, requireRunning, type ServerProcess, type TestScope } from './server-process.ts'
 
 /** The ports of a broker's optional protocols. */
 export interface Listeners {
@@ -192,6 +192,7 @@ class Flow {
 
   async #retry(work: (connection: Connection) => Promise<void>): Promise<void> {
     const attempt = async (): Promise<boolean> => {
+      requireRunning(this.#scope)
       try {
         const brokers = this.#brokers()
         this.#connection ??= await this.#protocol.connect(this.#scope, brokers[this.#failures % brokers.length] as Broker, this.#topic)

@@ -43,6 +43,18 @@ export interface TestScope {
   after(fn: () => Promise<void> | void): void
 }
 
+const endedScopes = new WeakMap<TestScope, boolean>()
+
+/**
+ * Throws once the scope's cleanup has begun. After a failure, the test's concurrent branches go on, and a process that they start or a
+ * retry that they keep up would make its file hang until the timeout.
+ */
+export function requireRunning(scope: TestScope): void {
+  if (endedScopes.get(scope) === true) throw new Error('the test has ended')
+  if (!endedScopes.has(scope)) scope.after(() => void endedScopes.set(scope, true))
+  endedScopes.set(scope, false)
+}
+
 /** Disables the listeners with default ports, because tests run concurrently. */
 const NO_FIXED_PORTS = ['mqtt.tls_port=0', 'mqtt.ws_port=0', 'mqtt.wss_port=0']
 
@@ -95,6 +107,7 @@ export class ServerProcess {
       ports = { port: await freePort(), httpPort: await freePort() },
       context,
     } = options
+    if (context !== undefined) requireRunning(context)
     const { port, httpPort } = ports
     const all = options.isPreconfigured
       ? []
