@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Injected bugs in cross-node client handling, which the MQTT cluster simulation must detect.
-import type { Mutant } from './mutant.ts'
+import type { Mutant, Replacement } from './mutant.ts'
 
 const common = { hunt: 'brokers', seedsMax: 50 } as const
 
@@ -10,6 +10,11 @@ const told = {
   seedsMax: 50,
   expected: ['got', 'deliver', 'story', 'owners', 'session', 'server to'],
 } as const
+
+const NO_LEASE = { file: 'src/broker/session-lease.js', from: 'if (nowMs > this.#validUntilMs)', to: 'if (false)' }
+const NO_REVOCATION = { file: 'src/messaging/nodes/session-takeovers.js', from: 'await this.#revoke(owner);', to: '{}' }
+/** These stop a stale connection before the guards behind them are reached. */
+export const NO_STALE_GUARDS: readonly Replacement[] = [NO_LEASE, NO_REVOCATION]
 
 export const BROKER_MUTANTS: readonly Mutant[] = [
   {
@@ -99,25 +104,21 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     from: 'this.#scheduleRetry(owner, name, request);',
     to: '{}',
     // A node also learns from the metadata that a session of its own has a later epoch.
-    also: { file: 'src/protocol/mqtt/presence/missed-takeovers.js', from: '!sessions.isEmpty', to: 'false' },
+    also: [{ file: 'src/protocol/mqtt/presence/missed-takeovers.js', from: '!sessions.isEmpty', to: 'false' }, ...NO_STALE_GUARDS],
   },
   {
     ...told,
     scenario: 'for 4500 ms with unread input',
     name: 'a-stale-connection-is-read-after-a-pause',
     rule: 'Q9',
-    file: 'src/broker/session-lease.js',
-    from: 'if (nowMs > this.#validUntilMs)',
-    to: 'if (false)',
+    ...NO_LEASE,
   },
   {
     ...told,
     scenario: 'and its client has moved',
     name: 'a-stale-broker-keeps-its-right-to-append',
     rule: 'Q9',
-    file: 'src/messaging/nodes/session-takeovers.js',
-    from: 'await this.#revoke(owner);',
-    to: '{}',
+    ...NO_REVOCATION,
   },
   {
     ...told,
@@ -190,6 +191,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/append-lanes.js',
     from: '&& this.#holdForFences(log, route);',
     to: '&& false;',
+    also: NO_STALE_GUARDS,
   },
   {
     ...told,
@@ -199,6 +201,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/cluster/engine-cluster.js',
     from: 'this.#lanes.fenced()',
     to: 'undefined',
+    also: NO_STALE_GUARDS,
   },
   {
     ...told,
@@ -208,6 +211,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/engine/log/stripe.js',
     from: 'if (!batch.hasBeforeWill)',
     to: 'if (true)',
+    also: NO_STALE_GUARDS,
   },
   {
     ...told,
@@ -280,6 +284,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     file: 'src/protocol/mqtt/presence/session-registry.js',
     from: 'await slot.session.yieldToPeer();',
     to: 'void slot.session.yieldToPeer();',
+    seedsMax: 300,
   },
   {
     ...common,

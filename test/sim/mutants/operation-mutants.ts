@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Bugs that show only after a restore, an edit of a connector, or in a tenant.
+import { NO_STALE_GUARDS } from './broker-mutants.ts'
 import type { Mutant, Replacement } from './mutant.ts'
 
 const COMMON = { hunt: 'restores', rule: 'O1', seedsMax: 200 } as const
@@ -66,6 +67,7 @@ export const OPERATION_MUTANTS: readonly Mutant[] = [
     file: 'src/broker/node-resources.js',
     from: 'this.#deps.engine.abandonAppends();',
     to: 'this.#deps.engine.defaultTenant.abandonAppends();',
+    also: NO_STALE_GUARDS,
     hunt: 'brokers',
     scenario: "a tenant's client fails over",
     expected: ['story'],
