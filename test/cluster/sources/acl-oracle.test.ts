@@ -79,6 +79,13 @@ class Evaluator {
     return rule === undefined ? this.#default : rule.permission === 'allow'
   }
 
+  /** No rule names a group, so it is open only if neither the default nor the first rule for all topics denies. */
+  mayJoin(qos: number): boolean {
+    const isForAll = ({ permission, topics }: Rule): boolean => topics === undefined || (permission === 'deny' && topics.includes('#'))
+    const rule = this.#rules.find((each) => each.action !== 'publish' && (each.qos?.includes(qos) ?? true) && isForAll(each))
+    return this.#default && rule?.permission !== 'deny'
+  }
+
   maySubscribe(filter: string, qos: number): boolean {
     const wanted = WORLD.filter((topic) => isIn(filter, topic))
     const concerns = ({ permission, topics }: Rule): boolean => {
@@ -194,8 +201,8 @@ test(`every path to a topic is authorized alike (seed ${SEED})`, async (context)
       for (const filter of new Set(Array.from({ length: 5 }, () => randomFilter(LEVELS)))) {
         const qos = random.below(2)
         const expected = evaluator.maySubscribe(filter, qos) ? qos : REFUSED
-        // No rule names a group, so the default decides about joining one.
-        for (const [way, code] of Object.entries({ '$share/g/': aclDefault ? expected : REFUSED, '$exclusive/': expected, '': expected }))
+        const shared = evaluator.mayJoin(qos) ? expected : REFUSED
+        for (const [way, code] of Object.entries({ '$share/g/': shared, '$exclusive/': expected, '': expected }))
           assert.deepEqual(await probe.subscribe(way + filter, qos), [code], `${way}${filter} ${qos}; ${said}`)
         await probe.unsubscribe(filter, `$share/g/${filter}`, `$exclusive/${filter}`)
         assert.deepEqual(await probe.subscribe(filter, qos, EARLIEST), [expected], `replay ${filter} ${qos}; ${said}`)
