@@ -108,7 +108,7 @@ class RestoredCopy implements CopyCalls {
     const { tenant, request } = this.#setup
     const config = this.#configFor({ numbers: {} })
     const name = config.backup.archive
-    const archive = openArchives(config, this.#environment).get(name)
+    const archive = openArchives(config, this.#environment, (line) => (this.#step = line)).get(name)
     if (archive === undefined)
       throw new PlatformError(ERROR_CODES.configInvalid, `this node has no usable [[archive]] table named '${name}'`)
     this.#step = 'looking for the point'

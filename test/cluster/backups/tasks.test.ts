@@ -11,6 +11,7 @@ import { pathsIn } from './site.ts'
 const PAGE = 'docs/operate/backup.md'
 const OPTIONS = { timeout: 600_000, skip: !hasNetworkNamespaces && 'network namespaces need root' }
 const LISTENERS = 'kafka.port = 9092\namqp.port = 5672\n'
+const TRIAL = 'data_path = "trial"\nhttp_port = 58081\nmqtt = { tcp_port = 1884, ws_port = 0 }\n'
 const LOG_IN = 'robustmq ctl login < data/admin-password'
 const OTHERS_MAY_ACCESS = 0o007
 
@@ -32,7 +33,7 @@ test('the tasks of the page on backups', OPTIONS, async (context) => {
   const assertMessages = (): Promise<void> =>
     eventually(async () => {
       assert.deepEqual(await payloadsOf('queues peek jobs'), ['resize', 'crop'])
-      assert.deepEqual(await payloadsOf('messages list plant/temp --from earliest'), ['21', '22'])
+      assert.deepEqual(await payloadsOf("messages list '$rescued/plant/temp' --from earliest"), ['21', '22'])
       assert.equal(await run('kcat -C -q -e -b 127.0.0.1:9092 -t orders -K ='), 'ann=tea\nbo=milk\n')
     })
   await runAndStart('old', `${save('robustmq.toml', LISTENERS)}robustmq robustmq.toml`)
@@ -57,19 +58,18 @@ test('the tasks of the page on backups', OPTIONS, async (context) => {
   })
 
   await context.test('get back a deleted queue or topic', async () => {
-    const [config = '', restore = '', queue = '', mqtt = '', kafka = '', cleanUp = ''] = blocksOf('Get back a deleted queue or topic')
+    const [rescue = '', restore = ''] = blocksOf('Get back a deleted queue or topic')
+    const config = TRIAL + blocksOf('Turn backups on')[0]
     const deletedAt = new Date().toISOString()
     await run(`robustmq ctl queues delete jobs
       robustmq ctl topics delete plant/temp
       robustmq ctl kafka-topics delete orders
       robustmq ctl backups now`)
+    await run(rescue)
+    await assertMessages()
     await runAndStart('trial', save('trial.toml', config) + restore.replace(/--at \S+/, `--at ${deletedAt}`))
-    for (const commands of [queue, mqtt, kafka]) await run(commands)
-    await assertMessages()
-    await run(cleanUp)
+    assert.deepEqual(await payloadsOf('messages list plant/temp --from earliest --config trial.toml'), ['21', '22'])
     await stop('trial')
-    await run('rm -r trial')
-    await assertMessages()
   })
 
   await context.test('move to another region', async () => {
