@@ -121,8 +121,7 @@ suite('connector sinks', () => {
     client.on('message', (topic) => topics.push(topic))
     await client.subscribeAsync('#', { qos: 1 })
     await client.publishAsync('a', 'x', { qos: 1 })
-    // The copy is skipped, but counts as sent.
-    await api.until('copy', ({ written }) => written === 2)
+    await api.until('copy', ({ written, inputs }) => written === 1 && inputs?.['filtered'] === 1)
     await eventually(() => assert.deepEqual(topics, ['a', 'copy/a']))
   })
 })
