@@ -26,6 +26,7 @@ const HEADERS: readonly string[] = [
   'kafka.key',
   'kafka.partition',
   'kafka.offset',
+  'kafka.timestamp',
 ]
 
 /** Search response fields, which also look like keys. */

@@ -156,8 +156,9 @@ describe('permissions', () => {
     )
   })
 
-  test('only rules that name groups apply to groups', async () => {
-    assert.ok((await permissionsOf(DENY_REST)).may('read', 'group', 'billing'))
+  test('only rules that name groups, and a denial of all topics, apply to groups', async () => {
+    assert.ok((await permissionsOf(rule('deny', 'all', ['billing', '+']))).may('read', 'group', 'billing'))
+    assert.ok(!(await permissionsOf(DENY_REST)).may('read', 'group', 'billing'))
     const permissions = await permissionsOf(rule('allow', 'all', ['$kafka/group/%u']), rule('deny', 'all', ['#', '$kafka/group/+']))
     assert.deepEqual(
       ['ann', 'billing', 'ann/x', '#', ''].filter((group) => permissions.may('read', 'group', group)),
