@@ -91,11 +91,13 @@ const collect = require('node:vm').runInNewContext('gc')
 process.on('SIGUSR2', () => {
   collect()
   collect()
-  const { renameSync, writeFileSync } = require('node:fs')
+  const { readFileSync, renameSync, writeFileSync } = require('node:fs')
   const usage = process.memoryUsage()
   const code = require('node:v8').getHeapCodeStatistics()
   const codeBytes = code.code_and_metadata_size + code.bytecode_and_metadata_size
   writeFileSync(__dirname + '/draft', JSON.stringify({ ...usage, codeBytes }))
+  const snapshotPath = readFileSync(__dirname + '/snapshot-path', 'utf8')
+  if (snapshotPath !== '') require('node:v8').writeHeapSnapshot(snapshotPath)
   renameSync(__dirname + '/draft', __dirname + '/collected')
 })`
 
@@ -120,7 +122,8 @@ export class GarbageCollection {
   }
 
   /** Resolves with the memory usage of the server, or its worker `pid`, right after the collection, before new garbage appears. */
-  async collect(server: ServerProcess, pid = server.pid): Promise<LiveMemory> {
+  async collect(server: ServerProcess, pid = server.pid, snapshotPath = ''): Promise<LiveMemory> {
+    writeFileSync(join(this.#directory, 'snapshot-path'), snapshotPath)
     const mark = join(this.#directory, 'collected')
     rmSync(mark, { force: true })
     process.kill(pid, 'SIGUSR2')

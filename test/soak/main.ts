@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The soak of all features together; see README.md.
 //
-//   npm run soak -- [--minutes 40] [--seed N] [--tick 5] [--hold]
+//   npm run soak -- [--minutes 40] [--seed N] [--tick 5] [--hold] [--heap-snapshots DIRECTORY]
 
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
@@ -30,6 +30,8 @@ const LEVEL_MINUTES_MIN = 5 * RETENTION_MINUTES
 /** How long the previous release runs: until it has written packs, compacted, and dropped local copies of archived messages. */
 const RELEASED_MINUTES = 2
 const OUTCOME_CHARACTERS = 4000
+/** A heap snapshot stalls its node for seconds. */
+const SNAPSHOT_ROUNDS = 4
 
 const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
   items
@@ -54,7 +56,7 @@ function* faults(random: SimRandom): Generator<(typeof FAULTS)[number], never> {
   for (;;) yield* shuffled(random, FAULTS)
 }
 
-async function run(soak: Soak, load: MachineLoad, minutes: number, tickSeconds: number): Promise<void> {
+async function run(soak: Soak, load: MachineLoad, minutes: number, tickSeconds: number, snapshots: string | undefined): Promise<void> {
   const { scope, deployment, traffic, random } = soak
   await traffic.start(tickSeconds * 1000)
   await traffic.verify()
@@ -69,9 +71,11 @@ async function run(soak: Soak, load: MachineLoad, minutes: number, tickSeconds: 
   await pause(RELEASED_MINUTES * 60_000)
   await round(upgrade(shuffled(random, [...deployment.nodes, deployment.edge])))
   const resources = new ResourceUse(deployment)
-  for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; ) {
+  const endMs = performance.now() + minutes * 60_000
+  for (let count = 1; performance.now() < endMs; count++) {
     await round(nextOperations.next().value)
-    scope.log(`verified; ${await resources.sample()}; ${load.sample()}`)
+    const snapshotPrefix = snapshots !== undefined && count % SNAPSHOT_ROUNDS === 0 ? join(snapshots, String(count)) : undefined
+    scope.log(`verified; ${await resources.sample(snapshotPrefix)}; ${load.sample()}`)
     for (const node of deployment.nodes) node.saveLog()
   }
   const gauges = resources.summary()
@@ -85,7 +89,13 @@ async function run(soak: Soak, load: MachineLoad, minutes: number, tickSeconds: 
 }
 
 const { values } = parseArgs({
-  options: { minutes: { type: 'string' }, seed: { type: 'string' }, tick: { type: 'string' }, hold: { type: 'boolean' } },
+  options: {
+    minutes: { type: 'string' },
+    seed: { type: 'string' },
+    tick: { type: 'string' },
+    hold: { type: 'boolean' },
+    'heap-snapshots': { type: 'string' },
+  },
 })
 const [minutes, seed] = [Number(values.minutes ?? LEVEL_MINUTES_MIN), Number(values.seed ?? randomInt(1_000_000_000))]
 const tickSeconds = Number(values.tick ?? 5)
@@ -114,7 +124,13 @@ const deployment = await Deployment.create(scope, random.pick(ZONES))
 const finished = deployment
   .start()
   .then(() =>
-    run({ scope, deployment, random, traffic: new Traffic(scope, deployment, random.stream('traffic')) }, load, minutes, tickSeconds),
+    run(
+      { scope, deployment, random, traffic: new Traffic(scope, deployment, random.stream('traffic')) },
+      load,
+      minutes,
+      tickSeconds,
+      values['heap-snapshots'],
+    ),
   )
 await Promise.race([finished.catch(scope.fail), once(failure.signal, 'abort')])
 

@@ -134,8 +134,8 @@ export class SoakNode {
   }
 
   /** Memory use after a full garbage collection. */
-  liveMemory(): Promise<LiveMemory> {
-    return this.#collection.collect(this.process)
+  liveMemory(snapshotPath?: string): Promise<LiveMemory> {
+    return this.#collection.collect(this.process, this.process.pid, snapshotPath)
   }
 
   /** Runs a `robustmq` command with this node's configuration, and rejects if it fails. */

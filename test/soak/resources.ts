@@ -48,8 +48,8 @@ export class ResourceUse {
     this.#folder = soleOwner(deployment.archivePath)
   }
 
-  /** Call while nothing is faulty. Returns the values as one line. */
-  async sample(): Promise<string> {
+  /** Call while nothing is faulty. Returns the values as one line. With a prefix for their paths, also saves heap snapshots. */
+  async sample(snapshotPrefix?: string): Promise<string> {
     this.#durationMs = performance.now() - this.#startMs
     const parts: string[] = []
     const record = (owner: string, values: Partial<Record<Gauge['resource'], number>>): void => {
@@ -62,7 +62,7 @@ export class ResourceUse {
     }
     for (const role of ['meta', 'engine', 'broker'] as const) {
       const node = this.#deployment.stable(role)
-      const { heapUsed, codeBytes, arrayBuffers } = await node.liveMemory()
+      const { heapUsed, codeBytes, arrayBuffers } = await node.liveMemory(snapshotPrefix && `${snapshotPrefix}-${role}.heapsnapshot`)
       const descriptors = readdirSync(`/proc/${node.process.pid}/fd`).length
       const logBytes = filesBelow(node.dataPath).reduce((sum, { name, bytes }) => sum + (/\/kv\/\d+\.log$/.test(name) ? bytes : 0), 0)
       record(role, {
