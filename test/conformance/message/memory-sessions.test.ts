@@ -139,6 +139,22 @@ suite('memory sessions', { concurrency: true }, () => {
     assert.deepEqual(await payloadsUntil(resumed, 'again'), ['again'])
   })
 
+  test('deleting a memory topic removes its messages from backlogs, and leaves other topics and later messages', async () => {
+    const [clientId, deleted, kept] = [broker.name('mem-'), `${broker.name()}/memory`, `${broker.name()}/memory`]
+    const remove = async (query = ''): Promise<number> =>
+      (await adminCall(broker.server, 'DELETE', `/topics/${encodeURIComponent(deleted)}${query}`)).status
+    for (const topic of [deleted, kept]) await subscribeAndLeave(clientId, topic)
+    await publish(deleted, 'a', 'b')
+    await publish(kept, 'kept')
+    assert.deepEqual([await remove('?dryRun=true'), await remove(), await remove()], [200, 204, 404])
+    await publish(deleted, 'later')
+    const client = await resume(clientId)
+    assert.deepEqual((await client.drain()).flatMap((packet) => (packet.type === 'publish' ? packet.payload : [])).sort(), [
+      'kept',
+      'later',
+    ])
+  })
+
   test('the admin API shows, lists and deletes an offline session', async () => {
     const [clientId, topic] = [broker.name('mem-'), broker.name()]
     await subscribeAndLeave(clientId, topic)
