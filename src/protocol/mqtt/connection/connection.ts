@@ -568,7 +568,9 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   }
 
   evict(reason: 'operator' | 'failover'): void {
-    this.disconnect(reason === 'operator' ? REASON.administrativeAction : REASON.useAnotherServer)
+    // No DISCONNECT may precede CONNACK, and some clients wait for ever after a close without one.
+    if (reason === 'failover' && this.#login !== undefined) this.#refuseConnect(REASON.serverUnavailable)
+    else this.disconnect(reason === 'operator' ? REASON.administrativeAction : REASON.useAnotherServer)
   }
 
   async shutDown(hasOtherBrokers: boolean): Promise<void> {
