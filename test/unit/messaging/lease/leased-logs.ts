@@ -151,7 +151,13 @@ export function rocketmqConsumer(logs: LeasedLogs, isPush = false): Consumer {
         longPollingTimeout: timeOf(1000),
       })
       const scope = { may: () => true, deliveryBytesMax: bytes, deliveryWaitMs: 0 }
-      const caller = { clientId: 'c', scope, access: { principal: {}, mayReadCopy: () => true }, whenClosed: ignore, deadlineMs: clock.realtime() + 4000 }
+      const caller = {
+        clientId: 'c',
+        scope,
+        access: { principal: {}, mayReadCopy: () => true },
+        whenClosed: ignore,
+        deadlineMs: clock.realtime() + 4000,
+      }
       const messages = await new LongPoll(deps as never, ReceiveMessageRequest.decode(request), caller as never).run().catch(ignoreFailure)
       return (messages ?? []).map(({ body }) => Number(String(body)))
     },
