@@ -30,7 +30,7 @@ const LEVEL_MINUTES_MIN = 5 * RETENTION_MINUTES
 /** How long the previous release runs: until it has written packs, compacted, and dropped local copies of archived messages. */
 const RELEASED_MINUTES = 2
 const OUTCOME_CHARACTERS = 4000
-/** A heap snapshot stalls its node for seconds. */
+/** A heap snapshot stalls its node, for minutes if the cores are busy. */
 const SNAPSHOT_ROUNDS = 4
 
 const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
