@@ -44,7 +44,7 @@ export interface Stack {
   /** The settings that decide how messages are stored. They start before the engine. */
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
-  /** Those of `settings` and `components` that reading stored messages needs. */
+  /** The subset of `settings` and `components` that is needed to read stored messages. */
   readonly forReading: { readonly settings: readonly Component[]; readonly handovers: Component }
   rescueOf(kind: RescueKind['kind']): RescueKind | undefined
   readonly routes: readonly RouteSource[]

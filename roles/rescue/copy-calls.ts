@@ -6,7 +6,7 @@ import type { DefiningRow, RescueRequest } from '#contract/client/rescue'
 import type { TenantId } from '#contract/record/tenant'
 
 export interface CopySetup {
-  /** Those of the node. */
+  /** The parent node's settings. */
   readonly settings: LoadedConfig['settings']
   readonly directory: string
   readonly tenant: { readonly id: TenantId; readonly name: string }

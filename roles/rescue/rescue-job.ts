@@ -179,12 +179,12 @@ export class RescueJob {
 }
 
 async function untilAvailable({ clock }: JobDeps['ports'], move: Move, work: () => Promise<unknown>): Promise<void> {
-  const lasting = [ERROR_CODES.diskFull, ERROR_CODES.quotaExceeded, ERROR_CODES.stopping]
+  const fatal = [ERROR_CODES.diskFull, ERROR_CODES.quotaExceeded, ERROR_CODES.stopping]
   for (let attempt = 1; ; attempt++) {
     try {
       return void (await work())
     } catch (error) {
-      const isTransient = isPlatformError(error) && error.code.retry !== 'never' && !lasting.includes(error.code)
+      const isTransient = isPlatformError(error) && error.code.retry !== 'never' && !fatal.includes(error.code)
       if (!isTransient || attempt === ATTEMPTS_MAX || move.isInterrupted) throw error
     }
     await sleep(clock, RETRY_MS)

@@ -89,7 +89,7 @@ async function prepare(services: BrokerServices, rescue: Rescue<Source>): Promis
   if (problem !== undefined) throw new PlatformError(ERROR_CODES.conflict, problem)
   if (bytes > (services.shared.quota?.storage.copySpace('log') ?? bytes))
     throw new PlatformError(ERROR_CODES.quotaExceeded, `the messages take ${bytes} bytes, more than the tenant's stored_bytes leaves`)
-  const notes = as === undefined ? [] : [`whoever may read '${as}#' can read the copies`]
+  const notes = as === undefined ? [] : [`any client with permission to read '${as}#' can read the copies`]
   return { total, bytes, notes, copy: (move) => copy(services, rescue, move) }
 }
 

@@ -13,7 +13,7 @@ import { inScope } from '../table/scope.ts'
 
 const PAYLOADS = Array.from({ length: 100_000 }, (_, at) => String(at).padEnd(256))
 
-/** Of the nodes, and of their children that have ended. */
+/** The CPU time of the nodes, and of their child processes that have exited. */
 function cpuSeconds(deployment: Deployment): readonly number[] {
   const stats = deployment.nodes.map((node) =>
     readFileSync(`/proc/${deployment.process(node).pid}/stat`, 'utf8')

@@ -186,7 +186,7 @@ test('queues and streams', async (context) => {
   })
 })
 
-test('MQTT topics come back under $rescued/ with every attribute, for those who may read the originals', async (context) => {
+test("MQTT topics come back under $rescued/ with every attribute, and the originals' read permissions", async (context) => {
   const site = await Site.start(context, withBackups(context))
   const tryRescue = rescuerOf(site)
   const properties = { contentType: 'text/plain', responseTopic: 'r', correlationData: Buffer.of(0, 1), userProperties: { a: ['1', '2'] } }
@@ -226,7 +226,7 @@ test('MQTT topics come back under $rescued/ with every attribute, for those who 
   await until(() => received.includes('plant/temp last'))
   assert.deepEqual(received, ['$rescued/plant/temp 21', '$rescued/plant/temp 22', 'plant/temp last'])
   await refused(tryRescue('--topic plant/#'), /the topic '\$rescued\/plant\/temp' exists already/)
-  assert.match((await tryRescue('--topic plant/+ --as old/')).stdout, /note: whoever may read 'old\/#'/)
+  assert.match((await tryRescue('--topic plant/+ --as old/')).stdout, /note: any client with permission to read 'old\/#'/)
   assert.deepEqual(await site.stored('old/#'), ['21', 'code', '22'])
 })
 

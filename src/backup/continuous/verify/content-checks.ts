@@ -29,7 +29,7 @@ export interface ContentRound {
 
 /** A transient failure makes an object unreadable when it has happened in this many rounds. */
 const FAILURES_MAX = 3
-/** Of each folder, for an operator who waits. */
+/** The limit per folder in an urgent round, for which an operator waits. */
 const URGENT_UNITS_MAX = 128
 const URGENT_ORDER = ['flawed', 'tables', 'entries', 'bases', 'other points', 'other tables', 'other entries', 'other bases']
 
