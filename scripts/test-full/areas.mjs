@@ -12,6 +12,7 @@ const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'socat', 'systemd', 'redis-server']
 const GUIDE_TOOLS = ['amqp-tools', 'curl', 'iproute2']
 const EXAMPLE_CLIENTS = ['golang-go', 'golang-github-rabbitmq-amqp091-go-dev', 'default-jdk-headless', 'librabbitmq-client-java']
+const JAVA = ['default-jdk-headless', 'maven']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
 /** The Node.js that .github/workflows/release.yml embeds in the packages. */
@@ -62,6 +63,13 @@ export const FULL_AREAS = {
     npm: { '@confluentinc/schemaregistry': '1.10.1' },
     units: files('kafka'),
   },
+  'apache-kafka': { debian: [...CLIENTS, ...JAVA], jars: ['apache-kafka'], units: files('apache-kafka') },
+  'kafka-applications': {
+    debian: [...CLIENTS, ...JAVA, 'postgresql'],
+    jars: ['apache-kafka', 'kafka-applications'],
+    units: files('kafka-applications'),
+  },
+  'java-clients': { debian: [...CLIENTS, ...JAVA], jars: ['java-clients'], units: files('java-clients') },
   amqp: {
     debian: [...CLIENTS, ...AMQP_CLIENTS, 'chromium', 'e2fsprogs', 'iproute2'],
     conda: { 'rabbitmq-server': 'rabbitmq-server=4.2', celery: 'celery=5' },

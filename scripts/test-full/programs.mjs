@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Installs the clients, servers and browser that process tests use: from Debian, or from conda-forge where Debian has none.
+// Libraries that are not dependencies come from npm and Maven.
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import path from 'node:path'
 import { findProgram } from '../set-up/command.mjs'
@@ -28,12 +29,13 @@ const SERVICES = {
 const asRoot = (...command) => (IS_ROOT ? ['env', command] : ['sudo', ['env', ...command]])
 
 /** Installs the programs of an area, and returns the environment variables that find them. */
-export function install({ debian = [], conda = {}, npm = {}, arm64Node }) {
+export function install({ debian = [], conda = {}, npm = {}, jars = [], arm64Node }) {
   installDebian(debian)
   const PATH = [process.env['PATH'], ...installConda(conda)].join(path.delimiter)
   const NODE_PATH = installNpm(npm).join(path.delimiter)
   const ARM64_NODE = arm64Node && path.join(installNode(arm64Node, 'arm64'), 'node')
-  return { PATH, ...(NODE_PATH && { NODE_PATH }), ...(ARM64_NODE && { ARM64_NODE }) }
+  const TEST_JARS = jars.length > 0 && installJars(jars)
+  return { PATH, ...(NODE_PATH && { NODE_PATH }), ...(TEST_JARS && { TEST_JARS }), ...(ARM64_NODE && { ARM64_NODE }) }
 }
 
 /** Returns the executable of a version of Node.js, by default this one, and an environment in which children find it too. */
@@ -80,6 +82,39 @@ function installNpm(packages) {
       execFileSync('npm', ['install', '--silent', '--ignore-scripts', '--prefix', prefix, `${name}@${version}`], { stdio: 'inherit' })
     return directory
   })
+}
+
+/**
+ * Each of the `folders` of test/cluster has a jars.json, which maps a name to Maven coordinates (`group:artifact:version`).
+ * Returns the directory in which NAME/lib holds those artifacts and their dependencies.
+ */
+function installJars(folders) {
+  const root = path.join(CACHE, 'jars')
+  for (const folder of folders) {
+    const sets = JSON.parse(readFileSync(new URL(`../../test/cluster/${folder}/jars.json`, import.meta.url), 'utf8'))
+    for (const [name, coordinates] of Object.entries(sets)) {
+      const directory = path.join(root, name)
+      const [pom, stamp] = [pomOf(coordinates), path.join(directory, 'installed')]
+      if (existsSync(stamp) && readFileSync(stamp, 'utf8') === pom) continue
+      console.log(`installing ${coordinates.join(' ')}`)
+      rmSync(directory, { recursive: true, force: true })
+      mkdirSync(directory, { recursive: true })
+      writeFileSync(path.join(directory, 'pom.xml'), pom)
+      const goal = ['dependency:copy-dependencies', '-DoutputDirectory=lib', '-DincludeScope=runtime', '-Dmdep.prependGroupId']
+      execFileSync('mvn', ['-q', '-B', ...goal], { cwd: directory, stdio: 'inherit' })
+      writeFileSync(stamp, pom)
+    }
+  }
+  return root
+}
+
+function pomOf(coordinates) {
+  const identity = (coordinate) => {
+    const [group, artifact, version] = coordinate.split(':')
+    return `<groupId>${group}</groupId><artifactId>${artifact}</artifactId><version>${version}</version>`
+  }
+  const dependencies = coordinates.map((coordinate) => `<dependency>${identity(coordinate)}</dependency>`).join('')
+  return `<project><modelVersion>4.0.0</modelVersion>${identity('robustmq:test-jars:1')}<dependencies>${dependencies}</dependencies></project>`
 }
 
 /** Installs another version of Node.js from its npm package, and returns the directory of the executable. */
