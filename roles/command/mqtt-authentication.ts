@@ -2,7 +2,9 @@
 // Enhanced authentication (MQTT 5.0 section 4.12) for the client of `robustmq pub` and `robustmq sub`.
 import type { IConnackPacket, MqttClient } from 'mqtt'
 import { messageOf } from '#base/error'
-import { type Connection, isScram, ScramClient } from '#cli'
+import { preparedPassword } from '#base/password'
+import { isScram, ScramClient } from '#base/scram-client'
+import type { Connection } from '#cli'
 import { CryptoRandom, NodeHashing } from '#runtime'
 
 const NONCE_BYTES = 18
@@ -26,7 +28,7 @@ export class MqttAuthentication {
     if (data !== undefined) return { authenticationMethod: method, authenticationData: data }
     if (!isScram(method)) return { authenticationMethod: method }
     const nonce = this.#random.bytes(NONCE_BYTES).toString('base64')
-    this.#scram = new ScramClient(method, username, password, this.#hashing, nonce)
+    this.#scram = new ScramClient(method, username, preparedPassword(Buffer.from(password)), this.#hashing, nonce)
     return { authenticationMethod: method, authenticationData: this.#scram.clientFirst() }
   }
 

@@ -22,7 +22,6 @@ export type {
   MqttEvents,
   Subscription,
 } from './message/mqtt-client.ts'
-export { isScram, ScramClient } from './message/scram-client.ts'
 export { longNames, type Option, option, ParsedArgs, tokenize } from './options.ts'
 export { printable } from './text/terminal-text.ts'
 export { recordText } from './text/value-text.ts'

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the MQTT connection settings from the options of `pub`, `sub` and `bench`.
 
+import { isScram } from '#base/scram-client'
 import type { ParsedArgs } from '../options.ts'
 import { qosOf, usageError } from './message-options.ts'
 import { messagePropertiesOf } from './message-properties.ts'
 import type { Connection, MessageShell, Tls } from './mqtt-client.ts'
-import { isScram } from './scram-client.ts'
 
 const KEEPALIVE_SECONDS = 60
 const EXPIRY_SECONDS_MAX = 0xffff_ffff

@@ -11,7 +11,8 @@ import { utf8Text } from '../scalar.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
 import { payloadFor, requiredText } from '../template-bytes.ts'
-import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, classifyKafkaError, clusterIdOf, openClient } from './kafka-client.ts'
+import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS } from './cluster-settings.ts'
+import { causeOf, classifyKafkaError, clusterIdOf, openClient } from './kafka-client.ts'
 import { byName, type Header, headersOf } from './kafka-headers.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Consumes Kafka topics and publishes locally. Together with a 'kafka' sink it forms a bidirectional bridge.
-import { bridgeRouteOf, CLUSTER_SECRETS } from '../../sink/kafka/kafka-client.ts'
+import { bridgeRouteOf, CLUSTER_SECRETS } from '../../sink/kafka/cluster-settings.ts'
 import { markEntering } from '../../sink/loop-detection.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
 import { destinationFor, topicFor } from '../../sink/topic-name.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the Kafka source.
 import * as z from 'zod'
-import { CLUSTER_SETTINGS, TOPIC_NAME } from '../../sink/kafka/kafka-client.ts'
+import { CLUSTER_SETTINGS, TOPIC_NAME } from '../../sink/kafka/cluster-settings.ts'
 import { TEMPLATE } from '../../sink/template.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape

@@ -82,7 +82,7 @@ export function writeResponse<Request extends Shape, Response extends Shape>(
 ): readonly Buffer[] {
   const writer = beginResponse(kind, header)
   kind.response.write(writer, response)
-  return finishResponse(writer)
+  return finishFrame(writer)
 }
 
 /** `writeResponse` for large responses. */
@@ -90,7 +90,7 @@ export function* writeResponseSliced(kind: Api, header: ResponseHeader, response
   yield
   const writer = beginResponse(kind, header)
   yield* must(kind.response.writeSliced, 'a response is a structure')(writer, response)
-  return finishResponse(writer)
+  return finishFrame(writer)
 }
 
 function beginResponse(kind: ApiRange, { version, correlationId }: ResponseHeader): WireWriter {
@@ -103,7 +103,43 @@ function beginResponse(kind: ApiRange, { version, correlationId }: ResponseHeade
   return writer
 }
 
-function finishResponse(writer: WireWriter): readonly Buffer[] {
+/** The whole frame, in pieces. */
+export function writeRequest<Request extends Shape, Response extends Shape>(
+  kind: Api<Request, Response>,
+  { version, correlationId, clientId }: Omit<RequestHeader, 'key'>,
+  request: WrittenShape<Request>,
+): readonly Buffer[] {
+  const writer = new WireWriter()
+  writer.int32(0)
+  writer.int16(kind.key)
+  writer.int16(version)
+  writer.int32(correlationId)
+  writer.string(clientId)
+  writer.version = version
+  writer.isFlexible = isFlexible(kind, version)
+  writer.noTags()
+  kind.request.write(writer, request)
+  return finishFrame(writer)
+}
+
+/** The metadata of a large cluster has about ten elements for each partition. */
+const RESPONSE_ELEMENTS_MAX = 4_000_000
+
+/** `frame` excludes the size prefix, and so begins with the correlation id. Throws invalid and tooLarge. */
+export function readResponse<Request extends Shape, Response extends Shape>(
+  kind: Api<Request, Response>,
+  version: number,
+  frame: Buffer,
+): ReadShape<Response> {
+  const reader = new WireReader(frame, 4)
+  reader.version = version
+  reader.isFlexible = isFlexible(kind, version)
+  reader.elementsMax = RESPONSE_ELEMENTS_MAX
+  if (kind.key !== API_VERSIONS_KEY) reader.skipTags()
+  return kind.response.read(reader)
+}
+
+function finishFrame(writer: WireWriter): readonly Buffer[] {
   const pieces = writer.finish()
   pieces[0]?.writeInt32BE(writer.size - 4, 0)
   return pieces

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The client side of SCRAM (RFC 5802, RFC 7677), including verification of the server's signature.
 
-import { preparedPassword } from '#base/password'
-import type { HashDigest, Hashing } from '#base/port/hashing'
-import { saslprep } from '#base/text/saslprep'
-import { usageError } from './message-options.ts'
+import { PlatformError } from './error.ts'
+import { ERROR_CODES } from './error-code.ts'
+import type { HashDigest, Hashing } from './port/hashing.ts'
+import { saslprep } from './text/saslprep.ts'
 
 const DIGESTS: ReadonlyMap<string, HashDigest> = new Map([
   ['SCRAM-SHA-256', 'sha256'],
@@ -18,7 +18,7 @@ const ITERATIONS_MAX = 10_000_000
 
 export const isScram = (method: string): boolean => DIGESTS.has(method)
 
-/** One exchange, from CONNECT to CONNACK. */
+/** One authentication exchange. */
 export class ScramClient {
   readonly #digest: HashDigest
   readonly #password: Buffer
@@ -27,10 +27,13 @@ export class ScramClient {
   readonly #bare: string
   #serverSignature: Buffer | undefined
 
-  /** `nonce`: printable, without a comma, and new for each exchange. */
-  constructor(method: string, userName: string, password: string, hashing: Hashing, nonce: string) {
+  /**
+   * `password` is hashed as given, since the RFC asks for SASLprep and Kafka applies none. `nonce`: printable, without a comma, and new
+   * for each exchange.
+   */
+  constructor(method: string, userName: string, password: Buffer, hashing: Hashing, nonce: string) {
     this.#digest = DIGESTS.get(method) ?? 'sha256'
-    this.#password = preparedPassword(Buffer.from(password))
+    this.#password = password
     this.#hashing = hashing
     this.#nonce = nonce
     const name = (saslprep(userName) ?? userName).replaceAll('=', '=3D').replaceAll(',', '=2C')
@@ -46,7 +49,7 @@ export class ScramClient {
     const serverFirst = challenge.toString()
     const [, nonce = '', salt = '', iterations = ''] = /^r=([^,]+),s=([A-Za-z0-9+/=]+),i=(\d{1,9})(?:,.*)?$/.exec(serverFirst) ?? []
     if (!nonce.startsWith(this.#nonce) || nonce === this.#nonce || Number(iterations) < 1 || Number(iterations) > ITERATIONS_MAX)
-      throw usageError('the broker sent an invalid SCRAM challenge')
+      throw new PlatformError(ERROR_CODES.configInvalid, 'the broker sent an invalid SCRAM challenge')
     const hashing = this.#hashing
     const salted = await hashing.pbkdf2(this.#password, Buffer.from(salt, 'base64'), Number(iterations), this.#digest)
     const withoutProof = `c=${Buffer.from(HEADER).toString('base64')},r=${nonce}`
