@@ -51,10 +51,11 @@ describe('no change loses messages or widens access unless its preview says so',
     it(`seed ${seed}`, { timeout: 900_000 }, async (context) => {
       const random = new SimRandom(seed)
       const [kafka, amqp, rocketmq] = [await freePort(), await freePort(), await freePort()]
+      const settings = drawSettings(random.stream('settings'))
       const server = await ServerProcess.start({
         context,
         directory: temporaryDirectory(context),
-        config: stringify(drawSettings(random.stream('settings'))),
+        config: stringify(settings),
         settings: [ADMIN_PASSWORD_SETTING, `kafka.port=${kafka}`, `amqp.port=${amqp}`, `rocketmq.port=${rocketmq}`],
       })
       const { paths } = (await (await fetch(`http://127.0.0.1:${server.httpPort}/api/openapi.json`)).json()) as { paths: object }
@@ -63,7 +64,7 @@ describe('no change loses messages or widens access unless its preview says so',
       )
       assert.deepEqual(uncovered(routes), [])
       const run = new PreviewRun(
-        { world, network, ports: { mqtt: server.port, kafka, amqp }, request: requestOf(server) },
+        { world, network, settings, ports: { mqtt: server.port, kafka, amqp }, request: requestOf(server) },
         random.stream('changes'),
       )
       await run.run()

@@ -12,6 +12,11 @@ export const TENANT = 'acme'
 /** Longer than the longest age that is meant to pass, and a round of retention after it. */
 export const SETTLE_MS = 8_000
 
+/** A default age that passes while a change settles. */
+export const SHORT_AGE = '2s'
+
+export type DrawnSettings = ReturnType<typeof drawSettings>
+
 export interface Reply<Body> {
   /** Undefined if the request has succeeded. */
   readonly refusal?: string
@@ -21,6 +26,8 @@ export interface Reply<Body> {
 export interface Installation {
   readonly world: Pick<World, 'schedule' | 'nowMs' | 'trace'>
   readonly network: Pick<SimNetwork, 'connect'>
+  /** As `drawSettings` has returned them. */
+  readonly settings: DrawnSettings
   readonly ports: Readonly<Record<'mqtt' | 'kafka' | 'amqp', number>>
   request<Body>(route: string, request: AdminRequest, tenant: string | undefined): Promise<Reply<Body>>
 }
@@ -29,14 +36,14 @@ export const sleep = ({ world }: Installation, ms: number): Promise<void> =>
   new Promise((resolve) => world.schedule('client', undefined, ms, resolve))
 
 /** The node's settings, apart from its ports and directory. The bulk messages nearly reach a `sizeLimit` of 1 MiB. */
-export const drawSettings = (random: SimRandom, sizeLimit?: string): Readonly<Record<string, unknown>> => ({
+export const drawSettings = (random: SimRandom, sizeLimit?: string) => ({
   engine: {
     stripes: 1,
     default_storage: random.pick(['segment', 'rocksdb']),
     segment_bytes: '1MiB',
     retention: {
       check_interval: '1s',
-      max_age: random.pick(['7d', '7d', '2s']),
+      max_age: random.pick(['7d', '7d', SHORT_AGE]),
       max_bytes: sizeLimit ?? random.pick(['1GiB', '1MiB']),
     },
   },

@@ -4,7 +4,7 @@ import type { Effect } from '#contract/change/effect'
 import type { AdminRequest } from '../operation/admin-client.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure } from '../world/world.ts'
-import { type Installation, SETTLE_MS, sleep, TENANT } from './installation.ts'
+import { type Installation, SETTLE_MS, SHORT_AGE, sleep, TENANT } from './installation.ts'
 import { KEY_GENERATORS } from './key-generators.ts'
 import { CLUSTER_ROUTES, OTHER_DRAWN_ROUTES, TENANT_ROUTES, UNDRAWN_ROUTES } from './route-generators.ts'
 import { type Holder, TenantState } from './tenant-state.ts'
@@ -64,6 +64,7 @@ export class PreviewRun {
   readonly #installation: Installation
   readonly #random: SimRandom
   readonly #states: readonly TenantState[]
+  readonly #temporaryKeys = new Set<string>()
 
   constructor(installation: Installation, random: SimRandom) {
     this.#installation = installation
@@ -81,8 +82,11 @@ export class PreviewRun {
       await sleep(this.#installation, SETTLE_MS)
       let access = await this.#each((state) => state.probeAccess())
       for (const [at, granted] of access.entries()) this.#checkAccess(change, effects, before[at]?.access ?? [], granted, at)
-      if (change.temporaryKeys !== undefined) {
-        const values = Object.fromEntries(change.temporaryKeys.map((path) => [path, null]))
+      for (const path of change.temporaryKeys ?? []) this.#temporaryKeys.add(path)
+      // A rollback can bring back the temporary keys of any earlier step.
+      const temporaryKeys = change.route === 'POST /config/rollback' ? [...this.#temporaryKeys] : (change.temporaryKeys ?? [])
+      if (temporaryKeys.length > 0) {
+        const values = Object.fromEntries(temporaryKeys.map((path) => [path, null]))
         effects.push(...(await this.#apply({ route: 'PATCH /config', request: { body: { values } } })))
         await sleep(this.#installation, SETTLE_MS / 4)
         access = await this.#each((state) => state.probeAccess())
@@ -166,7 +170,9 @@ export class PreviewRun {
   #checkBacklogs(effects: readonly Effect[], before: readonly Holder[], after: readonly Holder[], at: number): boolean {
     // Such an effect promises that the messages stay, in another queue.
     const losses = effects.filter((effect) => isLoss(effect) && !effect.message.endsWith('are dead-lettered'))
-    const releasesHistory = losses.length > 0 && this.history.some((line) => line.includes(SPARES_UNREAD))
+    const hasDefaultLimit =
+      this.#installation.settings.engine.retention.max_age === SHORT_AGE || this.history.some((line) => line.includes(SPARES_UNREAD))
+    const releasesHistory = losses.length > 0 && hasDefaultLimit
     let hasLost = false
     for (const [index, { name, words, items }] of after.entries()) {
       const lost = items && before[index]?.items?.filter((item) => !items.includes(item))

@@ -24,7 +24,7 @@ import { drawReplicaCluster, ReplicaCluster } from '../replica/replica-cluster.t
 import { scenarioIn } from '../scenario.ts'
 import type { SeedOptions } from '../seed-runner.ts'
 import { World } from '../world/world.ts'
-import { drawSettings, type Installation, type Reply } from './installation.ts'
+import { type DrawnSettings, drawSettings, type Installation, type Reply } from './installation.ts'
 import { type Change, PreviewRun } from './preview-run.ts'
 import { PREVIEW_SCENARIOS } from './preview-scenarios.ts'
 
@@ -38,7 +38,7 @@ export class PreviewSimulation {
   readonly world: World
   readonly log: LogCollector
   /** The configuration file. */
-  readonly configuration: Readonly<Record<string, unknown>>
+  readonly configuration: DrawnSettings
   readonly #changes: readonly Change[] | undefined
   readonly #cluster: ReplicaCluster
 
@@ -72,6 +72,7 @@ export class PreviewSimulation {
     const installation: Installation = {
       world,
       network: this.#cluster.nodes.network,
+      settings: this.configuration,
       ports: PORTS,
       request: (...all) => this.#request(...all),
     }
