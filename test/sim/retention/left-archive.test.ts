@@ -2,8 +2,10 @@
 // Topics that have no archive any more, in logs that have packs.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import type { Explanation } from '#contract/topic/explanation'
 import { World } from '../world/world.ts'
 import { type ConfigFile, Installation } from './installation.ts'
+import { MessageModel } from './message-model.ts'
 
 async function start(file: ConfigFile) {
   const world = new World({ seed: 1 })
@@ -32,6 +34,29 @@ for (const topic of ['a/1', 'orders'])
     await world.runFor(40_000)
     assert.deepEqual([...(await nodes.readAll())], ['old', 'new'])
   })
+
+it("a lower default age lets a former archive's packs expire at the age of that archive", async () => {
+  const { world, nodes, put, remove } = await start({ tables: [], ages: { default: '1h', cold: '30s' } })
+  const explain = () => nodes.request<Explanation>('GET /topics/{topic}/explain', { params: { topic: 'a/1' } })
+  const stateAfter = async (delayMs: number) => {
+    await world.runFor(delayMs)
+    message.observe(await explain(), { heldIds: [] }, world.nowMs)
+    return { isReadable: (await nodes.readAll()).has('old'), mayBeGone: message.mayBeGone }
+  }
+  await put('one', { filter: 'a/1', archive: 'cold', keep_local: '3s' })
+  await world.runFor(5_000)
+  const message = new MessageModel('a/1', 'old', world.nowMs, await explain())
+  await nodes.publish('a/1', 'old')
+  await world.runFor(8_000)
+  for (const name of nodes.archivesWith('old')) message.archives.add(name)
+  await remove('one')
+  assert.deepEqual(await stateAfter(40_000), { isReadable: true, mayBeGone: false })
+
+  await nodes.reload({ tables: [], ages: { default: '7s', cold: '30s' } })
+  const operation = { kind: 'reload', named: [{ filter: '#', ageMs: 7_000 }], detail: undefined } as const
+  message.observe(await explain(), { operation, heldIds: [] }, world.nowMs)
+  assert.deepEqual(await stateAfter(15_000), { isReadable: false, mayBeGone: true })
+})
 
 it('a read that merges packs and local records returns those that a hold keeps', async () => {
   const { world, nodes, put, remove } = await start({

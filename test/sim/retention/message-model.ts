@@ -26,6 +26,13 @@ export interface Step {
   readonly newId?: string | undefined
 }
 
+interface Ages {
+  readonly saidMs: number
+  readonly localMs: number
+  /** The topic has left the message's archive, whose packs then last as long as the local age, if that is the higher one. */
+  readonly hasMoved: boolean
+}
+
 const settingIn = ({ settings }: Explanation, key: string): string | undefined => settings.find(({ name }) => name === key)?.value
 const hasOwnArchive = ({ settings }: Explanation): boolean => settings.some(({ source }) => source.startsWith('archive of'))
 const amountOf = ({ amount = NEVER }: ExplainedLimit): number => amount
@@ -69,7 +76,7 @@ export class MessageModel {
     const hasMoved = archived.length > 0 && !hasOwnArchive(explanation)
     const isUnclear = hasMoved && lines.includes(age) && step.heldIds.length > 0
     const isLasting = !isUnclear && lines.every(({ heldBy }) => heldBy === undefined)
-    this.#advance({ saidMs, localMs: amountOf(age) }, isLasting, isUnclear ? { ...step, newId: undefined } : step)
+    this.#advance({ saidMs, localMs: amountOf(age), hasMoved }, isLasting, isUnclear ? { ...step, newId: undefined } : step)
     this.#guaranteedMs = Math.max(saidMs, ...this.#guarantees.map(({ ageMs }) => ageMs))
     if (this.storage === 'memory' && step.operation?.kind === 'restart') this.mayBeGone = true
     this.passTime(nowMs)
@@ -84,7 +91,7 @@ export class MessageModel {
     return `${this.payload} of '${this.topic}' (sent at ${Math.round(this.sentMs)} ms; ${place}; ${JSON.stringify(this.#guarantees)})`
   }
 
-  #advance({ saidMs, localMs }: { saidMs: number; localMs: number }, isLasting: boolean, { operation, heldIds, newId }: Step): void {
+  #advance({ saidMs, localMs, hasMoved }: Ages, isLasting: boolean, { operation, heldIds, newId }: Step): void {
     const namedMs = (operation?.named ?? []).flatMap(({ filter, ageMs }) => (matches(filter, this.topic) ? ageMs || saidMs : []))
     this.#guarantees = this.#guarantees.filter((guarantee) => {
       guarantee.hold ??= { id: newId, namedMs: [] }
@@ -94,7 +101,8 @@ export class MessageModel {
       if (newId !== undefined && hold.id !== undefined && !heldIds.includes(hold.id)) hold.id = newId
       hold.namedMs.push(...namedMs)
       // A named age below the explained one concerns other messages, unless a hold keeps these for longer.
-      const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting || (guarantee.isLocal && ageMs === localMs))
+      const followsLocalAge = guarantee.isLocal || hasMoved
+      const applying = hold.namedMs.filter((ageMs) => ageMs >= saidMs || !isLasting || (followsLocalAge && ageMs === localMs))
       guarantee.ageMs = Math.min(guarantee.ageMs, ...applying.map((ageMs) => Math.max(ageMs, saidMs)))
       return !isConfirmed && !(isLasting && saidMs >= guarantee.ageMs)
     })
