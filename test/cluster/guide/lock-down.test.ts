@@ -20,8 +20,7 @@ const EXPECTED: Readonly<Record<string, RegExp>> = {
   'kafka, unpermitted': /^error: .*Topic authorization failed/,
   'kafka, wrong password': /^error: .*authentication failed/,
   'kafka, anonymous': /^error: .*Closed connection/,
-  // This is how kafkajs reports GROUP_AUTHORIZATION_FAILED from FindCoordinator.
-  'kafka, another group': /^error: Failed to find group coordinator/,
+  'kafka, another group': /^error: .*Group authorization failed/,
   'kafka, deleting its topic': /^error: .*Topic authorization failed/,
   'amqp, permitted': /^hello$/,
   'amqp, unpermitted': /^error: .*ACCESS.REFUSED/,
