@@ -93,6 +93,17 @@ test('queues and streams', async (context) => {
     assert.match(await rescue('--queue brief --as brief-2 --dry-run'), /would rescue 1 messages/)
   })
 
+  await context.test('an exclusive queue comes back as an ordinary one', async () => {
+    const owner = await channelAt(site.ports.amqp)
+    await owner.assertQueue('private', { exclusive: true })
+    await enqueue(owner, 'private', ['kept'])
+    await site.writePoint()
+    await owner.deleteQueue('private')
+
+    assert.match(await rescue('--queue private'), /rescued 1 .*\nnote: the queue was exclusive, and the copy is not/)
+    assert.deepEqual(textsOf(await drain(channel, 'private')), ['kept'])
+  })
+
   await context.test('a name that clients have declared again is refused, merged once, or copied under another name', async () => {
     await channel.assertQueue('jobs')
     await channel.bindQueue('jobs', 'amq.direct', 'job')

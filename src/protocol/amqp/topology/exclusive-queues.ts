@@ -64,7 +64,7 @@ export class ExclusiveQueues implements TopologyListener {
   }
 
   isLocal({ owner }: Queue): boolean {
-    return owner?.node === this.#context.shared.network.identity().node
+    return owner?.node === this.#context.nodes.self
   }
 
   mayAccess(queue: Queue, connection: ConnectionId | undefined): boolean {
