@@ -2,6 +2,7 @@
 // Online backups. Nothing is copied to the local disk. A node that has all data streams an image: a snapshot of the store, and log files
 // that stay open until they have been read. Any other node collects the groups from their hosts.
 import { assert } from '#base/assert'
+import { sleep } from '#base/async/sleep'
 import { pagesOf } from '#base/collection/kv-pages'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,11 +12,10 @@ import type { Logger } from '#base/port/logger'
 import { unpacedCursor } from '#base/port/scrub'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { SplitExclusion, SplitHold } from '#contract/client/cluster/split-exclusion'
-import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { CopiedFile, NodeCopy } from '#raft'
 import { type BackupHead, type BackupRecord, BackupWriter, decodePairs } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
-import { captureBetweenTransactions } from './between-transactions.ts'
+import { type BackupBarrier, captureBetweenTransactions } from './between-transactions.ts'
 import type { CollectionPlan, GroupCollector } from './group/group-collector.ts'
 import type { Inventory } from './inventory.ts'
 import { pairRecords, RECORD_BYTES, throttled } from './pair-records.ts'
@@ -36,7 +36,7 @@ export interface BackupSource {
   /** Undefined while other nodes cannot export groups. */
   collector?(): GroupCollector | undefined
   /** Undefined on a standalone node, whose image is one point in time, and while some node of the cluster cannot pause transactions. */
-  barrier?(): TransactionBarrier | undefined
+  barrier?(): BackupBarrier | undefined
   clusterId?(): string | undefined
   /** Absent if the node is not running. */
   readonly splits?: Pick<SplitExclusion, 'hold'>
@@ -57,6 +57,9 @@ type BackupPorts = { readonly clock: Clock; readonly kv: Kv; readonly logger: Lo
 
 /** Covers every key, because keys start with the letter of their layer. */
 const ALL = { gte: Buffer.of(0), lt: Buffer.of(0xff) }
+
+const ELECTION_MS = 5_000
+const RETRY_MS = 250
 
 const SALVAGE_ADVICE = 'To save everything else now, back up another node, or this one with asItIs=true (--as-it-is)'
 
@@ -110,10 +113,22 @@ export class Backups {
       if (copy !== undefined) return await this.#verifiedImage(copy)
       return this.#collected(collector, plan ?? (await collector.plan(false).catch(explainNoQuorum)))
     }
-    await this.#source.catchUp().catch(explainNoQuorum)
+    await this.#catchUp()
     const missing = this.#source.missingData()
     if (missing !== undefined) throw new PlatformError(ERROR_CODES.conflict, missing)
     return await this.#verifiedImage(await this.#copyCaughtUp())
+  }
+
+  /** Waits for the groups that are electing a leader. */
+  async #catchUp(): Promise<void> {
+    const { clock } = this.#ports
+    for (const sinceMs = clock.monotonic(); ; await sleep(clock, RETRY_MS)) {
+      try {
+        return await this.#source.catchUp()
+      } catch (error) {
+        if (!isPlatformError(error) || clock.monotonic() - sinceMs >= ELECTION_MS) explainNoQuorum(error)
+      }
+    }
   }
 
   /** An image is complete once it is captured, so a split may run while it is streamed. */
@@ -150,7 +165,7 @@ export class Backups {
   /** Checks again after the copy, because a replica may have moved away in between. */
   async #copyIfComplete(collector: GroupCollector): Promise<ImageCopy | undefined> {
     if (!(await collector.isAllLocal().catch(explainNoQuorum))) return undefined
-    await this.#source.catchUp().catch(explainNoQuorum)
+    await this.#catchUp()
     const copy = await this.#copyCaughtUp()
     let isComplete = false
     try {

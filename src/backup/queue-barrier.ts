@@ -8,6 +8,7 @@ import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluste
 import type { LogId } from '#contract/client/engine-client'
 import type { PauseLimits, TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import type { NodeId } from '#raft'
+import type { BackupBarrier } from './between-transactions.ts'
 
 export interface LocalQueues {
   readonly gate: WriteGate
@@ -23,7 +24,7 @@ type Calls = {
 
 const REPLY_MS = 2_000
 
-export class QueueBarrier implements TransactionBarrier {
+export class QueueBarrier implements BackupBarrier {
   /** The logs with RocketMQ or share groups, as all nodes reported them at the last pause. */
   leasedLogs: ReadonlySet<LogId> = new Set()
   readonly #random: Random
@@ -53,13 +54,15 @@ export class QueueBarrier implements TransactionBarrier {
     })
   }
 
-  async pause(limits?: PauseLimits): Promise<TransactionPause> {
-    const silent = limits?.silent ?? []
+  async silentNodes(): Promise<readonly NodeId[]> {
+    return (await this.#nodes.all('writes', [])).missing
+  }
+
+  async pause(limits: PauseLimits): Promise<TransactionPause> {
+    const { maxMs, silent } = limits
     const id = this.#random.bytes(8).toString('hex')
     const transactions = await this.#transactions.pause(limits)
-    const paused = await this.#ask(silent, (node) =>
-      this.#nodes.at(node, 'pause', limits === undefined ? [id] : [id, limits.maxMs], REPLY_MS),
-    )
+    const paused = await this.#ask(silent, (node) => this.#nodes.at(node, 'pause', [id, maxMs], REPLY_MS))
     this.leasedLogs = new Set([...paused.values()].flatMap((reply) => reply?.leasedLogs ?? []))
     // A silent node counts as having written nothing, so one that answers only once passes only if it has never led a queue.
     const hasNoWrites = async (): Promise<boolean> => {

@@ -31,8 +31,6 @@ export interface CutDeps {
 
 type CutPorts = Pick<Ports, 'clock' | 'probe'>
 
-/** Leaves a margin below the 250 ms that a point may delay a client. A slower cut counts only if nothing was written after the pause. */
-const PAUSE_MS = 200
 const SURVEY_MS = 1_000
 /** The delay of an injected fault, which outlasts the pause. */
 const SLOW_CUT_MS = 1_000
@@ -102,7 +100,7 @@ export class PointCuts {
       if ([...kinds, ...captured].flat().some(isLate)) throw new PlatformError(ERROR_CODES.notReady, 'a leader did not respond in time')
       return { logs, captured: new Set(captured.flat()) }
     }
-    const { logs, captured } = (await captureOnce(barrier, capture, async () => {}, { maxMs: PAUSE_MS, silent })).capture
+    const { logs, captured } = (await captureOnce(barrier, silent, capture, async () => {})).capture
     await read(
       logs.filter((log) => !captured.has(log)),
       SURVEY_MS,

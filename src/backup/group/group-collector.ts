@@ -12,10 +12,9 @@ import type { Clock } from '#base/port/clock'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
-import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { GroupId, NodeId } from '#raft'
 import { type BackupRecord, decodePairs } from '../backup-format.ts'
-import { type Captured, captureBetweenTransactions } from '../between-transactions.ts'
+import { type BackupBarrier, type Captured, captureBetweenTransactions } from '../between-transactions.ts'
 import { Cut, type Host } from './cut.ts'
 import type { GroupContent, GroupExporter, GroupSource } from './group-exporter.ts'
 import { decodeGroupEnd, groupEndRecord } from './group-records.ts'
@@ -105,7 +104,7 @@ export class GroupCollector {
   }
 
   /** Like `records`, with every transaction whole or undecided. Also throws notReady if a part of the cut is lost for good. */
-  async *recordsOfCut(barrier: TransactionBarrier, skipped = NONE): AsyncGenerator<BackupRecord, void> {
+  async *recordsOfCut(barrier: BackupBarrier, skipped = NONE): AsyncGenerator<BackupRecord, void> {
     const captured = await captureBetweenTransactions(
       this.#clock,
       barrier,

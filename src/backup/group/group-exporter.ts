@@ -62,7 +62,7 @@ interface View {
 }
 
 const CATCH_UP_MS = 10_000
-/** Shorter, because transactions wait meanwhile. */
+/** Shorter, because a cut is retried as a whole. */
 export const HOLD_CATCH_UP_MS = 4_000
 
 type ExportedHost = Pick<RaftHost, 'replicas' | 'localReplica' | 'logBytes'>

@@ -3,8 +3,8 @@
 import type { Clock } from '../port/clock.ts'
 import type { Logger } from '../port/logger.ts'
 
-/** Ends the pause of a backup that has failed or stalled. Well below the request timeouts of Kafka clients. */
-export const PAUSE_MS_MAX = 10_000
+/** Ends a pause without a limit, which a node of release 0.4.0 requests during a rolling upgrade. */
+const PAUSE_MS_MAX = 10_000
 
 interface Pause {
   readonly ended: Promise<void>

@@ -3,11 +3,11 @@
 
 /** Methods reject with a PlatformError while the metadata is unavailable. */
 export interface TransactionBarrier {
-  /** Makes all reachable coordinators delay every step of a transaction, until `resume` or for a few seconds at most. */
-  pause(limits?: PauseLimits): Promise<TransactionPause>
+  /** Makes all reachable coordinators delay every step of a transaction, until `resume` or for `maxMs` at most. */
+  pause(limits: PauseLimits): Promise<TransactionPause>
 }
 
-/** Shortens a pause that clients meet regularly. `isUnchanged` notices what a skipped node writes, or any node after `maxMs`. */
+/** `isUnchanged` notices what a skipped node writes, or any node after `maxMs`. */
 export interface PauseLimits {
   readonly maxMs: number
   /** The nodes that have just failed to respond, and are not asked. */

@@ -5,6 +5,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Backups, type GroupCollector, verifyBackup } from '#backup'
 import { THIS_RELEASE } from '#base/compatibility/releases'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { NodeClock } from '#runtime'
 import { SILENT } from '../../../roles/wiring/silent-logger.ts'
@@ -12,7 +14,7 @@ import { MemoryKv } from '../meta/memory-kv.ts'
 import { ManualClock } from '../raft/log/manual-clock.ts'
 import { FakeSplits } from './fake-splits.ts'
 
-function nodeThat(makes: 'an image' | 'a collected backup', clock: Clock = new NodeClock()) {
+function nodeThat(makes: 'an image' | 'a collected backup', clock: Clock = new NodeClock(), catchUp = async () => {}) {
   const splits = new FakeSplits()
   const collector = {
     isAllLocal: async () => makes === 'an image',
@@ -24,7 +26,7 @@ function nodeThat(makes: 'an image' | 'a collected backup', clock: Clock = new N
     {
       about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
       clusterVersion: () => THIS_RELEASE.version,
-      catchUp: async () => {},
+      catchUp,
       missingData: () => undefined,
       copy: async (view) => ({ view: view(), logs: [] }),
       inventory: () => ({ count: () => {}, result: () => ({}) }),
@@ -34,6 +36,15 @@ function nodeThat(makes: 'an image' | 'a collected backup', clock: Clock = new N
   )
   return { splits, backups, take: async (isAsItIs = false) => verifyBackup((await backups.start(isAsItIs)).chunks) }
 }
+
+it('an image waits for a group that is electing a leader', async () => {
+  let calls = 0
+  const catchUp = async () => {
+    if (++calls === 1) throw new PlatformError(ERROR_CODES.notReady, 'no leader')
+  }
+  await nodeThat('an image', new NodeClock(), catchUp).take()
+  assert.equal(calls, 2)
+})
 
 for (const kind of ['an image', 'a collected backup'] as const)
   describe(kind, () => {

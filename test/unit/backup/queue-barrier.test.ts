@@ -14,6 +14,8 @@ import { SILENT } from '../protocol/kafka/topic/topic-nodes.ts'
 const NO_TRANSACTIONS = { pause: async () => ({ isUnchanged: async () => true, resume: async () => {} }) }
 
 /** Node 1 takes the backup. Node 2 leads a queue. */
+const LIMITS = { maxMs: 200, silent: [] }
+
 function setUp() {
   const handlers = new Map<number, QueryHandlers>()
   const down = new Set<number>()
@@ -34,7 +36,7 @@ function setUp() {
 
 test('a pause delays the writes of other nodes, and notices those after it', async () => {
   const { barrier, gate } = setUp()
-  const pause = await barrier.pause()
+  const pause = await barrier.pause(LIMITS)
   assert.deepEqual([gate.tryPass(), await pause.isUnchanged(), [...barrier.leasedLogs]], [false, true, [10, 20]])
   await pause.resume()
   assert.deepEqual([await pause.isUnchanged(), gate.tryPass(), await pause.isUnchanged()], [true, true, false])
@@ -42,9 +44,9 @@ test('a pause delays the writes of other nodes, and notices those after it', asy
 
 test('a node that stays down is ignored, but not one that returns or fails meanwhile', async () => {
   const { barrier, down } = setUp()
-  const whileUp = await barrier.pause()
+  const whileUp = await barrier.pause(LIMITS)
   down.add(2)
-  const whileDown = await barrier.pause()
+  const whileDown = await barrier.pause(LIMITS)
   assert.deepEqual([await whileUp.isUnchanged(), await whileDown.isUnchanged()], [false, true])
   down.clear()
   assert.equal(await whileDown.isUnchanged(), false)

@@ -31,12 +31,12 @@ export class ClusterBarrier implements TransactionBarrier {
     })
   }
 
-  async pause(limits?: PauseLimits): Promise<TransactionPause> {
-    const reply = { withinMs: REPLY_MS, except: limits?.silent }
+  async pause({ maxMs, silent }: PauseLimits): Promise<TransactionPause> {
+    const reply = { withinMs: REPLY_MS, except: silent }
     const id = this.#random.bytes(8).toString('hex')
     const resume = async (): Promise<void> => void (await this.#nodes.all('resume', [id], reply))
     try {
-      await this.#nodes.all('pause', limits === undefined ? [id] : [id, limits.maxMs], reply)
+      await this.#nodes.all('pause', [id, maxMs], reply)
       const shards = new Set(Array.from({ length: SLOT_COUNT }, (_, slot) => this.#shards.of(String(slot))))
       const marks = await Promise.all(Array.from(shards, async (shard) => ({ shard, ...(await shard.get(STATES.gte, READ)) })))
       const isUnchanged = async (): Promise<boolean> =>

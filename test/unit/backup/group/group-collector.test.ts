@@ -7,7 +7,7 @@ import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { RpcService } from '#contract/client/cluster/rpc'
-import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
+import type { PauseLimits, TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import { type BackupRecord, decodePairs, encodePairs } from '../../../../src/backup/backup-format.ts'
 import { decodeGroupEnd, groupEndRecord } from '../../../../src/backup/group/group-records.ts'
 import { HeldViews, HOLD_MS } from '../../../../src/backup/group/held-views.ts'
@@ -92,7 +92,15 @@ class Barrier implements TransactionBarrier {
   leaks = 0
   isPaused = false
 
-  async pause(): Promise<TransactionPause> {
+  silent: number[] = []
+  limits: PauseLimits[] = []
+
+  async silentNodes(): Promise<number[]> {
+    return this.silent
+  }
+
+  async pause(limits: PauseLimits): Promise<TransactionPause> {
+    this.limits.push(limits)
     const { steps } = this
     this.isPaused = true
     if (this.leaks-- > 0) this.steps++
@@ -234,6 +242,12 @@ test('a cut is taken again if transactions went on during the pause, and the bac
   barrier.leaks = Number.POSITIVE_INFINITY
   await assert.rejects(collect(), /Kafka transactions did not pause/)
   assert.deepEqual([barrier.isPaused, heldCount()], [false, 0])
+})
+
+test('no attempt pauses clients for over 200 ms, or waits for a node that hangs', async () => {
+  const barrier = Object.assign(new Barrier(), { leaks: 5, silent: [7] })
+  await (await startCluster(barrier)).collect()
+  assert.deepEqual(barrier.limits, Array(6).fill({ maxMs: 200, silent: [7] }))
 })
 
 test('a partition that moves after the cut is followed only if no transaction has taken a step', async () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
-import { PAUSE_MS_MAX, type WriteGate } from '#base/async/write-gate'
+import { type WriteGate } from '#base/async/write-gate'
 import { uint64Bytes } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -246,6 +246,8 @@ test('adding a partition waits for its log to elect a leader, but not indefinite
   assert.equal((await stateOf(adding)).status, 'Ongoing')
 })
 
+const LIMITS = { maxMs: 10_000, silent: [] }
+
 const barrierOf = (world: GroupWorld, gate: WriteGate | undefined): ClusterBarrier =>
   new ClusterBarrier(new SimRandom(1), world.meta.service.defaultTenant.kvShards, new AllNodes(1, world.clock), gate)
 
@@ -254,10 +256,10 @@ test('a backup delays a commit without an error, until it resumes transactions o
     const world = await GroupWorld.create()
     const { coordinator, logs, stateOf, begin } = await start(world, 1)
     const sender = await begin()
-    const pause = await world.settle(barrierOf(world, coordinator.slots.gate).pause())
+    const pause = await world.settle(barrierOf(world, coordinator.slots.gate).pause(LIMITS))
     const ending = coordinator.end('app', sender, COMMIT)
     await world.pass(0)
-    await world.pass(PAUSE_MS_MAX - 1000)
+    await world.pass(LIMITS.maxMs - 1000)
     assert.deepEqual([logs.markers, await world.settle(pause.isUnchanged())], [[], true])
     if (isResumed) await pause.resume()
     await stateOf(ending)
@@ -269,7 +271,7 @@ test('a backup notices the commit of a coordinator that its pause did not reach'
   const world = await GroupWorld.create()
   const { coordinator, stateOf, begin } = await start(world, 1)
   const sender = await begin()
-  const pause = await world.settle(barrierOf(world, undefined).pause())
+  const pause = await world.settle(barrierOf(world, undefined).pause(LIMITS))
   await stateOf(coordinator.end('app', sender, COMMIT))
   assert.equal(await world.settle(pause.isUnchanged()), false)
 })
