@@ -47,7 +47,7 @@ export interface JavaOptions {
   /** System properties. */
   readonly properties?: Readonly<Record<string, string>>
   /** Replaces the flags for a quick start. */
-  readonly jvmFlags?: readonly string[]
+  readonly jvmFlags?: readonly string[] | undefined
 }
 
 export class JavaProcess {
