@@ -25,13 +25,15 @@ export interface PairOptions {
   readonly robustmq?: Partial<ServerOptions> | (() => Promise<{ readonly bootstrap: string }>)
   /** The properties of the default admin client. */
   readonly admin?: Args
+  /** Applied to every result before it is compared. */
+  readonly normalize?: (result: unknown) => unknown
 }
 
 export interface StepOptions<T> {
   /** Selects what is compared. An exception is compared as it is. */
   readonly view?: (result: T, side: Side) => unknown
   /** The id of the accepted difference that the step shows. */
-  readonly accepted?: string
+  readonly accepted?: string | undefined
 }
 
 export interface EventuallyOptions<T> extends StepOptions<T> {
@@ -50,25 +52,26 @@ export const isFailure = (result: unknown): result is { readonly error: string }
 
 export class Pair {
   readonly #driver: Driver
-  readonly #area: string
+  readonly #options: PairOptions
   readonly #script = new AsyncLocalStorage<string>()
   readonly #problems: string[] = []
   readonly #seen = new Set<string>()
   #comparisons = 0
 
-  private constructor(driver: Driver, area: string) {
+  private constructor(driver: Driver, options: PairOptions) {
     this.#driver = driver
-    this.#area = area
+    this.#options = options
   }
 
-  static async start(context: TestScope, { area, kafka, robustmq, admin = {} }: PairOptions): Promise<Pair> {
+  static async start(context: TestScope, options: PairOptions): Promise<Pair> {
+    const { kafka, robustmq, admin = {} } = options
     const [reference, node, classPath] = await Promise.all([
       ApacheKafka.start(context, kafka),
       typeof robustmq === 'function' ? robustmq() : startKafkaNode(context, robustmq),
       compileDriver(),
     ])
     const bootstrap = { kafka: kafka?.users ? reference.secureBootstrap : reference.bootstrap, robustmq: node.bootstrap }
-    const pair = new Pair(new Driver(context, classPath, bootstrap), area)
+    const pair = new Pair(new Driver(context, classPath, bootstrap), options)
     await pair.both('open', (side) => ({ client: 'admin', kind: 'admin', properties: argsFor(admin, side) }))
     return pair
   }
@@ -100,7 +103,7 @@ export class Pair {
     for (let pauseMs = 10; ; pauseMs = Math.min(2 * pauseMs, 400)) {
       const answers = await this.#run(op, args)
       const results = resultsOf<T>(answers)
-      const { kafka, robustmq } = viewsOf(results, options)
+      const { kafka, robustmq } = this.#viewsOf(results, options)
       const agrees = isDeepStrictEqual(kafka, robustmq)
       const isReached = until === undefined || Object.values(results).every((result) => holds(until, result))
       const isLate = performance.now() > deadline
@@ -111,7 +114,7 @@ export class Pair {
   }
 
   compare<T>(label: string, results: Both<T>, options: StepOptions<T> = {}, notes: readonly string[] = []): void {
-    const { kafka, robustmq } = viewsOf(results, options)
+    const { kafka, robustmq } = this.#viewsOf(results, options)
     const { accepted } = options
     this.#comparisons++
     if (TRACE_FILE) appendFileSync(TRACE_FILE, `${JSON.stringify({ script: this.#script.getStore(), label, ...results, notes })}\n`)
@@ -140,7 +143,7 @@ export class Pair {
 
   /** Fails with every difference that is not accepted, and with every accepted one that no step has shown. */
   verify(): void {
-    const expected = SELECTED_SCRIPTS === undefined ? ACCEPTED_DIFFERENCES.filter(({ area }) => area === this.#area) : []
+    const expected = SELECTED_SCRIPTS === undefined ? ACCEPTED_DIFFERENCES.filter(({ area }) => area === this.#options.area) : []
     const unseen = expected.filter(({ id }) => !this.#seen.has(id)).map(({ id }) => `no step has shown the accepted difference ${id}`)
     const problems = [...this.#problems, ...unseen]
     assert.ok(problems.length === 0, `${problems.length} problems in ${this.#comparisons} comparisons:\n${problems.join('\n')}`)
@@ -158,6 +161,12 @@ export class Pair {
     return answers.kafka.result as T
   }
 
+  #viewsOf<T>(results: Both<T>, { view }: StepOptions<T>): Both<unknown> {
+    const { normalize = (result) => result } = this.#options
+    const of = (side: Side) => normalize(view === undefined || isFailure(results[side]) ? results[side] : view(results[side], side))
+    return { kafka: of('kafka'), robustmq: of('robustmq') }
+  }
+
   #report(label: string, lines: readonly string[]): void {
     this.#problems.push([`${this.#script.getStore() ?? 'setup'}: ${label}`, ...lines].join('\n    '))
   }
@@ -170,11 +179,6 @@ const show = (value: unknown): string => (JSON.stringify(value) ?? 'nothing').sl
 
 function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null
-}
-
-function viewsOf<T>(results: Both<T>, { view }: StepOptions<T>): Both<unknown> {
-  const of = (side: Side): unknown => (view === undefined || isFailure(results[side]) ? results[side] : view(results[side], side))
-  return { kafka: of('kafka'), robustmq: of('robustmq') }
 }
 
 /** A result may still be an exception, which lacks the fields that the condition reads. */

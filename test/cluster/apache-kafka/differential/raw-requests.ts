@@ -10,6 +10,10 @@ export interface ProducerIdentity {
   readonly producerEpoch: number
 }
 
+export const UNKNOWN_ID = 'AAAAAAAAAAAAAAAAAAAH0A'
+/** A timestamp after those of all transaction markers, which Kafka's search by time would find, and within its limit of one hour. */
+export const LATER_MS = Date.now() + 30 * 60_000
+
 export const request = (api: string, version: number, body: object = {}) => ({ api, version, body })
 
 export function produce(name: string, batch: Buffer | null, { version = 11, index = 0, ...fields }: Record<string, unknown> = {}) {
@@ -45,5 +49,15 @@ export const without =
   (...fields: readonly string[]) =>
   (result: unknown): unknown =>
     JSON.parse(JSON.stringify(result, (key, value) => (fields.includes(key) ? undefined : value)))
+
+/** Beside an error code, clients read only the names and the indexes of invalid records. The other fields hold placeholders. */
+export const withoutPlaceholders = (result: unknown): unknown =>
+  JSON.parse(
+    JSON.stringify(result ?? null, (_, value) =>
+      value?.errorCode
+        ? Object.fromEntries(Object.entries(value).filter(([key]) => /^errorCode$|^recordErrors$|name$|index$/i.test(key)))
+        : value,
+    ),
+  )
 
 export type Scripts = Readonly<Record<string, (pair: Pair) => Promise<void>>>
