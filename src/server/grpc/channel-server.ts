@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements the gRPC port with grpc-js. Each channel has a server of its own, because grpc-js does not tell a handler which injected
 // connection a call came from.
-import { constants, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
+import { constants, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
 import { Duplex, Readable } from 'node:stream'
 import { Server, ServerCredentials, type ServerDuplexStream, type ServerWritableStream, status } from '@grpc/grpc-js'
 import type { GrpcCall, GrpcHandler, ServeGrpc } from '#base/port/grpc'
@@ -13,6 +13,8 @@ const QUEUED_BYTES_MAX = 1 << 20
 const QUEUE_ENTRY_BYTES = 128
 const KEEPALIVE_MS = 60_000
 const CLOSE_GRACE_MS = 1_000
+const TIMEOUT_UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 }
+const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
 type SingleRequestCall = ServerWritableStream<Buffer, Buffer>
 type BidirectionalCall = ServerDuplexStream<Buffer, Buffer>
@@ -46,6 +48,7 @@ export const serveGrpc: ServeGrpc = (channel, service, handler) => {
     http2.on('session', (session) => limit.attach(session))
     interceptStreams(http2, (stream, headers, serve) => {
       if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') return refuseCompression(stream)
+      dropDistantDeadline(headers)
       serve()
       limit.onStream(stream, headers[':path'] ?? '')
       meterRequests(stream, bidirectionalPaths.has(headers[':path'] ?? ''), handler)
@@ -106,6 +109,15 @@ class CallLimit {
     session.settings({ maxConcurrentStreams: Math.min(this.#open.longLived + this.#unsent, this.#max) })
     this.#unsent = undefined
   }
+}
+
+/**
+ * grpc-js truncates a timeout to 32 bits of milliseconds, so one above 24 days may end the call at once. RocketMQ's Java client gives
+ * its telemetry stream 60 years. Eight digits of a unit below a second cannot overflow.
+ */
+function dropDistantDeadline(headers: IncomingHttpHeaders): void {
+  const timeout = String(headers['grpc-timeout'] ?? '')
+  if (Number.parseInt(timeout, 10) * (TIMEOUT_UNIT_MS[timeout.slice(-1)] ?? 0) > TIMEOUT_MS_MAX) headers['grpc-timeout'] = undefined
 }
 
 /** grpc-js would inflate the requests of all calls at once, before authentication and outside the memory budget. */
