@@ -4,6 +4,7 @@ import { z } from 'zod'
 import { must } from '#base/assert'
 import { CONNECTOR_TYPES } from '../src/connector/admin/connector-types.ts'
 import { schemaOf } from '../src/connector/definition/definition.ts'
+import { KAFKA_MIRROR } from '../src/connector/source/kafka-mirror/mirror-type.ts'
 
 type Schema = z.core.JSONSchema.JSONSchema
 
@@ -39,7 +40,9 @@ function commonKeys(kind: string, type: string): KeyGroup {
     CONNECTOR_TYPES.find((known) => known.type === type),
     'the type exists',
   )
-  const names = CONNECTOR_TYPES.filter((known) => known.direction === direction).map((known) => known.type)
+  const names = CONNECTOR_TYPES.filter((known) => known.direction === direction && known.type !== KAFKA_MIRROR.type).map(
+    (known) => known.type,
+  )
   const keys = keysOf(must(schemaOf({ type }), 'the type exists')).filter(({ name }) => !(name in schema.shape))
   return { title: `Keys of every ${kind}`, summary: `For the types ${names.join(', ')}.`, keys }
 }

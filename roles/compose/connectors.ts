@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes a node's connectors, and the hub for the sites that link to it.
 
+import { must } from '#base/assert'
 import { Slicer } from '#base/async/slicer'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
@@ -15,6 +16,8 @@ import {
   connectorTypeRoutes,
   LinkService,
   linkRoutes,
+  MirrorService,
+  mirrorRoutes,
   Sites,
 } from '#connector'
 import type { AuditFeed } from '#contract/client/audit'
@@ -67,6 +70,8 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     },
     schemas: broker.catalog,
     kafkaClusterId: () => readKafkaClusterId(meta.tables),
+    mirrors: () =>
+      must(broker.protocols.find(({ mirrorGateway }) => mirrorGateway)?.mirrorGateway, 'every node composes the Kafka protocol'),
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   }
   const connectors = new Connectors(ports, config, host)
@@ -76,15 +81,17 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   const service = new ConnectorService(connectors, ports.clock, nodes, {
     schemas: host.schemas,
     searches,
+    mirrors: host.mirrors,
     quota: broker.shared.quota,
     publishAdviceOf: (topic) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
+  const mirrors = new MirrorService(connectors, nodes)
   const changes = connectorChanges(connectors, (name, table) => service.set(name, table))
   return {
     connectors,
     sites,
     changes,
-    routes: [() => connectorRoutes(service), connectorTypeRoutes, () => linkRoutes(links)],
+    routes: [() => connectorRoutes(service), () => mirrorRoutes(mirrors), connectorTypeRoutes, () => linkRoutes(links)],
   }
 }

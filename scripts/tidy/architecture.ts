@@ -239,6 +239,19 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'kafka/share/', mayImport: ['kafka/group/', 'kafka/fetch/', 'kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
     { part: 'kafka/offsets-topic/', mayImport: ['kafka/group/', 'kafka/fetch/', 'kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
     {
+      part: 'kafka/mirror/',
+      mayImport: [
+        'kafka/client/',
+        'kafka/copy/',
+        'kafka/share/',
+        'kafka/group/',
+        'kafka/fetch/',
+        'kafka/topic/',
+        'kafka/record/',
+        ...KAFKA_GROUND,
+      ],
+    },
+    {
       part: 'kafka/client/',
       mayImport: [
         'kafka/connection/',

@@ -10,6 +10,7 @@ import type { ChangeHolder } from '#contract/change/held-change'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { Locator } from '#contract/client/cluster/replica-directory'
 import type { EngineClient } from '#contract/client/engine-client'
+import type { MirrorGateway } from '#contract/client/kafka-mirror'
 import type { WithRecords } from '#contract/client/message-client'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -91,6 +92,8 @@ export interface Protocol {
   readonly withRecords?: WithRecords
   /** Lets source connectors consume another AMQP server and store into the local queues. */
   readonly amqpGateway?: AmqpGateway
+  /** Lets a connector copy the topics of another Kafka cluster with their offsets. */
+  readonly mirrorGateway?: MirrorGateway
   /** Brings back one of the protocol's objects from a backup. */
   readonly rescue?: () => RescueKind
   /** Pauses the protocol's transactions, which span logs, for a backup. */

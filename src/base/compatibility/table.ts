@@ -49,6 +49,7 @@ export const FEATURES = {
   rescue: { since: 13, text: 'A rescue of a Kafka topic or into `$rescued/`, and resuming any rescue on another node or after a restart' },
   refuseSetting: { since: 13, text: 'A runtime override of `security.denied_publish` with `"refuse"`' },
   copiedTopics: { since: 13, text: 'A Kafka topic can be copied with its offsets, as a rescue does' },
+  kafkaMirror: { since: 13, text: 'A connector of type `kafka-mirror`' },
   pullExceptions: {
     since: 13,
     text: 'A member of a share group or RocketMQ group passes the dead letters that it may not read. Before that, it waits behind them',

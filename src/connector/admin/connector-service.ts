@@ -7,11 +7,21 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { isJsonObject } from '#base/text/json'
 import type { Effect } from '#contract/change/effect'
+import { listNames } from '#contract/change/name-list'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import type { MirrorGateway } from '#contract/client/kafka-mirror'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
 import type { RecordAuthor } from '#contract/record/record-author'
-import { type ConnectorTable, type Definition, filtersOf, readDefinition, secretsOf } from '../definition/definition.ts'
+import {
+  type ConnectorTable,
+  type Definition,
+  filtersOf,
+  isMirror,
+  mirrorSpecOf,
+  readDefinition,
+  secretsOf,
+} from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import { isCovered } from '../link/cursor.ts'
 import { maskedKeysOf } from '../run/connector-entries.ts'
@@ -22,6 +32,7 @@ import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import type { Edit } from '../run/hold/connector-holds.ts'
 import { backlogLoss, selectionOf } from '../run/hold/filter-change.ts'
 import type { Totals } from '../run/progress-store.ts'
+import { KAFKA_MIRROR } from '../source/kafka-mirror/mirror-type.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { settingEffects } from './connector-changes.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
@@ -42,6 +53,7 @@ export interface ConnectorState extends Totals {
 
 export interface ConnectorServiceDeps extends Pick<PreviewDeps, 'schemas' | 'searches'> {
   readonly quota: QuotaGuard | undefined
+  readonly mirrors: () => MirrorGateway
   /** Names the consumers that one would expect to get a local topic, and that do not. */
   readonly publishAdviceOf: (topic: string) => readonly string[]
 }
@@ -132,10 +144,13 @@ export class ConnectorService {
     return withoutRemoved(table, '')
   }
 
-  /** What `set` would do. Rejects with configInvalid. */
-  async effectsOfSet(name: string, given: ConnectorTable): Promise<readonly Effect[]> {
+  /** What `set` would do. Only a dry run waits for a mirror's source. Rejects with configInvalid. */
+  async effectsOfSet(name: string, given: ConnectorTable, isDryRun = false): Promise<readonly Effect[]> {
     const { before, table, definition } = await this.#validate(name, given)
     const notices = this.#hintsOf(definition, table, []).map((message): Effect => ({ kind: 'notice', message }))
+    if (isDryRun && isMirror(definition))
+      for (const effect of await this.#cluster.mirrors().inspect(mirrorSpecOf(definition)))
+        notices.push({ ...effect, message: definition.redact(effect.message) })
     if (before === undefined) return notices
     return [
       ...notices,
@@ -148,6 +163,11 @@ export class ConnectorService {
   async effectsOfRemoval(name: string): Promise<readonly Effect[] | undefined> {
     const connector = this.#connectors.known.get(name)
     rejectIfFileDefined(name, connector)
+    const stranded = connector?.table['type'] === KAFKA_MIRROR.type ? this.#cluster.mirrors().readOnlyTopicsOf(name) : []
+    if (stranded.length > 0)
+      return [
+        { kind: 'notice', message: `these topics stay read-only until the mirror '${name}' is created again: ${listNames(stranded)}` },
+      ]
     return connector && (await this.#connectors.holds.effectsOfDeletion(name, filtersOf(connector.table)))
   }
 
@@ -164,6 +184,7 @@ export class ConnectorService {
     if (lost.length > 0)
       throw new PlatformError(ERROR_CODES.configInvalid, `${lost.join(', ')}: the secret cannot be decrypted; enter it again`)
     const definition = await readDefinition(name, table, this.#connectors.secrets, new LoopShare(this.#clock))
+    if (isMirror(definition)) this.#cluster.mirrors().requireAvailable()
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) await this.#refuseDefects(definition)
     await this.#connectors.checkHosts(table)

@@ -128,7 +128,8 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
         body: z.strictObject({ settings: SETTINGS }),
         failures: [ERROR_CODES.conflict],
         risk: 'data-loss',
-        preview: ({ params: { name }, body: { settings } }) => withField('body.settings', () => service.effectsOfSet(name, settings)),
+        preview: ({ params: { name }, body: { settings }, isDryRun }) =>
+          withField('body.settings', () => service.effectsOfSet(name, settings, isDryRun)),
         reply: CONNECTOR,
       },
       async ({ params: { name }, body: { settings } }) => {
@@ -182,7 +183,8 @@ function updateRoute(service: ConnectorService, found: (name: string) => Promise
       body: z.strictObject({ settings: SETTINGS.meta({ examples: [{ filter: 'plant/+' }] }) }),
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       risk: 'data-loss',
-      preview: ({ params: { name }, body }) => withField('body.settings', () => service.effectsOfSet(name, changed(name, body.settings))),
+      preview: ({ params: { name }, body, isDryRun }) =>
+        withField('body.settings', () => service.effectsOfSet(name, changed(name, body.settings), isDryRun)),
       reply: CONNECTOR,
     },
     async ({ params: { name }, body }) => {

@@ -13,7 +13,7 @@ import { jsonOf } from '#contract/record/payload'
 import type { RecordAuthor } from '#contract/record/record-author'
 import type { SchemaCatalog } from '#schema'
 import type { Searches } from '#search'
-import type { Definition } from '../definition/definition.ts'
+import { type Definition, isMirror } from '../definition/definition.ts'
 import { decodeRecord, outputsOf, viewOf } from '../definition/transform.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
@@ -53,6 +53,7 @@ type Sample = Pick<SinkRecord, 'topic' | 'payload' | 'timeMs'> & Partial<SinkRec
 /** What the sink would be sent for each output. Throws a RecordError if the message would become a dead letter. */
 export async function previewSample(definition: Definition, sample: Sample, deps: PreviewDeps): Promise<readonly unknown[]> {
   const { filters } = definition
+  if (isMirror(definition)) throw noPreview()
   if (filters.length > 0 && !filters.some((filter) => matches(filter, sample.topic))) return []
   const record = recordOf(definition, sample, deps)
   return await resultsOf(definition, record, await decodedOf(definition, record, deps), deps)
@@ -152,8 +153,15 @@ const recordOf = ({ payloadType }: Definition, sample: Sample, { author }: Previ
   ...sample,
 })
 
+const noPreview = (): PlatformError =>
+  new PlatformError(
+    ERROR_CODES.invalid,
+    'a mirror copies records unchanged; robustmq ctl connectors put --dry-run shows what it would copy',
+  )
+
 /** What the target would be sent, or what would be published here. */
 function resultOf(definition: Definition, record: SinkRecord): unknown {
+  if (isMirror(definition)) throw noPreview()
   if (definition.source === undefined) return (definition.sink ?? definition.twoWay).preview(definition.settings, record)
   const { topic, payload, qos, retain } = definition.source.publishedAs(definition.settings, record, '')
   return { topic, payload: payload.toString(), qos, retain }

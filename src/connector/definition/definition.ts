@@ -9,6 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { AUDIT_FILTER } from '#contract/client/audit'
+import type { MirrorSpec } from '#contract/client/kafka-mirror'
 import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { isUnparsed, PAYLOAD_TYPES } from '#contract/record/payload'
 import { isTimeZone } from '#search'
@@ -21,7 +22,7 @@ import { DURATION } from '../sink/setting.ts'
 import type { SinkType } from '../sink/sink.ts'
 import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
 import { hasAuthorPlaceholder, hasPayloadPlaceholder, parseTemplate, TEMPLATE, type Template } from '../sink/template.ts'
-import type { SourceType } from '../source/source.ts'
+import type { MirrorType, SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { checkConfinement } from './confinement.ts'
 import { compileExpressions, type Expressions, readsAuthor } from './expressions.ts'
@@ -121,6 +122,10 @@ export interface SourceDefinition extends CommonDefinition {
   readonly source: SourceType
 }
 
+export interface MirrorDefinition extends CommonDefinition {
+  readonly source: MirrorType
+}
+
 export interface SinkDefinition extends CommonDefinition {
   readonly source?: undefined
   readonly sink: SinkType
@@ -138,7 +143,12 @@ export interface BridgeDefinition extends Omit<SinkDefinition, 'sink'> {
   readonly twoWay: TwoWayType
 }
 
-export type Definition = SinkDefinition | SourceDefinition | BridgeDefinition
+export type Definition = SinkDefinition | SourceDefinition | MirrorDefinition | BridgeDefinition
+
+export const isMirror = (definition: Definition): definition is MirrorDefinition =>
+  definition.source !== undefined && 'specOf' in definition.source
+
+export const mirrorSpecOf = ({ source, settings, name }: MirrorDefinition): MirrorSpec => source.specOf(settings, name)
 
 type TwoWayType = Omit<SinkType, 'open' | 'batch'>
 
@@ -163,9 +173,9 @@ export const expressionsIn = ({ each, where, set }: ConnectorTable): readonly st
 /** All keys that a connector of the type has; undefined when there is no such type. */
 export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
   if (typeof type !== 'string') return undefined
-  const twoWay = twoWayTypeOf(type)
-  if (twoWay !== undefined) return z.strictObject({ type: COMMON_SCHEMA.shape.type, ...twoWay.schema.shape })
   const [sink, source] = [sinkTypeOf(type), sourceTypeOf(type)]
+  const verbatim = source !== undefined && 'specOf' in source ? source : twoWayTypeOf(type)
+  if (verbatim !== undefined) return z.strictObject({ type: COMMON_SCHEMA.shape.type, ...verbatim.schema.shape })
   const own = (source ?? sink)?.schema
   const common = source === undefined ? SINK_SCHEMA : source.hasNoFilter === true ? UNFILTERED_SCHEMA : SOURCE_SCHEMA
   const crossKeyChecks = (own?.def.checks ?? []) as z.core.$ZodCheck<unknown>[]
@@ -214,7 +224,7 @@ export async function readDefinition(name: string, table: ConnectorTable, places
     sink !== undefined
       ? sinkDefinition(common, sink, data as z.output<typeof SINK_SCHEMA>)
       : source !== undefined
-        ? { ...common, source }
+        ? ({ ...common, source } as SourceDefinition | MirrorDefinition)
         : bridgeDefinition(common, table)
   return {
     ...definition,

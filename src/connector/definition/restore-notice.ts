@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a connector of a restored cluster misses, or takes from an original that still runs.
+import { KAFKA_MIRROR } from '../source/kafka-mirror/mirror-type.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import type { ConnectorTable } from './definition.ts'
 
@@ -21,6 +22,7 @@ export function restoreNoticeOf(table: ConnectorTable): string | undefined {
     return table[identity.setting] === undefined
       ? `starts a new ${identity.state}, so it does not resume where the original left off, and may miss what waits for that`
       : `uses the original's ${identity.state}, so it takes messages from the original while that runs`
+  if (type === KAFKA_MIRROR.type) return 'continues from the end of its restored topics, and takes nothing from the original'
   if (type === 'link') return "connects as the original's site, which only one of them can be at a time"
   const source = sourceTypeOf(type)
   if (source === undefined) return type === 'republish' ? undefined : REPEATS

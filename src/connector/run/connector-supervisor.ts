@@ -6,12 +6,13 @@ import type { AllowedHosts } from '#base/allowed-hosts'
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Mirror } from '#contract/client/kafka-mirror'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { AnnounceReader } from '#messaging'
-import { type ConnectorTable, type Definition, isAuditFilter, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, isAuditFilter, isMirror, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
@@ -21,6 +22,7 @@ import { BridgeRun } from './bridge-run.ts'
 import { type EditDeps, hasEndedHold, reportGivenUp, withFilters, withLinkRoutes } from './hold/edited-progress.ts'
 import { totalInputs } from './input-counts.ts'
 import { LinkRun } from './link-run.ts'
+import { MirrorRun } from './mirror-run.ts'
 import {
   addTotals,
   isSameIncarnation,
@@ -124,6 +126,11 @@ export class ConnectorSupervisor {
   /** Set while a link runs on this node. */
   get link(): LinkProgress | undefined {
     return this.#owned?.run.link
+  }
+
+  /** Set while a Kafka mirror runs on this node. */
+  get mirror(): Mirror | undefined {
+    return this.#owned?.run.mirror
   }
 
   stats(): ConnectorStats | undefined {
@@ -261,6 +268,7 @@ export class ConnectorSupervisor {
 
   #runOf(definition: Definition, identity: SourceIdentity, { places, link, totals }: Progress, services: RunServices): Run {
     if (link !== undefined) return new LinkRun(definition, link, totals, services)
+    if (isMirror(definition)) return new MirrorRun(definition, services)
     if (definition.source !== undefined) return new SourceRun(definition, identity, services)
     if (definition.sink === undefined) return new BridgeRun(definition, identity, places, services)
     if (!isAuditFilter(definition.filters)) return new SinkRun(definition, places, services)

@@ -98,6 +98,7 @@ export interface ConnectorHost {
   readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
   readonly kafkaClusterId: SourceServices['kafkaClusterId']
+  readonly mirrors: RunServices['mirrors']
   /** Undefined on a node that runs without AMQP. */
   readonly amqp: AmqpGateway | undefined
 }
@@ -485,6 +486,7 @@ export class Connectors implements Component {
         decompress: this.#host.decompress,
         connectionsOf: this.#host.connectionsOf,
         kafkaClusterId: this.#host.kafkaClusterId,
+        mirrors: this.#host.mirrors,
         amqp: this.#host.amqp,
         messageBytesMax: this.#messageBytesMax,
         bufferBytes: () => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / Math.max(1, this.#runningCount)),

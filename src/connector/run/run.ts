@@ -2,6 +2,7 @@
 // The common interface of running sink and source connectors.
 
 import type { LogId, Position } from '#contract/client/engine-client'
+import type { Mirror } from '#contract/client/kafka-mirror'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { LinkState } from '../link/link-state.ts'
@@ -59,6 +60,7 @@ export interface Run {
   stateOf?(place: MessagePlace): ReaderState | undefined
   /** The request handler of an HTTP source. */
   readonly ingest?: Ingest | undefined
+  readonly mirror?: Mirror
   /** Set for a link, whose state is saved with the progress. */
   readonly link?: LinkProgress
 }

@@ -13,6 +13,7 @@ import { matches } from '#base/topic-filter'
 import type { Value } from '#base/value/value'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { MirrorGateway } from '#contract/client/kafka-mirror'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
@@ -118,6 +119,7 @@ export interface RunServices {
   readonly connectionsOf: SourceServices['connectionsOf']
   readonly kafkaClusterId: SourceServices['kafkaClusterId']
   readonly amqp: AmqpGateway | undefined
+  readonly mirrors: () => MirrorGateway
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }

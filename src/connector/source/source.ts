@@ -12,6 +12,7 @@ import type { Dialer } from '#base/port/dialer'
 import type { Hashing } from '#base/port/hashing'
 import type { SourceClients } from '#base/port/source-client'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
+import type { MirrorSpec } from '#contract/client/kafka-mirror'
 import type { NewMessage } from '#contract/client/message-client'
 import type { Ingest } from '#contract/http/ingest'
 import type { SinkRecord, SinkServices } from '../sink/sink.ts'
@@ -128,6 +129,11 @@ export interface SourceType<Settings = unknown> {
   publishedAs(settings: Settings, message: SinkRecord, cluster: string): NewMessage
   /** The local topic or filter that a refused message was meant for, which decides who may read its dead letter. */
   destinationOf?(settings: Settings, message: SinkRecord): string
+}
+
+/** A source that copies whole Kafka partitions. It publishes no messages, so it has no `where`, `set` or preview. */
+export interface MirrorType extends Omit<SourceType, 'open' | 'publishedAs' | 'destinationOf'> {
+  specOf(settings: unknown, name: string): MirrorSpec
 }
 
 /** Checks at compile time that `open` and `publishedAs` fit the schema. */

@@ -135,6 +135,8 @@ export type AmqpMessage = Omit<AdminApiSchemas['AmqpMessage'], 'properties'> & {
 
 // Connectors
 export type Connector = AdminApiSchemas['Connector']
+export type MirrorPartition = AdminApiSchemas['MirrorPartition']
+export type MirrorGroup = AdminApiSchemas['MirrorGroup']
 export type DeadLetter = AdminApiSchemas['DeadLetter']
 export type Link = AdminApiSchemas['Link']
 /** The API declares `settings` as arbitrary JSON; it holds a JSON Schema. */

@@ -24,8 +24,8 @@ import { SubscriptionsPage } from './client/subscriptions.tsx'
 import { ClusterPage } from './cluster/cluster.tsx'
 import { ConfigurationPage } from './cluster/configuration.tsx'
 import { TrialBanner } from './cluster/trial-banner.tsx'
+import { ConnectorPage } from './connector/connector.tsx'
 import { ConnectorsPage } from './connector/connectors.tsx'
-import { DeadLettersPage } from './connector/dead-letters.tsx'
 import { SitesPage } from './connector/sites.tsx'
 import { TransformsPage } from './connector/transforms.tsx'
 import { KafkaAclsPage } from './kafka/kafka-acls.tsx'
@@ -109,7 +109,7 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['queues', QueuePage],
   ['exchanges', ExchangePage],
   ['schemas', SchemaPage],
-  ['connectors', DeadLettersPage],
+  ['connectors', ConnectorPage],
   ['tenants', TenantPage],
 ])
 /** Sections that also work on a node that serves no clients. */

@@ -30,6 +30,7 @@ import { TopicRescue } from './copy/topic-rescue.ts'
 import { composeGroups } from './group/compose-groups.ts'
 import { GroupHolds } from './group/group-holds.ts'
 import { groupReaders } from './group/operator/group-readers.ts'
+import { mirrorGateway } from './mirror/gateway.ts'
 import { OffsetsCollector } from './offsets-topic/offsets-collector.ts'
 import { OffsetsReader } from './offsets-topic/offsets-reader.ts'
 import { PRODUCE } from './produce/produce-api.ts'
@@ -148,6 +149,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     ),
     recordFormat: (logs) => new KafkaFormat(context.ports, logs),
     withRecords: recordLookup(ports, engine),
+    mirrorGateway: mirrorGateway({ context, topics, groups: groups.directory, reader: records.reader }),
     rescue: () => new TopicRescue({ context, topics, groups: groups.directory, reader: records.reader }),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),

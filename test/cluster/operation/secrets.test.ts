@@ -61,6 +61,7 @@ function connectorsWith(host: string, mysqlHost: string, secret: string): readon
     link: { url: `wss://${host}/link`, username: 'ann', client_cert: '-----BEGIN', up: [{ filter: 't' }] },
     kafka: { ...kafka, topic: 't' },
     'kafka-source': kafka,
+    'kafka-mirror': kafka,
     'rabbitmq-source': { url: url('amqps'), queue: 't', client_cert: '-----BEGIN' },
     'http-source': {},
   }

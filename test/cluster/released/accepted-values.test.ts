@@ -55,9 +55,10 @@ it('the previous release accepts every configuration key and value', async () =>
   assert.deepEqual([rejected, kinds.map(([path]) => path).filter((path) => !known.has(path))], [[], []])
 })
 
+// A kafka-mirror is refused until the upgrade is finalized.
 it('the previous release accepts every type and setting of connectors', async () => {
   const known = await released<typeof connectors>('connector/definition/definition')
-  for (const type of connectors.TYPES.split(', '))
+  for (const type of connectors.TYPES.split(', ').filter((type) => type !== 'kafka-mirror'))
     assert.deepEqual({ [type]: constraintsOf(connectors, type) }, { [type]: constraintsOf(known, type) })
 })
 

@@ -84,6 +84,7 @@ const dialling = (at: string): Readonly<Record<string, Settings>> => ({
   s3: sink('s3', { url: `http://${at}/bucket`, ...S3 }),
   'mqtt-source': { type: 'mqtt-source', url: `mqtt://${at}` },
   'kafka-source': { type: 'kafka-source', brokers: at, filter: 't', timeout: '1s' },
+  'kafka-mirror': { type: 'kafka-mirror', brokers: at, filter: 't', timeout: '1s' },
   'rabbitmq-source': { type: 'rabbitmq-source', url: `amqp://${at}`, queue: 'q', topic: 'in' },
   'mqtt-bridge': { type: 'mqtt-bridge', url: `mqtt://${at}`, topics: 'b out 1' },
   link: { type: 'link', url: `ws://${at}/link`, username: 'site', password: 'secret', up: [{ filter: 't' }] },

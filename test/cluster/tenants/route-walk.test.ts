@@ -97,6 +97,7 @@ const bodies = (name: string): Readonly<Record<string, unknown>> => ({
   'POST /users': { username: name, password: PASSWORD },
   'POST /amqp/vhosts': { name },
   'PATCH /connectors/{name}': { settings: sink(OWN) },
+  'POST /connectors/{name}/promote': {},
   'PUT /users/{username}': { tags: [OWN] },
   'PUT /operators/{username}': { role: 'operator' },
   'PUT /me/password': { oldPassword: 'not the password', newPassword: PASSWORD },

@@ -67,6 +67,37 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     operands: [NAME],
     done: 'the connector {name} is deleted',
   }),
+  command('connectors partitions', 'GET /connectors/{name}/partitions', "List a Kafka mirror's partitions with their lag", {
+    operands: [NAME],
+    columns: columns(
+      'TOPIC topic',
+      'PARTITION partition number',
+      'STATE state',
+      'END end number',
+      'SOURCE_END sourceEnd number',
+      'LAG lag number',
+      'PROBLEM problem',
+    ),
+  }),
+  command('connectors groups', 'GET /connectors/{name}/groups', "List a Kafka mirror's groups with their lag", {
+    operands: [NAME],
+    columns: columns('GROUP name', 'STATE state', 'LAG lag number', 'CONSUMER_LAG consumerLag number', 'PROBLEM problem'),
+  }),
+  riskyCommand(
+    'connectors promote',
+    'POST /connectors/{name}/promote',
+    "End the copying of a Kafka mirror's topics, and make them writable",
+    {
+      operands: [NAME],
+      options: [
+        option('topic TOPIC', 'body.topic', 'Only this topic'),
+        option('force', 'body.force', 'Promote despite lag, active clients or an unreachable source; what is not copied stays behind'),
+      ],
+      shows: 'report',
+      columns: columns('PROMOTED name', 'LAG lag number'),
+      isSlow: true,
+    },
+  ),
   command('connectors preview', 'POST /connector-preview', 'Preview the output for a sample or for stored messages, without sending it', {
     operands: [KEYS],
     item: ITEM,

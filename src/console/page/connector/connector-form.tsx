@@ -8,6 +8,7 @@ import type { Connector, ConnectorType, Preview } from '../../api/types.ts'
 import { requireUnusedName } from '../../api/unused-name.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
+import { MIRROR_TYPE } from './mirror.tsx'
 import { readSettings, type Settings, SettingsFields } from './settings-fields.tsx'
 
 interface ConnectorFormProps {
@@ -56,7 +57,7 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
             />
           )}
           <SettingsFields key={`settings ${chosen}`} type={type} values={existing?.settings ?? {}}>
-            {type.direction !== 'both' && (
+            {type.direction !== 'both' && chosen !== MIRROR_TYPE && (
               <Field
                 name="where"
                 label="Condition"
@@ -67,7 +68,7 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
             )}
             {existing === undefined && type.direction === 'out' && <SelectField name="start" label="Start from" options={STARTS} />}
           </SettingsFields>
-          <PreviewPanel api={api} name={existing?.name} settingsIn={settingsIn} />
+          {chosen !== MIRROR_TYPE && <PreviewPanel api={api} name={existing?.name} settingsIn={settingsIn} />}
         </>
       )}
     </DialogForm>

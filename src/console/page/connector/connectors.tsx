@@ -14,6 +14,7 @@ import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { ConnectorEnds } from './connector-ends.tsx'
 import { ConnectorForm } from './connector-form.tsx'
+import { MIRROR_TYPE } from './mirror.tsx'
 
 const FAILING_STATES: readonly Connector['state'][] = ['blocked', 'retrying']
 
@@ -26,7 +27,7 @@ export function ConnectorsPage({ api, role }: PageProps) {
   const columns: readonly Column<Connector>[] = [
     { title: 'Connector', kind: 'text', render: (connector) => nameText(connector, types.value?.data ?? []) },
     { title: 'State', kind: 'text', render: stateText },
-    { title: 'Lag', kind: 'number', render: ({ lag }) => (lag === undefined ? null : formatCount(lag.records)) },
+    { title: 'Lag', kind: 'number', render: lagText },
     { title: 'Rate /s', kind: 'number', isWide: true, render: ({ rate }) => (rate === undefined ? '' : formatCount(rate)) },
     { title: 'Sent', kind: 'number', isWide: true, render: ({ written }) => formatCount(written) },
     { title: 'Dead letters', kind: 'number', isWide: true, render: deadLettersText },
@@ -125,6 +126,11 @@ const stateText = ({ state, node, lastError }: Connector) => (
     )}
   </>
 )
+
+function lagText({ name, type, lag }: Connector) {
+  if (lag === undefined) return null
+  return type === MIRROR_TYPE ? <a href={linkTo(['connectors', name])}>{formatCount(lag.records)}</a> : formatCount(lag.records)
+}
 
 const deadLettersText = ({ name, deadLetters, lost, whereErrors = 0 }: Connector) => (
   <>

@@ -60,6 +60,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaConnections',
   'kafkaGroups',
   'kafkaGroupRecords',
+  'kafkaMirrors',
   'kafkaReaders',
   'kafkaShareGroups',
   'kafkaShareSessions',

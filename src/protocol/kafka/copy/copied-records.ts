@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Turns what a read-committed Fetch returns into the records that put its committed batches at the same offsets of another log.
+// Turns the committed batches of a partition into the records that put them at the same offsets of another log.
 //
 // A log has no holes, so an empty marker takes the offsets of aborted records, control batches and whatever compaction has removed.
 // Fetch omits it. A gap at the end therefore ends with a control batch, or no consumer could reach the end offset.
@@ -16,26 +16,11 @@ import {
   BATCH_ATTRIBUTE,
   checksumOf,
   codecOf,
-  isControl,
   KAFKA_HEADER_BYTES,
-  KAFKA_MAGIC,
   NONE,
   readInt64,
   seal,
 } from '../record/kafka-batch.ts'
-
-/** One partition of a Fetch response. */
-export interface FetchedRecords {
-  /** The offset that was asked for. The first batch may begin before it. */
-  readonly from: Position
-  /** The source's log start offset. */
-  readonly first: Position
-  /** The last batch may be cut off. */
-  readonly records: Buffer
-  readonly aborted: readonly { readonly producer: number; readonly firstOffset: Position }[]
-  /** Set if the source is known to have no further committed record before this offset. */
-  readonly next?: Position | undefined
-}
 
 export interface CommittedBatch {
   readonly bytes: Buffer
@@ -55,51 +40,39 @@ export interface CopiedRecord {
   readonly payload: Buffer
 }
 
-/** Throws dataVersion for an old record format, and dataDamaged for an invalid batch. */
-export function committedIn({ from, records, aborted, next = from }: FetchedRecords): CommittedRange {
-  const upcoming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset)
-  const aborting = new Set<number>()
-  const batches: CommittedBatch[] = []
-  let to = from
-  for (const batch of batchesIn(records, from)) {
-    const { bytes, end } = batch
-    const producer = readInt64(bytes, BATCH_AT.producer)
-    to = Math.max(to, end)
-    for (let one = upcoming.at(-1); one !== undefined && one.firstOffset < end; one = upcoming.at(-1)) {
-      aborting.add(one.producer)
-      upcoming.pop()
-    }
-    const isAborted = (attributesOf(bytes) & BATCH_ATTRIBUTE.transactional) !== 0 && aborting.has(producer)
-    if (isControl(bytes)) aborting.delete(producer)
-    else if (!isAborted && end > from && bytes.readInt32BE(BATCH_AT.count) > 0) batches.push(batch)
-  }
-  return { from: Math.min(from, batches[0]?.base ?? from), to: Math.max(to, next), batches }
-}
-
-function* batchesIn(records: Buffer, from: Position): Generator<CommittedBatch> {
-  for (let at = 0, end = 0; at + BATCH_AT.magic < records.length; ) {
-    const base = readInt64(records, at)
-    const invalid = (why: string): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, `the batch at offset ${base} ${why}`)
-    const magic = records[at + BATCH_AT.magic]
-    if (magic !== KAFKA_MAGIC)
-      throw new PlatformError(
-        ERROR_CODES.dataVersion,
-        `the records at offset ${Math.max(from, base)} have format ${magic}; only format 2 can be copied`,
-      )
-    const length = BATCH_AT.leaderEpoch + records.readInt32BE(at + BATCH_AT.length)
-    if (length < KAFKA_HEADER_BYTES) throw invalid('has an impossible length')
-    if (at + length > records.length) return
-    const bytes = records.subarray(at, at + length)
-    if (bytes.readUInt32BE(BATCH_AT.crc) !== checksumOf(bytes)) throw invalid('does not match its CRC')
-    if (codecOf(bytes) > CODEC.zstd) throw invalid(`has the unknown codec ${codecOf(bytes)}`)
+/**
+ * `batches` are the committed ones from the offset `from` up to `next`, with valid CRCs. The first may begin before `from`. Throws
+ * dataDamaged for a batch that a log cannot hold.
+ */
+export function rangeOf(from: Position, batches: readonly Buffer[], next: Position): CommittedRange {
+  let end = 0
+  const committed = batches.map((bytes) => {
+    const base = readInt64(bytes, BATCH_AT.baseOffset)
+    if (codecOf(bytes) > CODEC.zstd) throw damaged(base, `has the unknown codec ${codecOf(bytes)}`)
     const [offsets, count] = [bytes.readInt32BE(BATCH_AT.lastOffsetDelta) + 1, bytes.readInt32BE(BATCH_AT.count)]
     if (base < end || offsets < Math.max(1, count) || count < 0 || offsets > COPIED_COUNT_MAX || !Number.isSafeInteger(base + offsets))
-      throw invalid('has impossible offsets')
+      throw damaged(base, 'has impossible offsets')
     end = base + offsets
-    at += length
-    yield { bytes, base, end }
-  }
+    return { bytes, base, end }
+  })
+  return { from: Math.min(from, committed[0]?.base ?? from), to: Math.max(from, end, next), batches: committed }
 }
+
+/** Splits the whole batches that a log has served. Throws dataDamaged for an invalid one. */
+export function storedBatches(records: Buffer): readonly Buffer[] {
+  const batches: Buffer[] = []
+  for (let at = 0; at < records.length; ) {
+    const bytes = records.subarray(at, at + BATCH_AT.leaderEpoch + records.readInt32BE(at + BATCH_AT.length))
+    if (bytes.length < KAFKA_HEADER_BYTES || bytes.readUInt32BE(BATCH_AT.crc) !== checksumOf(bytes))
+      throw damaged(readInt64(records, at), 'does not match its CRC')
+    at += bytes.length
+    batches.push(bytes)
+  }
+  return batches
+}
+
+const damaged = (base: Position, why: string): PlatformError =>
+  new PlatformError(ERROR_CODES.dataDamaged, `the batch at offset ${base} ${why}`)
 
 /** The records that continue a log from `position` to the end of the range. Throws conflict if that is inside a batch. */
 export function* recordsFrom(

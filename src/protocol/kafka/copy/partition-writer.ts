@@ -8,7 +8,7 @@ import type { AppendOutcome, EngineClient, LogId, Position } from '#contract/cli
 import type { PartitionClient } from '#contract/client/partition-client'
 import { packedBatch } from '#contract/record/packed-batch'
 import { BATCH_AT } from '../record/kafka-batch.ts'
-import { type CopiedRecord, committedIn, type FetchedRecords, recordsFrom } from './copied-records.ts'
+import { type CommittedRange, type CopiedRecord, recordsFrom } from './copied-records.ts'
 
 export interface PartitionWriterDeps {
   readonly clock: Pick<Clock, 'realtime'>
@@ -46,15 +46,14 @@ export class PartitionWriter {
   }
 
   /**
-   * Stores what the log lacks, and follows the source's start. Resolves with the offset after the fetched records. After notReady, repeat
-   * the call. Rejects with conflict if the records do not continue the log, with tooLarge, and like `committedIn`.
+   * Stores what the log lacks, and follows `first`, the source's log start offset. Resolves with the end of the range. After notReady,
+   * repeat the call. Rejects with conflict if the records do not continue the log, and with tooLarge.
    */
-  async append(fetched: FetchedRecords): Promise<Position> {
+  async append(range: CommittedRange, first: Position): Promise<Position> {
     const { clock, partitions, isHistory } = this.#deps
-    const range = committedIn(fetched)
     const log = await this.#deps.open()
     let position = await this.end()
-    if (range.from > Math.max(position, fetched.first))
+    if (range.from > Math.max(position, first))
       throw new PlatformError(ERROR_CODES.conflict, `the copy ends at offset ${position}, but the fetched records begin at ${range.from}`)
     if (position === 0 && range.from > 0) {
       this.#end = undefined
@@ -67,7 +66,7 @@ export class PartitionWriter {
       if (window.push(record) === WINDOW_RECORDS) await this.#store(log, window.splice(0))
     await this.#store(log, window)
     const end = Math.max(position, range.to)
-    await this.#trim(log, Math.min(fetched.first, end))
+    await this.#trim(log, Math.min(first, end))
     this.#end = end
     return range.to
   }

@@ -8,6 +8,7 @@ import type { Position } from '#contract/client/engine-client'
 import type { Move } from '#contract/client/move'
 import { type DefiningRow, type PreparedRescue, type Rescue, type RescueKind, type RescueRequest, targetOf } from '#contract/client/rescue'
 import { TOPIC_TABLE } from '../topic/topic-table.ts'
+import { rangeOf, storedBatches } from './copied-records.ts'
 import { type PageSize, type RestoredTopic, type RestoredTopicDeps, type RestoredTopics, restoredTopics } from './restored-topics.ts'
 import { TopicWriter, type TopicWriterDeps } from './topic-writer.ts'
 
@@ -60,7 +61,7 @@ export class TopicRescue implements RescueKind<RestoredTopics> {
     const restored = await source.describe(request.name)
     const existing = topics.stored(name)?.id
     const id = existing !== undefined && existing === saved ? existing : context.ports.random.bytes(16).toString('hex')
-    const writer = new TopicWriter(this.#deps, { ...restored.topic, name, id, unfinished: 'hidden', isHistory: true })
+    const writer = new TopicWriter(this.#deps, { ...restored.topic, name, id, unfinished: 'hidden', isHistory: true, mirror: undefined })
     await writer.create({ validateOnly: true })
     const partitions = await planOf(source, request.name, restored)
     const sumOf = (figure: 'messages' | 'bytes'): number =>
@@ -146,7 +147,8 @@ class TopicTransfer {
         const fetched = await this.#attempt(() => this.#source.read(this.#name, index, from))
         if (fetched !== undefined && fetched.next <= from) throw unreadable(index, from)
         const next =
-          fetched && (await this.#attempt(() => writer.append({ ...fetched, next: Math.min(fetched.next, end), from, first, aborted: [] })))
+          fetched &&
+          (await this.#attempt(() => writer.append(rangeOf(from, storedBatches(fetched.records), Math.min(fetched.next, end)), first)))
         if (next === undefined) return
         from = next
       }
@@ -154,7 +156,7 @@ class TopicTransfer {
       this.#move.onMoved(page.messages)
     }
     // Sets the start of an empty partition, and of one whose earlier attempt was interrupted before its trim.
-    await this.#attempt(() => writer.append({ from: end, first, records: Buffer.alloc(0), aborted: [] }))
+    await this.#attempt(() => writer.append(rangeOf(end, [], end), first))
   }
 
   /** Undefined once the rescue has stopped. */

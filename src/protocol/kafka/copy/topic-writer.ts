@@ -2,12 +2,14 @@
 // Makes a copy of a Kafka topic with the original's offsets. The copy is unfinished, and so closed to producers, until it is completed.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { LogId } from '#contract/client/engine-client'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { batchBytesMaxOf, type KafkaContext } from '../context.ts'
 import type { CopiedOffsets, GroupDirectory } from '../group/group-directory.ts'
 import { Refusal } from '../topic/refusal.ts'
-import { MODEL } from '../topic/setting/topic-settings.ts'
+import { MODEL, type SettingChange, type TopicOverrides } from '../topic/setting/topic-settings.ts'
 import type { Unfinished } from '../topic/topic.ts'
+import type { TopicEntry } from '../topic/topic-index.ts'
 import type { KnownTopic, Topics } from '../topic/topics.ts'
 import { PartitionWriter } from './partition-writer.ts'
 
@@ -17,7 +19,7 @@ export interface TopicWriterDeps {
   readonly groups: Pick<GroupDirectory, 'copyOffsets'>
 }
 
-export interface TopicCopy extends Pick<KnownTopic, 'partitionCount' | 'replicas' | 'settings' | 'held'> {
+export interface TopicCopy extends Pick<KnownTopic, 'partitionCount' | 'replicas' | 'settings' | 'held' | 'mirror'> {
   readonly name: string
   /** New and random. The owner stores it before `create`, and finds its topic by it after a restart. */
   readonly id: string
@@ -51,23 +53,44 @@ export class TopicWriter {
   /** The partitions are always independent, because shared ones have dense offsets from 0. Rejects with conflict if the topic is refused. */
   async create({ validateOnly = false } = {}): Promise<void> {
     const { context, topics } = this.#deps
-    const { name, id, partitionCount, replicas, held, unfinished } = this.#copy
+    const { name, id, partitionCount, replicas, held, unfinished, mirror } = this.#copy
     context.compatibility.require('copiedTopics', 'Copying a Kafka topic')
     const isNamed = this.#copy.settings[MODEL] !== undefined || context.config().kafka.defaultModel !== 'independent'
-    const values = Object.entries({ ...this.#copy.settings, ...(isNamed && { [MODEL]: 'independent' }) })
-    const settings = values.map(([key, value]) => ({ name: key, operation: 'set', value }) as const)
-    const copy = { id, unfinished, ...(held && { held }) }
+    const settings = changesTo({ ...this.#copy.settings, ...(isNamed && { [MODEL]: 'independent' }) })
+    const copy = { id, unfinished, ...(held && { held }), ...(mirror && { mirror }) }
     const outcome = await topics.changes.create({ name, partitionCount, replicationFactor: replicas, settings, copy }, { validateOnly })
     if (!(outcome instanceof Refusal) || (outcome.error === KAFKA_ERROR.topicAlreadyExists && this.#topic !== undefined)) return
     throw new PlatformError(ERROR_CODES.conflict, `the Kafka topic '${name}' cannot be created: ${outcome.message}`)
   }
 
+  /** Does nothing if the topic has that many partitions. Rejects with conflict if the change is refused. */
+  async grow(partitionCount: number): Promise<void> {
+    const { name, id, partitionCount: before } = this.#requireUnfinished()
+    if (partitionCount > before) requireChanged(name, await this.#deps.topics.changes.grow(name, partitionCount, { copyId: id }))
+  }
+
+  /** Sets these configs, and keeps the others. Rejects like `grow`. */
+  async configure(settings: TopicOverrides): Promise<void> {
+    const { name, id, settings: before } = this.#requireUnfinished()
+    const changes = changesTo(settings).filter((change) => before[change.name] !== change.value)
+    if (changes.length > 0) requireChanged(name, await this.#deps.topics.changes.alter(name, changes, { copyId: id }))
+  }
+
+  async markDiverged(index: number): Promise<void> {
+    const { name, id } = this.#requireUnfinished()
+    requireChanged(name, await this.#deps.topics.changes.markDiverged(name, id, index))
+  }
+
+  /** Gets or creates a partition's log. Rejects once the topic may no longer be written. */
+  async open(index: number): Promise<{ readonly topic: KnownTopic; readonly log: LogId }> {
+    const { topics } = this.#deps
+    const topic = this.#requireUnfinished()
+    return { topic, log: topics.logOf(topic, index) ?? (await topics.createLog(topic, index)) }
+  }
+
   partition(index: number): PartitionWriter {
-    const { context, topics } = this.#deps
-    const open = async () => {
-      const topic = this.#requireUnfinished()
-      return topics.logOf(topic, index) ?? (await topics.createLog(topic, index))
-    }
+    const { context } = this.#deps
+    const open = async () => (await this.open(index)).log
     const writer =
       this.#partitions.get(index) ??
       new PartitionWriter({
@@ -104,6 +127,14 @@ export class TopicWriter {
       throw new PlatformError(ERROR_CODES.conflict, `the copy of the Kafka topic '${topic.name}' is complete`)
     return topic
   }
+}
+
+const changesTo = (settings: TopicOverrides): readonly SettingChange[] =>
+  Object.entries(settings).map(([name, value]) => ({ name, operation: 'set', value }))
+
+function requireChanged(name: string, outcome: TopicEntry | Refusal): void {
+  if (outcome instanceof Refusal)
+    throw new PlatformError(ERROR_CODES.conflict, `the Kafka topic '${name}' cannot be changed: ${outcome.message}`)
 }
 
 const deleted = (name: string): PlatformError =>

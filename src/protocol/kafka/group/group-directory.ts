@@ -102,7 +102,7 @@ export interface GroupDirectory {
   countSkipped(name: string, reset: OffsetReset): Promise<number>
   /**
    * Sets offsets in an unfinished topic, and creates the group if needed. Rejects with conflict for a group of the other type, for a
-   * finished topic, and while the group has members that can see the topic.
+   * finished topic, and while the group has members that can see the topic. An offset that a consumer has committed here only advances.
    */
   copyOffsets(name: string, copied: CopiedOffsets): Promise<void>
   /** Deletes the group and its offsets. Rejects with conflict while it has members. */

@@ -2,7 +2,7 @@
 // The keys and values of __consumer_offsets, in versions of Kafka's formats that old monitors read too.
 import { bytes, type Field, int16, int32, int64, list, nullableString, string, struct } from '../codec/field.ts'
 import { WireWriter } from '../codec/wire-writer.ts'
-import type { CommittedOffset } from '../group/core/offset-table.ts'
+import { type CommittedOffset, shownEpochOf } from '../group/core/offset-table.ts'
 import type { AnyGroup } from '../group/loaded-group.ts'
 import { assignorOf, memberViews } from '../group/member-views.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
@@ -43,7 +43,9 @@ export const encodeKey = (group: string, row: GroupRow): Buffer =>
   'members' in row ? encode(MEMBERS_KEY, { group }) : encode(OFFSET_KEY, { group, ...row })
 
 export const encodeValue = (row: GroupRow): Buffer =>
-  'members' in row ? Buffer.from(row.members, 'base64') : encode(OFFSET_VALUE, row.committed)
+  'members' in row
+    ? Buffer.from(row.members, 'base64')
+    : encode(OFFSET_VALUE, { ...row.committed, leaderEpoch: shownEpochOf(row.committed) })
 
 function encode<Read, Written>(field: Field<Read, Written>, value: NoInfer<Written>): Buffer {
   const writer = new WireWriter()

@@ -44,7 +44,10 @@ export const VIEW = new BatchRefusal(
   KAFKA_ERROR.policyViolation,
   'the topic is a view of MQTT messages; publish by MQTT, or to another topic',
 )
-export const UNFINISHED = new BatchRefusal(KAFKA_ERROR.policyViolation, 'the topic is still being copied, and is read-only until then')
+export const UNFINISHED = new BatchRefusal(
+  KAFKA_ERROR.policyViolation,
+  'the topic is a mirror, and is read-only until robustmq ctl connectors promote',
+)
 export const INTERNAL_TOPIC = new BatchRefusal(KAFKA_ERROR.invalidTopic, OFFSETS_TOPIC_USE)
 export const SHARED_TRANSACTION = new BatchRefusal(KAFKA_ERROR.policyViolation, notForShared('transactions'))
 export const SHARED_EXTERNAL = new BatchRefusal(KAFKA_ERROR.policyViolation, notForShared('external storage'))

@@ -18,7 +18,7 @@ import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
 import { withSettings } from './setting/config-hold.ts'
 import { GUARANTEES } from './setting/ignored-configs.ts'
 import { changeSettings, hasPolicy, MODEL, type SettingChange, type TopicOverrides, withHeld } from './setting/topic-settings.ts'
-import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC, OFFSETS_TOPIC_USE } from './topic.ts'
+import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC, OFFSETS_TOPIC_USE, readOnlyCopy } from './topic.ts'
 import { modelOf, type TopicEntry, type TopicModel } from './topic-index.ts'
 import type { Decision, TopicTable } from './topic-table.ts'
 
@@ -34,7 +34,7 @@ export interface NewTopic {
   /** An error found by the caller, reported only if the name and settings are valid. */
   readonly flaw?: Refusal | undefined
   /** Set for a topic that a `TopicWriter` fills. */
-  readonly copy?: Pick<TopicEntry, 'id' | 'held' | 'unfinished'>
+  readonly copy?: Pick<TopicEntry, 'id' | 'held' | 'unfinished' | 'mirror'>
 }
 
 export interface ChangeOptions {
@@ -44,6 +44,8 @@ export interface ChangeOptions {
   readonly hasQuota?: boolean
   /** Is charged for the partitions that the change adds. */
   readonly rate?: RequestQuota | undefined
+  /** Set by a `TopicWriter`: the id of its unfinished topic. Nobody else may change the partitions or configs of one. */
+  readonly copyId?: string
 }
 
 export interface ChangesHost {
@@ -125,6 +127,8 @@ export class TopicChanges {
     return this.#change(name, 'partitions added', options, (entries) => {
       const entry = entries.get(name)
       if (entry === undefined || entry.unfinished === 'hidden') return this.#missing(name)
+      const closed = checkCopy(name, entry, options)
+      if (closed !== undefined) return closed
       const added = partitionCount - entry.partitionCount
       if (added > 0)
         return (
@@ -145,6 +149,8 @@ export class TopicChanges {
     return this.#change(name, 'settings of a topic changed', options, (entries) => {
       const before = entries.get(name)
       if (before === undefined || before.unfinished === 'hidden') return this.#missing(name)
+      const closed = changes.length > 0 || options.replacesAll === true ? checkCopy(name, before, options) : undefined
+      if (closed !== undefined) return closed
       const entry = options.factor === undefined ? before : this.#withFactor(name, before, roundedFactor(options.factor))
       if (entry instanceof Refusal) return entry
       const settings = this.#changeSettings(name, options.replacesAll === true ? {} : entry.settings, changes)
@@ -164,6 +170,15 @@ export class TopicChanges {
       if (entry?.id !== id) return unknownTopic(name)
       const { unfinished, ...completed } = entry
       return unfinished === undefined ? entry : completed
+    })
+  }
+
+  /** Records that a mirror's partition no longer continues its source. Idempotent. */
+  markDiverged(name: string, id: string, partition: number): Promise<TopicEntry | Refusal> {
+    return this.#change(name, 'a mirrored partition has diverged from its source', {}, (entries) => {
+      const entry = entries.get(name)
+      if (entry?.id !== id || entry.mirror === undefined) return unknownTopic(name)
+      return { ...entry, mirror: { ...entry.mirror, diverged: [...new Set(entry.mirror.diverged).add(partition)] } }
     })
   }
 
@@ -317,6 +332,11 @@ export function checkName(name: string): Refusal | undefined {
   if (KAFKA_TOPIC_NAME.test(name)) return undefined
   const rule = `it must have 1 to 249 ASCII letters, digits, '.', '_' or '-', and be neither '.' nor '..'`
   return new Refusal(KAFKA_ERROR.invalidTopic, `Topic name '${excerpt(name)}' is invalid: ${rule}.`)
+}
+
+function checkCopy(name: string, { id, unfinished }: TopicEntry, { copyId }: ChangeOptions): Refusal | undefined {
+  if (copyId === (unfinished === undefined ? undefined : id)) return undefined
+  return new Refusal(KAFKA_ERROR.policyViolation, copyId === undefined ? `${readOnlyCopy(name)}.` : `'${name}' is no longer being copied.`)
 }
 
 function checkCounts(partitionCount: number, replicationFactor: number | undefined): Refusal | undefined {

@@ -2,7 +2,7 @@
 // The topics with the totals and the name index that changes are validated against, so that no change scans the table.
 import type { SharedLayout } from '#contract/client/shared-partition-client'
 import type { ConfigHold, TopicOverrides } from './setting/topic-settings.ts'
-import type { Unfinished } from './topic.ts'
+import type { MirrorOrigin, Unfinished } from './topic.ts'
 
 /** Stored under the name of its topic. */
 export interface TopicEntry {
@@ -18,6 +18,8 @@ export interface TopicEntry {
   readonly held?: ConfigHold
   /** Needs the feature `copiedTopics`. */
   readonly unfinished?: Unfinished
+  /** Needs the feature `kafkaMirror`. */
+  readonly mirror?: MirrorOrigin
 }
 
 export type TopicModel = 'independent' | 'shared'

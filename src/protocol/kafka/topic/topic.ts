@@ -32,6 +32,18 @@ export interface ProduceRules {
 /** Only a `TopicWriter` writes an unfinished topic. Clients can read a 'read-only' one, and find only the name of a 'hidden' one taken. */
 export type Unfinished = 'hidden' | 'read-only'
 
+/** The mirror that has created a topic. It stays recorded after the promotion. */
+export interface MirrorOrigin {
+  /** The connector's name. */
+  readonly name: string
+  /** The topic's id in the source, or NO_UUID if that has no ids. */
+  readonly sourceId: string
+  /** The partitions whose source has lost records that were copied. */
+  readonly diverged?: readonly number[]
+}
+
+export const readOnlyCopy = (name: string): string => `'${name}' follows the source of its mirror until robustmq ctl connectors promote`
+
 export interface KafkaTopic {
   readonly name: string
   /** 32 hexadecimal digits, never used again. */

@@ -25,7 +25,15 @@ import {
   retentionOf,
   type TopicOverrides,
 } from './setting/topic-settings.ts'
-import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics, notForShared, OFFSETS_TOPIC, partitionOf } from './topic.ts'
+import {
+  EXTERNAL_NOT_COMPACTED,
+  type KafkaTopic,
+  type KafkaTopics,
+  type MirrorOrigin,
+  notForShared,
+  OFFSETS_TOPIC,
+  partitionOf,
+} from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import type { TopicEntry } from './topic-index.ts'
 import { StrayPublishes } from './topic-notices.ts'
@@ -39,6 +47,7 @@ export interface KnownTopic extends KafkaTopic {
   readonly factorRevision?: number | undefined
   readonly settings: TopicOverrides
   readonly held?: ConfigHold | undefined
+  readonly mirror?: MirrorOrigin | undefined
 }
 
 const INTERNAL: KnownTopic = {
@@ -333,9 +342,9 @@ export class Topics implements KafkaTopics, Component {
 }
 
 function knownTopicOf(name: string, entry: TopicEntry, config: Config): KnownTopic {
-  const { id, partitionCount, shared, replicas, factorRevision, settings, held, unfinished } = entry
+  const { id, partitionCount, shared, replicas, factorRevision, settings, held, unfinished, mirror } = entry
   const rules = produceRulesOf(settings, config)
-  return { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, unfinished, rules }
+  return { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, unfinished, mirror, rules }
 }
 
 function unsharedFeatureOf(table: TopicRow | undefined): string | undefined {

@@ -11,6 +11,12 @@ export interface CommittedOffset {
   readonly log?: number | undefined
 }
 
+/** Stands for the leader epoch of an offset that was copied from another cluster, and that no consumer has committed here. */
+export const COPIED_EPOCH = -2
+
+/** The leader epoch that clients see. */
+export const shownEpochOf = (committed: CommittedOffset | undefined): number => Math.max(-1, committed?.leaderEpoch ?? -1)
+
 /** Neighbouring partitions are stored as one value, since consumers commit many at once. */
 export interface OffsetBlock {
   readonly topicId: string

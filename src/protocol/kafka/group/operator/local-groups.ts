@@ -12,6 +12,7 @@ import { hasPartition } from '../../topic/topic.ts'
 import type { Topics } from '../../topic/topics.ts'
 import type { Access } from '../coordinator.ts'
 import { CONSUMER_PROTOCOL_TYPE, decodeAssignment, decodeSubscription } from '../core/consumer-protocol.ts'
+import { COPIED_EPOCH } from '../core/offset-table.ts'
 import type {
   CopiedOffsets,
   GroupDescription,
@@ -141,7 +142,10 @@ export class LocalGroups {
     })
   }
 
-  /** The offsets get no leader epoch: clients would ignore metadata with a lower one than that of the other cluster (D-1952). */
+  /**
+   * The offsets get no leader epoch: clients would ignore metadata with a lower one than that of the other cluster (D-1952). Consumers can
+   * read a mirror's topic, so a copy never rewinds what they have consumed here (D-4253).
+   */
   async copyOffsets(name: string, { topic: wanted, isShare, offsets }: CopiedOffsets): Promise<void> {
     await this.#deps.topics.upToDate()
     await this.#use(name, 'create', async (group) => {
@@ -155,11 +159,19 @@ export class LocalGroups {
       const committedAtMs = this.#deps.ports.clock.realtime()
       group.step(() => {
         if (share !== undefined) share.trackTopics([topic.name], () => topic)
-        else for (const { partition, ...one } of offsets) group.offsets.set(topic.id, partition, { ...one, leaderEpoch: -1, committedAtMs })
+        else
+          for (const { partition, ...one } of offsets) {
+            const own = group.offsets.get(topic.id, partition)
+            if (own === undefined || own.leaderEpoch === COPIED_EPOCH || own.offset < one.offset || topic.unfinished === 'hidden')
+              group.offsets.set(topic.id, partition, { ...one, leaderEpoch: COPIED_EPOCH, committedAtMs })
+          }
       })
       if (!(await group.confirmed())) throw failureOf(name, KAFKA_ERROR.notCoordinator)
-      if (isShare)
-        await Promise.all(offsets.map(({ partition, offset }) => this.#lookups.shares.reset(name, { topic, index: partition }, offset)))
+      const advance = async ({ partition: index, offset }: CopiedOffsets['offsets'][number]): Promise<void> => {
+        const own = await this.#lookups.shares.progressOf(name, { topic, index })
+        if (own === undefined || own.start < offset) await this.#lookups.shares.reset(name, { topic, index }, offset)
+      }
+      if (isShare) await Promise.all(offsets.map(advance))
     })
   }
 

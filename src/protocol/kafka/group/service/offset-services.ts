@@ -9,7 +9,7 @@ import { type Caller, type Service, serve } from '../../service.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import { noteViewLag } from '../../topic/topic-notices.ts'
 import { noteReader, startsAtZero } from '../added-partitions.ts'
-import type { CommittedOffset } from '../core/offset-table.ts'
+import { type CommittedOffset, shownEpochOf } from '../core/offset-table.ts'
 import { partitionKey } from '../core/partition-set.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import { OFFSET_DELETE, OFFSET_FETCH } from '../message/offset-messages.ts'
@@ -115,7 +115,7 @@ const partitionResult = (
 ): Fetched['topics'][number]['partitions'][number] => ({
   index,
   offset: committed?.offset ?? -1,
-  leaderEpoch: committed?.leaderEpoch ?? -1,
+  leaderEpoch: shownEpochOf(committed),
   metadata: committed?.metadata ?? '',
   error,
 })

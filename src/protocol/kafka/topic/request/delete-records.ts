@@ -49,6 +49,7 @@ async function trim({ topics, context }: TopicDeps, name: string, index: number,
   if (topic === undefined || index < 0 || index >= topic.partitionCount) return failed(KAFKA_ERROR.unknownTopicOrPartition)
   // The records of a view are MQTT's too.
   if (topic.filter !== undefined || !hasPolicy(topic.settings, 'delete', config())) return failed(KAFKA_ERROR.policyViolation)
+  if (topic.unfinished !== undefined) return failed(KAFKA_ERROR.policyViolation)
   const log = topics.logOf(topic, index)
   if (log !== undefined) await partitions.catchUp([log])
   if (log !== undefined && topic.shared !== undefined) await partitions.shared.catchUp(log, topic.id)

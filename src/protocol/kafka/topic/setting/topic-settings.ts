@@ -8,7 +8,7 @@ import type { PartitionedTopic } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { excerpt, Refusal } from '../refusal.ts'
-import type { ProduceRules } from '../topic.ts'
+import type { ProduceRules, Unfinished } from '../topic.ts'
 import { flag, int, itemsOf, LONG_MAX, listLike, long, oneOf, ratio, SETTING_TYPE, type SettingType, textLike } from './setting-type.ts'
 
 /** A topic's overrides, by config name. */
@@ -200,6 +200,7 @@ export interface ConfiguredTopic {
   readonly shared?: unknown
   readonly replicas?: number | undefined
   readonly factorRevision?: number | undefined
+  readonly unfinished?: Unfinished | undefined
 }
 
 export const COMPACTION_DELAYS = ['min.compaction.lag.ms', 'delete.retention.ms'] as const
@@ -258,12 +259,17 @@ export function retentionOf(topic: ConfiguredTopic, config: Config, resolver: To
     // A held policy removes nothing. The topic still counts as compacted, which keeps it from an archive and its `max_age`.
     ...(partitions.held?.hasPolicy && { lagMinMs: Number.MAX_SAFE_INTEGER, lagMaxMs: Number.MAX_SAFE_INTEGER }),
   }
+  // A mirror follows its source's log start instead. The limits of an archived topic only remove local copies.
+  const resolved = resolver.resolve(topic.name)
+  const hasCopies = resolved.isArchivedIn(partitions) && resolved.externalArchive === undefined
+  const isMirrored = topic.unfinished === 'read-only'
+  const expires = partitions.expires && (hasCopies || !isMirrored)
   return {
-    maxAgeMs: partitions.expires ? zeroIfNone(resolver.localAge(topic.name, partitions).value) : 0,
-    maxBytes: partitions.expires ? zeroIfNone(partitions.retentionBytes) : 0,
+    maxAgeMs: expires ? zeroIfNone(resolver.localAge(topic.name, partitions).value) : 0,
+    maxBytes: expires ? zeroIfNone(partitions.retentionBytes) : 0,
     compaction: partitions.isCompacted ? compaction : undefined,
     sparesUnread: resolver.unreadAge(topic.name, partitions).value > resolver.age(topic.name, partitions).value,
-    keepsOnLowDisk: resolver.keepsUnread(topic.name),
+    keepsOnLowDisk: isMirrored || resolver.keepsUnread(topic.name),
     ...(replicas !== undefined && revision !== undefined && { factor: { replicas, revision } }),
   }
 }

@@ -6,7 +6,8 @@ import { gzipSync } from 'node:zlib'
 import type { TopicRow } from '#base/config/topic-table'
 import { ERROR_CODES } from '#base/error-code'
 import { RecordCursor } from '#contract/record/record-batch'
-import type { FetchedRecords } from '../../../../../src/protocol/kafka/copy/copied-records.ts'
+import { committedBatches } from '../../../../../src/protocol/kafka/client/committed-batches.ts'
+import { rangeOf, storedBatches } from '../../../../../src/protocol/kafka/copy/copied-records.ts'
 import { PartitionWriter } from '../../../../../src/protocol/kafka/copy/partition-writer.ts'
 import { piecesOf } from '../../../../../src/protocol/kafka/fetch/partition-fetch.ts'
 import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
@@ -52,13 +53,10 @@ function sparse(offsets: readonly number[]): Buffer {
   return writer.finish(true)
 }
 
-const fetched = (from: number, batches: readonly Buffer[], others: Partial<FetchedRecords> = {}): FetchedRecords => ({
-  from,
-  first: 0,
-  records: Buffer.concat(batches),
-  aborted: [],
-  ...others,
-})
+const fetched = (from: number, batches: readonly Buffer[], { first = 0, next = from } = {}) => ({ from, batches, first, next })
+
+const write = async (writer: PartitionWriter, { from, batches, first, next }: ReturnType<typeof fetched>): Promise<number> =>
+  await writer.append(rangeOf(from, storedBatches(Buffer.concat(batches)), next), first)
 
 async function started({ isHistory = false, tables = [] as readonly TopicRow[] } = {}) {
   const one = await ArchivingNode.start(tables)
@@ -90,7 +88,7 @@ async function started({ isHistory = false, tables = [] as readonly TopicRow[] }
   }
   const messages = async () => messagesIn([...batchesIn(await served())].filter((batch) => !isControl(batch)))
   const restart = () => one.restart().then(wire)
-  const append = (page: FetchedRecords, writer = newWriter()) => one.during(writer.append(page))
+  const append = (page: ReturnType<typeof fetched>, writer = newWriter()) => one.during(write(writer, page))
   return { one, log, newWriter, append, offsets, served, messages, restart }
 }
 
@@ -117,7 +115,8 @@ test('committed records keep their offsets and bytes, without their producers, a
   source.push(kept[2] as Buffer, marker(START + 7, 1, true), kept[3] as Buffer, inTransaction(START + 26, 1, 'aborted too'))
   source.push(marker(START + 27, 1, false), at(START + 28, sentBatch(['cut off'])).subarray(0, 65))
   const aborted = [26, 2].map((delta) => ({ producer: 1, firstOffset: START + delta }))
-  assert.equal(await append(fetched(START + 1, source, { first: START + 1, aborted })), START + 28)
+  const { batches: committed, nextOffset } = committedBatches(Buffer.concat(source), aborted, START + 1, 't-0')
+  assert.equal(await append(fetched(START + 1, committed, { first: START + 1, next: nextOffset })), START + 28)
   await restart()
   assert.deepEqual(offsets(), { first: START + 1, stableEnd: START + 28, end: START + 28 })
   assert.deepEqual(await messages(), messagesIn(kept))
@@ -134,12 +133,12 @@ test('a repeat and a former writer store nothing twice, also when they race or l
   const [former, racing, current] = [newWriter(), newWriter(), newWriter()]
   const page = fetched(0, [at(0, sentBatch(['a', 'b']))])
   assert.equal(await one.during(former.end()), 0)
-  const outcomes = await one.during(Promise.allSettled([current.append(page), racing.append(page)]))
+  const outcomes = await one.during(Promise.allSettled([write(current, page), write(racing, page)]))
   assert.deepEqual(outcomes.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
   await append(fetched(2, [], { next: 2 ** 32 }), current)
   await assert.rejects(append(page, former), { code: ERROR_CODES.notReady })
   for (const writer of [former, racing, current]) assert.equal(await append(page, writer), 2)
-  assert.deepEqual([offsets().end, await messages()], [2 ** 32, messagesIn(page.records)])
+  assert.deepEqual([offsets().end, await messages()], [2 ** 32, messagesIn(page.batches)])
 })
 
 test('a writer at 0 cannot overtake the start of another', async () => {
@@ -147,7 +146,7 @@ test('a writer at 0 cannot overtake the start of another', async () => {
   const former = newWriter()
   await one.during(former.end())
   const starting = one.engine.defaultTenant.partitions.startAt(log, START)
-  await assert.rejects(one.during(former.append(fetched(0, [at(0, sentBatch(['a']))]))), { code: ERROR_CODES.notReady })
+  await assert.rejects(one.during(write(former, fetched(0, [at(0, sentBatch(['a']))]))), { code: ERROR_CODES.notReady })
   await one.during(starting)
   assert.deepEqual([offsets().first, offsets().end], [START, START])
 })
@@ -161,7 +160,6 @@ test('records that do not continue the log, or are invalid, are refused; those t
     [fetched(3, [at(2, sentBatch(['x', 'y']))]), ERROR_CODES.conflict],
     [fetched(3, [Buffer.from(batch).fill(7, batch.length - 1)]), ERROR_CODES.dataDamaged],
     [fetched(3, [batch, batch]), ERROR_CODES.dataDamaged],
-    [fetched(3, [Buffer.from(batch).fill(1, BATCH_AT.magic, BATCH_AT.crc)]), ERROR_CODES.dataVersion],
     [fetched(3, [at(3, sentBatch(['x'.repeat(1000)]))]), ERROR_CODES.tooLarge],
   ] as const
   for (const [page, code] of refusals) await assert.rejects(append(page), { code })

@@ -535,7 +535,11 @@ describe('an operator', () => {
       const groups = new LocalGroups(one.side, { ends, shares: NO_SHARES, topics, search: { firstSince: async () => undefined } })
       return world.settle(groups.copyOffsets('g', { topic, isShare, offsets: [{ partition: 0, offset, metadata: '' }] }))
     }
-    await copy(1, 'read-only')
+    await copy(2, 'read-only')
+    await copy(0, 'read-only')
+    assert.equal(await committed(one), 0, 'a copied offset follows a reset in the source')
+    await commit(one, 1)
+    await copy(0, 'read-only')
     await assert.rejects(copy(2, undefined), /no longer being copied/)
     await assert.rejects(copy(2, 'hidden', true), /no longer a share group/)
     await member(one)

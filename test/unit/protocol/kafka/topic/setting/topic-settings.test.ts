@@ -77,6 +77,16 @@ describe('the settings of a topic', () => {
     assert.deepEqual(sparedBy({}, { unread: 'delete' }), [false, false])
   })
 
+  it("leave a mirror's records to its source, whatever their age and the disk space", () => {
+    const topic = { name: 't', settings: { 'retention.ms': '1', 'retention.bytes': '1' }, unfinished: 'read-only' } as const
+    const { maxAgeMs, maxBytes, keepsOnLowDisk } = retentionOf(
+      topic,
+      CONFIG,
+      resolverOf([{ filter: 't', unread: 'delete' }], { maxAge: 1 }),
+    )
+    assert.deepEqual([maxAgeMs, maxBytes, keepsOnLowDisk], [0, 0, true])
+  })
+
   it('limit age and size only with the policy "delete"', () => {
     const limitsOf = (own: Readonly<Record<string, string>>) => {
       const { maxAgeMs, maxBytes, compaction } = retentionOf({ name: 't', settings: own }, CONFIG, TopicResolver.ofConfig(CONFIG))

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// Asks the source for its groups, their offsets and their members.
+import { kafkaErrorOf, responseError, throwIfError } from '../client/client-error.ts'
+import type { KafkaClient } from '../client/kafka-client.ts'
+import { type CommittedOffset, committedOffsets } from '../client/offsets.ts'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import { CONSUMER_GROUP_DESCRIBE, DESCRIBE_GROUPS, LIST_GROUPS } from '../group/message/admin-messages.ts'
+import { DESCRIBE_SHARE_GROUP_OFFSETS, SHARE_GROUP_DESCRIBE } from '../share/share-api.ts'
+import type { NamePatterns } from './name-patterns.ts'
+
+export interface SourceGroup {
+  readonly isShare: boolean
+  readonly offsets: readonly CommittedOffset[]
+}
+
+/** The errors by which a broker says that it has no group of the requested type. */
+const OTHER_TYPE: readonly (number | undefined)[] = [KAFKA_ERROR.groupIdNotFound, KAFKA_ERROR.unsupportedVersion]
+
+/** The groups that match a wildcard. Kafka lists only the groups that the user may describe. */
+export async function listGroups(client: KafkaClient, patterns: NamePatterns): Promise<readonly string[]> {
+  if (!patterns.hasWildcards) return []
+  const { brokers } = await client.metadata([])
+  const responses = await Promise.all(brokers.map((broker) => client.request(broker, LIST_GROUPS, {})))
+  for (const { error } of responses) throwIfError(error, 'listing the groups')
+  return responses.flatMap(({ groups }) => groups.map(({ groupId }) => groupId)).filter((name) => patterns.matches(name))
+}
+
+/** An unknown group has no offsets. */
+export async function readGroup(client: KafkaClient, name: string): Promise<SourceGroup> {
+  const offsets = (await unlessOtherType(committedOffsets(client, name, null))) ?? []
+  const shared = offsets.length > 0 ? undefined : await unlessOtherType(shareOffsets(client, name))
+  return shared?.length ? { isShare: true, offsets: shared } : { isShare: false, offsets }
+}
+
+async function shareOffsets(client: KafkaClient, groupId: string): Promise<readonly CommittedOffset[]> {
+  const { groups } = await client.requestCoordinator(groupId, DESCRIBE_SHARE_GROUP_OFFSETS, { groups: [{ groupId, topics: null }] })
+  return answerOf(client, groupId, groups).topics.flatMap(({ name, partitions }) =>
+    partitions.flatMap(({ index, offset, error }) => {
+      throwIfError(error, `reading the offset of the group ${groupId} in ${name}-${index}`)
+      return offset < 0 ? [] : { topic: name, partition: index, offset, metadata: null }
+    }),
+  )
+}
+
+/** Each group protocol has its own request. DescribeGroups calls a group of another protocol dead. */
+export async function countMembers(client: KafkaClient, name: string, isShare: boolean): Promise<number> {
+  const request = { groupIds: [name] }
+  const count = async (
+    response: Promise<{ readonly groups: readonly { readonly error: number; readonly members: readonly unknown[] }[] }>,
+  ) => answerOf(client, name, (await response).groups).members.length
+  if (isShare) return await count(client.requestCoordinator(name, SHARE_GROUP_DESCRIBE, request))
+  return (
+    (await unlessOtherType(count(client.requestCoordinator(name, CONSUMER_GROUP_DESCRIBE, request)))) ??
+    (await count(client.requestCoordinator(name, DESCRIBE_GROUPS, request)))
+  )
+}
+
+function answerOf<Answer extends { readonly error: number }>(client: KafkaClient, name: string, [answer]: readonly Answer[]): Answer {
+  if (answer?.error === KAFKA_ERROR.none) return answer
+  if (!OTHER_TYPE.includes(answer?.error)) client.forgetCoordinator(name)
+  throw responseError(answer?.error ?? KAFKA_ERROR.unknownServerError, `describing the group ${name}`)
+}
+
+const unlessOtherType = <Result>(request: Promise<Result>): Promise<Result | undefined> =>
+  request.catch((error: unknown) => {
+    if (OTHER_TYPE.includes(kafkaErrorOf(error))) return undefined
+    throw error
+  })
