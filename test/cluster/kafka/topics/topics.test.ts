@@ -35,6 +35,10 @@ topics = ["secret", "read-only"]
 permission = "deny"
 action = "subscribe"
 topics = ["secret"]
+[[security.acl]]
+permission = "allow"
+action = "subscribe"
+topics = ["$kafka/manage/+"]
 [[kafka.topic]]
 name = "telemetry"
 filter = "sensors/+"
