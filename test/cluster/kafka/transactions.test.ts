@@ -168,6 +168,11 @@ describe('the coordinator', () => {
     const producer = await begin('tool')
     const { transactions } = await wire.call(LIST_TRANSACTIONS, { states: ['Ongoing'], producerIds: [] })
     assert.deepEqual(transactions, [{ transactionalId: 'tool', producerId: producer.sender.producer, state: 'Ongoing' }])
+    const matching = async (idPattern: string) => {
+      const { error, transactions } = await wire.call(LIST_TRANSACTIONS, { states: [], producerIds: [], idPattern })
+      return error || transactions.map(({ transactionalId }) => transactionalId)
+    }
+    assert.deepEqual(await Promise.all(['to+l', 'too', '('].map(matching)), [['tool'], [], KAFKA_ERROR.invalidRegularExpression])
     const [known, unknown] = (await wire.call(DESCRIBE_TRANSACTIONS, { transactionalIds: ['tool', 'unknown'] })).transactions
     assert.deepEqual([known?.topics, unknown?.error], [[{ name: 'tool', partitions: [0, 1] }], KAFKA_ERROR.transactionalIdNotFound])
     const abort = { ...producer.sender, isCommit: false, topics: [{ name: 'tool', partitions: [0] }], coordinatorEpoch: 0 }

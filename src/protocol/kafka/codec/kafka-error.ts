@@ -85,6 +85,8 @@ export const KAFKA_ERROR = Object.freeze({
   unsupportedAssignor: 112,
   staleMemberEpoch: 113,
   mismatchedEndpointType: 114,
+  unsupportedEndpointType: 115,
+  transactionAbortable: 120,
   invalidRecordState: 121,
   shareSessionNotFound: 122,
   invalidShareSessionEpoch: 123,

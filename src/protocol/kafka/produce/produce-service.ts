@@ -54,7 +54,13 @@ import {
 import { screenBatch } from './batch-screen.ts'
 import type { PRODUCE } from './produce-api.ts'
 import { SequenceGuard } from './sequence-guard.ts'
-import { AddedPartitions, IMPLICIT_ADD_VERSION, type ProduceTransactions, refusalOfTransaction } from './transaction-gate.ts'
+import {
+  AddedPartitions,
+  IMPLICIT_ADD_VERSION,
+  type ProduceTransactions,
+  refusalOfTransaction,
+  transactionErrorOf,
+} from './transaction-gate.ts'
 
 type Request = RequestOf<typeof PRODUCE>
 type Response = ResponseOf<typeof PRODUCE>
@@ -79,6 +85,8 @@ interface Entry {
   readonly index: number
   /** A view of the request buffer, invalid after `releaseBytes`. Once appended, a view of the log's copy. */
   batch: Buffer
+  /** The version of the request, if the batch is transactional. */
+  readonly transactionVersion: number | undefined
   /** When the request times out. */
   readonly deadlineMs: number
   /** An error found before validation. */
@@ -134,7 +142,7 @@ export class ProduceService {
   answer(request: Request, call: Call): Promise<Response | undefined> {
     const { acks, transactionalId } = request
     const timeoutMs = Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max)
-    const byTopic = entriesOf(request, this.#deps.ports.clock.monotonic() + timeoutMs, call.caller)
+    const byTopic = entriesOf(request, this.#deps.ports.clock.monotonic() + timeoutMs, call)
     return this.#answer(byTopic, { acks, timeoutMs, transactionalId }, call)
   }
 
@@ -339,7 +347,8 @@ export class ProduceService {
     const refusal =
       reason === OUT_OF_ORDER && sequences.followsRefusal(name, index, producerSequenceOf(batch)) ? EARLIER_BATCH_MISSING : reason
     const recordErrors = refusal.invalidRecords.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.message : null }))
-    entry.result = { index, error: refusal.error, message: refusal.message, recordErrors }
+    const error = transactionErrorOf(refusal.error, entry.transactionVersion)
+    entry.result = { index, error, message: refusal.message, recordErrors }
     this.#refused.add(1)
     // Authorization failures are already logged.
     if (refusal !== NOT_ALLOWED)
@@ -409,13 +418,14 @@ function refusalOfTopic(name: string, acks: number, { permissions }: Caller): Ba
   return permissions.may('write', 'topic', name) ? undefined : NOT_ALLOWED
 }
 
-function entriesOf({ acks, topics, transactionalId }: Request, deadlineMs: number, caller: Caller): readonly TopicEntries[] {
+function entriesOf({ acks, topics, transactionalId }: Request, deadlineMs: number, { caller, version }: Call): readonly TopicEntries[] {
   return topics.map(({ name, partitions }) => {
     const refusal = refusalOfTopic(name, acks, caller)
     const entries = partitions.map(({ index, records }) => ({
       name,
       index,
       batch: records ?? EMPTY,
+      transactionVersion: isTransactional(records ?? EMPTY) ? version : undefined,
       deadlineMs,
       refusal: refusal ?? (isTransactional(records ?? EMPTY) ? refusalOfTransaction(transactionalId, caller) : undefined),
       result: { index, error: KAFKA_ERROR.requestTimedOut },

@@ -5,6 +5,11 @@ import type { Caller } from '../service.ts'
 import { type BatchRefusal, refusalOfCoordinator, TRANSACTION_NOT_ALLOWED } from './batch-refusal.ts'
 
 export const IMPLICIT_ADD_VERSION = 12
+const ABORTABLE_VERSION = 11
+
+/** A producer that writes to a partition without adding it can abort and continue. Only Produce version 11 can be told so. */
+export const transactionErrorOf = (error: KafkaError, version: number | undefined): KafkaError =>
+  error === KAFKA_ERROR.invalidTxnState && version === ABORTABLE_VERSION ? KAFKA_ERROR.transactionAbortable : error
 
 export interface ProduceTransactions {
   addPartitions(

@@ -70,8 +70,8 @@ export const DESCRIBE_TRANSACTIONS = api(
 )
 
 export const LIST_TRANSACTIONS = api(
-  { name: 'ListTransactions', key: 66, versions: [0, 1], flexibleFrom: 0 },
-  { states: array(string), producerIds: array(int64), durationMsMin: int64.since(1, -1) },
+  { name: 'ListTransactions', key: 66, versions: [0, 2], flexibleFrom: 0 },
+  { states: array(string), producerIds: array(int64), durationMsMin: int64.since(1, -1), idPattern: nullableString.since(2, null) },
   {
     throttleMs: int32.or(0),
     error: int16,

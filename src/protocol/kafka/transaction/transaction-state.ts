@@ -43,7 +43,7 @@ export interface TransactionState extends Participants {
   /** The fencing token with which the latest transaction began in its logs. Its markers carry `token + 1` (D-1216). */
   readonly token: number
   readonly timeoutMs: number
-  /** Wall-clock times. `startedAtMs` is -1 before the first transaction. */
+  /** Wall-clock times. `startedAtMs` is -1 before the first transaction since InitProducerId. */
   readonly startedAtMs: number
   readonly updatedAtMs: number
 }
@@ -87,7 +87,10 @@ export function initialize(state: TransactionState, sender: ProducerEpoch | unde
     return { state: sender === undefined ? { ...aborted, previous: null } : aborted, error: KAFKA_ERROR.concurrentTransactions }
   }
   const previous = sender === undefined ? null : ({ ...sender, cause: 'init' } as const)
-  return accepted({ ...state, status: 'Empty', current: nextEpoch(state, input), previous, timeoutMs, updatedAtMs: input.nowMs })
+  // A sender that has missed the response to its EndTxn gets the epoch of that response, which nobody has used.
+  const current =
+    sender !== undefined && isSame(sender, state.previous) && state.previous?.cause === 'end' ? state.current : nextEpoch(state, input)
+  return accepted({ ...state, status: 'Empty', current, previous, timeoutMs, startedAtMs: -1, updatedAtMs: input.nowMs })
 }
 
 /** Adds participants to the ongoing transaction, or begins one with them. */
@@ -146,6 +149,7 @@ const decideWithBump = (state: TransactionState, status: Status, cause: 'end' | 
   current: nextEpoch(state, input),
   previous: { ...state.current, cause },
   inLogs: { ...state.current, epoch: state.current.epoch + 1 },
+  startedAtMs: state.status === 'Ongoing' ? state.startedAtMs : input.nowMs,
   updatedAtMs: input.nowMs,
 })
 

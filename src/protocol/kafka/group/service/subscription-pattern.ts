@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Matches the regular expressions of KIP-848 subscriptions against topic names, within a work budget.
+// Matches the regular expressions of clients against topic names and transactional ids, within a work budget.
 import { LoopShare } from '#base/async/loop-share'
 import type { Clock } from '#base/port/clock'
 import { compileRe2, type Re2Pattern } from '#base/text/re2-pattern'
@@ -41,7 +41,7 @@ export class PatternMatcher {
       if (matches && isAllowed(topic)) matching.push(topic)
       steps += regex.size * (topic.name.length + 1)
       if (steps > MATCH_STEPS_MAX && spentMs > MATCH_MS_MAX)
-        return `the regular expression is too slow: matching it against ${topics.length} topics takes more than ${MATCH_MS_MAX} ms`
+        return `the regular expression is too slow: matching it against ${topics.length} names takes more than ${MATCH_MS_MAX} ms`
     }
     return matching
   }

@@ -5,11 +5,12 @@ import { ignoreFailure } from '#base/error'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { forEachGroup } from '../../group/service/each-group.ts'
+import { PatternMatcher } from '../../group/service/subscription-pattern.ts'
 import { type Caller, CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import { abortInLog, refOf } from '../participant-writer.ts'
 import { DESCRIBE_TRANSACTIONS, LIST_TRANSACTIONS, WRITE_TXN_MARKERS } from '../transaction-api.ts'
-import { isOpen, STATUSES } from '../transaction-state.ts'
+import { STATUSES } from '../transaction-state.ts'
 import { topicsIn } from '../transaction-summary.ts'
 import type { TransactionDeps } from './transaction-deps.ts'
 
@@ -21,22 +22,25 @@ type Written = ResponseOf<typeof WRITE_TXN_MARKERS>['markers'][number]
 /** Kafka has two more states, which no transaction here takes. */
 const KNOWN_STATES: ReadonlySet<string> = new Set([...STATUSES, 'Dead', 'PrepareEpochFence'])
 
-export const adminServices = (deps: TransactionDeps): readonly Service[] => [
-  serve(DESCRIBE_TRANSACTIONS, async ({ transactionalIds }, { caller }) => ({
-    transactions: await forEachGroup(deps.groups, transactionalIds, (id) => describe(deps, caller, id)),
-  })),
-  serve(LIST_TRANSACTIONS, (request, { caller }) => list(deps, caller, request)),
-  serve(WRITE_TXN_MARKERS, async (request, { caller }) => {
-    const markers: Written[] = []
-    for (const marker of request.markers) markers.push(await writeMarker(deps, caller, marker))
-    return { markers }
-  }),
-]
+export function adminServices(deps: TransactionDeps): readonly Service[] {
+  const patterns = new PatternMatcher(deps.context.ports.clock)
+  return [
+    serve(DESCRIBE_TRANSACTIONS, async ({ transactionalIds }, { caller }) => ({
+      transactions: await forEachGroup(deps.groups, transactionalIds, (id) => describe(deps, caller, id)),
+    })),
+    serve(LIST_TRANSACTIONS, (request, { caller }) => list(deps, patterns, caller, request)),
+    serve(WRITE_TXN_MARKERS, async (request, { caller }) => {
+      const markers: Written[] = []
+      for (const marker of request.markers) markers.push(await writeMarker(deps, caller, marker))
+      return { markers }
+    }),
+  ]
+}
 
 async function describe({ coordinator, groups }: TransactionDeps, { permissions }: Caller, transactionalId: string): Promise<Described> {
   if (!permissions.can('describe', 'transactionalId', transactionalId))
     return { transactionalId, error: KAFKA_ERROR.transactionalIdAuthorizationFailed }
-  const state = await coordinator.describe(transactionalId)
+  const state = transactionalId === '' ? KAFKA_ERROR.invalidRequest : await coordinator.describe(transactionalId)
   if (typeof state === 'number') return { transactionalId, error: state }
   const { status, timeoutMs, startedAtMs, current } = state
   const topics = topicsIn(groups.topics, state).flatMap(({ topic: { name }, partitions }) =>
@@ -47,7 +51,7 @@ async function describe({ coordinator, groups }: TransactionDeps, { permissions 
     error: KAFKA_ERROR.none,
     state: status,
     timeoutMs,
-    startedAtMs: isOpen(state) ? startedAtMs : -1,
+    startedAtMs,
     producer: current.producer,
     producerEpoch: current.epoch,
     topics,
@@ -56,24 +60,36 @@ async function describe({ coordinator, groups }: TransactionDeps, { permissions 
 
 async function list(
   { context, coordinator }: TransactionDeps,
+  patterns: PatternMatcher,
   caller: Caller,
   request: RequestOf<typeof LIST_TRANSACTIONS>,
 ): Promise<Listed> {
   const { clock } = context.ports
+  const regex = request.idPattern ? await patterns.compile(request.idPattern) : undefined
+  if (typeof regex === 'string') return refusePattern(caller, regex)
   if (!(await coordinator.slots.loadAll('linearizable'))) return { error: KAFKA_ERROR.coordinatorLoadInProgress, transactions: [] }
   const [states, producers] = [new Set(request.states), new Set(request.producerIds)]
   const startedByMs = clock.realtime() - request.durationMsMin
-  const transactions: Listed['transactions'][number][] = []
+  const found: (Listed['transactions'][number] & { readonly name: string })[] = []
   for (const slot of coordinator.slots.loaded) {
     await inTurns(clock, slot.states, ([transactionalId, state]) => {
       const { status, current, startedAtMs } = state
       if ((states.size > 0 && !states.has(status)) || (producers.size > 0 && !producers.has(current.producer))) return
-      if (request.durationMsMin >= 0 && !(isOpen(state) && startedAtMs <= startedByMs)) return
+      // As in Kafka, the duration counts from the start of the latest transaction, even if it has ended.
+      if (request.durationMsMin >= 0 && startedAtMs > startedByMs) return
       if (caller.permissions.can('describe', 'transactionalId', transactionalId))
-        transactions.push({ transactionalId, producerId: current.producer, state: status })
+        found.push({ name: transactionalId, transactionalId, producerId: current.producer, state: status })
     })
   }
+  const transactions = regex === undefined ? found : await patterns.filter(regex, found, () => true)
+  if (typeof transactions === 'string') return refusePattern(caller, transactions)
   return { error: KAFKA_ERROR.none, unknownStates: [...states].filter((state) => !KNOWN_STATES.has(state)), transactions }
+}
+
+/** The response has no field for the reason. */
+function refusePattern(caller: Caller, reason: string): Listed {
+  caller.refused('the pattern of a request for Kafka transactions was refused', { reason })
+  return { error: KAFKA_ERROR.invalidRegularExpression, transactions: [] }
 }
 
 async function writeMarker(deps: TransactionDeps, caller: Caller, marker: Marker): Promise<Written> {

@@ -50,7 +50,8 @@ async function initProducerId(
   { caller, version }: Call,
 ): Promise<ResponseOf<typeof INIT_PRODUCER_ID>> {
   const { transactionalId: id, transactionTimeoutMs: timeoutMs } = request
-  if (id === null || id === '') {
+  if (request.producer < 0 !== request.producerEpoch < 0) return { error: KAFKA_ERROR.invalidRequest }
+  if (id === null) {
     // As in Kafka, an idempotent producer that reinitializes gets a new id.
     const producer = await producerIds.take().catch(ignoreFailure)
     return producer === undefined

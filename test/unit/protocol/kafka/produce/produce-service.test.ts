@@ -63,11 +63,14 @@ function rig(filter?: string, table = {}) {
     transactions: { addPartitions: () => assert.fail('no transaction is admitted') },
   })
   /** Resolves with the error code. */
-  const send = async (records: Buffer, { index = 0, name = 'orders', acks = -1 } = {}): Promise<number | undefined> => {
+  const send = async (
+    records: Buffer,
+    { index = 0, name = 'orders', acks = -1, transactionalId = null as string | null, version = 11 } = {},
+  ): Promise<number | undefined> => {
     const bytes = Buffer.from(records)
-    const request = { transactionalId: null, acks, timeoutMs: TIMEOUT_MS, topics: [{ name, partitions: [{ index, records: bytes }] }] }
+    const request = { transactionalId, acks, timeoutMs: TIMEOUT_MS, topics: [{ name, partitions: [{ index, records: bytes }] }] }
     // Simulates the next request overwriting the same buffer.
-    const call = { ...caller.call(11), releaseBytes: () => void bytes.fill(0xff) }
+    const call = { ...caller.call(version), releaseBytes: () => void bytes.fill(0xff) }
     return (await service.answer(request, call))?.topics[0]?.partitions[0]?.error
   }
   const answerAll = async (outcome: AppendOutcome = { kind: 'appended', basePosition: 0 }): Promise<void> => {
@@ -247,6 +250,17 @@ test('a transactional batch needs a transactional id', async () => {
   const records = changed(numbered(0), (batch) => batch.writeUInt16BE(BATCH_ATTRIBUTE.transactional, BATCH_AT.attributes))
   assert.equal(await send(records), KAFKA_ERROR.transactionalIdAuthorizationFailed)
   assert.deepEqual(appended, [])
+})
+
+test('a batch for a partition outside its transaction is abortable in Produce version 11', async () => {
+  const records = changed(numbered(0), (batch) => batch.writeUInt16BE(BATCH_ATTRIBUTE.transactional, BATCH_AT.attributes))
+  const errorIn = async (version: number) => {
+    const { send, answerAll } = rig()
+    const error = send(records, { transactionalId: 'app', version })
+    await answerAll({ kind: 'rejected', reason: 'transaction-state' })
+    return await error
+  }
+  assert.deepEqual([await errorIn(10), await errorIn(11)], [KAFKA_ERROR.invalidTxnState, KAFKA_ERROR.transactionAbortable])
 })
 
 test('an append receives the remaining timeout of its request', async () => {

@@ -275,3 +275,13 @@ test('a backup notices the commit of a coordinator that its pause did not reach'
   await stateOf(coordinator.end('app', sender, COMMIT))
   assert.equal(await world.settle(pause.isUnchanged()), false)
 })
+
+test('a producer that missed the response to its commit gets the epoch of that response, and no start time', async () => {
+  const world = await GroupWorld.create()
+  const { coordinator, begin, stateOf } = await start(world, 1)
+  const sender = await begin()
+  const ended = await stateOf(coordinator.end('app', sender, COMMIT))
+  assert.ok(ended.startedAtMs >= 0)
+  const { current, startedAtMs } = await stateOf(coordinator.initialize('app', sender, TIMEOUT_MS))
+  assert.deepEqual([current, startedAtMs], [ended.current, -1])
+})
