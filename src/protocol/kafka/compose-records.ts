@@ -67,7 +67,7 @@ export function composeRecords({ ports, shared, partitions, liveness }: KafkaCon
     const offsets = new OffsetService({ shared: partitions.shared, topics, epochs, lookup, ends, search, share, generated })
     return [
       serve(FETCH, (request, call) => sessions.answer(request, call)),
-      serve(LIST_OFFSETS, (request, { caller }) => offsets.list(request, caller)),
+      serve(LIST_OFFSETS, (request, call) => offsets.list(request, call)),
       serve(OFFSET_FOR_LEADER_EPOCH, (request, { caller }) => offsets.endOfEpoch(request, caller)),
     ]
   }

@@ -6,7 +6,7 @@ import { SLICE_ITEMS } from '#base/async/slicer'
 import type { SharedPartitionClient } from '#contract/client/shared-partition-client'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
-import type { Caller } from '../service.ts'
+import type { Call, Caller } from '../service.ts'
 import type { EpochStarts, LeaderEpochs } from '../topic/leader-epochs.ts'
 import { type KafkaTopic, type KafkaTopics, partitionOf } from '../topic/topic.ts'
 import { type LIST_OFFSETS, type OFFSET_FOR_LEADER_EPOCH, READ_COMMITTED } from './fetch-api.ts'
@@ -29,6 +29,11 @@ export interface OffsetDeps {
 
 /** Sentinel timestamps of ListOffsets. -5 (latest tiered) and -6 (earliest pending upload) find nothing, as without tiered storage. */
 const TIMESTAMP = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const
+/** The first version of ListOffsets that has each sentinel, from -1 down. */
+const SENTINEL_VERSIONS = [0, 0, 7, 8, 9, 11]
+
+const isKnownIn = (version: number, timeMs: number): boolean =>
+  timeMs >= 0 || version >= (SENTINEL_VERSIONS[-1 - timeMs] ?? Number.POSITIVE_INFINITY)
 
 /** Only a search by time yields a time. */
 type FoundOffset = Pick<TimedOffset, 'offset'> & Partial<TimedOffset>
@@ -45,13 +50,16 @@ export class OffsetService {
     this.#deps = deps
   }
 
-  async list({ topics, isolation }: RequestOf<typeof LIST_OFFSETS>, caller: Caller): Promise<ResponseOf<typeof LIST_OFFSETS>> {
+  async list(
+    { topics, isolation }: RequestOf<typeof LIST_OFFSETS>,
+    { caller, version }: Pick<Call, 'caller' | 'version'>,
+  ): Promise<ResponseOf<typeof LIST_OFFSETS>> {
     const { epochs } = this.#deps
     return {
       topics: await this.#answerEach(
         topics,
         caller,
-        ({ leaderEpoch }) => leaderEpoch,
+        ({ leaderEpoch, timeMs }) => (isKnownIn(version, timeMs) ? epochs.check(leaderEpoch, caller) : KAFKA_ERROR.unsupportedVersion),
         async (topic, { index, timeMs, offsetsMax }) => {
           const withList = (found: FoundOffset | undefined) => found && { ...found, offsets: offsetsMax > 0 ? [found.offset] : [] }
           if (topic.isInternal) return withList(await this.#generatedOffsetAt(caller, timeMs))
@@ -72,7 +80,7 @@ export class OffsetService {
       topics: await this.#answerEach(
         topics,
         caller,
-        ({ currentEpoch }) => currentEpoch,
+        ({ currentEpoch }) => epochs.check(currentEpoch, caller),
         async (topic, { index, leaderEpoch }) =>
           epochs.endOf(await this.#epochStartsOf(topic, index), leaderEpoch, ends.ofLog(topic, index).end),
       ),
@@ -82,15 +90,15 @@ export class OffsetService {
   async #answerEach<Partition extends { readonly index: number }, Found extends object>(
     named: readonly NamedTopic<Partition>[],
     caller: Caller,
-    currentEpochOf: (partition: Partition) => number,
+    errorOf: (partition: Partition) => KafkaError | undefined,
     find: (topic: KafkaTopic, partition: Partition) => Promise<Found | undefined>,
   ): Promise<readonly { readonly name: string; readonly partitions: readonly (Outcome | (Outcome & Found))[] }[]> {
-    const { lookup, epochs, ends } = this.#deps
+    const { lookup, ends } = this.#deps
     const byTopic = await lookup.find<Partition, Outcome | { topic: KafkaTopic; index: number; partition: Partition }>(
       named,
       caller,
       (topic, partition) => {
-        const error = epochs.check(currentEpochOf(partition), caller)
+        const error = errorOf(partition)
         return error === undefined ? { topic, index: partition.index, partition } : { index: partition.index, error }
       },
       (error, { index }) => ({ index, error }),

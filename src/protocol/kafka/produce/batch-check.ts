@@ -2,6 +2,7 @@
 // Validates a produced batch, including compressed records (D-830), and extracts the fields that the log needs.
 
 import type { Sliced } from '#base/async/slicer'
+import { varintBytes, zigzag } from '#base/binary/varint'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Mutable } from '#base/mutable'
@@ -41,8 +42,13 @@ export type CheckPorts = Pick<Ports, 'clock' | 'compression'>
 
 /** Validates the batch and finalizes its header in place, except for the base offset. `version` is the Produce version. */
 export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRules, version: number): Sliced<PackedFields | BatchRefusal> {
-  const refusal = checkFrame(batch, rules) ?? checkHeader(batch, version)
+  const refusal = checkFrame(batch, rules) ?? checkHeader(batch, rules, version)
   if (refusal !== undefined) return refusal
+  // As in Kafka, a batch that was copied from a LogAppendTime topic gets its records' own timestamps back.
+  if (attributesOf(batch) & BATCH_ATTRIBUTE.appendTime) {
+    batch.writeUInt16BE(attributesOf(batch) & ~BATCH_ATTRIBUTE.appendTime, BATCH_AT.attributes)
+    seal(batch)
+  }
   const statedMs = readInt64(batch, BATCH_AT.newestTime)
   // Some clients leave the newest time out, and rely on the broker to find it.
   const isRead = needsRecords(rules) || codecOf(batch) === CODEC.none || statedMs < readInt64(batch, BATCH_AT.baseTime)
@@ -68,8 +74,8 @@ export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRule
   return fields
 }
 
-const needsRecords = ({ trustsCompressed, isCompacted, timestampBounds }: ProduceRules): boolean =>
-  trustsCompressed !== true || isCompacted || timestampBounds !== undefined
+const needsRecords = ({ trustsCompressed, isCompacted, timestampBounds, decompressedBytesMax }: ProduceRules): boolean =>
+  trustsCompressed !== true || isCompacted || timestampBounds !== undefined || decompressedBytesMax !== undefined
 
 /** Safe on unvalidated bytes. */
 export const isTransactional = (batch: Buffer): boolean =>
@@ -90,9 +96,12 @@ const corrupt = (why: string): BatchRefusal => new BatchRefusal(KAFKA_ERROR.corr
 
 function checkFrame(batch: Buffer, { batchBytesMax }: ProduceRules): BatchRefusal | undefined {
   if (batch.length <= BATCH_AT.magic) return invalid('a partition of the request has no batch')
-  if (batch[BATCH_AT.magic] !== KAFKA_MAGIC) return invalid('only batches of format 2 (Kafka 0.11 and later) are taken')
+  const magic = batch.readUInt8(BATCH_AT.magic)
+  if (magic > KAFKA_MAGIC) return corrupt('the batch has an unknown format')
+  if (magic < KAFKA_MAGIC) return invalid('only batches of format 2 (Kafka 0.11 and later) are taken')
   const length = BATCH_AT.leaderEpoch + batch.readInt32BE(BATCH_AT.length)
-  if (length < KAFKA_HEADER_BYTES || length > batch.length) return corrupt('the batch does not have its declared length')
+  if (length < KAFKA_HEADER_BYTES) return corrupt('the batch is shorter than its header')
+  if (length > batch.length) return invalid('the batch is shorter than its declared length')
   if (length < batch.length) return invalid('a request may have only one batch for each partition')
   if (length > batchBytesMax) {
     const why = `the batch has more than ${batchBytesMax} bytes (max.message.bytes of the topic, or kafka.batch_bytes_max)`
@@ -101,11 +110,12 @@ function checkFrame(batch: Buffer, { batchBytesMax }: ProduceRules): BatchRefusa
   return batch.readUInt32BE(BATCH_AT.crc) === checksumOf(batch) ? undefined : corrupt('the CRC of the batch does not match its content')
 }
 
-function checkHeader(batch: Buffer, version: number): BatchRefusal | undefined {
+function checkHeader(batch: Buffer, { hasAppendTime }: ProduceRules, version: number): BatchRefusal | undefined {
   const attributes = attributesOf(batch)
   if (attributes & BATCH_ATTRIBUTE.control) return invalid('clients may not write control batches')
-  if (attributes & BATCH_ATTRIBUTE.appendTime)
+  if (hasAppendTime && attributes & BATCH_ATTRIBUTE.appendTime)
     return new BatchRefusal(KAFKA_ERROR.invalidTimestamp, 'only the server may mark a batch as having the time of its append')
+  if (readInt64(batch, 0) !== 0) return invalid('the base offset of a produced batch must be 0')
   const codec = codecOf(batch)
   if (codec > CODEC.zstd || (codec === CODEC.zstd && version < ZSTD_VERSION_MIN))
     return new BatchRefusal(KAFKA_ERROR.unsupportedCompressionType, `version ${version} of Produce has no codec ${codec}`)
@@ -128,20 +138,28 @@ const timestampCheck =
   (timeMs: number): boolean =>
     timeMs !== NONE && (nowMs - timeMs > beforeMs || timeMs - nowMs > afterMs)
 
+/** The limit on a record together with its length field. */
+const recordBytesMaxOf = (batch: Buffer, { decompressedBytesMax: bytes }: ProduceRules): number =>
+  bytes === undefined || codecOf(batch) === CODEC.none ? Number.POSITIVE_INFINITY : bytes + varintBytes(zigzag(bytes))
+
 /** Returns the newest time of a record. */
 function* checkRecords({ clock, compression }: CheckPorts, batch: Buffer, rules: ProduceRules): Sliced<number | BatchRefusal> {
   const { isCompacted, timestampBounds } = rules
   const isUntimely = timestampBounds && timestampCheck(timestampBounds, clock.realtime())
+  const recordBytesMax = recordBytesMaxOf(batch, rules)
   let newestMs = NONE
-  let keyless: number[] | undefined
+  let culprits: number[] | undefined
+  let hasUntimely = false
   try {
     const records = yield* openRecords(compression, batch, STRICT)
-    for (let index = 0; keyless?.length !== RECORD_ERRORS_MAX && records.next(); index++) {
-      if (isCompacted && records.key.isNull) {
-        keyless ??= []
-        keyless.push(index)
+    for (let index = 0; culprits?.length !== RECORD_ERRORS_MAX && records.next(); index++) {
+      if (records.end - records.start > recordBytesMax) return invalid("a record is above the topic's max.decompressed.message.bytes")
+      const isKeyless = isCompacted && records.key.isNull
+      if (isKeyless || isUntimely?.(records.timeMs)) {
+        hasUntimely ||= !isKeyless
+        culprits ??= []
+        culprits.push(index)
       }
-      if (isUntimely?.(records.timeMs)) return new BatchRefusal(KAFKA_ERROR.invalidTimestamp, UNTIMELY, [index])
       newestMs = Math.max(newestMs, records.timeMs)
       do if (records.endsSlice(CHECK_SLICE_BYTES)) yield
       while (records.nextHeader())
@@ -149,8 +167,9 @@ function* checkRecords({ clock, compression }: CheckPorts, batch: Buffer, rules:
   } catch (error) {
     return unreadableRefusal(error)
   }
-  if (keyless === undefined) return newestMs
-  return new BatchRefusal(KAFKA_ERROR.invalidRecord, 'a compacted topic takes no message without a key', keyless)
+  if (culprits === undefined) return newestMs
+  if (hasUntimely) return new BatchRefusal(KAFKA_ERROR.invalidTimestamp, UNTIMELY, culprits)
+  return new BatchRefusal(KAFKA_ERROR.invalidRecord, 'a compacted topic takes no message without a key', culprits)
 }
 
 /** Maps a failure to decompress or parse the records. */

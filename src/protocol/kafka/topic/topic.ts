@@ -17,6 +17,8 @@ export const notForShared = (feature: string): string =>
 /** The topic configs that apply to produced batches. */
 export interface ProduceRules {
   readonly batchBytesMax: number
+  /** The limit on each record of a compressed batch, without its length field. */
+  readonly decompressedBytesMax?: number
   /** Compressed records are not validated. */
   readonly trustsCompressed?: boolean
   /** Every message has a key. */

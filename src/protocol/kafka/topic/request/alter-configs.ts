@@ -8,6 +8,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { Refusal } from '../refusal.ts'
 import type { SettingChange } from '../setting/topic-settings.ts'
+import { checkName } from '../topic-changes.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { authorizeManage, eachOnce, errorOf } from './outcomes.ts'
 import { brokerSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
@@ -41,7 +42,7 @@ export const alterConfigsService = (deps: TopicDeps): Service =>
     const alterations = resources.map(({ type, name, settings }) => ({
       type,
       name,
-      changes: settings.map((setting): SettingChange => ({ ...setting, operation: setting.value === null ? 'delete' : 'set' })),
+      changes: changesOf(settings.map((setting) => ({ ...setting, operation: OPERATIONS.indexOf('set') }))),
     }))
     return alterAll(deps, caller, alterations, { validateOnly, replacesAll: true })
   })
@@ -78,8 +79,11 @@ async function alterAll(
         ? await deps.groupSettings.alter(name, changes, options)
         : new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')
     if (type !== RESOURCE.topic) return unknownResource(type)
+    if (name === '') return new Refusal(KAFKA_ERROR.invalidRequest, 'The name of a topic must not be empty.')
     return (
-      authorizeManage(caller.permissions, 'alterConfigs', deps.topics, name) ?? (await deps.topics.changes.alter(name, changes, options))
+      checkName(name) ??
+      authorizeManage(caller.permissions, 'alterConfigs', deps.topics, name) ??
+      (await deps.topics.changes.alter(name, changes, options))
     )
   }
   const outcomes = await eachOnce(alterations, keyOfResource, alter, 'Each resource must appear at most once.')

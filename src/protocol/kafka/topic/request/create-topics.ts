@@ -13,6 +13,8 @@ import { authorizeManage, checkMutationRate, eachOnce, errorOf } from './outcome
 
 /** Requests the default partition count or replication factor. */
 const USE_DEFAULT = -1
+/** The log of Kafka's controllers. No topic of this name could be mirrored there. */
+const METADATA_LOG = '__cluster_metadata'
 
 export const CREATE_TOPICS = api(
   { name: 'CreateTopics', key: 19, versions: [0, 7], flexibleFrom: 5, elementsMax: CHANGES_MAX },
@@ -65,6 +67,7 @@ export const createTopicsService = ({ context, topics, places, settings }: Topic
       // ACL checks need a valid name.
       async (one) =>
         checkName(one.name) ??
+        (one.name === METADATA_LOG ? new Refusal(KAFKA_ERROR.invalidRequest, `The name ${METADATA_LOG} is reserved.`) : undefined) ??
         throttled ??
         (caller.permissions.may('create', 'topic', one.name)
           ? topics.changes.create(newTopicOf(one), { validateOnly, hasQuota, rate: quota })
@@ -110,7 +113,9 @@ export const createPartitionsService = ({ topics }: TopicDeps): Service =>
 
 function newTopicOf(wanted: RequestOf<typeof CREATE_TOPICS>['topics'][number]): NewTopic {
   const { name, partitionCount, replicationFactor, assignments } = wanted
-  const settings = wanted.settings.map((setting) => ({ ...setting, operation: 'set' as const }))
+  // As in Kafka, the last of a repeated config wins.
+  const values = new Map(wanted.settings.map((setting) => [setting.name, setting.value]))
+  const settings = Array.from(values, ([name, value]) => ({ name, value, operation: 'set' as const }))
   if (assignments.length === 0) {
     const given = (count: number): number | undefined => (count === USE_DEFAULT ? undefined : count)
     return { name, settings, partitionCount: given(partitionCount), replicationFactor: given(replicationFactor) }

@@ -9,12 +9,13 @@ import { controllerOf, type TopicDeps } from '../topic-deps.ts'
 import type { KnownTopic } from '../topics.ts'
 import { clusterOperations, OPERATIONS_OMITTED } from './operations.ts'
 
-/** The other kind of endpoint is that of controllers, which Kafka has apart from its brokers. */
 const BROKER_ENDPOINTS = 1
+/** Kafka has controllers apart from its brokers. */
+const CONTROLLER_ENDPOINTS = 2
 
 export const DESCRIBE_CLUSTER = api(
-  { name: 'DescribeCluster', key: 60, versions: [0, 1], flexibleFrom: 0 },
-  { wantsOperations: bool.or(false), endpointType: int8.since(1, BROKER_ENDPOINTS) },
+  { name: 'DescribeCluster', key: 60, versions: [0, 2], flexibleFrom: 0 },
+  { wantsOperations: bool.or(false), endpointType: int8.since(1, BROKER_ENDPOINTS), wantsFenced: bool.since(2, false) },
   {
     throttleMs: int32.or(0),
     error: int16.or(KAFKA_ERROR.none),
@@ -22,7 +23,7 @@ export const DESCRIBE_CLUSTER = api(
     endpointType: int8.since(1, BROKER_ENDPOINTS),
     clusterId: string,
     controllerId: int32.or(-1),
-    brokers: list({ nodeId: int32, host: string, port: int32, rack: nullableString.or(null) }),
+    brokers: list({ nodeId: int32, host: string, port: int32, rack: nullableString.or(null), isFenced: bool.since(2, false) }),
     operations: int32.or(OPERATIONS_OMITTED),
   },
 )
@@ -47,9 +48,10 @@ export const describeClusterService = ({ brokers }: TopicDeps): Service =>
   serve(DESCRIBE_CLUSTER, async ({ wantsOperations, endpointType }, { caller }) => {
     const { clusterId } = brokers
     if (endpointType !== BROKER_ENDPOINTS) {
-      return { error: KAFKA_ERROR.mismatchedEndpointType, message: 'This is the endpoint of a broker.', clusterId, brokers: [] }
+      const error = endpointType === CONTROLLER_ENDPOINTS ? KAFKA_ERROR.mismatchedEndpointType : KAFKA_ERROR.unsupportedEndpointType
+      return { error, message: 'This is the endpoint of a broker.', clusterId, brokers: [] }
     }
-    // Tools contact every listed broker next (D-884).
+    // Tools contact every listed broker next (D-884). A broker that is down has no address, so none is listed as fenced.
     await brokers.check(brokers.live)
     const operations = wantsOperations ? clusterOperations(caller.permissions) : OPERATIONS_OMITTED
     return { clusterId, controllerId: controllerOf(brokers, caller), brokers: brokers.addressesFor(caller), operations }

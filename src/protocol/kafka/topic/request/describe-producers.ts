@@ -9,6 +9,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { excerpt, notAuthorized, orTimeout, Refusal } from '../refusal.ts'
 import { hasPartition, partitionOf } from '../topic.ts'
+import { checkName } from '../topic-changes.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { errorOf } from './outcomes.ts'
 
@@ -50,6 +51,8 @@ export function describeProducersService({ context, topics }: TopicDeps): Servic
     let count = 0
     const producersOf = async (name: string, index: number): Promise<Producers | Refusal> => {
       const topic = topics.byName(name)
+      const misnamed = checkName(name)
+      if (misnamed !== undefined) return misnamed
       if (!caller.permissions.may('read', 'topic', name, topic?.filter)) return notAuthorized()
       if (caughtUp instanceof Refusal) return caughtUp
       if (!hasPartition(topic, index))

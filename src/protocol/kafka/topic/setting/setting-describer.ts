@@ -4,7 +4,7 @@
 import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
 import { formatAdvertisedListeners } from '../../cluster/advertised.ts'
-import { SETTING_TYPE, type SettingType } from './setting-type.ts'
+import { INT_MAX, SETTING_TYPE, type SettingType } from './setting-type.ts'
 import { MODEL, TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
 
 /** As DescribeConfigs numbers them. */
@@ -32,6 +32,7 @@ export interface BrokerInfo {
   readonly node?: { readonly id: number; readonly localHost: string }
 }
 
+const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
 /** The version of Kafka whose requests are served. Tools choose by it what they send. */
 const PROTOCOL_VERSION = '3.9-IV0'
@@ -99,7 +100,10 @@ export class SettingDescriber {
       shown('log.retention.hours', int, ({ engine }) => Math.ceil(engine.retention.maxAge / HOUR_MS)),
       shown('max.connections', int, ({ kafka }) => kafka.connectionsMax),
       shown('num.partitions', int, ({ kafka }) => kafka.defaultPartitions),
+      shown('offsets.retention.minutes', int, ({ kafka }) => Math.ceil(kafka.offsetsRetention / MINUTE_MS)),
       shown('socket.request.max.bytes', int, ({ kafka }) => kafka.requestBytesMax),
+      shown('transaction.max.timeout.ms', int, ({ kafka }) => kafka.transactionTimeoutMax),
+      shown('transactional.id.expiration.ms', int, ({ kafka }) => Math.min(kafka.transactionalIdExpiry, Number(INT_MAX))),
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 

@@ -26,10 +26,13 @@ const integer =
 export const int = integer(SETTING_TYPE.int, INT_MAX)
 export const long = integer(SETTING_TYPE.long, LONG_MAX)
 
+/** As Java prints a double, which is what tools compare with their desired value. */
+const formatDouble = (value: number): string => (Number.isInteger(value) ? value.toFixed(1) : String(value))
+
 export const ratio: SettingType = {
   code: SETTING_TYPE.double,
   expected: 'a number from 0 to 1',
-  read: (text) => (/^\+?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text) && Number(text) <= 1 ? text : undefined),
+  read: (text) => (/^\+?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text) && Number(text) <= 1 ? formatDouble(Number(text)) : undefined),
 }
 
 export const flag: SettingType = {

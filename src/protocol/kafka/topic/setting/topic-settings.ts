@@ -36,7 +36,11 @@ export const SETTINGS_LENGTH_MAX = 8192
 export const MODEL = 'robustmq.model'
 
 const DAY_MS = 86_400_000
-const REPLICA_LIST = listLike(/^(\*|\d+:\d+)$/, 'a list of partition:broker, or *')
+/** Kafka's default, the size of the largest Java array. */
+const RECORD_BYTES_MAX = 2 ** 31 - 9
+const REPLICAS = listLike(/^\d+:\d+$/, 'a list of partition:broker, or *')
+const REPLICA_LIST: SettingType = { ...REPLICAS, read: (text) => (text === '*' ? text : REPLICAS.read(text)) }
+const GZIP_LEVEL: SettingType = { ...int(), expected: '-1, or 1 to 9', read: (text) => int(-1n, -1n).read(text) ?? int(1n, 9n).read(text) }
 
 function setting(
   type: SettingType,
@@ -68,6 +72,12 @@ const EFFECTIVE = {
     LONG_MAX,
     'log.cleaner.max.compaction.lag.ms',
     'A partition is compacted when a new message is this old, however little is new.',
+  ),
+  'max.decompressed.message.bytes': setting(
+    int(1n, BigInt(RECORD_BYTES_MAX)),
+    RECORD_BYTES_MAX,
+    'max.decompressed.message.bytes',
+    'Largest message of a compressed batch, after decompression.',
   ),
   'max.message.bytes': setting(
     int(0n),
@@ -115,10 +125,11 @@ const EFFECTIVE = {
 }
 
 const STORED_ONLY = {
-  'compression.gzip.level': setting(int(-1n, 9n), -1, 'compression.gzip.level'),
+  'compression.gzip.level': setting(GZIP_LEVEL, -1, 'compression.gzip.level'),
   'compression.lz4.level': setting(int(1n, 17n), 9, 'compression.lz4.level'),
   'compression.type': setting(oneOf('uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'), 'producer', 'compression.type'),
   'compression.zstd.level': setting(int(-131_072n, 22n), 3, 'compression.zstd.level'),
+  'errors.deadletterqueue.group.enable': setting(flag, false),
   'file.delete.delay.ms': setting(long(0n), 60_000, 'log.segment.delete.delay.ms'),
   'flush.messages': setting(long(1n), LONG_MAX, 'log.flush.interval.messages'),
   'flush.ms': setting(long(0n), LONG_MAX, 'log.flush.interval.ms'),
@@ -130,6 +141,8 @@ const STORED_ONLY = {
   'message.downconversion.enable': setting(flag, true, 'log.message.downconversion.enable'),
   'message.format.version': setting(textLike(/^\d+(\.\d+){1,3}(-IV\d+)?$/, 'a version of Kafka'), '3.0-IV1', 'log.message.format.version'),
   preallocate: setting(flag, false, 'log.preallocate'),
+  'remote.copy.lag.bytes': setting(long(-1n), -1, 'log.remote.copy.lag.bytes'),
+  'remote.copy.lag.ms': setting(long(-1n), 0, 'log.remote.copy.lag.ms'),
   'remote.log.copy.disable': setting(flag, false),
   'remote.log.delete.on.disable': setting(flag, false),
   'remote.storage.enable': setting(flag, false),
@@ -150,6 +163,7 @@ export function changeSettings(overrides: TopicOverrides, changes: readonly Sett
   for (const change of changes) {
     const { name } = change
     const known = TOPIC_SETTINGS.get(name)
+    if (known === undefined && change.operation === 'delete') continue
     if (known === undefined) return invalid(`Unknown topic config name: ${excerpt(name)}`)
     if (named.has(name)) return new Refusal(KAFKA_ERROR.invalidRequest, `The setting ${name} is named more than once.`)
     named.add(name)
@@ -175,8 +189,10 @@ export function produceRulesOf(overrides: TopicOverrides, config: Config): Produ
   const timestampBounds = { beforeMs: boundOf('before'), afterMs: boundOf('after') }
   const isBounded = !hasAppendTime && Object.values(timestampBounds).some(Number.isSafeInteger)
   const retentionMs = hasPolicy(overrides, 'delete', config) ? retentionMsOf(overrides) : undefined
+  const decompressedBytesMax = Number(effectiveValue(overrides, 'max.decompressed.message.bytes', config))
   return {
     ...(isBounded && { timestampBounds }),
+    ...(decompressedBytesMax < RECORD_BYTES_MAX && { decompressedBytesMax }),
     ...(retentionMs !== undefined && { retentionMs }),
     ...(!config.kafka.validateCompressed && { trustsCompressed: true }),
     batchBytesMax: Number(effectiveValue(overrides, 'max.message.bytes', config)),
@@ -285,13 +301,10 @@ const invalid = (message: string): Refusal => new Refusal(KAFKA_ERROR.invalidCon
 export function valueAfter({ name, operation, value }: SettingChange, type: SettingType, before: string): string | Refusal {
   if (value === null) return invalid(`Null value not supported for topic configs: ${name}`)
   if (operation !== 'set' && type.code !== SETTING_TYPE.list) return invalid(`Can't ${operation}: ${name} is no list.`)
-  const given = type.read(value.trim())
-  if (given === undefined) return invalid(`Invalid value ${excerpt(value)} for configuration ${name}: it must be ${type.expected}.`)
-  if (operation === 'set') return given
-  const items = new Set(itemsOf(before))
-  for (const item of itemsOf(given)) {
-    if (operation === 'append') items.add(item)
-    else items.delete(item)
-  }
-  return [...items].join(',')
+  const [had, given] = [itemsOf(before), new Set(itemsOf(value))]
+  const items = operation === 'append' ? [...had, ...given] : had.filter((item) => !given.has(item))
+  return (
+    type.read(operation === 'set' ? value.trim() : items.join(',')) ??
+    invalid(`Invalid value ${excerpt(value)} for configuration ${name}: it must be ${type.expected}.`)
+  )
 }

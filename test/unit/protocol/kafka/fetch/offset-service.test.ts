@@ -24,8 +24,25 @@ test('a broker that stops during a ListOffsets request answers every partition w
   } as unknown as OffsetDeps)
   const partitions = [0, 1].map((index) => ({ index, leaderEpoch: -1, timeMs: -1, offsetsMax: 0 }))
 
-  const { topics } = await service.list({ topics: [{ name: 'orders', partitions }], isolation: 0 } as never, caller)
+  const { topics } = await service.list({ topics: [{ name: 'orders', partitions }], isolation: 0 } as never, caller.call(11))
 
   const answered = [0, 1].map((index) => ({ index, error: KAFKA_ERROR.notLeaderOrFollower }))
   assert.deepEqual(topics, [{ name: 'orders', partitions: answered }])
+})
+
+test('a sentinel timestamp that the version of the request lacks is unsupported', async () => {
+  const clock = new HandClock()
+  const service = new OffsetService({
+    lookup: new PartitionLookup({ ...new FakeLogs(undefined), upToDate: async () => {} }, { hasMetadata: true }, new Slicer(clock)),
+    epochs: { check: () => KAFKA_ERROR.fencedLeaderEpoch },
+    ends: { catchUpEach: async () => new Map() },
+  } as unknown as OffsetDeps)
+  const unsupportedIn = async (version: number): Promise<readonly number[]> => {
+    const times = [5, -1, -2, -3, -4, -5, -6, -7]
+    const request = { topics: [{ name: 'orders', partitions: times.map((timeMs) => ({ index: 0, timeMs })) }], isolation: 0 }
+    const { topics } = await service.list(request as never, new FakeCaller().call(version))
+    return times.filter((_, at) => topics[0]?.partitions[at]?.error === KAFKA_ERROR.unsupportedVersion)
+  }
+
+  assert.deepEqual(await Promise.all([6, 8, 11].map(unsupportedIn)), [[-3, -4, -5, -6, -7], [-5, -6, -7], [-7]])
 })

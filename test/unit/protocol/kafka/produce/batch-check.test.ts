@@ -49,7 +49,9 @@ test('an invalid batch is rejected with the matching Kafka error code', () => {
   const cases: readonly (readonly [string, number, ...Parameters<typeof admit>])[] = [
     ['nothing', invalidRecord, Buffer.alloc(0)],
     ['an old format', invalidRecord, Buffer.from(GOOD).fill(1, BATCH_AT.magic, BATCH_AT.crc)],
-    ['cut', corruptMessage, GOOD.subarray(0, -1)],
+    ['an unknown format', corruptMessage, Buffer.from(GOOD).fill(3, BATCH_AT.magic, BATCH_AT.crc)],
+    ['cut', invalidRecord, GOOD.subarray(0, -1)],
+    ['a base offset', invalidRecord, changed(GOOD, (batch) => writeInt64(batch, 5, 0))],
     ['a changed byte', corruptMessage, Buffer.from(GOOD).fill('x', GOOD.length - 1)],
     ['two batches', invalidRecord, Buffer.concat([GOOD, GOOD])],
     ['too large', messageTooLarge, GOOD, { batchBytesMax: GOOD.length - 1 }],
@@ -59,7 +61,7 @@ test('an invalid batch is rejected with the matching Kafka error code', () => {
       KAFKA_ERROR.invalidRecord,
       changed(withAttributes(0x10), (copy) => copy.writeBigInt64BE(-1n, BATCH_AT.producer)),
     ],
-    ['append time', invalidTimestamp, withAttributes(0x08)],
+    ['append time', invalidTimestamp, withAttributes(0x08), { hasAppendTime: true }],
     ['an unknown codec', unsupportedCompressionType, withAttributes(5)],
     ['zstd in an old version', unsupportedCompressionType, withAttributes(CODEC.zstd), {}, 6],
     ['a wrong count', invalidRecord, changed(GOOD, (batch) => batch.writeInt32BE(3, BATCH_AT.count))],
@@ -148,4 +150,24 @@ test('timestamp bounds apply to every record that has a timestamp, also in a tru
   )
   const { none, invalidTimestamp } = KAFKA_ERROR
   assert.deepEqual(errors, [invalidTimestamp, none, none, invalidTimestamp, none])
+})
+
+test('every record with an untimely timestamp is named', () => {
+  const batch = sentBatch([5000, 1, 5000, 2].map((timeMs) => ({ value: 'v', timeMs })))
+  const { error, invalidRecords } = admit(batch, { timestampBounds: { beforeMs: 10, afterMs: 10 } }) as BatchRefusal
+  assert.deepEqual([error, invalidRecords], [KAFKA_ERROR.invalidTimestamp, [1, 3]])
+})
+
+test('a batch that is marked with its append time gets the timestamps of its records in a CreateTime topic', () => {
+  const batch = withAttributes(0x08)
+  assert.equal(errorOf(batch), KAFKA_ERROR.none)
+  assert.deepEqual(messagesIn(batch), messagesIn(GOOD))
+  assert.equal(batch.readUInt32BE(BATCH_AT.crc), checksumOf(batch))
+})
+
+test('max.decompressed.message.bytes limits each record of a compressed batch, even a trusted one', () => {
+  const rules = { decompressedBytesMax: 1000, trustsCompressed: true }
+  const batchOf = (bytes: number): Buffer => sentBatch(['a', 'a'.repeat(bytes)])
+  const errors = [993, 994].map((bytes) => errorOf(compressed(batchOf(bytes), CODEC.gzip, gzipSync), rules))
+  assert.deepEqual([...errors, errorOf(batchOf(994), rules)], [KAFKA_ERROR.none, KAFKA_ERROR.invalidRecord, KAFKA_ERROR.none])
 })

@@ -37,6 +37,19 @@ describe('the settings of a topic', () => {
     })
   })
 
+  it('print ratios as Java does', () => {
+    const ratios = ['.25', '1', '5e-1'].map((value) => Object.values(setAll({ 'min.cleanable.dirty.ratio': value })))
+    assert.deepEqual(ratios.flat(), ['0.25', '1.0', '0.5'])
+  })
+
+  it('ignore the removal of an unknown name or list item', () => {
+    const changes: readonly SettingChange[] = [
+      { name: 'colour', operation: 'delete', value: null },
+      { name: 'cleanup.policy', operation: 'subtract', value: 'keep' },
+    ]
+    assert.deepEqual(changeSettings({}, changes, CONFIG), { 'cleanup.policy': 'delete' })
+  })
+
   it('refuse unknown names and bad values', () => {
     const wrong: readonly Readonly<Record<string, string>>[] = [
       { 'retention.hours': '1' },
@@ -47,6 +60,8 @@ describe('the settings of a topic', () => {
       { 'max.message.bytes': '2147483648' },
       { 'cleanup.policy': 'compact,keep' },
       { 'min.cleanable.dirty.ratio': '1.1' },
+      { 'compression.gzip.level': '0' },
+      { 'leader.replication.throttled.replicas': '0:1,*' },
       { 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' },
       { 'leader.replication.throttled.replicas': Array.from({ length: 2000 }, (_, at) => `${at}:1`).join() },
     ]
