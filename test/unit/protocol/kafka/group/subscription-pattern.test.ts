@@ -64,7 +64,7 @@ describe('a subscription pattern', () => {
   it('is stopped if it is both large and slow, but not for either alone', async () => {
     const names = Array.from({ length: 100 }, (_, at) => String(at).padEnd(249, 'x'))
     const large = 'a{1000}b{1000}c{1000}'
-    assert.match(await match(large, names, 1000), /too slow: matching it against 100 topics/)
+    assert.match(await match(large, names, 1000), /too slow: matching it against 100 names/)
     assert.deepEqual([await match(large, names), await match('a.*', names, 1000)], ['', ''])
   })
 })
