@@ -21,6 +21,7 @@ import { ApacheKafka } from './apache-kafka.ts'
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const RECORDS_PER_CODEC = 200_000
 const HIGH_START = 5_000_000_000
+const GROUPS = 'groups=["classic","consumer","share"]'
 const BULK = { records: 400_000, valueBytes: 1000, partitions: 4 }
 
 /** Resolves with a function that runs one command of MirrorClients.java. Calls must not overlap. */
@@ -75,7 +76,6 @@ test('a move from Apache Kafka', { skip: withoutJava }, async (context) => {
   let admin = await mirrorAdminAt(target.process.httpPort)
   const login = `brokers=${kafka.secureBootstrap} mechanism=scram-sha-512 username=mirror password=secret`
   const put = (keys: string): string => `connectors put old type=kafka-mirror ${login} ${keys}`
-  const GROUPS = 'groups=["classic","consumer","share"]'
   const offsetsIn = async (topic: string): Promise<readonly string[]> => await runKcat(kafka.bootstrap, `-C -e -q -t ${topic} -f %o\n`)
   const assertIdentical = async (topic: string, partitions = 1): Promise<void> => {
     for (let index = 0; index < partitions; index++) {
@@ -177,21 +177,24 @@ test('a move from Apache Kafka', { skip: withoutJava }, async (context) => {
       assert.equal(await clients(target.bootstrap, `consume ${group} ${group} orders-high 63`), offsetsFrom(HIGH_START + 57, 63))
     assert.deepEqual(await startAndLag(await WireClient.connect(context, target.kafkaPort), 'share'), [HIGH_START + 50, 70])
   })
+})
 
-  await context.test('the rate of a copy', async (step) => {
-    await source(`create bulk ${BULK.partitions}`)
-    await source(`produce bulk ${BULK.records} ${BULK.valueBytes} none`)
-    await source('allow kafka-cluster cluster describe')
-    await eventually(async () => assert.match(await admin.output(`${put('filter=bulk')} --dry-run`), /disk space for each replica/))
-    const startMs = performance.now()
-    await admin.done(`${put('filter=bulk')} --yes`)
-    await admin.untilEnds('bulk', Array(BULK.partitions).fill(BULK.records / BULK.partitions), 120_000)
-    const seconds = (performance.now() - startMs) / 1000
-    const megabytes = (BULK.records * BULK.valueBytes) / 1e6
-    step.diagnostic(
-      `${megabytes} MB of values in ${seconds.toFixed(1)} s, from the command on: ${(megabytes / seconds).toFixed(0)} MB/s (target 50)`,
-    )
-    await assertIdentical('bulk')
-    await admin.until('running')
-  })
+test('the rate of a mirror', { skip: withoutJava }, async (context) => {
+  const kafka = await ApacheKafka.start(context)
+  const clients = await startClients(context)
+  await clients(kafka.bootstrap, `create bulk ${BULK.partitions}`)
+  await clients(kafka.bootstrap, `produce bulk ${BULK.records} ${BULK.valueBytes} none`)
+  const target = await startKafkaNode(context, { settings: [`admin.password=${PASSWORD}`] })
+  const admin = await mirrorAdminAt(target.process.httpPort)
+  const put = `connectors put old type=kafka-mirror brokers=${kafka.bootstrap} filter=*`
+  assert.match(await admin.output(`${put} --dry-run`), /4 partitions of 'bulk', which take this much disk space for each replica/)
+
+  const startMs = performance.now()
+  await admin.done(put)
+  await admin.untilEnds('bulk', Array(BULK.partitions).fill(BULK.records / BULK.partitions), 120_000)
+  const [seconds, megabytes] = [(performance.now() - startMs) / 1000, (BULK.records * BULK.valueBytes) / 1e6]
+  context.diagnostic(`${megabytes} MB of values, ${seconds.toFixed(1)} s after the command: ${(megabytes / seconds).toFixed(0)} MB/s`)
+
+  assert.deepEqual(await digestOf(target.bootstrap, 'bulk', 0), await digestOf(kafka.bootstrap, 'bulk', 0))
+  await admin.until('running')
 })
