@@ -22,6 +22,7 @@ export class MirrorRun implements Run {
     this.mirror = mirrors().open(mirrorSpecOf(definition), {
       refusal: () =>
         (scope.gate() === 'rate' ? undefined : scope.refusal()) ?? (mayWrite() ? undefined : 'this node cannot reach the metadata'),
+      fillsDisk: (topic) => scope.refusesPartitions(topic),
       throttled: () => (scope.gate() === 'rate' ? scope.resumed() : undefined),
       onStored: (messages, bytes) => {
         this.#written += messages

@@ -67,6 +67,8 @@ export interface SourceScope extends MarkedScope {
   readonly submit: SubmitMessage
   /** Why the topic's schema refuses messages for now. */
   obstacleTo(topic: string): string | undefined
+  /** Whether the partitions of a Kafka topic may store nothing more for now. */
+  refusesPartitions(topic: string): boolean
   /** Why the payload is too large, if it is. */
   checkSize(payloadBytes: number, topic: string): string | undefined
 }

@@ -16,6 +16,8 @@ export interface MirrorSpec {
 export interface MirrorHost {
   /** Why nothing may be stored now, such as a disk alarm. */
   refusal(): string | undefined
+  /** Whether the topic's unread records fill a disk of the cluster. */
+  fillsDisk(topic: string): boolean
   /** Set while the tenant's rates are exceeded. Resolves when the mirror may fetch more. */
   throttled(): Promise<void> | undefined
   onStored(messages: number, bytes: number): void

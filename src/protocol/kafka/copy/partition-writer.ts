@@ -36,12 +36,12 @@ export class PartitionWriter {
     this.#deps = deps
   }
 
-  /** The offset from which to fetch, unless the source starts later. */
+  /** The offset from which to fetch, unless the source starts later. Asks the log, which a former writer may have extended. */
   async end(): Promise<Position> {
     const { partitions } = this.#deps
     const log = await this.#deps.open()
-    if (this.#end === undefined) await partitions.catchUp([log])
-    this.#end ??= partitions.offsetsOf(log).end
+    await partitions.catchUp([log])
+    this.#end = partitions.offsetsOf(log).end
     return this.#end
   }
 
@@ -52,15 +52,15 @@ export class PartitionWriter {
   async append(range: CommittedRange, first: Position): Promise<Position> {
     const { clock, partitions, isHistory } = this.#deps
     const log = await this.#deps.open()
-    let position = await this.end()
+    let position = this.#end ?? (await this.end())
+    this.#end = undefined
     if (range.from > Math.max(position, first))
       throw new PlatformError(ERROR_CODES.conflict, `the copy ends at offset ${position}, but the fetched records begin at ${range.from}`)
     if (position === 0 && range.from > 0) {
-      this.#end = undefined
       await partitions.startAt(log, range.from)
       position = await this.end()
+      this.#end = undefined
     }
-    this.#end = undefined
     const window: CopiedRecord[] = []
     for (const record of recordsFrom(position, range, isHistory, clock.realtime()))
       if (window.push(record) === WINDOW_RECORDS) await this.#store(log, window.splice(0))

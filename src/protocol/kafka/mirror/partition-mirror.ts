@@ -17,7 +17,7 @@ import { BLOCKED_MS, divergence, type Problem, problemOf, RETRY_BACKOFF } from '
 
 export interface PartitionMirrorDeps {
   readonly clock: Pick<Clock, 'monotonic' | 'realtime'>
-  readonly host: Pick<MirrorHost, 'onStored' | 'onLost'>
+  readonly host: Pick<MirrorHost, 'fillsDisk' | 'onStored' | 'onLost'>
   readonly writer: Pick<PartitionWriter, 'end' | 'append'>
   readTail(): Promise<LogTail | undefined>
   firstDifference(tail: LogTail, fetched: CommittedRange): Promise<Position | undefined>
@@ -198,6 +198,11 @@ export class PartitionMirror {
     if (cursor !== this.#cursor) return
     const { writer, host } = this.#deps
     const before = this.end ?? 0
+    if (range.to > before && host.fillsDisk(this.topic)) {
+      // Following the source's start frees space.
+      await writer.append(rangeOf(before, [], before), Math.min(sourceStart, before))
+      throw outage(`the records of '${this.topic}' fill the disk (robustmq ctl unread list)`)
+    }
     if (range.to > before || sourceStart > this.#followedStart) await writer.append(range, sourceStart)
     this.#followedStart = sourceStart
     this.end = Math.max(before, range.to)

@@ -29,6 +29,8 @@ test('a mirror is added in the browser, which shows its lag by partition and gro
   await dialog.getByLabel(/^brokers/i).fill(source.bootstrap)
   await dialog.getByLabel(/^filter/i).fill('orders*')
   await dialog.getByRole('button', { name: 'Add', exact: true }).click()
+  const confirmation = page.getByRole('dialog', { name: 'Apply this change?' })
+  await confirmation.getByRole('button', { name: 'Apply' }).click()
 
   await page.getByRole('link', { name: '3', exact: true }).click()
   await page.getByRole('row', { name: 'orders 0 copying 0 3 3' }).waitFor()

@@ -141,6 +141,15 @@ test('a repeat and a former writer store nothing twice, also when they race or l
   assert.deepEqual([offsets().end, await messages()], [2 ** 32, messagesIn(page.batches)])
 })
 
+test('a writer finds the records that a former one has added', async () => {
+  const { one, newWriter, append } = await started()
+  const current = newWriter()
+  assert.equal(await one.during(current.end()), 0)
+  await append(fetched(0, [at(0, sentBatch(['a', 'b']))]))
+  assert.equal(await one.during(current.end()), 2)
+  assert.equal(await append(fetched(2, [at(2, sentBatch(['c']))]), current), 3)
+})
+
 test('a writer at 0 cannot overtake the start of another', async () => {
   const { one, log, newWriter, offsets } = await started()
   const former = newWriter()

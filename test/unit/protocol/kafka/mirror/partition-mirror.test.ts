@@ -40,6 +40,7 @@ class Pair {
   nowMs = 0
   lost = 0
   isSaved = false
+  fillsDisk = false
   appendFailure: PlatformError | undefined
 
   constructor(isCompacted = false) {
@@ -54,7 +55,7 @@ class Pair {
       0,
       {
         clock: { monotonic: () => this.nowMs, realtime: () => this.nowMs },
-        host: { onStored: () => {}, onLost: (offsets) => (this.lost += offsets) },
+        host: { fillsDisk: () => this.fillsDisk, onStored: () => {}, onLost: (offsets) => (this.lost += offsets) },
         writer: {
           end: async () => copy.end,
           append: async ({ batches, to }, first) => {
@@ -126,6 +127,14 @@ test('offsets that expire uncopied are lost, but not those before the first star
   assert.deepEqual([pair.state, pair.lost], [['copying', 4], 0])
   await pair.follow([batchOf({ 9: 'e' })], 10, 9)
   assert.deepEqual([pair.state, pair.lost, pair.copy.start], [['copying', 10], 5, 9])
+})
+
+test("a topic that fills the disk gets no records, but follows its source's start", async () => {
+  const pair = new Pair()
+  await pair.follow([FIRST], 2)
+  pair.fillsDisk = true
+  await pair.follow([SECOND], 4, 2)
+  assert.deepEqual([pair.state, pair.copy.start], [['retrying', 2], 2])
 })
 
 test('a failed write is repeated, and a batch that cannot be stored or read blocks until the retry', async () => {
