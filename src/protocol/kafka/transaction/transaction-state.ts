@@ -112,8 +112,12 @@ export function verify(state: TransactionState, sender: ProducerEpoch, participa
   return state.status === 'Ongoing' && includes(state, participants) ? accepted(state) : { state, error: KAFKA_ERROR.invalidTxnState }
 }
 
-/** EndTxn before version 5. The epoch stays, so a retry is recognized only until the next transaction begins. */
+/**
+ * EndTxn before version 5. The epoch stays, so a retry is recognized only until the next transaction begins.
+ * The first attempt may have used version 5: a recovering Flink job repeats its last commit with an older version (D-4320).
+ */
 export function end(state: TransactionState, sender: ProducerEpoch, isCommit: boolean, { nowMs }: StepInput): Transition {
+  if (isCommit && isCommitted(state) && isSame(sender, state.previous)) return accepted(state)
   if (!isSame(sender, state.current)) return fenced(state, sender)
   if (state.status === 'Ongoing') return accepted({ ...state, status: isCommit ? 'PrepareCommit' : 'PrepareAbort', updatedAtMs: nowMs })
   return state.status !== 'Empty' && isCommitted(state) === isCommit ? accepted(state) : { state, error: KAFKA_ERROR.invalidTxnState }

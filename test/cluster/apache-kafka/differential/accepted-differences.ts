@@ -4,7 +4,7 @@
 export interface AcceptedDifference {
   /** Named by the steps that show the difference. */
   readonly id: string
-  /** The test that must see the difference. Absent if only a cluster of several Kafka nodes could show it. */
+  /** The test that must see the difference. Absent if the Java client and one Kafka node cannot show it. */
   readonly area?: string
   readonly request: string
   readonly kafka: string
@@ -117,6 +117,13 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     kafka: '`INVALID_TXN_STATE`',
     robustmq: '`PRODUCER_FENCED`',
     reason: 'Kafka Streams recovers from being fenced',
+  },
+  {
+    id: 'repeated-commit',
+    request: 'A classic EndTxn that repeats a commit of KIP-890',
+    kafka: '`PRODUCER_FENCED`',
+    robustmq: 'Succeeds',
+    reason: 'A recovering Flink job would report a data loss',
   },
   {
     id: 'operator-abort',

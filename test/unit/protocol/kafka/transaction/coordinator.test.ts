@@ -86,6 +86,22 @@ test('a successor times a transaction out, counting from its start, and the prod
     assert.equal((await stateOf(coordinator.initialize('app', sender, TIMEOUT_MS))).current.epoch, 2, attempt)
 })
 
+test('a commit that bumped the epoch can be repeated in the classic protocol, as a recovering Flink job does', async () => {
+  const world = await GroupWorld.create()
+  const { coordinator, logs, stateOf, init, begin } = await start(world, 1)
+  const repeat = (sender: TransactionState['current'], isCommit = true) => coordinator.end('app', sender, { isCommit, bumpsEpoch: false })
+  const committed = await begin()
+  await stateOf(coordinator.end('app', committed, COMMIT))
+  assert.equal((await stateOf(repeat(committed))).status, 'CompleteCommit')
+  assert.deepEqual(logs.markers, [`PrepareCommit ${committed.producer}/1`])
+  assert.equal(await world.settle(repeat(committed, false)), producerFenced, 'an abort')
+  await init()
+  assert.equal(await world.settle(repeat(committed)), producerFenced, 'another instance has started')
+  const aborted = await begin()
+  await stateOf(coordinator.end('app', aborted, { isCommit: false, bumpsEpoch: true }))
+  assert.equal(await world.settle(repeat(aborted)), producerFenced, 'the transaction was aborted')
+})
+
 test('a deposed coordinator neither decides nor answers from its stale state', async () => {
   for (const request of ['end', 'verify', 'idOf'] as const) {
     const world = await GroupWorld.create()
