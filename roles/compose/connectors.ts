@@ -2,7 +2,6 @@
 // Composes a node's connectors, and the hub for the sites that link to it.
 
 import { must } from '#base/assert'
-import { Slicer } from '#base/async/slicer'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { Broker, ClusterDeps } from '#broker'
@@ -27,7 +26,7 @@ import { decodeMessageProperties, encodeMessageProperties } from '#contract/reco
 import { shortestAgeIn } from '#contract/topic/backlog-age'
 import type { MessagingEngine } from '#engine'
 import type { TenantMeta } from '#meta'
-import { decompress, readKafkaClusterId } from '#protocol'
+import { createKafkaGateway, readKafkaClusterId } from '#protocol'
 import type { Searches } from '#search'
 
 interface NodeServices {
@@ -43,7 +42,6 @@ interface NodeServices {
 export function composeConnectors(ports: Ports, config: Config, services: NodeServices, cluster: ClusterDeps | undefined) {
   const { meta, engine, broker, nodes, searches } = services
   const { router } = broker.shared.messaging
-  const slicer = new Slicer(ports.clock)
   const host: ConnectorHost = {
     store: engine,
     retained: { reader: (filter) => meta.retainedReader(filter), upTo: (log, position) => engine.retainedUpTo(log, position) },
@@ -53,7 +51,6 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     storedSecrets: services.secrets,
     liveness: cluster?.liveness,
     properties: { encode: encodeMessageProperties, decode: decodeMessageProperties },
-    decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
     storeWhole: (owner, filters) => router.forceDurable(owner, filters),
     storeAuthors: (filters) => router.storeAuthors(filters),
     watchConnections: (listener) => {
@@ -69,6 +66,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
       return log === undefined ? Number.POSITIVE_INFINITY : shortestAgeIn(router.topics, log, filters, () => broker.partitionedTopics())
     },
     schemas: broker.catalog,
+    kafka: createKafkaGateway(ports),
     kafkaClusterId: () => readKafkaClusterId(meta.tables),
     mirrors: () =>
       must(broker.protocols.find(({ mirrorGateway }) => mirrorGateway)?.mirrorGateway, 'every node composes the Kafka protocol'),

@@ -337,7 +337,6 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   pg: ['src/runtime/sql/'],
   mysql2: ['src/runtime/sql/'],
   redis: ['src/runtime/source/', 'src/runtime/backend/', 'src/connector/sink/redis/'],
-  kafkajs: ['src/connector/sink/kafka/', 'src/connector/source/kafka/'],
   amqplib: ['src/connector/sink/rabbitmq/'],
   mongodb: ['src/connector/sink/mongodb/'],
   'hyparquet-writer': ['src/connector/sink/files/'],

@@ -21,6 +21,4 @@ export interface Dialer {
   options(endpoint: Endpoint): DialOptions
   /** A permitted address of `endpoint`, for a library that takes no options. */
   resolve(endpoint: Endpoint): Promise<string>
-  /** A Node.js socket, for a library that connects to the hosts that a server advertises. A refusal is its 'error' event. */
-  connect(host: string, port: number, tls: object | undefined, connected?: () => void): unknown
 }

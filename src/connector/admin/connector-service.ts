@@ -306,12 +306,13 @@ export class ConnectorService {
     return [...holds.effectsOfRemoving(name, removed), ...settingEffects(name, before, table)].map(({ message }) => `if saved, ${message}`)
   }
 
-  /** Advice on the local topics of the outputs. A transform's constant topic counts even if there is no output. */
+  /** Advice on the local topics of the outputs. A constant `topic` counts even if there is no output. */
   #hintsOf(definition: Definition, table: ConnectorTable, outputs: readonly unknown[]): readonly string[] {
     if (definition.source === undefined && definition.sink?.isLocal !== true) return []
-    const published = definition.source === undefined ? [table, ...outputs] : outputs
-    const topics = new Set(published.filter(isJsonObject).flatMap(({ topic }) => (typeof topic === 'string' ? topic : [])))
-    return [...topics].flatMap(this.#cluster.publishAdviceOf).slice(0, HINTS_MAX)
+    const { publishAdviceOf } = this.#cluster
+    const topics = [table, ...outputs].filter(isJsonObject).flatMap(({ topic }) => (typeof topic === 'string' ? topic : []))
+    const notices = definition.source?.notices?.(definition.settings, definition.filters, publishAdviceOf) ?? []
+    return [...new Set([...notices, ...[...new Set(topics)].flatMap(publishAdviceOf)])].slice(0, HINTS_MAX)
   }
 
   async #refuseDefects({ defects, decode }: Definition): Promise<void> {

@@ -95,8 +95,8 @@ export interface ConnectorHost {
   readonly quota: RunServices['quota']
   readonly retentionIn: RunServices['retentionIn']
   readonly schemas: RunServices['schemas']
-  readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
+  readonly kafka: SourceServices['kafka']
   readonly kafkaClusterId: SourceServices['kafkaClusterId']
   readonly mirrors: RunServices['mirrors']
   /** Undefined on a node that runs without AMQP. */
@@ -483,8 +483,8 @@ export class Connectors implements Component {
         schemas: this.#host.schemas,
         kv: this.#host.kv,
         isBirthCovered: this.births.covers,
-        decompress: this.#host.decompress,
         connectionsOf: this.#host.connectionsOf,
+        kafka: this.#host.kafka,
         kafkaClusterId: this.#host.kafkaClusterId,
         mirrors: this.#host.mirrors,
         amqp: this.#host.amqp,

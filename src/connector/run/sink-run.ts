@@ -117,8 +117,8 @@ export interface RunServices {
   readonly fileAppends: Semaphore
   readonly scopes: Readonly<Record<'http' | 'connector', SourceScope>>
   readonly quota: DeadLetterDeps['quota']
-  readonly decompress: SourceServices['decompress']
   readonly connectionsOf: SourceServices['connectionsOf']
+  readonly kafka: SourceServices['kafka']
   readonly kafkaClusterId: SourceServices['kafkaClusterId']
   readonly amqp: AmqpGateway | undefined
   readonly mirrors: () => MirrorGateway
@@ -161,6 +161,7 @@ export class SinkRun implements Run, ReaderOwner {
     const sink = openAdaptive(definition.sink, definition.settings, {
       name,
       cluster: frame.identity,
+      kafka: services.kafka,
       kafkaClusterId: services.kafkaClusterId,
       clock,
       hashing: ports.hashing,

@@ -65,14 +65,17 @@ export class SourceRun implements Run {
     this.#source = source.open(settings, filters, {
       name,
       cluster: frame.identity,
+      kafka: services.kafka,
       kafkaClusterId: services.kafkaClusterId,
       filtersBefore: identity.filtersBefore,
       clock,
       hashing: ports.hashing,
       socket: (address, handler) => sources.socket(address, handler),
-      dialer: sources.dialer,
-      decompress: services.decompress,
       connectionsOf: services.connectionsOf,
+      reportTrouble: (trouble) => this.#fail(trouble),
+      reportBacklog: (messages) => {
+        this.#backlog = messages
+      },
       drain: services.amqp && this.#drainServicesOf(services.amqp),
       messageBytesMax,
     })
@@ -217,10 +220,6 @@ export class SourceRun implements Run {
     return {
       amqp,
       reportHealthy: () => this.#succeed(),
-      reportTrouble: (trouble) => this.#fail(trouble),
-      reportBacklog: (messages) => {
-        this.#backlog = messages
-      },
       reportStored: (messages) => {
         this.#written += messages
         this.#services.counters.written.add(messages)

@@ -19,6 +19,7 @@ import type { Logger } from '#base/port/logger'
 import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/source-client'
 import type { Value } from '#base/value/value'
 import type { AppendOutcome } from '#contract/client/engine-client'
+import type { KafkaGateway } from '#contract/client/kafka-gateway'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { PayloadType } from '#contract/record/payload'
 import type { RecordAuthor } from '#contract/record/record-author'
@@ -156,6 +157,8 @@ export interface SinkServices {
   readonly name: string
   /** The cluster's unique record id prefix. */
   readonly cluster: string
+  /** Clients of other Kafka clusters, confined to a tenant's hosts. */
+  readonly kafka: KafkaGateway
   /** Undefined if the cluster has never served Kafka, and for a tenant, which shares the id with others. */
   readonly kafkaClusterId: () => Promise<string | undefined>
   readonly clock: Clock

@@ -8,7 +8,6 @@
 import type { z } from 'zod'
 import type { PlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
-import type { Dialer } from '#base/port/dialer'
 import type { Hashing } from '#base/port/hashing'
 import type { SourceClients } from '#base/port/source-client'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
@@ -73,10 +72,6 @@ export interface Source {
 /** What a source needs to drain a remote queue, whose messages it keeps until they are stored. */
 export interface DrainServices extends Pick<Ingress, 'reportHealthy'> {
   readonly amqp: AmqpGateway
-  /** Reports a problem that the source waits out without ending `receive`. */
-  reportTrouble(trouble: SourceEnd): void
-  /** Reports how many messages the remote system still has. */
-  reportBacklog(messages: number): void
   /** Counts messages that the source has stored without an `Ingress`. */
   reportStored(messages: number): void
   /** Why nothing may be stored now, such as a disk alarm. */
@@ -91,18 +86,19 @@ export interface SourceServices {
   readonly name: string
   /** The unique id of this cluster. */
   readonly cluster: string
+  readonly kafka: SinkServices['kafka']
   readonly kafkaClusterId: SinkServices['kafkaClusterId']
   /** The previous run's filters, whose subscriptions may still exist. */
   readonly filtersBefore: readonly string[]
   readonly clock: Clock
   readonly hashing: Pick<Hashing, 'hmac' | 'isEqual'>
   readonly socket: SourceClients['socket']
-  /** Set for a tenant. A source whose client library opens its own sockets must connect through it. */
-  readonly dialer: Dialer | undefined
-  /** The records of a Kafka batch, by the number of its codec. Throws invalid and tooLarge. */
-  readonly decompress: (codec: number, bytes: Buffer) => Buffer | Promise<Buffer>
   /** The ids of this tenant's connections with a client id, on all nodes. A source finds its own there if its url leads back here. */
   readonly connectionsOf: (protocol: 'mqtt' | 'amqp', clientId: string) => Promise<readonly string[]>
+  /** Reports a problem that the source waits out without ending `receive`. */
+  reportTrouble(trouble: SourceEnd): void
+  /** Reports how many messages the remote system still has. */
+  reportBacklog(messages: number): void
   /** Absent on a node that runs without AMQP. */
   readonly drain: DrainServices | undefined
   /** A larger message can't be stored. */
@@ -119,6 +115,8 @@ export interface SourceType<Settings = unknown> {
   readonly secrets: readonly string[]
   /** Why settings that the schema accepts can never work; each entry begins with its key. */
   defects?(settings: Settings): string[]
+  /** Warnings on saving. `adviceOf` names the consumers that one would expect to get a local topic, and that do not. */
+  notices?(settings: Settings, filters: readonly string[], adviceOf: (topic: string) => readonly string[]): readonly string[]
   /** The source runs on every node, since any node may receive a request. */
   readonly isEverywhere?: boolean
   /** The remote system has no topics to select from, so there is no `filter` setting. */

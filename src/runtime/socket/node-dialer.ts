@@ -35,10 +35,11 @@ export class NodeDialer implements Dialer {
     return address
   }
 
-  connect(host: string, port: number, tls: object | undefined, connected?: () => void): Socket {
-    if (tls === undefined) return this.socket().connect({ host, port }, connected)
+  /** A refusal is the socket's 'error' event. */
+  connect(host: string, port: number, tls: object | undefined): Socket {
+    if (tls === undefined) return this.socket().connect({ host, port })
     try {
-      return connectTls({ host, port, ...(isIP(host) === 0 && { servername: host }), ...tls, ...this.options({ host, port }) }, connected)
+      return connectTls({ host, port, ...(isIP(host) === 0 && { servername: host }), ...tls, ...this.options({ host, port }) })
     } catch (error) {
       return new Socket().destroy(error as Error)
     }

@@ -8,11 +8,16 @@ import type { OutgoingSocket, SocketAddress, SocketHandler } from '#base/port/so
 import { serverNameOptions } from '#base/server-name'
 import type { NodeDialer } from './node-dialer.ts'
 
+/** Keeps an idle connection in the tables of NAT gateways, for protocols without heartbeats, such as Kafka's. */
+const KEEP_ALIVE_MS = 60_000
+
 /** The handler is never called before this returns. */
 export function openSocket({ host, port, tls }: SocketAddress, handler: SocketHandler, dialer?: NodeDialer): OutgoingSocket {
   let reason: string | undefined
   const options = tls && tlsOptionsOf(tls)
-  const socket = (dialer?.connect(host, port, options) ?? connectFreely(host, port, options)).setNoDelay(true)
+  const socket = (dialer?.connect(host, port, options) ?? connectFreely(host, port, options))
+    .setNoDelay(true)
+    .setKeepAlive(true, KEEP_ALIVE_MS)
   socket.once(tls === undefined ? 'connect' : 'secureConnect', () => handler.opened())
   socket.on('data', (chunk: Buffer) => handler.received(chunk))
   socket.on('drain', () => handler.drained())

@@ -5,6 +5,7 @@ import type { TestContext } from 'node:test'
 import { Semaphore } from '#base/async/semaphore'
 import type { SourceLimits } from '#base/port/source-client'
 import type { Sink, SinkRecord, SinkServices, SinkType, WriteOutcome } from '../../../src/connector/sink/sink.ts'
+import { createKafkaGateway } from '../../../src/protocol/kafka/client/gateway.ts'
 import { NodeBackends } from '../../../src/runtime/backend/node-backends.ts'
 import { NodeDisk } from '../../../src/runtime/file/node-disk.ts'
 import { NodeClock } from '../../../src/runtime/node-clock.ts'
@@ -13,6 +14,7 @@ import { NodeHttp } from '../../../src/runtime/node-http.ts'
 import { NodeSources } from '../../../src/runtime/source/node-sources.ts'
 import { recordOf } from '../../unit/connector/sink-record.ts'
 import { until } from '../eventually.ts'
+import { clientPorts } from '../kafka/client-ports.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
 /** `settings` has the format of a connector's settings. */
@@ -25,6 +27,7 @@ export async function openSink(
   const services = {
     name: 'test',
     cluster: 'c1',
+    kafka: createKafkaGateway(clientPorts()),
     kafkaClusterId: async () => undefined,
     sql: new NodeSources().sqlWriter,
     clock: new NodeClock(),

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Converts between MQTT message properties and Kafka record headers.
 
-import type { IHeaders } from 'kafkajs'
 import type { Mutable } from '#base/mutable'
 import { isUtf8 } from '#base/text/utf8'
+import type { RemoteRecord } from '#contract/client/kafka-gateway'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText } from '#contract/record/property-headers'
 import type { SinkRecord } from '../sink.ts'
@@ -29,33 +29,24 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, ex
   return [...extra.filter(([name]) => !RESERVED_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
 }
 
-/** As kafkajs takes them. Values of one name keep their order. */
-export function byName(headers: readonly Header[]): IHeaders {
-  const values = Object.create(null) as Record<string, Header[1][]>
-  for (const [name, value] of headers) {
-    values[name] ??= []
-    values[name].push(value)
-  }
-  return values
-}
-
 /** Omits headers that MQTT cannot represent. `metadata` is appended as user properties. */
-export function propertiesOf(headers: IHeaders, payload: Buffer, metadata: readonly (readonly [string, string])[]): MessageProperties {
+export function propertiesOf(
+  headers: RemoteRecord['headers'],
+  payload: Buffer,
+  metadata: readonly (readonly [string, string])[],
+): MessageProperties {
   const userProperties: (readonly [string, string])[] = []
   const found: Mutable<MessageProperties> = { userProperties }
-  for (const [name, values] of Object.entries(headers)) {
+  for (const [name, value] of headers) {
     // Templates take the first property of a name: a header must not shadow `kafka.key`.
-    if (propertyText(Buffer.from(name)) === undefined || name.startsWith('kafka.')) continue
-    for (const value of [values].flat()) {
-      if (!Buffer.isBuffer(value)) continue
-      const text = propertyText(value)
-      if (name === HEADER.correlationData) found.correlationData = value.length <= PROPERTY_BYTES_MAX ? value : undefined
-      else if (text === undefined) userProperties.push(...base64Property(name, value))
-      else if (name === HEADER.contentType) found.contentType = text
-      else if (name === HEADER.responseTopic && /^[^+#]+$/.test(text)) found.responseTopic = text
-      else if (name === HEADER.payloadFormat) found.isText = text === '1' && isUtf8(payload)
-      else userProperties.push([name, text])
-    }
+    if (value === null || propertyText(Buffer.from(name)) === undefined || name.startsWith('kafka.')) continue
+    const text = propertyText(value)
+    if (name === HEADER.correlationData) found.correlationData = value.length <= PROPERTY_BYTES_MAX ? value : undefined
+    else if (text === undefined) userProperties.push(...base64Property(name, value))
+    else if (name === HEADER.contentType) found.contentType = text
+    else if (name === HEADER.responseTopic && /^[^+#]+$/.test(text)) found.responseTopic = text
+    else if (name === HEADER.payloadFormat) found.isText = text === '1' && isUtf8(payload)
+    else userProperties.push([name, text])
   }
   userProperties.push(...metadata)
   return found

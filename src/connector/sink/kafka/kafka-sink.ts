@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Produces messages to a Kafka cluster with acks=all. The record id is sent as a header.
 
-import type { Message, Producer } from 'kafkajs'
 import * as z from 'zod'
 import { BoundedMap } from '#base/collection/bounded-map'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import type { OutgoingRecord, ProduceFailure, RemoteKafka } from '#contract/client/kafka-gateway'
 import { type BridgeRoute, hasMarks, markLeaving, mayLeave } from '../loop-detection.ts'
 import { encodeEach, RecordError, SKIP } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
 import { payloadFor, requiredText } from '../template-bytes.ts'
-import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS } from './cluster-settings.ts'
-import { causeOf, classifyKafkaError, clusterIdOf, openClient } from './kafka-client.ts'
-import { byName, type Header, headersOf } from './kafka-headers.ts'
+import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS, remoteClusterOf } from './cluster-settings.ts'
+import { type Header, headersOf } from './kafka-headers.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
 const SCHEMA = z.strictObject({
@@ -33,30 +32,19 @@ type Settings = z.output<typeof SCHEMA>
 /** Half of the batch that Kafka takes by default. A larger record is sent alone, so that its refusal touches no other. */
 const REQUEST_BYTES_MAX = 512 * 1024
 const RECORD_OVERHEAD_BYTES = 32
-const RECORD_ERRORS = /^(MESSAGE_TOO_LARGE|RECORD_LIST_TOO_LARGE|INVALID_RECORD|INVALID_TIMESTAMP)$/
-const TOPIC_ERRORS = /^(TOPIC_AUTHORIZATION_FAILED|INVALID_TOPIC_EXCEPTION|POLICY_VIOLATION)$/
 /** A topic that is created at its first use is unknown for a moment. */
 const CREATION_MS = 10_000
 const UNKNOWN_TOPICS_MAX = 10_000
 
-interface KafkaRecord {
-  readonly topic: string
-  readonly key: string
-  /** Null removes the key from a compacted topic. */
-  readonly value: Buffer | null
-  readonly headers: readonly Header[]
-  readonly timeMs: number
-}
-
 /** A record with its index in the batch. */
-type Numbered = KafkaRecord & { readonly index: number }
+type Numbered = OutgoingRecord & { readonly index: number }
 
 class KafkaSink implements Sink {
   readonly #settings: Settings
   readonly #services: SinkServices
-  #producer: Promise<Producer> | undefined
+  readonly #remote: RemoteKafka
   #alias: { readonly id: string | undefined } | undefined
-  /** The remote cluster's id, once a record has needed it. */
+  /** The remote cluster's id, if it was asked for since the last failure. */
   #peer: { readonly id: string | undefined } | undefined
   /** By topic: since when its requests have failed with UNKNOWN_TOPIC_OR_PARTITION. */
   readonly #unknownSinceMs = new BoundedMap<string, number>(UNKNOWN_TOPICS_MAX)
@@ -64,20 +52,22 @@ class KafkaSink implements Sink {
   constructor(settings: Settings, services: SinkServices) {
     this.#settings = settings
     this.#services = services
+    this.#remote = services.kafka.open(remoteClusterOf(settings, services.name))
   }
 
-  reach(): Promise<WriteOutcome> {
-    return this.#send([])
+  async reach(): Promise<WriteOutcome> {
+    const peer = await this.#remote.identify()
+    if (peer.kind !== 'identified') return peer
+    this.#peer = { id: peer.clusterId }
+    return { kind: 'done' }
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const { name, cluster, dialer, kafkaClusterId } = this.#services
+    const { cluster, kafkaClusterId } = this.#services
     this.#alias ??= { id: await kafkaClusterId() }
-    try {
-      if (this.#peer === undefined && records.some(({ properties }) => hasMarks(properties)))
-        this.#peer = { id: await clusterIdOf(await openClient(this.#settings, name, dialer)) }
-    } catch (error) {
-      return this.#classify(error, [])
+    if (this.#peer === undefined && records.some(({ properties }) => hasMarks(properties))) {
+      const reached = await this.reach()
+      if (reached.kind !== 'done') return reached
     }
     const route = { ...bridgeRouteOf(this.#settings, cluster), alias: this.#alias.id, peer: this.#peer?.id }
     const { encoded, refused } = encodeEach(records, (record) =>
@@ -96,48 +86,39 @@ class KafkaSink implements Sink {
   }
 
   async close(): Promise<void> {
-    await disconnect(this.#producer)
+    this.#remote.close()
   }
 
-  async #send(records: readonly KafkaRecord[]): Promise<WriteOutcome> {
-    const { timeout, compression } = this.#settings
-    this.#producer ??= connectProducer(this.#settings, this.#services)
-    const producer = this.#producer
-    const topicMessages = byTopic(records)
-    try {
-      const connected = await producer
-      if (records.length === 0) return { kind: 'done' }
-      await connected.sendBatch({ topicMessages, acks: -1, timeout, compression: compression === 'gzip' ? 1 : 0 })
-      for (const { topic } of topicMessages) this.#unknownSinceMs.delete(topic)
+  async #send(records: readonly OutgoingRecord[]): Promise<WriteOutcome> {
+    const topics = [...new Set(records.map(({ topic }) => topic))]
+    const failure = await this.#remote.produce(records, this.#settings.compression)
+    if (failure === undefined) {
+      for (const topic of topics) this.#unknownSinceMs.delete(topic)
       return { kind: 'done' }
-    } catch (error) {
-      const { type = '', message } = causeOf(error)
-      if (RECORD_ERRORS.test(type)) return { kind: 'refused', reason: message }
-      // The next request begins with new connections and metadata. Another lane may have seen to that already.
-      if (this.#producer === producer) {
-        this.#producer = undefined
-        this.#peer = undefined
-        void disconnect(producer)
-      }
-      return this.#classify(
-        error,
-        topicMessages.map(({ topic }) => topic),
-      )
     }
+    // Another cluster may come back at the same address.
+    if (failure.kind !== 'record') this.#peer = undefined
+    return this.#outcomeOf(failure, topics)
   }
 
-  #classify(error: unknown, topics: readonly string[]): WriteOutcome {
-    const { type, retriable, message } = causeOf(error)
+  #outcomeOf({ kind, reason }: ProduceFailure, topics: readonly string[]): WriteOutcome {
     // When records choose their topic, one unusable topic must not block the others.
     const unusable = this.#settings.topic.places.length > 0 ? 'suspect' : 'blocked'
-    if (type === 'UNKNOWN_TOPIC_OR_PARTITION') {
-      const reason = `the cluster lacks a topic, and does not create it: ${topics.join(' or ')}`
-      return { kind: this.#unknownForMs(topics) < CREATION_MS ? 'retry' : unusable, reason }
+    switch (kind) {
+      case 'record':
+        return { kind: 'refused', reason }
+      case 'topic':
+        return { kind: unusable, reason }
+      case 'unknown-topic':
+        return {
+          kind: this.#unknownForMs(topics) < CREATION_MS ? 'retry' : unusable,
+          reason: `the cluster lacks a topic, and does not create it: ${topics.join(' or ')}`,
+        }
+      case 'unexplained':
+        return { kind: 'suspect', reason }
+      default:
+        return { kind, reason }
     }
-    if (TOPIC_ERRORS.test(type ?? '')) return { kind: unusable, reason: message }
-    const trouble = classifyKafkaError(error)
-    const isUnexplained = type === 'CORRUPT_MESSAGE' || (type !== undefined && retriable === false)
-    return trouble.kind === 'retry' && isUnexplained ? { ...trouble, kind: 'suspect' } : trouble
   }
 
   /** Records a failure for `topics`, and returns the longest time for which one of them has failed. */
@@ -153,24 +134,8 @@ class KafkaSink implements Sink {
   }
 }
 
-async function connectProducer(settings: Settings, { name, dialer }: SinkServices): Promise<Producer> {
-  const { library, kafka } = await openClient(settings, name, dialer)
-  // When this client repeats a request, it leaves out partitions that have moved to a broker which has answered already, and reports success.
-  const producer = kafka.producer({ createPartitioner: library.Partitioners.DefaultPartitioner, retry: { retries: 0 } })
-  try {
-    await producer.connect()
-    return producer
-  } catch (error) {
-    await disconnect(Promise.resolve(producer))
-    throw error
-  }
-}
-
-const disconnect = async (producer: Promise<Producer> | undefined): Promise<void> =>
-  await producer?.then((connected) => connected.disconnect()).catch(() => undefined)
-
 /** Throws a RecordError when a template cannot be filled. */
-function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkRecord, route: BridgeRoute): KafkaRecord {
+function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkRecord, route: BridgeRoute): OutgoingRecord {
   const name = fillTemplate(topic, record, requiredText)
   // Kafka's own topics begin with two underscores.
   if (!KAFKA_TOPIC_NAME.test(name) || (name.startsWith('__') && topic.places.length > 0))
@@ -180,7 +145,7 @@ function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkR
   const passedOn = markLeaving(record.properties, route).filter(([header]) => !Object.hasOwn(headers, header))
   return {
     topic: name,
-    key: key === undefined ? record.topic : fillTemplate(key, record, utf8Text),
+    key: Buffer.from(key === undefined ? record.topic : fillTemplate(key, record, utf8Text)),
     value: record.retain && record.payload.length === 0 ? null : value,
     headers: headersOf(record, [...passedOn, ...further]),
     timeMs: record.timeMs,
@@ -206,16 +171,6 @@ function requestsOf(records: readonly Numbered[]): readonly (readonly Numbered[]
   return requests
 }
 
-function byTopic(records: readonly KafkaRecord[]): { topic: string; messages: Message[] }[] {
-  const topics = new Map<string, Message[]>()
-  for (const { topic, key, value, headers, timeMs } of records) {
-    const messages = topics.get(topic) ?? []
-    topics.set(topic, messages)
-    messages.push({ key, value, headers: byName(headers), timestamp: String(Math.floor(timeMs)) })
-  }
-  return [...topics].map(([topic, messages]) => ({ topic, messages }))
-}
-
 export const KAFKA_SINK = sinkType({
   type: 'kafka',
   summary: 'Produces messages to a topic of a Kafka cluster.',
@@ -225,6 +180,6 @@ export const KAFKA_SINK = sinkType({
   open: (settings, services) => new KafkaSink(settings, services),
   preview: (settings, record) => {
     const { topic, key, value, headers } = kafkaRecordOf(settings, record, bridgeRouteOf(settings, ''))
-    return { topic, key, value: value?.toString() ?? null, headers: headers.map(([name, text]) => [name, textOf(text)]) }
+    return { topic, key: key.toString(), value: value?.toString() ?? null, headers: headers.map(([name, text]) => [name, textOf(text)]) }
   },
 })

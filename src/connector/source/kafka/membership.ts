@@ -1,26 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// One consumer group membership, which lasts until the first failure. An offset is committed once its record and all earlier ones are
-// stored locally.
+// One consumer group membership: publishes the records that the consumer delivers, and tells it when they are stored.
 
-import type { Consumer, EachBatchPayload, KafkaMessage, TopicPartitionOffset } from 'kafkajs'
-import { waitAtMost } from '#base/async/deadline'
 import { LoopShare } from '#base/async/loop-share'
-import { bridgeRouteOf } from '../../sink/kafka/cluster-settings.ts'
-import { causeOf, classifyKafkaError, clusterIdOf, type KafkaClient, openClient } from '../../sink/kafka/kafka-client.ts'
+import type { ConsumerListener, GroupConsumer, RemoteKafka, RemoteRecord } from '#contract/client/kafka-gateway'
+import { bridgeRouteOf, remoteClusterOf } from '../../sink/kafka/cluster-settings.ts'
 import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
 import { type BridgeRoute, mayEnter, receivedFrom } from '../../sink/loop-detection.ts'
 import { ReceivedMessage } from '../received-message.ts'
 import type { Ingress, OpenIngress, SourceEnd, SourceServices } from '../source.ts'
 import type { Settings } from './settings.ts'
 
-/** Maximum records in flight. */
-const WINDOW_RECORDS = 500
-/** The session timeout, which bounds how long a dead node keeps its partitions. */
-const SESSION_MS = 10_000
-const FETCH_WAIT_MS = 500
-const FETCH_BYTES_MAX = 4 * 1024 * 1024
-/** Timeout for the final commit and for leaving the group. */
-const LEAVE_MS = 2_000
+/** Producers choose the time, and may give none, or one that is no date. */
+const TIME_MS_LIMIT = 1e14
 
 /** The in-flight records. */
 interface Window {
@@ -28,18 +19,18 @@ interface Window {
   readonly settled: (isSafe: boolean) => void
 }
 
-export class Membership {
+export class Membership implements ConsumerListener {
   readonly #settings: Settings
   readonly #topics: readonly string[]
   readonly #share: LoopShare
   readonly #services: SourceServices
   readonly #ingress: Ingress
-  readonly #ended: Promise<SourceEnd>
-  #resolve: (end: SourceEnd) => void = () => {}
+  readonly #remote: RemoteKafka
   #isEnded = false
-  #consumer: Consumer | undefined
+  #consumer: GroupConsumer | undefined
   #window: Window | undefined
   #route: BridgeRoute
+  #trouble: string | undefined
 
   constructor(settings: Settings, topics: readonly string[], services: SourceServices, open: OpenIngress) {
     this.#settings = settings
@@ -48,72 +39,40 @@ export class Membership {
     this.#services = services
     this.#route = bridgeRouteOf(settings, services.cluster)
     this.#ingress = open({ settled: (_tag, isSafe) => this.#settled(isSafe) })
-    this.#ended = new Promise((resolve) => {
-      this.#resolve = resolve
-    })
+    this.#remote = services.kafka.open(remoteClusterOf(settings, services.name))
   }
 
   async receive(): Promise<SourceEnd> {
-    const joining = this.#join().catch((error: unknown) => this.#fail(error))
-    const end = await this.#ended
-    // kafkajs ignores a disconnect during the join, so the join must finish first.
-    const leaving = joining.then(() => this.#consumer?.disconnect())
-    await waitAtMost(this.#services.clock, LEAVE_MS, leaving)
-    return end
-  }
-
-  close(): void {
-    this.#end({ kind: 'retry', reason: 'the connector has stopped' })
-  }
-
-  async #join(): Promise<void> {
-    const { name, cluster, dialer } = this.#services
-    const { group: groupId = `robustmq-${cluster}-${name}`, start } = this.#settings
-    const client = await openClient(this.#settings, name, dialer)
-    provideCodecs(client, this.#services.decompress)
-    // Records can only return to the remote cluster if it reads this one with Kafka too.
-    const alias = await this.#services.kafkaClusterId()
-    if (alias !== undefined) this.#route = { ...this.#route, alias, peer: await clusterIdOf(client) }
-    const consumer = client.kafka.consumer({
-      groupId,
-      sessionTimeout: SESSION_MS,
-      maxWaitTimeInMs: FETCH_WAIT_MS,
-      maxBytes: FETCH_BYTES_MAX,
-      allowAutoTopicCreation: false,
-      retry: { retries: 3, restartOnFailure: async () => false },
-    })
-    this.#consumer = consumer
-    consumer.on(consumer.events.CRASH, ({ payload }) => this.#fail(payload.error))
-    consumer.on(consumer.events.FETCH, () => this.#isEnded || this.#ingress.reportHealthy())
-    await consumer.connect()
-    // Even with 'latest', an out-of-range offset or a new partition must reset to the earliest record.
-    await consumer.subscribe({ topics: [...this.#topics], fromBeginning: true })
-    const ends = start === 'latest' ? await endsOfNewTopics(client, groupId, this.#topics) : []
-    if (this.#isEnded) return
-    const running = consumer.run({ eachBatchAutoResolve: false, eachBatch: (batch) => this.#takeBatch(batch) })
-    // They are committed before the first fetch.
-    for (const end of ends) consumer.seek(end)
-    await running
-  }
-
-  /** The client hands over one batch at a time, and commits what is resolved after each. */
-  async #takeBatch({ batch, resolveOffset, heartbeat }: EachBatchPayload): Promise<void> {
-    for (let at = 0; at < batch.messages.length && !this.#isEnded; at += WINDOW_RECORDS) {
-      const records = batch.messages.slice(at, at + WINDOW_RECORDS)
-      if (!(await this.#store(records.map((record) => this.#messageOf(batch, record))))) return
-      resolveOffset((records.at(-1) as KafkaMessage).offset)
-      await heartbeat()
+    const { name, cluster, kafkaClusterId } = this.#services
+    const { group = `robustmq-${cluster}-${name}`, start } = this.#settings
+    try {
+      // Records can only return to the remote cluster if it reads this one with Kafka too.
+      const alias = await kafkaClusterId()
+      const peer = await this.#remote.identify()
+      if (peer.kind !== 'identified') return peer
+      if (alias !== undefined) this.#route = { ...this.#route, alias, peer: peer.clusterId }
+      this.#consumer = this.#remote.consume({ group, topics: this.#topics, start }, this)
+      return await this.#consumer.ended
+    } finally {
+      this.#abandonWindow()
+      this.#remote.close()
     }
   }
 
-  /** Resolves with false when the membership ended before all messages were stored. */
-  async #store(messages: readonly ReceivedMessage[]): Promise<boolean> {
+  close(): void {
+    if (this.#consumer === undefined) this.#remote.close()
+    else this.#consumer.close()
+    this.#abandonWindow()
+  }
+
+  async store(records: readonly RemoteRecord[]): Promise<boolean> {
     const stored = new Promise<boolean>((settled) => {
-      this.#window = { waiting: messages.length, settled }
+      this.#window = { waiting: records.length, settled }
     })
-    for (const message of messages) {
+    for (const record of records) {
       await (this.#ingress.throttled() ?? this.#share.enter())
       if (this.#isEnded) return false
+      const message = this.#messageOf(record)
       if (mayEnter(message.properties, this.#route)) this.#ingress.take(message, -1, 0)
       else {
         this.#ingress.skip()
@@ -123,65 +82,36 @@ export class Membership {
     return await stored
   }
 
+  onProgress(lag: number | undefined, trouble: string | undefined): void {
+    if (lag !== undefined) this.#services.reportBacklog(lag)
+    if (trouble === undefined) this.#ingress.reportHealthy()
+    else if (trouble !== this.#trouble) this.#services.reportTrouble({ kind: 'retry', reason: trouble })
+    this.#trouble = trouble
+  }
+
   #settled(isSafe: boolean): void {
     const window = this.#window
-    if (!isSafe) this.#end({ kind: 'retry', reason: 'messages could not be stored here, and are read again' })
+    if (!isSafe) this.#abandonWindow()
     else if (window !== undefined && --window.waiting === 0) window.settled(true)
   }
 
-  #messageOf(
-    { topic, partition }: EachBatchPayload['batch'],
-    { key, value, headers = {}, offset, timestamp }: KafkaMessage,
-  ): ReceivedMessage {
-    const payload = value ?? Buffer.alloc(0)
-    const place = [
-      ['kafka.topic', topic],
-      ['kafka.partition', String(partition)],
-      ['kafka.offset', offset],
-    ] as const
-    const own = propertiesOf(headers, payload, [...keyProperties(key), ...place, ['kafka.timestamp', timestamp]])
-    const properties = receivedFrom(own, this.#route)
-    const original = this.#settings.original_topic ? properties.userProperties?.find(([name]) => name === HEADER.topic)?.[1] : undefined
-    // Producers choose the time, and may give none, or one that is no date.
-    const timeMs = /^\d{1,14}$/.test(timestamp) ? Number(timestamp) : this.#services.clock.realtime()
-    return new ReceivedMessage(original ?? topic, payload, properties, { timeMs, qos: 1, retain: false, expirySeconds: undefined })
-  }
-
-  #fail(error: unknown): void {
-    const isMissing = causeOf(error).type === 'UNKNOWN_TOPIC_OR_PARTITION'
-    this.#end(isMissing ? { kind: 'retry', reason: `the cluster has no topic ${this.#topics.join(' or ')}` } : classifyKafkaError(error))
-  }
-
-  #end(end: SourceEnd): void {
+  /** Publishes no further record, since it would overtake one that is read again. */
+  #abandonWindow(): void {
     this.#isEnded = true
     this.#window?.settled(false)
-    this.#resolve(end)
   }
-}
 
-/** kafkajs supports only gzip and does not limit the decompressed size. */
-function provideCodecs({ library: { CompressionCodecs, CompressionTypes } }: KafkaClient, decompress: SourceServices['decompress']): void {
-  const { GZIP, Snappy, LZ4, ZSTD } = CompressionTypes
-  const { compress } = CompressionCodecs[GZIP]() as { readonly compress: unknown }
-  for (const codec of [GZIP, Snappy, LZ4, ZSTD] as const)
-    CompressionCodecs[codec] = () => ({
-      ...(codec === GZIP && { compress }),
-      decompress: async (bytes: Buffer) => decompress(codec, bytes),
-    })
-}
-
-/** The end offsets of topics for which the group has no committed offset. */
-async function endsOfNewTopics({ kafka }: KafkaClient, groupId: string, topics: readonly string[]): Promise<TopicPartitionOffset[]> {
-  const admin = kafka.admin()
-  try {
-    await admin.connect()
-    const ends: TopicPartitionOffset[] = []
-    for (const { topic, partitions } of await admin.fetchOffsets({ groupId, topics: [...topics] })) {
-      if (partitions.some(({ offset }) => offset !== '-1')) continue
-      for (const { partition, high } of await admin.fetchTopicOffsets(topic)) ends.push({ topic, partition, offset: high })
-    }
-    return ends
-  } finally {
-    await admin.disconnect()
+  #messageOf({ topic, partition, offset, timeMs: timestamp, key, value, headers }: RemoteRecord): ReceivedMessage {
+    const payload = value ?? Buffer.alloc(0)
+    const origin = [
+      ['kafka.topic', topic],
+      ['kafka.partition', String(partition)],
+      ['kafka.offset', String(offset)],
+      ['kafka.timestamp', String(timestamp)],
+    ] as const
+    const properties = receivedFrom(propertiesOf(headers, payload, [...keyProperties(key), ...origin]), this.#route)
+    const original = this.#settings.original_topic ? properties.userProperties?.find(([name]) => name === HEADER.topic)?.[1] : undefined
+    const timeMs = timestamp >= 0 && timestamp < TIME_MS_LIMIT ? timestamp : this.#services.clock.realtime()
+    return new ReceivedMessage(original ?? topic, payload, properties, { timeMs, qos: 1, retain: false, expirySeconds: undefined })
   }
 }

@@ -6,7 +6,7 @@
 import { Sleeper } from '#base/async/sleep'
 import type { Clock } from '#base/port/clock'
 import type { LocalTarget, Obstacle, RemoteConsumer, RemoteListener, RemoteMessage, StoreResult } from '#contract/client/amqp-gateway'
-import type { DrainServices } from '../source.ts'
+import type { DrainServices, SourceServices } from '../source.ts'
 
 /** Consumers free capacity in a full queue continuously, so the first retries are quick, and are not reported. */
 const QUICK_RETRY = { intervalMs: 50, forMs: 1_000 }
@@ -17,10 +17,12 @@ const WITHHELD = 'the remote queue has messages but delivers none: it is a strea
 
 const NOTHING_REFUSED: ReadonlyMap<RemoteMessage, string> = new Map()
 
+type Services = DrainServices & Pick<SourceServices, 'reportTrouble' | 'reportBacklog'>
+
 export class Drain implements RemoteListener {
   readonly #clock: Clock
   readonly #target: Pick<LocalTarget, 'store'>
-  readonly #services: DrainServices
+  readonly #services: Services
   readonly #sleeper: Sleeper
   /** In delivery order. */
   #unacked: RemoteMessage[] = []
@@ -34,7 +36,7 @@ export class Drain implements RemoteListener {
   #isStopping = false
   #end: Obstacle | undefined
 
-  constructor(clock: Clock, target: Pick<LocalTarget, 'store'>, services: DrainServices) {
+  constructor(clock: Clock, target: Pick<LocalTarget, 'store'>, services: Services) {
     this.#clock = clock
     this.#target = target
     this.#services = services

@@ -32,8 +32,9 @@ class RabbitmqSource implements Source {
   }
 
   async receive(open: OpenIngress): Promise<SourceEnd> {
-    const { drain: services, clock } = this.#services
-    if (services === undefined) return { kind: 'blocked', reason: 'this node runs without AMQP' }
+    const { drain: drainServices, clock, reportTrouble, reportBacklog } = this.#services
+    if (drainServices === undefined) return { kind: 'blocked', reason: 'this node runs without AMQP' }
+    const services = { ...drainServices, reportTrouble, reportBacklog }
     const isTopic = this.#settings.topic !== undefined
     const remote = this.#remotes[this.#attempts++ % this.#remotes.length] as RemoteQueue
     this.#target ??= isTopic

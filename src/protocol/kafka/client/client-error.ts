@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The client's failures. An outage passes by itself, so the caller retries. A blocking failure needs an operator.
-import { isPlatformError, PlatformError } from '#base/error'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Obstacle } from '#contract/client/amqp-gateway'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 
 /** Includes the codes that only other brokers return. */
@@ -42,6 +43,8 @@ export const outage = (message: string): PlatformError => new PlatformError(ERRO
 export const blocked = (message: string): PlatformError => new PlatformError(ERROR_CODES.configInvalid, message)
 
 export const isBlocking = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.configInvalid)
+
+export const obstacleOf = (error: unknown): Obstacle => ({ kind: isBlocking(error) ? 'blocked' : 'retry', reason: messageOf(error) })
 
 /** The failure for an error code in a response. `subject` names the operation, and `message` is the broker's explanation. */
 export function responseError(code: number, subject: string, message?: string | null): PlatformError {

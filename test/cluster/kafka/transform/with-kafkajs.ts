@@ -30,7 +30,7 @@ let rounds = 0
 async function send(value: string): Promise<kafkajs.Transaction> {
   const transaction = await producer.transaction()
   const results = await transaction.send({ topic: 'output', messages: PARTITIONS.map((partition) => ({ partition, value })) })
-  // A retry of kafkajs omits a partition that has moved to a broker that already answered, and still succeeds (D-863).
+  // A retry of kafkajs omits a partition that has moved to a broker that already answered, and still succeeds.
   const acknowledged = results.map(({ partition }) => partition).sort()
   if (acknowledged.join() !== PARTITIONS.join()) throw new Error(`"${value}" was acknowledged for partitions ${acknowledged}`)
   return transaction

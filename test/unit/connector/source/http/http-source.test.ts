@@ -30,14 +30,15 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
     name: 'hooks',
     cluster: 'c1',
     filtersBefore: [],
-    dialer: undefined,
     drain: undefined,
     clock,
     hashing,
     socket,
     kafkaClusterId: async () => undefined,
     connectionsOf: async () => [],
-    decompress: () => assert.fail('nothing is compressed'),
+    kafka: { open: () => assert.fail('no Kafka client is needed') },
+    reportBacklog: () => {},
+    reportTrouble: () => {},
     messageBytesMax: 1 << 20,
   }
   const parsed = HTTP_SOURCE.schema.parse(settings)

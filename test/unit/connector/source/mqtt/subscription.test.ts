@@ -9,6 +9,13 @@ import { MQTT_SETTINGS } from '../../../../../src/connector/source/mqtt/settings
 import type { Ingress, Receiver, SourceEnd } from '../../../../../src/connector/source/source.ts'
 import { HandClock } from '../../../hand-clock.ts'
 
+const UNUSED_SERVICES = {
+  drain: undefined,
+  kafka: { open: () => assert.fail('no Kafka client is needed') },
+  reportBacklog: () => {},
+  reportTrouble: () => {},
+}
+
 interface SetUp {
   /** CPU time that publishing one message takes. */
   readonly publishMs?: number
@@ -34,13 +41,11 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     name: 'in',
     cluster: 'c1',
     filtersBefore,
-    dialer: undefined,
-    drain: undefined,
+    ...UNUSED_SERVICES,
     clock,
     hashing: { hmac: () => Buffer.alloc(0), isEqual: () => false },
     kafkaClusterId: async () => undefined,
     connectionsOf: async () => [],
-    decompress: () => assert.fail('nothing is compressed'),
     messageBytesMax: 1000,
     socket: (to: SocketAddress, given: SocketHandler) => {
       address = to
