@@ -29,23 +29,37 @@ final class RawRequests {
   /** Free text and timing, which are not compared. */
   private static final List<String> OMITTED = List.of("throttleTimeMs", "errorMessage", "batchIndexErrorMessage");
 
-  /** Sends the arguments {@code api}, {@code version} and {@code body}. Fields that the body omits have their defaults; bytes are base64. */
+  /** Sends the arguments {@code api}, {@code version} and {@code body}. */
   static AbstractResponse exchange(Side side, Args args) throws Exception {
-    Class<?> type = ApiMessageType.valueOf(args.text("api")).newRequest().getClass();
-    return exchange(side.bootstrap, (ApiMessage) convert(args.node().path("body"), type), (short) args.integer("version"));
+    return exchange(side.bootstrap, messageOf(args), (short) args.integer("version"));
   }
 
-  /** Asks the first of the addresses. Throws EOFException if the broker closes the connection. */
   static AbstractResponse exchange(String bootstrap, ApiMessage request, short version) throws IOException {
+    try (Socket socket = connect(bootstrap)) {
+      return exchange(socket, request, version);
+    }
+  }
+
+  /** Throws EOFException if the broker closes the connection. */
+  static AbstractResponse exchange(Socket socket, ApiMessage request, short version) throws IOException {
     RequestHeader header = new RequestHeader(ApiKeys.forId(request.apiKey()), version, "differential", 1);
     ByteBuffer bytes = RequestUtils.serialize(header.data(), header.headerVersion(), request, version);
+    socket.getOutputStream().write(ByteBuffer.allocate(4 + bytes.remaining()).putInt(bytes.remaining()).put(bytes).array());
+    DataInputStream input = new DataInputStream(socket.getInputStream());
+    return AbstractResponse.parseResponse(ByteBuffer.wrap(input.readNBytes(input.readInt())), header);
+  }
+
+  /** Connects to the first of the addresses. */
+  static Socket connect(String bootstrap) throws IOException {
     String[] address = bootstrap.split("[:,]");
-    try (Socket socket = new Socket(address[0], Integer.parseInt(address[1]))) {
-      socket.setSoTimeout(TIMEOUT_MS);
-      socket.getOutputStream().write(ByteBuffer.allocate(4 + bytes.remaining()).putInt(bytes.remaining()).put(bytes).array());
-      DataInputStream input = new DataInputStream(socket.getInputStream());
-      return AbstractResponse.parseResponse(ByteBuffer.wrap(input.readNBytes(input.readInt())), header);
-    }
+    Socket socket = new Socket(address[0], Integer.parseInt(address[1]));
+    socket.setSoTimeout(TIMEOUT_MS);
+    return socket;
+  }
+
+  /** Fields that the body omits have their defaults; bytes are base64. */
+  static ApiMessage messageOf(Args args) throws Exception {
+    return (ApiMessage) convert(args.node().path("body"), ApiMessageType.valueOf(args.text("api")).newRequest().getClass());
   }
 
   static JsonNode toJson(Message message, int version) throws ReflectiveOperationException {
