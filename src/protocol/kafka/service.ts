@@ -7,8 +7,11 @@ import type { ReadShape, Shape, WrittenShape } from './codec/field.ts'
 /** The only name of the cluster resource. */
 export const CLUSTER_NAME = 'kafka-cluster'
 
-/** Kafka's ACL operations. 'describeOffsets' is Describe to a binding, but needs subscribe permission from an ACL rule. */
-export type Operation = Exclude<AclOperation, 'clusterAction' | 'idempotentWrite'> | 'describeOffsets'
+/**
+ * Kafka's ACL operations. 'describeOffsets' is Describe to a binding, but needs subscribe permission from an ACL rule. 'deleteAnyOffsets'
+ * is Delete to a binding on a group, and no ACL rule or default grants it.
+ */
+export type Operation = Exclude<AclOperation, 'clusterAction' | 'idempotentWrite'> | 'describeOffsets' | 'deleteAnyOffsets'
 
 /** A client's current permissions. */
 export interface KafkaPermissions {

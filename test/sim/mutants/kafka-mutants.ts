@@ -58,7 +58,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     scenario: 'members are evicted',
     rule: 'K4',
     file: 'src/protocol/kafka/transaction/service/txn-offset-commit.js',
-    from: 'members.checkCommit(request, nowMs)',
+    from: 'members.checkCommit(request, nowMs, partitions)',
     to: 'KAFKA_ERROR.none',
     expected: ['duplicate'],
   },

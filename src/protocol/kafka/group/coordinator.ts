@@ -201,9 +201,9 @@ export class Coordinator implements Component {
     return new Set((await this.#store.claims('linearizable')).keys())
   }
 
-  /** Deletes a group that this node holds, with its offsets. */
+  /** Deletes a group that this node holds, with its committed and staged offsets. */
   async delete(group: LoadedGroup): Promise<KafkaError> {
-    if (group.members.size > 0 || !group.staged.isEmpty) return KAFKA_ERROR.nonEmptyGroup
+    if (group.members.size > 0) return KAFKA_ERROR.nonEmptyGroup
     this.#unload(group)
     return await this.#markBusy(
       group.id,

@@ -16,7 +16,7 @@ import { ConsumerGroup } from './core/consumer-group.ts'
 import type { HeartbeatResult, TopicCatalogue } from './core/consumer-member.ts'
 import type { GroupLimits } from './core/membership.ts'
 import { downgrade, upgrade } from './core/migration.ts'
-import { OffsetTable } from './core/offset-table.ts'
+import { type CommittedOffset, OffsetTable } from './core/offset-table.ts'
 import { missedSince } from './core/predecessor.ts'
 import { ShareGroup } from './core/share-group.ts'
 import { StagedOffsets } from './core/staged-offsets.ts'
@@ -150,6 +150,17 @@ export class LoadedGroup {
     const isUnused = this.#members.size === 0 && this.offsets.topics.size === 0 && this.staged.isEmpty
     if (this.#members.type !== 'share' && isUnused) this.#replace(new ShareGroup(this.#host.catalogue, this.#members.generation))
     return this.#members.type === 'share' ? this.#members : undefined
+  }
+
+  /** Also overrides what open transactions have staged for the partition. */
+  commitOffset(topicId: string, partition: number, offset: CommittedOffset): void {
+    this.offsets.set(topicId, partition, offset)
+    this.staged.supersede(topicId, partition, offset)
+  }
+
+  deleteOffset(topicId: string, partition: number): void {
+    this.offsets.delete(topicId, partition)
+    this.staged.delete(topicId, partition)
   }
 
   /** Every change to members or offsets must run inside a step. */

@@ -2,9 +2,12 @@
 // The members of a group as tools and operators see them, whatever its protocol.
 import type { KafkaTopics } from '../topic/topic.ts'
 import { NO_BYTES } from './core/classic-member.ts'
+import type { ConsumerGroup } from './core/consumer-group.ts'
+import { type ConsumerMember, EPOCH } from './core/consumer-member.ts'
 import { encodeAssignment, encodeSubscription } from './core/consumer-protocol.ts'
 import type { TopicPartitions } from './core/membership.ts'
 import { listPartitions, type PartitionSet } from './core/partition-set.ts'
+import type { ShareGroup } from './core/share-group.ts'
 import type { AnyGroup } from './loaded-group.ts'
 
 export interface MemberView {
@@ -17,7 +20,7 @@ export interface MemberView {
   readonly assignment: Buffer
 }
 
-/** Presents all group types in the classic form, for older tools. A rebalancing classic group has no metadata or assignments. */
+/** Presents all group types in the classic form, for older tools. A rebalancing classic group has no metadata. */
 export function memberViews(topics: KafkaTopics, group: AnyGroup): readonly MemberView[] {
   if (group.type === 'consumer') {
     return group.members.map(({ id, profile, assigned }) => ({
@@ -44,8 +47,18 @@ export function memberViews(topics: KafkaTopics, group: AnyGroup): readonly Memb
     clientId: offer.clientId,
     host: offer.host,
     metadata: (isStable ? offer.protocols.get(group.protocolName ?? '') : undefined) ?? NO_BYTES,
-    assignment: isStable ? assignment : NO_BYTES,
+    assignment,
   }))
+}
+
+/** Includes the partitions that the member has yet to revoke, and those that wait for a static member's return. */
+export const heldBy = ({ epoch, assigned, revoking, target }: ConsumerMember): PartitionSet =>
+  epoch === EPOCH.away ? target : new Set([...assigned, ...revoking])
+
+/** The existing topics that the members subscribe to, or still hold after they have changed their subscription. */
+export function topicsNamedBy(topics: KafkaTopics, group: ConsumerGroup | ShareGroup): readonly string[] {
+  const held = group.type === 'consumer' ? group.members.flatMap((member) => namedPartitions(topics, heldBy(member))) : []
+  return [...new Set([...group.subscribedTopics(), ...held.map(({ name }) => name)])].filter((name) => topics.byName(name) !== undefined)
 }
 
 /** The name of the assignor in force; empty while there is none. */

@@ -51,7 +51,8 @@ export async function countMembers(client: KafkaClient, name: string, isShare: b
   if (isShare) return await count(client.requestCoordinator(name, SHARE_GROUP_DESCRIBE, request))
   return (
     (await unlessOtherType(count(client.requestCoordinator(name, CONSUMER_GROUP_DESCRIBE, request)))) ??
-    (await count(client.requestCoordinator(name, DESCRIBE_GROUPS, request)))
+    (await unlessOtherType(count(client.requestCoordinator(name, DESCRIBE_GROUPS, request)))) ??
+    0
   )
 }
 

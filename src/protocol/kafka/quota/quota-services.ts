@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // DescribeClientQuotas and AlterClientQuotas (KIP-546).
 import { mapInTurns } from '#base/async/turns'
+import { groupBy } from '#base/collection/group-by'
 import { userNameOf } from '#base/text/saslprep'
 import { api, type RequestOf } from '../codec/api.ts'
 import { bool, float64, int8, int16, int32, list, nullableString, string } from '../codec/field.ts'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../codec/wire-reader.ts'
 import type { KafkaContext } from '../context.ts'
 import { invalid, READ_DEADLINE_MS, type TableChange, updateTable } from '../security/cluster-admin.ts'
@@ -50,7 +52,7 @@ export const quotaServices = (context: KafkaContext, { table }: ClientQuotas): r
   }),
   serve(ALTER_CLIENT_QUOTAS, async ({ entries, validateOnly }, { caller }) => {
     const refusal = authorizeCluster(caller, 'alterConfigs')
-    const changes = entries.map((entry) => refusal ?? changeOf(entry))
+    const changes = refuseRepeats(entries.map((entry) => refusal ?? changeOf(entry)))
     const outcomes = validateOnly ? changes : await updateTable(table, changes)
     const count = outcomes.filter((outcome) => outcome === undefined).length
     if (count > 0) context.ports.logger.log('info', 'client quotas changed', { count, by: caller.userName, address: caller.address })
@@ -62,8 +64,21 @@ const hasDuplicates = (names: readonly string[]): boolean => new Set(names).size
 
 const normalized = (type: string, name: string | null): string | null => (type === 'user' && name !== null ? userNameOf(name) : name)
 
+function refuseRepeats(changes: readonly (TableChange<Quota> | Refusal)[]): readonly (TableChange<Quota> | Refusal)[] {
+  const byKey = groupBy(changes, (change) => (change instanceof Refusal ? undefined : change.key))
+  return changes.map((change) =>
+    change instanceof Refusal || byKey.get(change.key)?.length === 1 ? change : invalid('The request names the entity twice.'),
+  )
+}
+
+/** No quota has an `ip`, but tools list that type too. */
 function checkFilter({ components }: Filter): Refusal | undefined {
-  if (hasDuplicates(components.map(({ entityType }) => entityType))) return invalid('The filter names an entity type twice.')
+  const types = components.map(({ entityType }) => entityType)
+  if (hasDuplicates(types)) return invalid('The filter names an entity type twice.')
+  if (types.includes('')) return invalid('An entity type must not be empty.')
+  const unknown = types.find((type) => type !== 'user' && type !== 'client-id' && type !== 'ip')
+  if (unknown !== undefined) return new Refusal(KAFKA_ERROR.unsupportedVersion, `Unknown entity type '${excerpt(unknown)}'.`)
+  if (types.includes('ip') && types.length > 1) return invalid('A filter cannot combine ip with another entity type.')
   const isValid = components.every(({ matchType, match }) =>
     matchType === MATCH_TYPE.exact ? match !== null : matchType === MATCH_TYPE.default || matchType === MATCH_TYPE.any,
   )
@@ -98,9 +113,10 @@ function changeOf({ entity: parts, changes }: Alteration): TableChange<Quota> | 
 }
 
 function checkChange({ key, value, isRemoval }: Alteration['changes'][number]): Refusal | undefined {
+  if (isRemoval) return undefined
   if (!QUOTA_KINDS.some((kind) => kind === key))
     return invalid(`Unknown quota '${excerpt(key)}'; expected one of ${QUOTA_KINDS.join(', ')}.`)
-  if (isRemoval) return undefined
   if (!Number.isFinite(value) || value <= 0) return invalid(`${key} must be a number greater than 0.`)
-  return key.endsWith('byte_rate') && !Number.isInteger(value) ? invalid(`${key} must be a whole number.`) : undefined
+  const isInt64 = Number.isInteger(value) && value <= 2 ** 63
+  return key.endsWith('byte_rate') && !isInt64 ? invalid(`${key} must be a whole number of at most 64 bits.`) : undefined
 }

@@ -4,6 +4,7 @@
 import { userNameOf } from '#base/text/saslprep'
 import {
   type Access,
+  type AclOperation,
   type AclResourceType,
   ANONYMOUS_USER,
   type BindingVerdict,
@@ -90,6 +91,7 @@ export function resourceKindsOf(security: Policy): ResourceKinds {
       const verdict = access.account?.superuser === true ? 'allow' : verdictOf(security, access, operation, type, name)
       if (verdict === 'deny') return false
       const isAllowed = isGranted || verdict === 'allow'
+      if (operation === 'deleteAnyOffsets') return isAllowed
       if (type !== 'topic') {
         const isOpen = verdict === 'unbound' && access.allowsByDefault(type === 'group' ? 'subscribe' : 'publish')
         return access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ?? (isAllowed || isOpen)
@@ -107,7 +109,13 @@ const mayManage = ({ protectsKafkaTopics }: Policy, access: Access, name: string
   access.ruleOnResource(MANAGE_PREFIX + name) ?? !(protectsKafkaTopics || access.isRestricted)
 
 /** `fallback` applies where no rule matches. */
-function applyTopicRules(access: Access, operation: Operation, name: string, filter: string | undefined, fallback: boolean): boolean {
+function applyTopicRules(
+  access: Access,
+  operation: Exclude<Operation, 'deleteAnyOffsets'>,
+  name: string,
+  filter: string | undefined,
+  fallback: boolean,
+): boolean {
   const isDeniedView = filter !== undefined && (access.deniesByName(name, IMPLIED_QOS) || access.bindingDeniesSubscribe(filter))
   const reads = (): boolean => !isDeniedView && (access.ruleOnSubscribe(filter ?? name, IMPLIED_QOS) ?? fallback)
   const writes = (): boolean => access.ruleOnPublish(name, IMPLIED_QOS) ?? fallback
@@ -149,13 +157,19 @@ const verdictOf = (
   operation: Operation,
   type: AclResourceType,
   name: string,
-): BindingVerdict => bindings.decide(principal, operation === 'describeOffsets' ? 'describe' : operation, type, name)
+): BindingVerdict => bindings.decide(principal, aclOperationOf(operation), type, name)
+
+function aclOperationOf(operation: Operation): AclOperation {
+  if (operation === 'describeOffsets') return 'describe'
+  return operation === 'deleteAnyOffsets' ? 'delete' : operation
+}
 
 const VERBS: Readonly<Record<Operation, string>> = Object.freeze({
   read: 'read',
   write: 'write to',
   create: 'create',
   delete: 'delete',
+  deleteAnyOffsets: 'delete the offsets of',
   alter: 'alter',
   describe: 'describe',
   describeOffsets: 'read the offsets of',

@@ -4,8 +4,9 @@ import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { EPOCH } from '../group/core/consumer-member.ts'
 import type { LoadedGroup } from '../group/loaded-group.ts'
+import { topicsNamedBy } from '../group/member-views.ts'
 import { forEachGroup } from '../group/service/each-group.ts'
-import { asMember, hostOfMember, logRejection } from '../group/service/group-deps.ts'
+import { asMember, hostOfMember, logRejection, mayDescribeTopics } from '../group/service/group-deps.ts'
 import { type Call, type Caller, type Service, serve } from '../service.ts'
 import { excerpt, Refusal } from '../topic/refusal.ts'
 import { groupOperations } from '../topic/request/operations.ts'
@@ -39,6 +40,7 @@ export const membershipServices = (deps: ShareDeps): readonly Service[] => [
 ]
 
 function check({ topics }: ShareDeps, { groupId, memberId, epoch, topicNames }: Heartbeat, caller: Caller): Refusal | undefined {
+  if (!caller.permissions.may('read', 'group', groupId)) return new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')
   if (epoch < EPOCH.leaving) return invalid(`${epoch} is not a valid member epoch.`)
   if (epoch === EPOCH.joining && !topicNames?.length) return invalid('A joining member must specify its topics.')
   const denied = topicNames?.find((name) => !caller.permissions.may('read', 'topic', name, topics.byName(name)?.filter))
@@ -65,12 +67,13 @@ function heartbeat({ settings }: ShareDeps, group: LoadedGroup, request: Heartbe
   return { memberId, epoch: member.epoch, heartbeatIntervalMs, assignment: isKnown ? null : { topics: members.assignmentOf(member) } }
 }
 
-function describe(deps: ShareDeps, { permissions }: Caller, groupId: string, asksOperations: boolean): Described | Promise<Described> {
+function describe(deps: ShareDeps, caller: Caller, groupId: string, asksOperations: boolean): Described | Promise<Described> {
+  const { permissions } = caller
   if (!permissions.may('describe', 'group', groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+  if (groupId === '') return { groupId, error: KAFKA_ERROR.invalidGroupId }
   const found = ({ members: group }: LoadedGroup): Described => {
     if (group.type !== 'share') return { groupId, ...NOT_A_SHARE_GROUP }
-    if (![...group.subscribedTopics()].every((name) => permissions.can('describe', 'topic', name, deps.topics.byName(name)?.filter)))
-      return { groupId, error: KAFKA_ERROR.topicAuthorizationFailed }
+    if (!mayDescribeTopics(deps, caller, topicsNamedBy(deps.topics, group))) return { groupId, error: KAFKA_ERROR.topicAuthorizationFailed }
     const { state, generation: epoch, assignor } = group
     const members = group.members.map((member) => ({ ...member, assignment: { topics: group.assignmentOf(member) } }))
     return {

@@ -45,9 +45,9 @@ async function describe(deps: ShareDeps, caller: Caller, request: DescribeReques
   if (!permissions.may('describe', 'group', groupId)) return { error: KAFKA_ERROR.groupAuthorizationFailed }
   await deps.topics.upToDate()
   const error = await deps.coordinator.ensureLoaded(groupId, 'find')
-  const group = deps.coordinator.loaded(groupId)
-  if (group === undefined && error !== KAFKA_ERROR.groupIdNotFound) return { error: error || KAFKA_ERROR.notCoordinator }
-  if (group !== undefined && group.members.type !== 'share') return NOT_A_SHARE_GROUP
+  const loaded = deps.coordinator.loaded(groupId)
+  if (loaded === undefined && error !== KAFKA_ERROR.groupIdNotFound) return { error: error || KAFKA_ERROR.notCoordinator }
+  const group = loaded?.members.type === 'share' ? loaded : undefined
   const own = (group?.topicIds ?? []).flatMap((id) => deps.topics.byId(id) ?? [])
   const named = request.topics && new Set(request.topics.map(({ name }) => name))
   const needed = own.filter(({ name }) => named?.has(name) ?? true).flatMap(partitionsOf)
@@ -56,12 +56,12 @@ async function describe(deps: ShareDeps, caller: Caller, request: DescribeReques
   )
   const calculator = new LagCalculator(deps.topics, deps.ends, deps.shares)
   const share = new LoopShare(deps.ports.clock)
-  const visible = own.filter(({ name, filter }) => permissions.can('describe', 'topic', name, filter))
+  const visible = own.filter(({ name, filter }) => permissions.can('describeOffsets', 'topic', name, filter))
   const topics: NonNullable<Described['topics']>[number][] = []
   for (const { name, partitions } of request.topics ?? visible.map(({ name }) => ({ name, partitions: undefined }))) {
     await share.enter()
     const topic = deps.topics.byName(name)
-    if (!permissions.can('describe', 'topic', name, topic?.filter)) {
+    if (!permissions.can('describeOffsets', 'topic', name, topic?.filter)) {
       topics.push({ name, id: NO_UUID, partitions: (partitions ?? []).map((index) => ({ index, ...notAuthorized() })) })
       continue
     }

@@ -3,7 +3,7 @@
 import { isPlatformError } from '#base/error'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
-import { type Caller, CLUSTER_NAME, type Operation } from '../service.ts'
+import { type Caller, CLUSTER_NAME, type KafkaPermissions, type Operation } from '../service.ts'
 
 export class Refusal {
   readonly error: KafkaError
@@ -30,6 +30,13 @@ export function authorizeCluster({ permissions }: Caller, operation: Operation):
     `This needs a user in kafka.cluster_admins, or an ACL that allows '${operation}' on the cluster.`,
   )
 }
+
+/** Consoles describe the cluster on connecting, so DescribeConfigs suffices too: by default, every client has it until an ACL names the cluster. */
+export const mayDescribeCluster = (permissions: KafkaPermissions): boolean =>
+  permissions.can('describe', 'cluster', CLUSTER_NAME) || permissions.can('describeConfigs', 'cluster', CLUSTER_NAME)
+
+export const authorizeDescribeCluster = (caller: Caller): Refusal | undefined =>
+  mayDescribeCluster(caller.permissions) ? undefined : authorizeCluster(caller, 'describe')
 
 /** The nodes serve all tenants, so no permission within a tenant covers their placement, disks, quorum or settings. */
 export const authorizeNodes = ({ isConfined }: Pick<KafkaContext, 'isConfined'>): Refusal | undefined =>

@@ -38,7 +38,7 @@ import { type StoredMember, shortenPredecessorSession } from './predecessor.ts'
 export interface ConsumerSnapshot {
   readonly type: 'consumer'
   readonly generation: number
-  readonly members: readonly Omit<ConsumerMember, keyof StoredMember | 'respondsUntilMs'>[]
+  readonly members: readonly Omit<ConsumerMember, keyof StoredMember | 'respondsUntilMs' | 'assignmentEpochs'>[]
   readonly matches: readonly Omit<Matches, 'version'>[]
   /** Partition counts by topic id when the targets were computed. */
   readonly partitionCounts: readonly (readonly [string, number])[]
@@ -85,7 +85,7 @@ export class ConsumerGroup implements Membership {
       const { classic, rebalanceTimeoutMs } = stored.profile
       const sessionMs = classic?.sessionTimeoutMs ?? sessionTimeoutMs
       const respondsUntilMs = stored.revoking.size === 0 ? NEVER : nowMs + Math.max(sessionMs, rebalanceTimeoutMs)
-      return { ...stored, expiresMs: nowMs + sessionMs, missedSinceMs, respondsUntilMs }
+      return { ...stored, expiresMs: nowMs + sessionMs, missedSinceMs, respondsUntilMs, assignmentEpochs: new Map() }
     })
     const group = ConsumerGroup.of(catalogue, snapshot.generation, members)
     for (const matches of snapshot.matches) group.#matches.set(matches.regex, { ...matches, version: NO_VERSION })
@@ -122,7 +122,7 @@ export class ConsumerGroup implements Membership {
 
   get state(): GroupState {
     if (this.size === 0) return 'Empty'
-    return this.members.every((member) => member.epoch === EPOCH.away || this.#isReconciled(member)) ? 'Stable' : 'Reconciling'
+    return this.members.every((member) => this.#isReconciled(member)) ? 'Stable' : 'Reconciling'
   }
 
   /** The assignor that most members prefer. */
@@ -238,12 +238,23 @@ export class ConsumerGroup implements Membership {
     return KAFKA_ERROR.none
   }
 
-  checkCommit({ memberId, instanceId, generation }: Sender): KafkaError {
+  /** An older epoch counts for the partitions that the member has held ever since (KIP-1251). */
+  checkCommit({ memberId, generation }: Sender, _nowMs: number, partitions: Iterable<string>): KafkaError {
     if (generation < 0 && this.size === 0) return KAFKA_ERROR.none
     const member = this.#members.get(memberId)
-    if (member === undefined) return this.#errorForStranger(instanceId)
-    if (generation >= member.commitEpochMin && generation <= member.epoch) return KAFKA_ERROR.none
-    return isClassic(member) ? KAFKA_ERROR.illegalGeneration : KAFKA_ERROR.staleMemberEpoch
+    if (member === undefined) return KAFKA_ERROR.unknownMemberId
+    if (generation === member.epoch) return KAFKA_ERROR.none
+    const { assigned, revoking, assignmentEpochs, commitEpochMin } = member
+    const wasHeld = (key: string): boolean =>
+      (assigned.has(key) || revoking.has(key)) && (assignmentEpochs.get(key) ?? commitEpochMin) <= generation
+    return generation < member.epoch && [...partitions].every(wasHeld) ? KAFKA_ERROR.none : errorForEpoch(member)
+  }
+
+  /** Why a member may not fetch the group's offsets; 0 if it may. */
+  checkFetch(memberId: string, epoch: number): KafkaError {
+    const member = this.#members.get(memberId)
+    if (member === undefined) return KAFKA_ERROR.unknownMemberId
+    return epoch === member.epoch ? KAFKA_ERROR.none : errorForEpoch(member)
   }
 
   tick(nowMs: number): readonly string[] {
@@ -276,14 +287,11 @@ export class ConsumerGroup implements Membership {
     return instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
   }
 
-  #errorForStranger(instanceId: string | null): KafkaError {
-    return this.#staticMember(instanceId) === undefined ? KAFKA_ERROR.unknownMemberId : KAFKA_ERROR.fencedInstanceId
-  }
-
   /** Also renews the sender's session. */
   #classicSender({ memberId, instanceId, generation }: Sender, nowMs: number): ConsumerMember | KafkaError {
     const member = this.#members.get(memberId)
-    if (member?.profile.classic === undefined) return this.#errorForStranger(instanceId)
+    if (member?.profile.classic === undefined)
+      return this.#staticMember(instanceId) === undefined ? KAFKA_ERROR.unknownMemberId : KAFKA_ERROR.fencedInstanceId
     if (generation !== member.epoch) return KAFKA_ERROR.illegalGeneration
     renew(member, nowMs + member.profile.classic.sessionTimeoutMs)
     return member
@@ -359,6 +367,7 @@ export class ConsumerGroup implements Membership {
     if (hasRevoked) {
       if (owned === null || [...member.revoking].some((key) => owned.has(key))) return
       this.#held.remove(member.revoking)
+      for (const key of member.revoking) member.assignmentEpochs.delete(key)
       member.revoking = NO_PARTITIONS
       member.respondsUntilMs = NEVER
       member.commitEpochMin = member.epoch
@@ -380,6 +389,7 @@ export class ConsumerGroup implements Membership {
     const free = this.#held.freeOf(member.target)
     if (free.length === 0) return
     this.#held.add(free)
+    for (const key of free) member.assignmentEpochs.set(key, member.epoch)
     member.assigned = new Set([...member.assigned, ...free])
     this.changes++
   }
@@ -453,8 +463,8 @@ export class ConsumerGroup implements Membership {
 }
 
 /** Validates a non-joining heartbeat. `known` was found by instance id, or else by member id. */
-function checkHeartbeat({ memberId, epoch, owned }: ConsumerHeartbeat, known: ConsumerMember | undefined): KafkaError {
-  if (known === undefined) return KAFKA_ERROR.unknownMemberId
+function checkHeartbeat({ memberId, instanceId, epoch, owned }: ConsumerHeartbeat, known: ConsumerMember | undefined): KafkaError {
+  if (known === undefined || (instanceId !== null && instanceId !== known.profile.instanceId)) return KAFKA_ERROR.unknownMemberId
   // Tools remove a static member by its instance id alone.
   if (known.id !== memberId) return memberId === '' && epoch === EPOCH.leaving ? KAFKA_ERROR.none : KAFKA_ERROR.fencedInstanceId
   if (isClassic(known)) return KAFKA_ERROR.unknownMemberId
@@ -470,6 +480,9 @@ function renew(member: ConsumerMember, expiresMs: number): void {
 }
 
 const isClassic = ({ profile }: ConsumerMember): boolean => profile.classic !== undefined
+
+const errorForEpoch = (member: ConsumerMember): KafkaError =>
+  isClassic(member) ? KAFKA_ERROR.illegalGeneration : KAFKA_ERROR.staleMemberEpoch
 
 const deadlineOf = ({ expiresMs, respondsUntilMs }: ConsumerMember): number => Math.min(expiresMs, respondsUntilMs)
 

@@ -30,7 +30,9 @@ export interface ConsumerMember extends StoredMember {
   epoch: number
   /** Still accepted from a member that missed the response with its new epoch. */
   previousEpoch: number
-  /** The oldest epoch accepted in commits: the member has revoked nothing since. */
+  /** The epoch in which each partition of `assigned` and `revoking` was assigned. Not stored. */
+  readonly assignmentEpochs: Map<string, number>
+  /** The member has revoked nothing since this epoch. Stands in for the assignment epochs that a failover has lost. */
   commitEpochMin: number
   /** The current assignment. */
   assigned: PartitionSet
@@ -87,6 +89,7 @@ export const consumerMember = (id: string, profile: MemberProfile): ConsumerMemb
   profile,
   epoch: EPOCH.joining,
   previousEpoch: EPOCH.joining,
+  assignmentEpochs: new Map(),
   commitEpochMin: 0,
   assigned: NO_PARTITIONS,
   revoking: NO_PARTITIONS,

@@ -48,8 +48,8 @@ export interface Membership {
   tick(nowMs: number): readonly string[]
   /** Removes a member at once. Tools name a static member by its instance id alone. */
   leave(leaver: Omit<Sender, 'generation'>, nowMs: number): KafkaError
-  /** Why the sender may not commit offsets now; 0 when it may. */
-  checkCommit(sender: Sender, nowMs: number): KafkaError
+  /** Why the sender may not commit offsets for these partition keys now; 0 when it may. */
+  checkCommit(sender: Sender, nowMs: number, partitions: Iterable<string>): KafkaError
   /** Undefined if the members are not consumers or their subscriptions cannot be decoded. */
   subscribedTopics(): ReadonlySet<string> | undefined
   /** Fails pending requests with NOT_COORDINATOR when the group is unloaded. */

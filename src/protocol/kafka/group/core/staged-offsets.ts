@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Offsets that transactions have sent to a group. They become committed offsets when their transaction commits.
-import { type OffsetBlock, OffsetTable } from './offset-table.ts'
+//
+// Of two offsets for a partition, the one that was sent later wins, whichever commits last. So a committed offset also replaces the
+// staged offsets that are older, and their transactions then commit it again (D-4300).
+import { type CommittedOffset, type OffsetBlock, OffsetTable } from './offset-table.ts'
 import { type PartitionSet, partitionSetOf } from './partition-set.ts'
 
 /** Identifies one transaction. Each later transaction of the producer has a higher token. */
@@ -60,13 +63,39 @@ export class StagedOffsets {
     return staged.table
   }
 
+  /** Orders the offset after the partition's other staged offsets, even within a millisecond or if the clock was set back. */
+  stage(transaction: TransactionRef, topicId: string, partition: number, offset: CommittedOffset): void {
+    let { committedAtMs } = offset
+    for (const { table } of this.#staged.values())
+      committedAtMs = Math.max(committedAtMs, (table.get(topicId, partition)?.committedAtMs ?? 0) + 1)
+    this.tableOf(transaction).set(topicId, partition, { ...offset, committedAtMs })
+  }
+
+  /** Replaces the partition's offsets that were staged before a time, all by default, with a committed offset. */
+  supersede(topicId: string, partition: number, committed: CommittedOffset, beforeMs = Number.POSITIVE_INFINITY): void {
+    for (const { table } of this.#staged.values()) {
+      const staged = table.get(topicId, partition)
+      if (staged !== undefined && staged.committedAtMs < beforeMs)
+        table.set(topicId, partition, { ...committed, committedAtMs: staged.committedAtMs })
+    }
+  }
+
+  /** Keeps open transactions from bringing back a deleted offset. */
+  delete(topicId: string, partition: number): void {
+    for (const { table } of this.#staged.values()) table.delete(topicId, partition)
+  }
+
   /** Moves a transaction's offsets to `committed`, or discards them if that is undefined. Returns whether it had any. */
   end(transaction: TransactionRef, committed: OffsetTable | undefined): boolean {
     const staged = this.#staged.get(keyOf(transaction))
     this.#staged.delete(keyOf(transaction))
-    if (staged === undefined || staged.table.topics.size === 0) return false
+    if (staged === undefined || (staged.table.topics.size === 0 && !staged.table.hasChanges)) return false
     for (const [topicId, partitions] of staged.table.topics) {
-      for (const [partition, offset] of partitions) committed?.set(topicId, partition, offset)
+      if (committed !== undefined)
+        for (const [partition, offset] of partitions) {
+          committed.set(topicId, partition, offset)
+          this.supersede(topicId, partition, offset, offset.committedAtMs)
+        }
       staged.table.deleteOfTopic(topicId)
     }
     this.#ended.push(staged)

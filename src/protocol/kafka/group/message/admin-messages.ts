@@ -15,12 +15,13 @@ export const LIST_GROUPS = api(
 )
 
 export const DESCRIBE_GROUPS = api(
-  { name: 'DescribeGroups', key: 15, versions: [0, 5], flexibleFrom: 5 },
+  { name: 'DescribeGroups', key: 15, versions: [0, 6], flexibleFrom: 5 },
   { groupIds: array(string), asksOperations: bool.since(3, false) },
   {
     throttleMs: int32.since(1, 0),
     groups: list({
       error: int16,
+      message: nullableString.since(6, null),
       groupId: string,
       state: string.or(''),
       protocolType: string.or(''),

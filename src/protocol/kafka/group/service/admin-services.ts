@@ -2,21 +2,23 @@
 // ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups.
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
-import { type Caller, CLUSTER_NAME, type Service, serve } from '../../service.ts'
+import { type Call, type Caller, CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { groupOperations, OPERATIONS_OMITTED } from '../../topic/request/operations.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
-import { assignorOf, memberViews, namedPartitions } from '../member-views.ts'
+import { assignorOf, heldBy, memberViews, namedPartitions, topicsNamedBy } from '../member-views.ts'
 import { CONSUMER_GROUP_DESCRIBE, DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS, MEMBER_TYPE } from '../message/admin-messages.ts'
 import { forEachGroup } from './each-group.ts'
-import type { GroupDeps } from './group-deps.ts'
+import { type GroupDeps, mayDescribeTopics } from './group-deps.ts'
 
 type Described = ResponseOf<typeof DESCRIBE_GROUPS>['groups'][number]
 type ConsumersDescribed = ResponseOf<typeof CONSUMER_GROUP_DESCRIBE>['groups'][number]
 
 export const adminServices = (deps: GroupDeps): readonly Service[] => [
   serve(LIST_GROUPS, (request, { caller }) => listGroups(deps, caller, request)),
-  serve(DESCRIBE_GROUPS, async ({ groupIds, asksOperations }, { caller }) => ({
-    groups: await forEachGroup(deps, groupIds, (groupId) => describe(deps, caller, groupId, operationsOf(caller, groupId, asksOperations))),
+  serve(DESCRIBE_GROUPS, async ({ groupIds, asksOperations }, call) => ({
+    groups: await forEachGroup(deps, groupIds, (groupId) =>
+      describe(deps, call, groupId, operationsOf(call.caller, groupId, asksOperations)),
+    ),
   })),
   serve(CONSUMER_GROUP_DESCRIBE, async ({ groupIds, asksOperations }, { caller }) => ({
     groups: await forEachGroup(deps, groupIds, (groupId) =>
@@ -53,41 +55,50 @@ function filterOf(words: readonly string[]): (word: string) => boolean {
   return (word) => wanted.size === 0 || wanted.has(word.toLowerCase())
 }
 
-function describe(deps: GroupDeps, { permissions }: Caller, groupId: string, operations: number): Described | Promise<Described> {
-  if (!permissions.may('describe', 'group', groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+/** Tools that predate version 6 may know no other request, so they also get the groups of the newer protocols. */
+function describe(deps: GroupDeps, { caller, version }: Call, groupId: string, operations: number): Described | Promise<Described> {
+  if (!caller.permissions.may('describe', 'group', groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
   const described = { groupId, error: KAFKA_ERROR.none, operations }
-  return deps.coordinator.use<Described>(
-    groupId,
-    'find',
-    ({ members }) => ({
+  const notFound = (message: string): Described =>
+    version < 6 ? { ...described, state: 'Dead' } : { groupId, error: KAFKA_ERROR.groupIdNotFound, message, state: 'Dead' }
+  const found = ({ members }: LoadedGroup): Described => {
+    if (members.type !== 'classic' && (version >= 6 || !mayDescribeTopics(deps, caller, topicsNamedBy(deps.topics, members))))
+      return notFound(`Group ${groupId} is not a classic group.`)
+    return {
       ...described,
       state: members.state === 'Reconciling' ? 'CompletingRebalance' : members.state,
       protocolType: members.protocolType,
       protocolName: assignorOf(members),
       members: memberViews(deps.topics, members),
-    }),
-    (error) => (error === KAFKA_ERROR.groupIdNotFound ? { ...described, state: 'Dead' } : { groupId, error }),
+    }
+  }
+  return deps.coordinator.use(groupId, 'find', found, (error) =>
+    error === KAFKA_ERROR.groupIdNotFound ? notFound(`Group ${groupId} not found.`) : { groupId, error },
   )
 }
 
 /** A classic group is not found: that makes clients ask with DescribeGroups. */
 function describeConsumers(
   deps: GroupDeps,
-  { permissions }: Caller,
+  caller: Caller,
   groupId: string,
   operations: number,
 ): ConsumersDescribed | Promise<ConsumersDescribed> {
-  if (!permissions.may('describe', 'group', groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+  if (!caller.permissions.may('describe', 'group', groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+  if (groupId === '') return { groupId, error: KAFKA_ERROR.invalidGroupId }
   const found = ({ members: group }: LoadedGroup): ConsumersDescribed => {
     if (group.type !== 'consumer')
       return { groupId, error: KAFKA_ERROR.groupIdNotFound, message: `it is a group of the ${group.type} protocol` }
-    const members = group.members.map(({ id, profile, epoch, assigned, target }) => ({
-      ...profile,
-      memberId: id,
-      memberType: profile.classic === undefined ? MEMBER_TYPE.consumer : MEMBER_TYPE.classic,
-      epoch,
-      assignment: { topics: namedPartitions(deps.topics, assigned) },
-      target: { topics: namedPartitions(deps.topics, target) },
+    if (!mayDescribeTopics(deps, caller, topicsNamedBy(deps.topics, group)))
+      return { groupId, error: KAFKA_ERROR.topicAuthorizationFailed, message: 'the group reads topics that the client may not describe' }
+    const members = group.members.map((member) => ({
+      ...member.profile,
+      memberId: member.id,
+      memberType: member.profile.classic === undefined ? MEMBER_TYPE.consumer : MEMBER_TYPE.classic,
+      epoch: member.epoch,
+      regex: member.profile.regex ?? '',
+      assignment: { topics: namedPartitions(deps.topics, heldBy(member)) },
+      target: { topics: namedPartitions(deps.topics, member.target) },
     }))
     const { state, generation, assignor } = group
     return { groupId, error: KAFKA_ERROR.none, state, epoch: generation, assignmentEpoch: generation, assignor, members, operations }
@@ -95,7 +106,7 @@ function describeConsumers(
   return deps.coordinator.use(groupId, 'find', found, (error) => ({ groupId, error }))
 }
 
-/** Deleting a group deletes its offsets, so it needs read permission on their topics, as OffsetDelete does. */
+/** A Kafka ACL on the group suffices. A client that may merely use the group must also be allowed to read the topics of its offsets. */
 function deleteGroup({ coordinator, topics }: GroupDeps, { permissions }: Caller, groupId: string): KafkaError | Promise<KafkaError> {
   if (!permissions.may('delete', 'group', groupId)) return KAFKA_ERROR.groupAuthorizationFailed
   const mayRead = (id: string): boolean => {
@@ -105,7 +116,10 @@ function deleteGroup({ coordinator, topics }: GroupDeps, { permissions }: Caller
   return coordinator.use<KafkaError>(
     groupId,
     'find',
-    (group) => (group.topicIds.every(mayRead) ? coordinator.delete(group) : KAFKA_ERROR.groupAuthorizationFailed),
+    (group) =>
+      permissions.can('deleteAnyOffsets', 'group', groupId) || group.topicIds.every(mayRead)
+        ? coordinator.delete(group)
+        : KAFKA_ERROR.groupAuthorizationFailed,
     (error) => error,
   )
 }

@@ -10,7 +10,7 @@ import { type Join, type JoinResult, joinError, type SyncResult, syncError } fro
 import type { ConsumerGroup } from '../core/consumer-group.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import { HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, SYNC_GROUP } from '../message/member-messages.ts'
-import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-deps.ts'
+import { asMember, checkGroup, type GroupDeps, hostOfMember, logRejection, randomId } from './group-deps.ts'
 
 /** Maximum length of the client or instance id that prefixes a member id. */
 const ID_PREFIX_MAX = 200
@@ -75,6 +75,8 @@ function join(deps: GroupDeps, request: RequestOf<typeof JOIN_GROUP>, call: Call
   const { caller } = call
   const { sessionTimeoutMin, sessionTimeoutMax, initialRebalanceDelay } = deps.coordinator.settings
   const refused = (error: KafkaError): JoinResult => joinError(error, memberId)
+  const refusal = checkGroup(caller, groupId)
+  if (refusal !== undefined) return refused(refusal)
   if (sessionTimeoutMs < sessionTimeoutMin || sessionTimeoutMs > sessionTimeoutMax) return refused(KAFKA_ERROR.invalidSessionTimeout)
   if (protocols.length > PROTOCOLS_MAX) return refused(KAFKA_ERROR.inconsistentGroupProtocol)
   const found = async (group: LoadedGroup): Promise<JoinResult> => {

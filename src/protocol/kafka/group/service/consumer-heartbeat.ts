@@ -47,12 +47,14 @@ function check({ topics }: GroupDeps, request: Request, { caller, version }: Cal
   const { groupId, memberId, epoch, instanceId, topicNames, regex, assignor } = request
   const refusal = (error: KafkaError, message: string): Response => ({ error, message })
   const invalid = (message: string): Response => refusal(KAFKA_ERROR.invalidRequest, message)
-  if (groupId === '' || instanceId === '') return invalid('neither the group id nor the instance id may be empty')
+  if (!caller.permissions.may('read', 'group', groupId)) return { error: KAFKA_ERROR.groupAuthorizationFailed }
+  if ([groupId, instanceId, request.rackId].includes('')) return invalid('the group id, instance id and rack must not be empty')
   if (epoch < EPOCH.away) return invalid(`${epoch} is not a valid member epoch`)
   if (epoch === EPOCH.away && instanceId === null) return invalid('only a member with an instance id can leave temporarily')
   if (memberId === '' && (epoch === EPOCH.joining ? version >= 1 : instanceId === null)) return invalid('the member id is missing')
   if (epoch === EPOCH.joining && (request.rebalanceTimeoutMs < 0 || (topicNames === null && regex === null)))
     return invalid('a joining member must specify its rebalance timeout, and topics or a regular expression')
+  if (epoch === EPOCH.joining && request.owned?.length) return invalid('a joining member owns no partitions')
   if (epoch < 0) return undefined
   if (assignor !== null && !ASSIGNORS.has(assignor))
     return refusal(KAFKA_ERROR.unsupportedAssignor, `the assignors are ${[...ASSIGNORS.keys()].join(' and ')}`)

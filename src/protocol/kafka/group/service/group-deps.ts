@@ -19,6 +19,16 @@ export interface GroupDeps {
   readonly announceReader: AnnounceReader
 }
 
+/** Why the caller cannot be a member of the group. Comes before any other check of a member's request. */
+export function checkGroup({ permissions }: Caller, groupId: string): KafkaError | undefined {
+  if (!permissions.may('read', 'group', groupId)) return KAFKA_ERROR.groupAuthorizationFailed
+  return groupId === '' ? KAFKA_ERROR.invalidGroupId : undefined
+}
+
+/** A description of the members names their topics, so the caller must be allowed to describe all of them. */
+export const mayDescribeTopics = ({ topics }: GroupDeps, { permissions }: Caller, names: Iterable<string>): boolean =>
+  [...names].every((name) => permissions.can('describe', 'topic', name, topics.byName(name)?.filter))
+
 /** Authorizes a member's request and loads its group. An unknown group yields UNKNOWN_MEMBER_ID, so the client rejoins. */
 export function asMember<T>(
   { coordinator }: GroupDeps,
@@ -26,8 +36,8 @@ export function asMember<T>(
   found: (group: LoadedGroup) => T | Promise<T>,
   refused: (error: KafkaError) => T,
 ): T | Promise<T> {
-  if (!caller.permissions.may('read', 'group', groupId)) return refused(KAFKA_ERROR.groupAuthorizationFailed)
-  if (groupId === '') return refused(KAFKA_ERROR.invalidGroupId)
+  const refusal = checkGroup(caller, groupId)
+  if (refusal !== undefined) return refused(refusal)
   return coordinator.use(groupId, access, found, (error) => {
     logRejection(caller, groupId, error)
     return refused(error === KAFKA_ERROR.groupIdNotFound ? KAFKA_ERROR.unknownMemberId : error)

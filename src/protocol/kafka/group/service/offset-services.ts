@@ -55,8 +55,8 @@ async function fetchOffsets(deps: GroupDeps, caller: Caller, requested: GroupReq
     const restarting = deps.coordinator.rewinder.restartReplaced(group, partitionsOf(deps, requested))
     if (restarting !== undefined && !(await restarting.then(() => true, ignoreFailure))) return refusal(KAFKA_ERROR.notCoordinator)
     const { members } = group
-    const isOfMember = members.type === 'consumer' && epoch >= 0
-    const error = isOfMember ? members.checkCommit({ memberId: memberId ?? '', instanceId: null, generation: epoch }) : KAFKA_ERROR.none
+    const isOfMember = members.type === 'consumer' && (epoch >= 0 || Boolean(memberId))
+    const error = isOfMember ? members.checkFetch(memberId ?? '', epoch) : KAFKA_ERROR.none
     const fetched = error === KAFKA_ERROR.none ? answer(group) : refusal(error)
     return (await group.confirmed()) ? fetched : refusal(KAFKA_ERROR.notCoordinator)
   }
@@ -75,7 +75,7 @@ function offsetsOf({ topics }: GroupDeps, caller: Caller, group: LoadedGroup | u
   if (requested.topics === null) {
     return [...(group?.offsets.topics ?? [])].flatMap(([id, offsets]) => {
       const topic = topics.byId(id)
-      if (topic === undefined || !permissions.can('describe', 'topic', topic.name, topic.filter)) return []
+      if (topic === undefined || !permissions.can('describeOffsets', 'topic', topic.name, topic.filter)) return []
       // Consumers name their partitions, so this is a tool.
       if (topic.filter !== undefined) noteViewLag(caller, topic)
       return {
@@ -127,8 +127,10 @@ async function deleteOffsets(
 ): Promise<Deleted> {
   const refusal = (error: KafkaError): Deleted => ({ error, topics: [] })
   if (!permissions.may('delete', 'group', groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
+  if (groupId === '') return refusal(KAFKA_ERROR.invalidGroupId)
   if (!(await refreshTopics(deps, topics))) return refusal(KAFKA_ERROR.notCoordinator)
   const found = async (group: LoadedGroup): Promise<Deleted> => {
+    if (group.members.type === 'share') return refusal(KAFKA_ERROR.groupIdNotFound)
     const subscribed = group.members.subscribedTopics()
     if (subscribed === undefined) return refusal(KAFKA_ERROR.nonEmptyGroup)
     const remove = (name: string, index: number): KafkaError => {
@@ -136,7 +138,7 @@ async function deleteOffsets(
       if (!permissions.may('read', 'topic', name, topic?.filter)) return KAFKA_ERROR.topicAuthorizationFailed
       if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
       if (subscribed.has(name)) return KAFKA_ERROR.groupSubscribedToTopic
-      group.offsets.delete(topic.id, index)
+      group.deleteOffset(topic.id, index)
       return KAFKA_ERROR.none
     }
     const outcomes = group.step(() =>

@@ -2,7 +2,20 @@
 // CreateTopics and CreatePartitions.
 import { mapInTurns } from '#base/async/turns'
 import { api, type RequestOf } from '../../codec/api.ts'
-import { array, bool, int8, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
+import {
+  array,
+  bool,
+  int8,
+  int16,
+  int32,
+  list,
+  NO_UUID,
+  nullableList,
+  nullableString,
+  string,
+  taggedStruct,
+  uuid,
+} from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { isRestricted, type Service, serve } from '../../service.ts'
@@ -31,18 +44,27 @@ export const CREATE_TOPICS = api(
   },
   {
     throttleMs: int32.since(2, 0),
-    topics: list({
-      name: string,
-      id: uuid.since(7, NO_UUID),
-      error: int16,
-      message: nullableString.since(1, null),
-      partitionCount: int32.since(5, -1),
-      replicationFactor: int16.since(5, -1),
-      settings: nullableList({ name: string, value: nullableString, isReadOnly: bool, source: int8, isSensitive: bool.or(false) }).since(
-        5,
-        [],
+    topics: array(
+      taggedStruct(
+        {
+          name: string,
+          id: uuid.since(7, NO_UUID),
+          error: int16,
+          message: nullableString.since(1, null),
+          partitionCount: int32.since(5, -1),
+          replicationFactor: int16.since(5, -1),
+          settings: nullableList({
+            name: string,
+            value: nullableString,
+            isReadOnly: bool,
+            source: int8,
+            isSensitive: bool.or(false),
+          }).since(5, []),
+        },
+        { settingsError: int16.or(KAFKA_ERROR.none) },
+        { settingsError: KAFKA_ERROR.none },
       ),
-    }),
+    ),
   },
 )
 
@@ -81,7 +103,9 @@ export const createTopicsService = ({ context, topics, places, settings }: Topic
           id: validateOnly ? NO_UUID : outcome.id,
           partitionCount: outcome.partitionCount,
           replicationFactor: places.replicationFactor(outcome.replicas),
-          settings: settings.ofTopic(outcome.settings, false, topics.defaultsOf({ ...outcome, name })),
+          ...(caller.permissions.can('describeConfigs', 'topic', name)
+            ? { settings: settings.ofTopic(outcome.settings, false, topics.defaultsOf({ ...outcome, name })) }
+            : { settingsError: KAFKA_ERROR.topicAuthorizationFailed }),
         }),
       })),
     }

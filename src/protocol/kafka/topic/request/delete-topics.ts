@@ -6,7 +6,7 @@ import { array, int16, int32, list, NO_UUID, nullableString, string, uuid } from
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type KafkaPermissions, type Service, serve } from '../../service.ts'
-import { Refusal, unknownTopicId } from '../refusal.ts'
+import { Refusal, unknownTopic, unknownTopicId } from '../refusal.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import type { Topics } from '../topics.ts'
 import { authorizeManage, checkMutationRate, eachOnce, errorOf } from './outcomes.ts'
@@ -42,7 +42,15 @@ export const deleteTopicsService = ({ topics }: TopicDeps): Service =>
         return outcome
       },
     )
-    return { topics: outcomes.map(([wanted, outcome]) => ({ ...(outcome instanceof Refusal ? wanted : outcome), ...errorOf(outcome) })) }
+    const named = (wanted: Named): Named => {
+      const topic = topics.byId(wanted.id)
+      return topic !== undefined && call.caller.permissions.can('describe', 'topic', topic.name, topic.filter)
+        ? { ...wanted, name: topic.name }
+        : wanted
+    }
+    return {
+      topics: outcomes.map(([wanted, outcome]) => ({ ...(outcome instanceof Refusal ? named(wanted) : outcome), ...errorOf(outcome) })),
+    }
   })
 
 /** Resolves with the deleted topic's name and id. */
@@ -51,7 +59,9 @@ async function remove(topics: Topics, permissions: KafkaPermissions, { name, id 
     return new Refusal(KAFKA_ERROR.invalidRequest, 'Exactly one of topic name and id must be given.')
   if (name !== null) {
     const known = topics.byName(name)?.id ?? NO_UUID
-    return authorizeManage(permissions, 'delete', topics, name) ?? (await topics.changes.remove(name)) ?? { name, id: known }
+    const refusal = authorizeManage(permissions, 'delete', topics, name)
+    if (refusal !== undefined) return known === NO_UUID && permissions.can('describe', 'topic', name) ? unknownTopic(name) : refusal
+    return (await topics.changes.remove(name)) ?? { name, id: known }
   }
   await topics.upToDate()
   const topic = topics.byId(id)

@@ -4,7 +4,7 @@ import { api } from '../../codec/api.ts'
 import { array, bool, int8, int16, int32, int64, list, nullableList, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
-import { authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
+import { authorizeDescribeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
 import { controllerOf, type TopicDeps } from '../topic-deps.ts'
 import type { KnownTopic } from '../topics.ts'
 import { clusterOperations, OPERATIONS_OMITTED } from './operations.ts'
@@ -59,7 +59,7 @@ export const describeClusterService = ({ brokers }: TopicDeps): Service =>
 
 export const describeLogDirsService = ({ context, topics, brokers, places }: TopicDeps): Service =>
   serve(DESCRIBE_LOG_DIRS, async (request, { caller }) => {
-    const refusal = authorizeNodes(context)
+    const refusal = authorizeNodes(context) ?? authorizeDescribeCluster(caller)
     if (refusal !== undefined) return { error: refusal.error, directories: [] }
     const space = await orTimeout(context.ports.disk.space())
     const wanted = request.topics && new Map(request.topics.map(({ name, partitions }) => [name, new Set(partitions)]))

@@ -4,8 +4,8 @@ import type { QuorumReplica, QuorumStatus } from '#contract/client/cluster/place
 import { api } from '../../codec/api.ts'
 import { int16, int32, int64, list, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
-import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
-import { authorizeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
+import { type Service, serve } from '../../service.ts'
+import { authorizeDescribeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'
@@ -39,10 +39,7 @@ export const DESCRIBE_QUORUM = api(
 
 export const describeQuorumService = ({ context, brokers: { self } }: TopicDeps): Service =>
   serve(DESCRIBE_QUORUM, async ({ topics }, { caller }) => {
-    // Consoles call this on connecting, so DescribeConfigs suffices: every client has it until an ACL names the cluster.
-    const refusal =
-      authorizeNodes(context) ??
-      (caller.permissions.can('describe', 'cluster', CLUSTER_NAME) ? undefined : authorizeCluster(caller, 'describeConfigs'))
+    const refusal = authorizeNodes(context) ?? authorizeDescribeCluster(caller)
     if (refusal !== undefined) return { error: refusal.error, topics: [] }
     const { placement } = context
     const describe = async () =>

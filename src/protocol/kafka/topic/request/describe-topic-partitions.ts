@@ -86,7 +86,8 @@ async function pageOf(
     const invalid = topic === undefined ? checkName(name)?.error : undefined
     const error = invalid ?? (permissions.can('describe', 'topic', name, topic?.filter) ? undefined : KAFKA_ERROR.topicAuthorizationFailed)
     if (topic === undefined || error !== undefined) {
-      results.push({ name, error: error ?? missing, partitions: [] })
+      const operations = error === undefined ? topicOperations(permissions, { name }) : undefined
+      results.push({ name, error: error ?? missing, partitions: [], operations })
       return
     }
     const first = name === cursor?.name ? Math.min(cursor.index, topic.partitionCount) : 0

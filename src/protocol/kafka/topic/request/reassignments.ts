@@ -7,7 +7,7 @@ import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, nullableArray, nullableList, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
-import { authorizeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
+import { authorizeCluster, authorizeDescribeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
 import { ignoredConfigs } from '../setting/ignored-configs.ts'
 import { hasPartition, type KafkaTopic, notForShared, OFFSETS_TOPIC_USE } from '../topic.ts'
 import type { TopicDeps } from '../topic-deps.ts'
@@ -147,9 +147,10 @@ async function reassign(
 
 /** Needs no cluster permission, because kafka-topics calls it whenever it describes a topic. */
 export const listPartitionReassignmentsService = ({ context, topics }: TopicDeps): Service =>
-  serve(LIST_PARTITION_REASSIGNMENTS, async (request, { caller: { permissions } }) => {
+  serve(LIST_PARTITION_REASSIGNMENTS, async (request, { caller }) => {
+    const { permissions } = caller
     const placement = context.placement?.()
-    const refusal = authorizeNodes(context) ?? (placement && (await orTimeout(placement.upToDate())))
+    const refusal = authorizeNodes(context) ?? authorizeDescribeCluster(caller) ?? (placement && (await orTimeout(placement.upToDate())))
     if (refusal instanceof Refusal || placement === undefined) return { ...errorOf(refusal), topics: [] }
     const progressOf = (topic: KafkaTopic | undefined, index: number) => {
       const log = hasPartition(topic, index) ? topics.logOf(topic, index) : undefined

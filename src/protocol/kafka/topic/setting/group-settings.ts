@@ -201,6 +201,7 @@ function valuesOf(changes: readonly SettingChange[]): ReadonlyMap<string, string
   for (const change of changes) {
     const { name, operation } = change
     const type = TYPES.get(name)
+    if (type === undefined && operation === 'delete') continue
     if (type === undefined) return new Refusal(KAFKA_ERROR.invalidConfig, `Unknown group config name: ${excerpt(name)}`)
     if (values.has(name)) return new Refusal(KAFKA_ERROR.invalidRequest, `The setting ${name} is named more than once.`)
     const value = operation === 'delete' ? undefined : valueAfter(change, type, '')

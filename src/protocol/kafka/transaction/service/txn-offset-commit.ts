@@ -3,9 +3,8 @@
 import type { RequestOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import type { LoadedGroup } from '../../group/loaded-group.ts'
-import { logRejection } from '../../group/service/group-deps.ts'
 import { refreshTopics } from '../../group/service/named-topics.ts'
-import { refuseOffsets, storeOffsets } from '../../group/service/offset-commit.ts'
+import { accessFor, refuseOffsets, refuseWithoutGroup, storeOffsets } from '../../group/service/offset-commit.ts'
 import { type Service, serve } from '../../service.ts'
 import { TXN_OFFSET_COMMIT } from '../transaction-api.ts'
 import { refusalOfGroup } from './producer-services.ts'
@@ -26,24 +25,26 @@ export const txnOffsetCommitService = ({ groups, cluster }: TransactionDeps): Se
     if (typeof transaction === 'number') return refuseOffsets(request, report(caller, id, transaction, { knowsFenced: false }))
     return await groups.coordinator.use(
       groupId,
-      request.generation < 0 ? 'create' : 'find',
+      accessFor(groups, request, caller),
       (group) =>
         storeOffsets(groups, group, request, caller, {
-          check: (nowMs) => checkMember(group, request, nowMs),
-          table: () => group.staged.tableOf(transaction),
+          check: (nowMs, partitions) => checkMember(group, request, nowMs, partitions),
+          transaction,
         }),
-      (error) => {
-        logRejection(caller, groupId, error)
-        return refuseOffsets(request, error === KAFKA_ERROR.groupIdNotFound ? KAFKA_ERROR.illegalGeneration : error)
-      },
+      (error) => refuseWithoutGroup(groups, request, caller, error),
     )
   })
 
 /** Fences a consumer that has lost its partitions (KIP-447). Older producers name no member, and rely on their transactional id alone. */
-function checkMember({ members }: LoadedGroup, request: RequestOf<typeof TXN_OFFSET_COMMIT>, nowMs: number): KafkaError {
+function checkMember(
+  { members }: LoadedGroup,
+  request: RequestOf<typeof TXN_OFFSET_COMMIT>,
+  nowMs: number,
+  partitions: Iterable<string>,
+): KafkaError {
   const namesNoMember = request.generation < 0 && request.memberId === '' && request.instanceId === null
   if (namesNoMember && members.type !== 'share') return KAFKA_ERROR.none
-  const error = members.checkCommit(request, nowMs)
+  const error = members.checkCommit(request, nowMs, partitions)
   // The generation is current then, and the next owner of a partition waits for stable offsets.
   if (error === KAFKA_ERROR.rebalanceInProgress) return KAFKA_ERROR.none
   return error === KAFKA_ERROR.staleMemberEpoch ? KAFKA_ERROR.illegalGeneration : error

@@ -444,7 +444,7 @@ describe('requests about groups', () => {
       [modern?.state, modern?.assignor, modern?.members[0]?.target.topics[0]?.partitions],
       ['Stable', 'uniform', [0, 1, 2, 3]],
     )
-    const [classic, none] = (await two.call(DESCRIBE_GROUPS, { groupIds: ['g', 'none'] })).groups
+    const [classic, none] = (await two.call(DESCRIBE_GROUPS, { groupIds: ['g', 'none'] }, 5)).groups
     assert.deepEqual(decodeAssignment(classic?.members[0]?.assignment ?? Buffer.alloc(0)), [{ name: 't', partitions: [0, 1, 2, 3] }])
     assert.equal(none?.state, 'Dead')
   })

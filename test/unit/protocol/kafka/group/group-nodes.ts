@@ -124,7 +124,7 @@ export class GroupNode {
   readonly context: GroupCoordinatorContext
   readonly groupSettings: GroupSettings
   readonly metrics = new SimMetrics()
-  /** Names of topics and groups that the client may not use. */
+  /** Names of topics and groups that the client may not use, or an operation and a name. */
   readonly denied = new Set<string>()
   readonly #world: GroupWorld
   readonly #services: readonly Service[]
@@ -187,7 +187,8 @@ export class GroupNode {
       announceReader: async () => {},
     }
     this.#services = [...groupServices(this.side), findCoordinatorService(this.side, { nodeOf: async () => self })]
-    const may = (_operation: string, _type: string, name: string): boolean => !this.denied.has(name)
+    const may = (operation: string, _type: string, name: string): boolean =>
+      !this.denied.has(name) && !this.denied.has(`${operation} ${name}`)
     const permissions = { can: may, may, mayReadCopy: () => true }
     const connection = { address: '10.0.0.1', userName: undefined, listener: 'kafka', localHost: 'h', isClosed: false }
     this.#caller = {

@@ -82,8 +82,8 @@ class Run {
     const { members } = this.#coordinator.group
     const consumed = [...this.#consumers].flatMap(({ owned }) => [...owned])
     assert.equal(new Set(consumed).size, consumed.length, 'no partition is consumed twice')
-    for (const { sender } of this.#consumers) {
-      const error = sender === undefined ? KAFKA_ERROR.none : members.checkCommit(sender, this.#coordinator.clock.monotonic())
+    for (const { sender, owned } of this.#consumers) {
+      const error = sender === undefined ? KAFKA_ERROR.none : members.checkCommit(sender, this.#coordinator.clock.monotonic(), owned)
       assert.equal(error, KAFKA_ERROR.none, 'an owner can commit')
     }
     if (members.type !== this.#type && members.size > 1) this.migrations++

@@ -91,7 +91,7 @@ describe('a running classic group', () => {
       [group?.state, group?.members.map(({ memberType }) => memberType)],
       ['Stable', [MEMBER_TYPE.classic, MEMBER_TYPE.consumer]],
     )
-    const [described] = (await three.call(DESCRIBE_GROUPS, { groupIds: ['g'] })).groups
+    const [described] = (await three.call(DESCRIBE_GROUPS, { groupIds: ['g'] }, 5)).groups
     assert.deepEqual(
       described?.members.map(({ assignment }) => decodeAssignment(assignment)[0]?.partitions),
       [
@@ -118,7 +118,7 @@ describe('a running classic group', () => {
     const { node, old } = await classicGroup({ instanceId: 'i' })
     const { epoch, assignment } = await node.call(CONSUMER_GROUP_HEARTBEAT, { ...NEW, instanceId: 'i' })
     assert.deepEqual(assignment?.topics[0]?.partitions, [0, 1, 2, 3])
-    assert.deepEqual([await beat(node, old), await commit(node, old)], [fencedInstanceId, fencedInstanceId])
+    assert.deepEqual([await beat(node, old), await commit(node, old)], [fencedInstanceId, KAFKA_ERROR.unknownMemberId])
     await node.call(CONSUMER_GROUP_HEARTBEAT, { ...NEW, instanceId: 'i', epoch: -2 })
     assert.ok((await join(node, { instanceId: 'i' })).generation >= epoch)
     assert.equal(await listed(node), 'classic PreparingRebalance')

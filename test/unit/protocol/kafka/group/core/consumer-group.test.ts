@@ -80,7 +80,8 @@ describe('a group of the consumer protocol', () => {
 
   it('reassigns a partition only after its owner confirms the revocation', () => {
     const { world, all } = growing()
-    const commit = (generation: number): number => world.group.checkCommit({ memberId: 'a', instanceId: null, generation })
+    const commit = (generation: number, partitions = all): number =>
+      world.group.checkCommit({ memberId: 'a', instanceId: null, generation }, 0, partitions)
     const { epoch, assignment: kept = NO_PARTITIONS } = world.heartbeat('a', 1)
     assert.deepEqual([epoch, kept.size, world.group.state], [1, 2, 'Reconciling'])
     world.heartbeat('a', 1, { owned: all })
@@ -90,6 +91,24 @@ describe('a group of the consumer protocol', () => {
     assert.deepEqual([commit(1), commit(2)], [KAFKA_ERROR.staleMemberEpoch, KAFKA_ERROR.none])
     assert.deepEqual(world.heartbeat('b', 2).assignment, without(all, kept))
     assert.equal(world.group.state, 'Stable')
+  })
+
+  it('accepts an older epoch in commits only for the partitions that the member has held since', () => {
+    const { world, all } = growing()
+    const commit = (generation: number, partitions: PartitionSet): number =>
+      world.group.checkCommit({ memberId: 'a', instanceId: null, generation }, 0, partitions)
+    const { assignment: kept = NO_PARTITIONS } = world.heartbeat('a', 1)
+    const moved = without(all, kept)
+    world.heartbeat('a', 1, { owned: kept })
+    assert.deepEqual([commit(1, kept), commit(1, moved)], [KAFKA_ERROR.none, KAFKA_ERROR.staleMemberEpoch])
+    world.heartbeat('b', -1)
+    assert.deepEqual(world.heartbeat('a', 2).assignment, all)
+    assert.deepEqual(
+      [commit(2, kept), commit(2, moved), commit(3, moved)],
+      [KAFKA_ERROR.none, KAFKA_ERROR.staleMemberEpoch, KAFKA_ERROR.none],
+    )
+    world.changeCoordinator(encodeMembers({ snapshot: world.group.snapshot(), emptySinceMs: 0 }))
+    assert.deepEqual([commit(1, all), commit(3, all)], [KAFKA_ERROR.staleMemberEpoch, KAFKA_ERROR.none])
   })
 
   it('removes a member that stays alive but does not give its partitions up', () => {
