@@ -176,11 +176,10 @@ test('what stops a mirror', async (context) => {
   }
 
   await context.test('a wrong password and an existing topic block it', async () => {
-    await source.ctl('users create ann')
+    await source.ctl('users create ann --allow-anonymous')
     await admin.done(put('filter=* username=ann password=wrong'))
     await admin.until('blocked', /SASL_AUTHENTICATION_FAILED/)
     await admin.done('kafka-topics create expiring')
-    await source.ctl('users delete ann --yes')
     await admin.done(put('filter=*'))
     await admin.until('blocked', /'expiring' already exists here/)
     await admin.untilEnds('regrown', [5])
