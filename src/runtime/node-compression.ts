@@ -1,13 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compression by Node's zlib.
 import { promisify } from 'node:util'
-import { constants, deflateRawSync, gunzip, gunzipSync, gzip, gzipSync, inflateRawSync, inflateSync } from 'node:zlib'
+import zlib, {
+  constants,
+  deflateRawSync,
+  gunzip,
+  gunzipSync,
+  gzip,
+  gzipSync,
+  inflateRawSync,
+  inflateSync,
+  type ZlibOptions,
+} from 'node:zlib'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Compression } from '#base/port/compression'
 
 /** Each chunk costs a round trip to the thread pool. */
 const CHUNK_BYTES = 256 * 1024
+/** Missing before Node.js 22.15. */
+const { zstdDecompressSync } = zlib as { zstdDecompressSync?: (frame: Buffer, options: ZlibOptions & { params: object }) => Buffer }
+/** ZSTD_d_windowLogMax. The library allocates the window that a frame declares, and levels up to 19 need at most 8 MiB. */
+const ZSTD_PARAMETERS = { 100: 23 }
+const ZSTD_EXPECTED_RATIO = 8
 
 export class NodeCompression implements Compression {
   gunzip(bytes: Buffer, bytesMax: number): Buffer {
@@ -39,6 +54,15 @@ export class NodeCompression implements Compression {
       return inflateRawSync(bytes, { dictionary, maxOutputLength: bytesMax })
     } catch (cause) {
       throw decompressionError('deflate', cause, bytesMax)
+    }
+  }
+
+  tryUnzstd(frame: Buffer, bytesMax: number): Buffer | undefined {
+    const chunkSize = Math.max(constants.Z_MIN_CHUNK, Math.min(bytesMax, ZSTD_EXPECTED_RATIO * frame.length))
+    try {
+      return zstdDecompressSync?.(frame, { maxOutputLength: bytesMax, chunkSize, params: ZSTD_PARAMETERS })
+    } catch {
+      return undefined
     }
   }
 

@@ -6,8 +6,11 @@ import { LARGE, type Pause } from '../async/slicer.ts'
 import { PlatformError } from '../error.ts'
 import { ERROR_CODES } from '../error-code.ts'
 
-/** Shorter runs are copied faster byte by byte than by a call into native code. */
-const LOOPED_BYTES_MAX = 32
+/** Shorter runs are copied faster by a loop than by a call into native code. */
+const LOOPED_BYTES_MAX = 64
+const WORD_BYTES = 4
+/** `copyWords` may read and write this far beyond its run. */
+const OVERRUN_BYTES = 2 * WORD_BYTES
 const FIRST_BYTES_MIN = 1024
 /** Work between two pauses of a decoder, in bytes of output. */
 export const SLICE_BYTES = 128 * 1024
@@ -20,6 +23,10 @@ const BLOCK_COST_BYTES = 2048
 export class Output {
   readonly #bytesMax: number
   #bytes: Buffer
+  #words: DataView
+  /** The source of the latest literal. */
+  #source: Uint8Array
+  #sourceWords: DataView
   #at = 0
   #pauseAt = SLICE_BYTES
   #windowStart = 0
@@ -30,6 +37,9 @@ export class Output {
     this.isStrict = isStrict
     this.#bytesMax = bytesMax
     this.#bytes = Buffer.allocUnsafe(Math.min(bytesMax, Math.max(FIRST_BYTES_MIN, expectedBytes)))
+    this.#words = wordsOf(this.#bytes)
+    this.#source = this.#bytes
+    this.#sourceWords = this.#words
   }
 
   get size(): number {
@@ -54,22 +64,24 @@ export class Output {
 
   /** Appends a literal. The caller has checked the source bounds. */
   literal(source: Uint8Array, start: number, length: number): void {
-    const bytes = this.#reserve(length)
     const at = this.#at
-    if (length > LOOPED_BYTES_MAX) bytes.set(source.subarray(start, start + length), at)
-    else for (let done = 0; done < length; done++) bytes[at + done] = source[start + done] as number
+    if (source !== this.#source) {
+      this.#source = source
+      this.#sourceWords = wordsOf(source)
+    }
+    if (this.#fitsWords(length) && start + length + OVERRUN_BYTES <= source.length)
+      copyWords(this.#sourceWords, start, this.#words, at, length)
+    else this.#reserve(length).set(source.subarray(start, start + length), at)
     this.#at = at + length
   }
 
   /** Appends a back-reference, which may overlap its own output. Throws invalid. */
   repeat(distance: number, length: number): void {
     if (distance <= 0 || distance > this.#at - this.#windowStart) throw undecodable('a back-reference is out of range')
-    const bytes = this.#reserve(length)
-    const from = this.#at - distance
-    const end = this.#at + length
-    if (length <= LOOPED_BYTES_MAX) for (let at = this.#at; at < end; at++) bytes[at] = bytes[at - distance] as number
-    else for (let at = this.#at; at < end; at += at - from) bytes.copyWithin(at, from, Math.min(at, from + end - at))
-    this.#at = end
+    const at = this.#at
+    if (distance >= WORD_BYTES && this.#fitsWords(length)) copyWords(this.#words, at - distance, this.#words, at, length)
+    else repeatBytes(this.#reserve(length), at - distance, at, at + length)
+    this.#at = at + length
   }
 
   fill(byte: number, length: number): void {
@@ -81,6 +93,10 @@ export class Output {
     return this.#bytes.subarray(0, this.#at)
   }
 
+  #fitsWords(length: number): boolean {
+    return length <= LOOPED_BYTES_MAX && this.#at + length + OVERRUN_BYTES <= this.#bytes.length
+  }
+
   #reserve(length: number): Buffer {
     const needed = this.#at + length
     if (needed <= this.#bytes.length) return this.#bytes
@@ -89,8 +105,26 @@ export class Output {
     const larger = Buffer.allocUnsafe(Math.min(this.#bytesMax, Math.max(needed, 2 * this.#bytes.length)))
     this.#bytes.copy(larger, 0, 0, this.#at)
     this.#bytes = larger
+    this.#words = wordsOf(larger)
     return larger
   }
+}
+
+const wordsOf = ({ buffer, byteOffset, length }: Uint8Array): DataView => new DataView(buffer, byteOffset, length)
+
+/** Most runs take one step, which spares the CPU a mispredicted loop exit. */
+function copyWords(source: DataView, from: number, target: DataView, to: number, length: number): void {
+  let done = 0
+  do {
+    target.setInt32(to + done, source.getInt32(from + done, true), true)
+    target.setInt32(to + done + WORD_BYTES, source.getInt32(from + done + WORD_BYTES, true), true)
+    done += OVERRUN_BYTES
+  } while (done < length)
+}
+
+function repeatBytes(bytes: Buffer, from: number, start: number, end: number): void {
+  if (end - start <= LOOPED_BYTES_MAX) for (let at = start; at < end; at++) bytes[at] = bytes[from + at - start] as number
+  else for (let at = start; at < end; at += at - from) bytes.copyWithin(at, from, Math.min(at, from + end - at))
 }
 
 export const undecodable = (why: string): PlatformError => new PlatformError(ERROR_CODES.invalid, `compressed content is malformed: ${why}`)

@@ -12,6 +12,8 @@ export interface Compression {
   deflateRaw(bytes: Buffer, dictionary: Buffer): Buffer
   /** Like `gunzip`, for the result of `deflateRaw`. */
   inflateRaw(bytes: Buffer, dictionary: Buffer, bytesMax: number): Buffer
+  /** The content of one complete Zstandard frame. Undefined if the platform has no decoder, or its decoder fails for any reason. */
+  tryUnzstd(frame: Buffer, bytesMax: number): Buffer | undefined
   /** `gunzip` off the event loop. */
   gunzipAsync(bytes: Buffer, bytesMax: number): Promise<Buffer>
   /** `gzip` off the event loop. */

@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Compression } from '#base/port/compression'
 import { decodeLz4 } from './lz4.ts'
 import { decodeSnappy } from './snappy.ts'
-import { decodeZstd } from './zstd.ts'
+import { decodeZstd, isOneShortFrame } from './zstd.ts'
 
 export const CODEC = Object.freeze({ none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 })
 
@@ -33,6 +33,9 @@ export function* decompress(
   // Many small batches must share the event loop too.
   yield
   if (codec === CODEC.gzip) return yield* gunzip(compression, input, bytesMax)
+  // The platform's decoder is ten times faster, but cannot pause. Ours takes what that one refuses, and explains the errors (D-833).
+  const content = codec === CODEC.zstd && isOneShortFrame(input) ? compression.tryUnzstd(input, Math.min(bytesMax, LARGE_BYTES)) : undefined
+  if (content !== undefined) return content
   const output = new Output(EXPECTED_RATIO * input.length, bytesMax, isStrict)
   if (codec === CODEC.snappy) yield* decodeSnappy(input, output)
   else if (codec === CODEC.lz4) yield* decodeLz4(input, output)

@@ -84,27 +84,45 @@ function* readChecksum(input: Buffer, at: number, covered: Buffer, { isStrict }:
 }
 
 function* decodeBlock(input: Buffer, start: number, end: number, output: Output): Sliced<void> {
+  for (let at = decodeSequences(input, start, end, output); at < end; at = decodeSequences(input, at, end, output)) yield output.pause()
+}
+
+/** Decodes until the block ends or a pause is due, and returns where it has stopped. A generator would keep its variables on the heap. */
+function decodeSequences(input: Buffer, start: number, end: number, output: Output): number {
   let at = start
-  const lengthFrom = (half: number): number => {
-    let length = half
-    for (let byte = half === LENGTH_CONTINUES ? 255 : 0; byte === 255; length += byte) {
-      requireBytes(at, 1, end)
-      byte = input[at++] as number
-    }
-    return length
-  }
   while (at < end) {
-    if (output.isPauseDue) yield output.pause()
+    if (output.isPauseDue) return at
     const token = input[at++] as number
-    const literals = lengthFrom(token >>> 4)
+    let literals = token >>> 4
+    if (literals === LENGTH_CONTINUES) {
+      const added = addedLength(input, at, end)
+      literals += added
+      at += bytesOfAdded(added)
+    }
     requireBytes(at, literals, end)
     output.literal(input, at, literals)
     at += literals
-    if (at === end) return
+    if (at === end) return at
     requireBytes(at, 2, end)
-    const distance = input.readUInt16LE(at)
+    const distance = (input[at] as number) | ((input[at + 1] as number) << 8)
     at += 2
-    output.repeat(distance, lengthFrom(token & 15) + REPEATED_MIN)
+    let repeated = token & 15
+    if (repeated === LENGTH_CONTINUES) {
+      const added = addedLength(input, at, end)
+      repeated += added
+      at += bytesOfAdded(added)
+    }
+    output.repeat(distance, repeated + REPEATED_MIN)
   }
   if (output.isStrict) throw undecodable('an LZ4 block does not end with literals')
+  return at
 }
+
+function addedLength(input: Buffer, start: number, end: number): number {
+  let at = start
+  while (at < end && input[at] === 255) at++
+  requireBytes(at, 1, end)
+  return 255 * (at - start) + (input[at] as number)
+}
+
+const bytesOfAdded = (length: number): number => Math.floor(length / 255) + 1

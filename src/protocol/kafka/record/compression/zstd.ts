@@ -6,7 +6,7 @@
 //   block := u24 (is last: 1 bit, kind: 2 bits, size) | bytes as they are, or one byte to repeat, or literals and sequences
 
 import type { Sliced } from '#base/async/slicer'
-import { type Output, requireBytes, undecodable } from '#base/compression/output'
+import { type Output, requireBytes, SLICE_BYTES, undecodable } from '#base/compression/output'
 import { xxh64Low } from './xxhash.ts'
 import { BackwardBits } from './zstd-bits.ts'
 import { type FseLimits, FseTable, readFseTable, tableOfOne } from './zstd-fse.ts'
@@ -19,6 +19,7 @@ const BLOCK = { raw: 0, repeated: 1, compressed: 2 } as const
 const MODE = { predefined: 0, oneSymbol: 1, described: 2, asBefore: 3 } as const
 /** Bounds CPU time: a tiny block can define four tables. Real encoders emit far fewer blocks. */
 const COMPRESSED_BLOCKS_MAX = 8192
+const SHORT_FRAME_BLOCKS_MAX = 64
 /** 128 MiB: the reference library refuses larger windows by default. */
 const WINDOW_DESCRIPTOR_MAX = 17 << 3
 
@@ -79,6 +80,27 @@ export function decodeZstd(input: Buffer, output: Output): Sliced<void> {
   return new ZstdDecoder(input, output).decode()
 }
 
+/** Whether the input is exactly one complete frame of few blocks. Node.js ignores both a missing end and anything after the first frame. */
+export function isOneShortFrame(input: Buffer): boolean {
+  if (input.length < 5 || input.length > SLICE_BYTES || input.readUInt32LE(0) !== MAGIC) return false
+  const descriptor = input[4] as number
+  let at = 5 + Number(!isOneSegment(descriptor)) + dictionaryBytesOf(descriptor) + sizeBytesOf(descriptor)
+  for (let blocks = 0; blocks < SHORT_FRAME_BLOCKS_MAX && at + 3 <= input.length; blocks++) {
+    const header = input.readUIntLE(at, 3)
+    const [kind, size] = [(header >>> 1) & 3, header >>> 3]
+    // The format has no empty compressed block, but the reference library skips one.
+    if (kind === BLOCK.compressed && size === 0) return false
+    at += 3 + (kind === BLOCK.repeated ? 1 : size)
+    if (header & 1) return at + (hasChecksum(descriptor) ? 4 : 0) === input.length
+  }
+  return false
+}
+
+const isOneSegment = (descriptor: number): boolean => (descriptor & 0x20) !== 0
+const hasChecksum = (descriptor: number): boolean => (descriptor & 0x04) !== 0
+const dictionaryBytesOf = (descriptor: number): number => (1 << (descriptor & 3)) >>> 1
+const sizeBytesOf = (descriptor: number): number => (descriptor >>> 6 === 0 ? Number(isOneSegment(descriptor)) : 1 << (descriptor >>> 6))
+
 class ZstdDecoder {
   readonly #input: Buffer
   readonly #output: Output
@@ -108,13 +130,12 @@ class ZstdDecoder {
 
   /** Returns the content size, if the frame declares one. */
   #frameHeader(descriptor: number): number | undefined {
-    const isOneSegment = (descriptor & 0x20) !== 0
-    const window = isOneSegment ? 0 : this.#number(1)
+    const window = isOneSegment(descriptor) ? 0 : this.#number(1)
     if (this.#output.isStrict && (descriptor & 0x08 || window > WINDOW_DESCRIPTOR_MAX))
       throw undecodable('a Zstandard frame sets a reserved bit or needs a window above 128 MiB')
-    const dictionaryBytes = (1 << (descriptor & 3)) >>> 1
+    const dictionaryBytes = dictionaryBytesOf(descriptor)
     if (dictionaryBytes > 0 && this.#number(dictionaryBytes) !== 0) throw undecodable('a Zstandard frame needs a dictionary')
-    const sizeBytes = descriptor >>> 6 === 0 ? Number(isOneSegment) : 1 << (descriptor >>> 6)
+    const sizeBytes = sizeBytesOf(descriptor)
     if (sizeBytes === 8) return this.#number(4) + this.#number(4) * 2 ** 32
     return sizeBytes === 0 ? undefined : this.#number(sizeBytes) + (sizeBytes === 2 ? 256 : 0)
   }
@@ -140,7 +161,7 @@ class ZstdDecoder {
       else if (kind === BLOCK.compressed) this.#compressedBlock(this.#at + size)
       else throw undecodable('a Zstandard block is of an unknown kind')
     }
-    const checksum = descriptor & 0x04 ? this.#number(4) : undefined
+    const checksum = hasChecksum(descriptor) ? this.#number(4) : undefined
     if (!output.isStrict) return
     const content = output.finish().subarray(contentStart)
     if (content.length !== (declaredSize ?? content.length)) throw undecodable('a Zstandard frame does not have its declared size')

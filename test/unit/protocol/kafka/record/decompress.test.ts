@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gzipSync } from 'node:zlib'
+import zlib, { gzipSync } from 'node:zlib'
 import { runSync } from '#base/async/slicer'
 import { isPlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { NodeCompression } from '#runtime'
 import { CODEC, decompress } from '../../../../../src/protocol/kafka/record/compression/decompress.ts'
 import { Seeded } from '../../../../fuzz/seeded.ts'
@@ -46,6 +46,21 @@ const SAMPLES: readonly (readonly [name: string, codec: number, base64: string])
 const open = (codec: number, input: Buffer, bytesMax = 1 << 20, isStrict = false): Buffer =>
   runSync(decompress(new NodeCompression(), codec, input, { bytesMax, isStrict }))
 
+/** As on Node.js 20. */
+class WithoutZstd extends NodeCompression {
+  override tryUnzstd(): undefined {}
+}
+
+/** The content, or the error's code. */
+function outcomeOf(compression: NodeCompression, codec: number, input: Buffer): Buffer | ErrorCode {
+  try {
+    return runSync(decompress(compression, codec, input, { isStrict: true }))
+  } catch (error) {
+    if (!isPlatformError(error)) throw error
+    return error.code
+  }
+}
+
 for (const [name, codec, base64] of SAMPLES) {
   const sample = Buffer.from(base64, 'base64')
 
@@ -67,6 +82,15 @@ for (const [name, codec, base64] of SAMPLES) {
       }
     }
   })
+
+  if (codec === CODEC.zstd && 'zstdDecompressSync' in zlib)
+    test(`${name}, truncated, extended or with any bit flipped, has the same outcome with the platform's decoder as without`, () => {
+      for (let at = 0; at < sample.length; at++) {
+        const flipped = [0, 1, 2, 3, 4, 5, 6, 7].map((bit) => Buffer.from(sample).fill(sample.readUInt8(at) ^ (1 << bit), at, at + 1))
+        for (const input of [sample.subarray(0, at), Buffer.concat([sample, sample.subarray(0, at)]), ...flipped])
+          assert.deepEqual(outcomeOf(new NodeCompression(), codec, input), outcomeOf(new WithoutZstd(), codec, input), `byte ${at}`)
+      }
+    })
 
   if (name.includes('checksum'))
     test(`${name}: validation notices any change of content or checksum, and stored batches stay readable`, () => {
@@ -99,6 +123,22 @@ for (const [name, codec, base64] of SAMPLES) {
     test(`${name} supports concatenated streams`, () =>
       assert.deepEqual(open(codec, Buffer.concat([sample, sample])), Buffer.concat([CONTENT, CONTENT])))
 }
+
+test('LZ4 repeats runs of every short distance and length, also at the end of the output buffer', () => {
+  const prefix = Buffer.from('0123456789abcd')
+  for (let distance = 1; distance <= prefix.length; distance++)
+    for (let length = 19; length < 100; length++) {
+      const block = Buffer.concat([
+        Buffer.of((prefix.length << 4) | 15),
+        prefix,
+        Buffer.of(distance, 0, length - 19, 0x10),
+        Buffer.from('!'),
+      ])
+      const frame = Buffer.concat([Buffer.from('04224d18604082', 'hex'), Buffer.of(block.length, 0, 0, 0), block, Buffer.alloc(4)])
+      const expected = Buffer.concat([prefix, Buffer.alloc(length, prefix.subarray(-distance)), Buffer.from('!')])
+      for (const bytesMax of [expected.length, 1024]) assert.deepEqual(open(CODEC.lz4, frame, bytesMax, true), expected)
+    }
+})
 
 test('a declared size alone allocates no memory', () => {
   const fourGibibytesOfSnappy = Buffer.from('ffffffff0f0041', 'hex')
