@@ -64,19 +64,28 @@ export class EntryRecords implements StoredRecords {
 
   /** By chunk base, the parts of the chunks that can be read by pieces: few topics are wanted, and all have piece references. */
   async #sparseParts(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<ReadonlyMap<Position, readonly TopicPart[]>> {
-    const parts = new Map<Position, readonly TopicPart[]>()
-    for (const { base, topicIds: ids, extent } of chunks) {
+    const sparse: { readonly chunk: Chunk; readonly wanted: readonly TopicPart['topic'][] }[] = []
+    for (const chunk of chunks) {
+      const { topicIds: ids, extent } = chunk
       const wantedIds = ids.filter((id) => topicIds.has(id))
       // A chunk without entries has its records inline in the references.
       if (wantedIds.length === 0 || (wantedIds.length > ids.length * SPARSE_FRACTION && extent?.count !== 0)) continue
-      const wanted = Array.from(await this.#dictionary.namesOf(wantedIds), ([id, name]) => ({ id, name }))
-      const references = await this.#log.referencesAt(wanted.map(({ id }) => ({ topicId: id, base })))
-      const found = wanted.flatMap((topic, at) => {
-        const reference = references[at]
+      sparse.push({ chunk, wanted: Array.from(await this.#dictionary.namesOf(wantedIds), ([id, name]) => ({ id, name })) })
+    }
+    const parts = new Map<Position, readonly TopicPart[]>()
+    if (sparse.length === 0) return parts
+    // One lookup for all chunks, because each is a round trip to the thread pool.
+    const references = await this.#log.referencesAt(
+      sparse.flatMap(({ chunk: { base }, wanted }) => wanted.map(({ id }) => ({ topicId: id, base }))),
+    )
+    let next = 0
+    for (const { chunk, wanted } of sparse) {
+      const found = wanted.flatMap((topic) => {
+        const reference = references[next++]
         return reference?.pieces === undefined ? [] : { topic, reference }
       })
       // The chunk may have lost topics since it was read.
-      if (found.length === wanted.length || extent?.count === 0) parts.set(base, found)
+      if (found.length === wanted.length || chunk.extent?.count === 0) parts.set(chunk.base, found)
     }
     return parts
   }
