@@ -10,19 +10,25 @@ import { AppendGate } from '../maintenance/append-gate.ts'
 /** A partition is busy if it takes this fraction of a file within the window: by default 4 MiB in 10 seconds. */
 const BUSY_FRACTION = 1 / 16
 const WINDOW_MS = 10_000
+/** From this size on, writing a batch again and compacting it costs more than an fsync of its own. So fewer such batches make it busy. */
+const LARGE_BATCHES = { bytesMin: 8 * 1024, busyCount: 32 } as const
 
-/** The bytes in the current window. */
+/** A partition's traffic in the current window. */
 class Window {
   #startMs = 0
   #bytes = 0
+  #largeBatches = 0
 
-  add(timeMs: number, bytes: number): number {
+  /** Adds a batch, and returns whether the partition is busy. */
+  add(timeMs: number, bytes: number, fileBytes: number): boolean {
     if (Math.abs(timeMs - this.#startMs) > WINDOW_MS) {
       this.#startMs = timeMs
       this.#bytes = 0
+      this.#largeBatches = 0
     }
     this.#bytes += bytes
-    return this.#bytes
+    if (bytes >= LARGE_BATCHES.bytesMin) this.#largeBatches++
+    return this.#bytes >= fileBytes * BUSY_FRACTION || this.#largeBatches >= LARGE_BATCHES.busyCount
   }
 }
 
@@ -49,7 +55,7 @@ export class WalExit {
     const { storesInline, stored } = this.#machine
     if (!storesInline || stored === undefined) return
     const { fileBytes } = this.#wal
-    const isDue = this.#committed.add(appendTimeMs, bytes.length) >= fileBytes * BUSY_FRACTION || stored.writer.storedBytes >= fileBytes
+    const isDue = this.#committed.add(appendTimeMs, bytes.length, fileBytes) || stored.writer.storedBytes >= fileBytes
     if (isDue && this.#mayLeave()) void this.#wal.leave()
   }
 
@@ -60,7 +66,7 @@ export class WalExit {
   onAppended({ bytes }: RecordBatch, append: EngineClient['append']): void {
     const { storesInline, clock } = this.#machine
     if (!storesInline || this.#hasHeld) return
-    if (this.#appended.add(clock.realtime(), bytes.length) < this.#wal.fileBytes * BUSY_FRACTION || !this.#mayLeave()) return
+    if (!this.#appended.add(clock.realtime(), bytes.length, this.#wal.fileBytes) || !this.#mayLeave()) return
     this.#hasHeld = true
     this.gate.pause()
     void this.#wal.leave().then(() => this.gate.resume(append))

@@ -30,8 +30,8 @@ function newMachine(power = new PowerCut(Number.POSITIVE_INFINITY)): Machine & {
   return { disk, kv: new PowerLossKv(new ModelKv(), power.enter), catalogue: new FakeCatalogue(), syncs }
 }
 
-async function start(machine: Machine): Promise<Process> {
-  const process = new Process(machine, { ...CONFIG, engine: { ...CONFIG.engine, segmentBytes: FILE_BYTES } })
+async function start(machine: Machine, segmentBytes = FILE_BYTES): Promise<Process> {
+  const process = new Process(machine, { ...CONFIG, engine: { ...CONFIG.engine, segmentBytes } })
   process.engine.useFormat(new JsonFormat())
   await process.start()
   return process
@@ -83,6 +83,19 @@ test('a slow partition gets files of its own once it could fill one', async () =
     await process.pass(11_000)
   }
   assert.ok(count > 20 && count <= 32, `it moved after ${count} records`)
+})
+
+test('32 large batches move a partition, and as many bytes in small batches do not', async () => {
+  const machine = newMachine()
+  const process = await start(machine, CONFIG.engine.segmentBytes)
+  const produceBatches = async (topic: string, count: number, bytes: number): Promise<readonly string[]> => {
+    for (let left = count; left > 0; left--) await produce(process, topic, 'x'.repeat(bytes))
+    await process.pass(200)
+    return await machine.disk.list('logs')
+  }
+  assert.deepEqual(await produceBatches('small', 64, 4096), [])
+  assert.deepEqual(await produceBatches('large', 31, 8192), [])
+  assert.deepEqual(await produceBatches('large', 1, 8192), [String(FIRST + 1)])
 })
 
 test('a power loss at any step of a move loses no acknowledged record', async () => {
