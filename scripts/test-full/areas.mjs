@@ -12,11 +12,11 @@ const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'socat', 'systemd', 'redis-server']
 const GUIDE_TOOLS = ['amqp-tools', 'curl', 'iproute2']
 const EXAMPLE_CLIENTS = ['golang-go', 'golang-github-rabbitmq-amqp091-go-dev', 'default-jdk-headless', 'librabbitmq-client-java']
-const JAVA = ['default-jdk-headless', 'maven']
+export const JAVA = ['default-jdk-headless', 'maven']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
 /** The Node.js that .github/workflows/release.yml embeds in the packages. */
-const RELEASE_NODE = '24.21.0'
+export const RELEASE_NODE = '24.21.0'
 
 const SOAK = { id: 'soak', share: Number.POSITIVE_INFINITY }
 
