@@ -191,10 +191,10 @@ export class PartitionMirror {
       if (range.to >= tail.end) cursor.tail = undefined
     }
     cursor.offset = range.to
-    if (cursor.tail === undefined) this.#enqueue(() => this.#write(cursor, range, logStartOffset))
+    if (cursor.tail === undefined) this.#enqueue(() => this.#write(position, range, logStartOffset))
   }
 
-  async #write(cursor: Cursor, range: CommittedRange, sourceStart: Position): Promise<void> {
+  async #write({ cursor, offset }: MirrorPosition, range: CommittedRange, sourceStart: Position): Promise<void> {
     if (cursor !== this.#cursor) return
     const { writer, host } = this.#deps
     const before = this.end ?? 0
@@ -206,11 +206,8 @@ export class PartitionMirror {
     if (range.to > before || sourceStart > this.#followedStart) await writer.append(range, sourceStart)
     this.#followedStart = sourceStart
     this.end = Math.max(before, range.to)
-    if (range.from > before && (before > 0 || this.#hasFollowed))
-      host.onLost(
-        range.from - before,
-        `the source deleted the offsets ${before} to ${range.from - 1} of ${this.#subject} before they were copied`,
-      )
+    if (offset > before && (before > 0 || this.#hasFollowed))
+      host.onLost(offset - before, `the source deleted the offsets ${before} to ${offset - 1} of ${this.#subject} before they were copied`)
     const stored = range.batches.filter(({ end }) => end > before)
     if (stored.length > 0)
       host.onStored(

@@ -20,6 +20,7 @@ import { WireProducer } from '../wire-producer.ts'
 import { ACK, WireShareConsumer } from '../wire-share-consumer.ts'
 import { dump, mirrorAdminAt } from './mirror-admin.ts'
 
+const USER_PASSWORD = 'Tr0ub4dor-and-3'
 const settings = [`admin.password=${PASSWORD}`, 'kafka.plain_without_tls=true']
 
 const lines = (prefix: string, count: number): string => Array.from({ length: count }, (_, at) => `k${at}:${prefix}${at}\n`).join('')
@@ -248,7 +249,7 @@ test('what stops a mirror', async (context) => {
     assert.match(await admin.output('connectors delete old --yes'), /stay read-only/)
     await assert.rejects(runKcat(target.bootstrap, '-P -t truncated', 'early\n'), /Policy violation/)
     await admin.done(put('filter=*'))
-    await admin.until('retrying')
+    await admin.until('blocked', /has diverged/)
     await admin.refused('connectors promote old', /nothing was promoted/)
     assert.match(await admin.output('connectors promote old --force --yes'), /last known lag is unknown/)
     assert.deepEqual(
@@ -263,10 +264,10 @@ test('what stops a mirror', async (context) => {
 test("a tenant's mirror on three nodes continues after its node is killed", async (context) => {
   const [source, { cluster, bootstrap }] = await Promise.all([startSource(context), startKafkaCluster(context, { settings })])
   const adminAt = (node: number) => mirrorAdminAt(cluster.process(node).httpPort, '--tenant acme')
-  const ctl = await ctlOf(cluster.process(1).httpPort)
+  const ctl = await ctlOf(cluster.process(1).httpPort, { promptSecret: async () => USER_PASSWORD })
   await ctl.done('tenants create acme')
   await ctl.done('users create ann --superuser --tenant acme')
-  const login = ` -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=acme+ann -X sasl.password=${PASSWORD}`
+  const login = ` -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=acme+ann -X sasl.password=${USER_PASSWORD}`
   await source.ctl('kafka-topics create orders --partitions 3')
   const produce = (prefix: string) =>
     Promise.all([0, 1, 2].map((index) => source.produce(`orders -p ${index} -X batch.num.messages=50`, lines(prefix, 5000))))

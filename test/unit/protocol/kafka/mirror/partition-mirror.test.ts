@@ -125,7 +125,7 @@ test('offsets that expire uncopied are lost, but not those before the first star
   const pair = new Pair()
   await pair.follow([SECOND], 4, 2)
   assert.deepEqual([pair.state, pair.lost], [['copying', 4], 0])
-  await pair.follow([batchOf({ 9: 'e' })], 10, 9)
+  await pair.follow([batchOf({ 8: 'deleted', 9: 'e' })], 10, 9)
   assert.deepEqual([pair.state, pair.lost, pair.copy.start], [['copying', 10], 5, 9])
 })
 
