@@ -4,7 +4,7 @@
 export interface AcceptedDifference {
   /** Named by the steps that show the difference. */
   readonly id: string
-  /** The test that must see the difference. Absent if the Java client and one Kafka node cannot show it. */
+  /** The test that must see the difference. Absent if no script shows it. */
   readonly area?: string
   readonly request: string
   readonly kafka: string
@@ -87,6 +87,13 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     reason: "A producer's wrong clock deletes nothing",
   },
   {
+    id: 'tombstone-retention',
+    request: 'Lowering `delete.retention.ms`',
+    kafka: 'Spares the tombstones that were already compacted once',
+    robustmq: 'Applies to all tombstones',
+    reason: 'The config in force decides, as for every other limit',
+  },
+  {
     id: 'offset-lookup',
     area: 'data',
     request: 'ListOffsets',
@@ -136,7 +143,8 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
   {
     id: 'malformed',
     area: 'data',
-    request: 'Malformed requests, such as an undecodable batch or a partition named twice',
+    request:
+      'Malformed requests, such as an undecodable batch, a partition named twice, or a first transactional batch with a nonzero sequence',
     kafka: 'Some get `UNKNOWN_SERVER_ERROR`, or are tolerated',
     robustmq: 'Some get a specific error, or are tolerated',
     reason: 'Correct clients do not send them',
@@ -151,7 +159,7 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
   {
     id: 'leader-epochs',
     request: 'Leader epochs',
-    kafka: 'Change with every election',
+    kafka: 'Change with every election, and a Fetch reports where a log has diverged',
     robustmq:
       'Change [only with a restore](kafka.md#leader-epochs). Copy offsets from Kafka without their epochs, or the Java client ignores the metadata',
     reason: 'Raft never truncates a committed record',
