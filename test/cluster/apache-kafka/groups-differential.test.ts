@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Consumer groups, committed offsets and share groups behave as in Apache Kafka.
 import { test } from 'node:test'
-import * as groups from './differential/group-scripts.ts'
 import { findCoordinator } from './differential/group-requests.ts'
+import * as groups from './differential/group-scripts.ts'
 import * as offsets from './differential/offset-scripts.ts'
 import { Pair } from './differential/pair.ts'
 import * as shares from './differential/share-scripts.ts'

@@ -2,6 +2,7 @@
 // What a user can do and see through every request, under one set of ACLs after another.
 import { must } from '#base/assert'
 import { SimRandom } from '../../../sim/world/random.ts'
+import { sentBatch } from '../../../unit/protocol/kafka/record/sent-batch.ts'
 import {
   alterShareOffset,
   commitOffsets,
@@ -29,7 +30,6 @@ import {
 import type { Pair } from './pair.ts'
 import { fetchFrom, produce, request } from './raw-requests.ts'
 import { errorCodes, metadata, type Request, type Response, type Wire } from './wire.ts'
-import { sentBatch } from '../../../unit/protocol/kafka/record/sent-batch.ts'
 
 export interface Users {
   readonly admin: Wire

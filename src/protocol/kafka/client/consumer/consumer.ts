@@ -74,7 +74,10 @@ export class Consumer implements GroupConsumer {
     const cause = new Promise<Obstacle>((resolve) => {
       this.#resolveCause = resolve
     })
-    this.ended = cause.finally(() => waitAtMost(deps.clock, LEAVE_MS, this.#leave()))
+    this.ended = cause.then(async (obstacle) => {
+      await waitAtMost(deps.clock, LEAVE_MS, this.#leave())
+      return obstacle
+    })
     this.#run().catch((error: unknown) => this.#end(obstacleOf(error)))
   }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
-import { type WriteGate } from '#base/async/write-gate'
+import type { WriteGate } from '#base/async/write-gate'
 import { uint64Bytes } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
