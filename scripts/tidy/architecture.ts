@@ -264,6 +264,10 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
         'kafka/codec/',
       ],
     },
+    {
+      part: 'kafka/copy/',
+      mayImport: ['kafka/group/', 'kafka/produce/', 'kafka/fetch/', 'kafka/topic/', 'kafka/record/', ...KAFKA_GROUND],
+    },
     { part: 'kafka/connection/', mayImport: ['kafka/quota/', 'kafka/security/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/group/', mayImport: ['kafka/fetch/', 'kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/produce/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },

@@ -79,10 +79,10 @@ test('a user with a few Kafka ACLs', async (context) => {
     })
     const { invalidRequest, unsupportedVersion } = KAFKA_ERROR
     assert.deepEqual(errorsOf(entries), [invalidRequest, invalidRequest, invalidRequest, 0])
-    const describe = (...types: readonly string[]) =>
+    const quotasOf = (...types: readonly string[]) =>
       admin.call(DESCRIBE_CLIENT_QUOTAS, { components: types.map((entityType) => ({ entityType, matchType: 2, match: null })) })
-    assert.deepEqual((await describe()).quotas, [])
-    assert.deepEqual(errorsOf([await describe('ip'), await describe('ip', 'user'), await describe('other')]), [
+    assert.deepEqual((await quotasOf()).quotas, [])
+    assert.deepEqual(errorsOf([await quotasOf('ip'), await quotasOf('ip', 'user'), await quotasOf('other')]), [
       0,
       invalidRequest,
       unsupportedVersion,

@@ -66,9 +66,18 @@ const namesOf = (prefix: string) => ({
 
 type Names = ReturnType<typeof namesOf>
 
+type Requests = Readonly<Record<string, Request>>
+
 /** The requests that delete something come last. */
-function requestsOf({ topic, missing, classic, consumers, share, transaction }: Names): Readonly<Record<string, Request>> {
-  const producer = { transactionalId: transaction, producerId: '<producer>', producerEpoch: '<epoch>' }
+const requestsOf = (names: Names): Requests => ({
+  ...topicRequests(names),
+  ...groupRequests(names),
+  ...transactionRequests(names),
+  ...clusterRequests(names),
+  ...deletions(names),
+})
+
+function topicRequests({ topic, missing, classic, consumers, share }: Names): Requests {
   const ofTopic = (name: string) => ({
     Metadata: metadata([name]),
     DescribeTopicPartitions: request('DESCRIBE_TOPIC_PARTITIONS', 0, { topics: [{ name }] }),
@@ -99,24 +108,31 @@ function requestsOf({ topic, missing, classic, consumers, share, transaction }: 
     'Metadata by id': metadata([], { topics: [{ name: null, topicId: `<${topic}>` }] }),
     'Fetch by id': request('FETCH', 17, { topics: [{ topicId: `<${topic}>`, partitions: [{ partitionMaxBytes: 1000 }] }] }),
     'DescribeTopicPartitions of all': request('DESCRIBE_TOPIC_PARTITIONS', 0),
+  }
+}
 
-    FindCoordinator: findCoordinator(classic),
-    JoinGroup: joinGroup(classic, { memberId: 'm' }),
-    'JoinGroup with a wrong timeout': joinGroup(classic, { sessionTimeoutMs: 1 }),
-    SyncGroup: syncGroup(classic, 'm', 1),
-    Heartbeat: heartbeat(classic, 'm', 1),
-    LeaveGroup: leaveGroup(classic, 'm'),
-    'OffsetFetch of all': fetchOffsets(classic, null),
-    ListGroups: request('LIST_GROUPS', 5),
-    DescribeGroups: describeGroup(classic),
-    'DescribeGroups of a missing group': describeGroup(missing),
-    ConsumerGroupDescribe: describeConsumerGroup(consumers),
-    ShareGroupDescribe: describeShareGroup(`${share}-active`),
-    'DescribeShareGroupOffsets of all': describeShareOffsets(share, null),
-    ShareFetch: shareFetch(`${share}-active`, shareMemberId(1), 0, sharePartition(topic), { maxWaitMs: 0 }),
-    ShareAcknowledge: shareAcknowledge(`${share}-active`, shareMemberId(1), -1, []),
-    ...suffixed(configRequests(RESOURCE.group, classic, 'consumer.session.timeout.ms'), 'of a group'),
+const groupRequests = ({ topic, missing, classic, consumers, share }: Names): Requests => ({
+  FindCoordinator: findCoordinator(classic),
+  JoinGroup: joinGroup(classic, { memberId: 'm' }),
+  'JoinGroup with a wrong timeout': joinGroup(classic, { sessionTimeoutMs: 1 }),
+  SyncGroup: syncGroup(classic, 'm', 1),
+  Heartbeat: heartbeat(classic, 'm', 1),
+  LeaveGroup: leaveGroup(classic, 'm'),
+  'OffsetFetch of all': fetchOffsets(classic, null),
+  ListGroups: request('LIST_GROUPS', 5),
+  DescribeGroups: describeGroup(classic),
+  'DescribeGroups of a missing group': describeGroup(missing),
+  ConsumerGroupDescribe: describeConsumerGroup(consumers),
+  ShareGroupDescribe: describeShareGroup(`${share}-active`),
+  'DescribeShareGroupOffsets of all': describeShareOffsets(share, null),
+  ShareFetch: shareFetch(`${share}-active`, shareMemberId(1), 0, sharePartition(topic), { maxWaitMs: 0 }),
+  ShareAcknowledge: shareAcknowledge(`${share}-active`, shareMemberId(1), -1, []),
+  ...suffixed(configRequests(RESOURCE.group, classic, 'consumer.session.timeout.ms'), 'of a group'),
+})
 
+function transactionRequests({ topic, classic, transaction }: Names): Requests {
+  const producer = { transactionalId: transaction, producerId: '<producer>', producerEpoch: '<epoch>' }
+  return {
     'FindCoordinator of a transaction': findCoordinator(transaction, 1),
     'InitProducerId without a transactional id': request('INIT_PRODUCER_ID', 5, { transactionalId: null }),
     InitProducerId: request('INIT_PRODUCER_ID', 5, { transactionalId: `${transaction}-2`, transactionTimeoutMs: 60_000 }),
@@ -131,35 +147,39 @@ function requestsOf({ topic, missing, classic, consumers, share, transaction }: 
     DescribeTransactions: request('DESCRIBE_TRANSACTIONS', 0, { transactionalIds: [transaction] }),
     ListTransactions: request('LIST_TRANSACTIONS', 1),
     EndTxn: request('END_TXN', 4, { ...producer, committed: false }),
-
-    DescribeCluster: request('DESCRIBE_CLUSTER', 1, { includeClusterAuthorizedOperations: true }),
-    'DescribeConfigs of a broker': request('DESCRIBE_CONFIGS', 4, { resources: [{ resourceType: RESOURCE.broker, resourceName: '1' }] }),
-    ListConfigResources: request('LIST_CONFIG_RESOURCES', 1, { resourceTypes: [RESOURCE.topic, RESOURCE.group] }),
-    DescribeLogDirs: request('DESCRIBE_LOG_DIRS', 4, { topics: null }),
-    DescribeQuorum: request('DESCRIBE_QUORUM', 1, { topics: [{ topicName: '__cluster_metadata', partitions: [{}] }] }),
-    ElectLeaders: request('ELECT_LEADERS', 2, { topicPartitions: [{ topic, partitions: [0] }] }),
-    AlterPartitionReassignments: request('ALTER_PARTITION_REASSIGNMENTS', 0, { topics: [{ name: topic, partitions: [{}] }] }),
-    ListPartitionReassignments: request('LIST_PARTITION_REASSIGNMENTS', 0),
-    DescribeAcls: request('DESCRIBE_ACLS', 3, { ...ANY_ACL, principalFilter: null }),
-    CreateAcls: request('CREATE_ACLS', 3, {
-      creations: [{ resourceType: 2, resourceName: 'unused', principal: 'User:bob', host: '*', operation: 3, permissionType: 3 }],
-    }),
-    DeleteAcls: request('DELETE_ACLS', 3, { filters: [{ ...ANY_ACL, principalFilter: 'User:bob' }] }),
-    DescribeUserScramCredentials: request('DESCRIBE_USER_SCRAM_CREDENTIALS', 0),
-    AlterUserScramCredentials: request('ALTER_USER_SCRAM_CREDENTIALS', 0, { deletions: [{ name: 'nobody', mechanism: 1 }] }),
-    DescribeClientQuotas: request('DESCRIBE_CLIENT_QUOTAS', 1),
-    AlterClientQuotas: request('ALTER_CLIENT_QUOTAS', 1, {
-      entries: [{ entity: [{ entityType: 'user', entityName: 'bob' }], ops: [{ key: 'producer_byte_rate', value: 1000 }] }],
-      validateOnly: true,
-    }),
-
-    OffsetDelete: deleteOffset(classic, topic),
-    DeleteShareGroupOffsets: deleteShareOffsets(share, topic),
-    DeleteGroups: deleteGroup(`${classic}-2`),
-    'DeleteTopics of a missing topic': request('DELETE_TOPICS', 5, { topicNames: [missing], timeoutMs: 10_000 }),
-    'DeleteTopics by id': request('DELETE_TOPICS', 6, { topics: [{ topicId: `<${topic}>` }], timeoutMs: 10_000 }),
   }
 }
+
+const clusterRequests = ({ topic }: Names): Requests => ({
+  DescribeCluster: request('DESCRIBE_CLUSTER', 1, { includeClusterAuthorizedOperations: true }),
+  'DescribeConfigs of a broker': request('DESCRIBE_CONFIGS', 4, { resources: [{ resourceType: RESOURCE.broker, resourceName: '1' }] }),
+  ListConfigResources: request('LIST_CONFIG_RESOURCES', 1, { resourceTypes: [RESOURCE.topic, RESOURCE.group] }),
+  DescribeLogDirs: request('DESCRIBE_LOG_DIRS', 4, { topics: null }),
+  DescribeQuorum: request('DESCRIBE_QUORUM', 1, { topics: [{ topicName: '__cluster_metadata', partitions: [{}] }] }),
+  ElectLeaders: request('ELECT_LEADERS', 2, { topicPartitions: [{ topic, partitions: [0] }] }),
+  AlterPartitionReassignments: request('ALTER_PARTITION_REASSIGNMENTS', 0, { topics: [{ name: topic, partitions: [{}] }] }),
+  ListPartitionReassignments: request('LIST_PARTITION_REASSIGNMENTS', 0),
+  DescribeAcls: request('DESCRIBE_ACLS', 3, { ...ANY_ACL, principalFilter: null }),
+  CreateAcls: request('CREATE_ACLS', 3, {
+    creations: [{ resourceType: 2, resourceName: 'unused', principal: 'User:bob', host: '*', operation: 3, permissionType: 3 }],
+  }),
+  DeleteAcls: request('DELETE_ACLS', 3, { filters: [{ ...ANY_ACL, principalFilter: 'User:bob' }] }),
+  DescribeUserScramCredentials: request('DESCRIBE_USER_SCRAM_CREDENTIALS', 0),
+  AlterUserScramCredentials: request('ALTER_USER_SCRAM_CREDENTIALS', 0, { deletions: [{ name: 'nobody', mechanism: 1 }] }),
+  DescribeClientQuotas: request('DESCRIBE_CLIENT_QUOTAS', 1),
+  AlterClientQuotas: request('ALTER_CLIENT_QUOTAS', 1, {
+    entries: [{ entity: [{ entityType: 'user', entityName: 'bob' }], ops: [{ key: 'producer_byte_rate', value: 1000 }] }],
+    validateOnly: true,
+  }),
+})
+
+const deletions = ({ topic, missing, classic, share }: Names): Requests => ({
+  OffsetDelete: deleteOffset(classic, topic),
+  DeleteShareGroupOffsets: deleteShareOffsets(share, topic),
+  DeleteGroups: deleteGroup(`${classic}-2`),
+  'DeleteTopics of a missing topic': request('DELETE_TOPICS', 5, { topicNames: [missing], timeoutMs: 10_000 }),
+  'DeleteTopics by id': request('DELETE_TOPICS', 6, { topics: [{ topicId: `<${topic}>` }], timeoutMs: 10_000 }),
+})
 
 const ANY_ACL = { resourceTypeFilter: 1, resourceNameFilter: null, patternTypeFilter: 1, hostFilter: null, operation: 1, permissionType: 1 }
 
