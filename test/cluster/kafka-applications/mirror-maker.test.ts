@@ -37,7 +37,6 @@ test('MirrorMaker 2 copies each record once and in order, with configs and group
     'sync.group.offsets.enabled': true,
     'sync.group.offsets.interval.seconds': 1,
     'emit.checkpoints.interval.seconds': 1,
-    'plugin.discovery': 'service_load',
   }
   writeFileSync(file, propertiesText(properties))
   const commitAtSource = (offsetOf: (end: string) => string): Promise<void> =>
