@@ -15,6 +15,7 @@ import { runKcat } from '../kafka/kcat.ts'
 import { mirrorAdminAt } from '../kafka/mirror/mirror-admin.ts'
 import { startAndLag } from '../kafka/share-setup.ts'
 import { WireClient } from '../kafka/wire-client.ts'
+import { processorUs } from '../process-figures.ts'
 import { type TestScope, temporaryDirectory } from '../server-process.ts'
 import { ApacheKafka } from './apache-kafka.ts'
 
@@ -189,11 +190,12 @@ test('the rate of a mirror', { skip: withoutJava }, async (context) => {
   const put = `connectors put old type=kafka-mirror brokers=${kafka.bootstrap} filter=*`
   assert.match(await admin.output(`${put} --dry-run`), /4 partitions of 'bulk', which take this much disk space for each replica/)
 
-  const startMs = performance.now()
+  const [startMs, startUs] = [performance.now(), processorUs(target.process)]
   await admin.done(put)
   await admin.untilEnds('bulk', Array(BULK.partitions).fill(BULK.records / BULK.partitions), 120_000)
   const [seconds, megabytes] = [(performance.now() - startMs) / 1000, (BULK.records * BULK.valueBytes) / 1e6]
   context.diagnostic(`${megabytes} MB of values, ${seconds.toFixed(1)} s after the command: ${(megabytes / seconds).toFixed(0)} MB/s`)
+  context.diagnostic(`${(megabytes / ((processorUs(target.process) - startUs) / 1e6)).toFixed(0)} MB per CPU second of the mirror's node`)
 
   assert.deepEqual(await digestOf(target.bootstrap, 'bulk', 0), await digestOf(kafka.bootstrap, 'bulk', 0))
   await admin.until('running')

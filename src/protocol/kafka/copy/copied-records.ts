@@ -3,6 +3,8 @@
 //
 // A log has no holes, so an empty marker takes the offsets of aborted records, control batches and whatever compaction has removed.
 // Fetch omits it. A gap at the end therefore ends with a control batch, or no consumer could reach the end offset.
+import { crc32c } from '#base/binary/crc32c'
+import { joinCrc32c } from '#base/binary/crc32c-join'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
@@ -10,17 +12,7 @@ import { COPIED_COUNT_MAX, copiedAt, NO_PRODUCER, type PackedFields } from '#con
 import { emptiedBatch } from '../record/compact-batch.ts'
 import { CODEC } from '../record/compression/decompress.ts'
 import { encodeControlBatch } from '../record/control-batch.ts'
-import {
-  attributesOf,
-  BATCH_AT,
-  BATCH_ATTRIBUTE,
-  checksumOf,
-  codecOf,
-  KAFKA_HEADER_BYTES,
-  NONE,
-  readInt64,
-  seal,
-} from '../record/kafka-batch.ts'
+import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, checksumOf, codecOf, KAFKA_HEADER_BYTES, NONE, readInt64 } from '../record/kafka-batch.ts'
 
 export interface CommittedBatch {
   readonly bytes: Buffer
@@ -102,7 +94,9 @@ function withoutProducer(batch: Buffer): Buffer {
   copy.writeInt32BE(NONE, BATCH_AT.leaderEpoch)
   copy.writeUInt16BE(attributesOf(copy) & ~BATCH_ATTRIBUTE.transactional, BATCH_AT.attributes)
   copy.fill(0xff, BATCH_AT.producer, BATCH_AT.count)
-  seal(copy)
+  // A CRC is linear, so the change of the header gives the new one without another pass over the records.
+  const headerChange = crc32c(batch, 0, BATCH_AT.attributes, BATCH_AT.count) ^ crc32c(copy, 0, BATCH_AT.attributes, BATCH_AT.count)
+  copy.writeUInt32BE(joinCrc32c(headerChange >>> 0, batch.readUInt32BE(BATCH_AT.crc), batch.length - BATCH_AT.count), BATCH_AT.crc)
   return copy
 }
 
