@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { KAFKA_ERROR } from '../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { DELETE_RECORDS } from '../../../../src/protocol/kafka/topic/request/delete-records.ts'
 import { PASSWORD } from '../../connector-api.ts'
-import { eventually } from '../../eventually.ts'
+import { eventually, until } from '../../eventually.ts'
 import { ctlOf } from '../../node-ctl.ts'
 import { type TestScope, temporaryDirectory } from '../../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from '../kafka-nodes.ts'
@@ -139,8 +139,13 @@ test('a move from its dry run to its promotion', async (context) => {
   await context.test('a promotion is refused while the source has producers or consumers', async (inner) => {
     const member = spawn('kcat', ['-b', source.bootstrap, '-G', 'billing', '-u', 'orders'])
     inner.after(() => void member.kill('SIGKILL'))
-    await once(member.stdout, 'data')
+    let consumed = ''
+    member.stdout.on('data', (chunk) => {
+      consumed += chunk
+    })
+    await until(() => consumed !== '')
     await source.produce('orders', lines('late', 1))
+    await until(() => consumed.includes('late0'))
     await admin.refused('connectors promote old --dry-run', /members in the source: 'billing'.*'orders' was written in the last 10 s/)
     await admin.refused('connectors promote old --topic other', /does not copy a topic 'other'/)
     await admin.untilEnds('orders', [101])
