@@ -266,7 +266,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     },
     {
       part: 'kafka/copy/',
-      mayImport: ['kafka/group/', 'kafka/produce/', 'kafka/fetch/', 'kafka/topic/', 'kafka/record/', ...KAFKA_GROUND],
+      mayImport: ['kafka/transaction/', 'kafka/share/', 'kafka/group/', 'kafka/fetch/', 'kafka/topic/', 'kafka/record/', ...KAFKA_GROUND],
     },
     { part: 'kafka/connection/', mayImport: ['kafka/quota/', 'kafka/security/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/group/', mayImport: ['kafka/fetch/', 'kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
