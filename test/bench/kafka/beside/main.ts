@@ -81,6 +81,7 @@ async function compare(tools: PerfTools, directory: string, nodes: number): Prom
     if (chosen.length === 0) continue
     await withScope(async (scope) => {
       const bench = { tools, directory, brokers: await Brokers[product](scope, nodes) }
+      process.stderr.write(`${product}: warming up\n`)
       await warmUp(bench)
       for (const system of chosen) {
         const flushMessages = KAFKA_SYSTEMS[system]

@@ -55,9 +55,14 @@ export class Workload {
     }
   }
 
-  measureProducer(seconds: number): Promise<Result> {
+  /** The tool takes a count of records. If the warm-up has underestimated the rate by half, the run is repeated with more. */
+  async measureProducer(seconds: number): Promise<Result> {
     const { name, rate } = this.#row
-    return this.#measure(`produce ${name}`, () => this.#produce(seconds * (rate ?? this.#recordsPerSecond), rate))
+    for (;;) {
+      const perSecond = rate ?? this.#recordsPerSecond
+      const result = await this.#measure(`produce ${name}`, () => this.#produce(seconds * perSecond, rate))
+      if (result.recordsPerSecond < 2 * perSecond) return result
+    }
   }
 
   /** Reads the whole topic as often as fits into the time, and at least once. */
