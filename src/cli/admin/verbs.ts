@@ -29,6 +29,7 @@ export const VERBS: ReadonlyMap<string, Verb> = new Map(
     import: { meaning: 'Add the items of a file', methods: ['POST'] },
     check: { meaning: 'Ask for a verdict without changing anything', methods: ['GET', 'POST'] },
     redrive: { meaning: 'Deliver dead letters again', methods: ['POST'], synonyms: ['replay'] },
+    promote: { meaning: 'Make a copy independent of its original', methods: ['POST', 'DELETE'] },
     reset: { meaning: "Move a consumer group's position", methods: ['POST'], synonyms: ['seek'] },
   }),
 )
