@@ -63,8 +63,9 @@ test('a move from Apache Kafka', { skip: withoutJava }, async (context) => {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:ANONYMOUS',
     'log.cleaner.backoff.ms': 200,
-    // By default a killed broker forgets the DeleteRecords of its last minute.
+    // By default a killed broker forgets the DeleteRecords of its last minute, and writes no checkpoint in its first 30 s.
     'log.flush.start.offset.checkpoint.interval.ms': 200,
+    'log.initial.task.delay.ms': 200,
     'group.initial.rebalance.delay.ms': 0,
     // A killed broker cannot register again until its session has ended.
     'broker.session.timeout.ms': 4000,
