@@ -15,7 +15,8 @@ export interface CommittedOffset {
 export const COPIED_EPOCH = -2
 
 /** The leader epoch that clients see. */
-export const shownEpochOf = (committed: CommittedOffset | undefined): number => Math.max(-1, committed?.leaderEpoch ?? -1)
+export const shownEpochOf = (committed: CommittedOffset | undefined): number =>
+  committed === undefined || committed.leaderEpoch === COPIED_EPOCH ? -1 : committed.leaderEpoch
 
 /** Neighbouring partitions are stored as one value, since consumers commit many at once. */
 export interface OffsetBlock {
