@@ -2,6 +2,7 @@
 // Membership in the classic and the consumer group protocol.
 import { encodeAssignment } from '../../../../src/protocol/kafka/group/core/consumer-protocol.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
+import { until } from '../../eventually.ts'
 import {
   commitOffsets,
   consumerHeartbeat,
@@ -260,6 +261,16 @@ export async function seededMembership(pair: Pair, seed: number): Promise<void> 
   })
   const beat = (member: string, fields = {}): Promise<Response> =>
     wire.send(consumerHeartbeat(group, member, `<${member}>`, { topicPartitions: `<${member} owns>`, ...fields }), tracked(member))
+  // A member learns what to revoke, confirms it, and then receives what the others have revoked. Kafka's coordinator sees a change of
+  // the topics a little after its broker, and then needs further rounds.
+  const compareSettled = async (): Promise<void> => {
+    await until(async () => {
+      for (let round = 0; round < 3; round++) for (const each of members) await beat(each)
+      const { groups } = await wire.send(describeConsumerGroup(group), { view: errorCodes })
+      return ['Stable', 'Empty'].includes(groups[0].groupState)
+    })
+    await wire.send(describeConsumerGroup(group), { omit: EPOCHS })
+  }
   for (let step = 0; step < 25; step++) {
     const member = random.pick(['m1', 'm2', 'm3', 'm4'])
     const subscribedTopicNames = topics.filter(() => random.chance(0.7))
@@ -271,14 +282,11 @@ export async function seededMembership(pair: Pair, seed: number): Promise<void> 
       members.delete(member)
       await wire.send(consumerHeartbeat(group, member, -1), ONLY_ERRORS)
     }
-    // A member learns what to revoke, confirms it, and then receives what the others have revoked.
-    for (let round = 0; round < 3; round++) for (const each of members) await beat(each)
-    await wire.send(describeConsumerGroup(group), { omit: EPOCHS })
+    await compareSettled()
   }
   await pair.step('deleteTopics', { names: [topics[0]] })
   await wire.eventually(metadata(topics), { view: errorCodes, until: (response) => errorCodes(response).length > 0 })
-  for (let round = 0; round < 3; round++) for (const each of members) await beat(each)
-  await wire.send(describeConsumerGroup(group), { omit: EPOCHS })
+  await compareSettled()
 }
 
 export async function javaConsumers(pair: Pair, protocol: 'classic' | 'consumer'): Promise<void> {
