@@ -182,6 +182,8 @@ export class PartitionMirror {
     const { cursor, offset } = position
     const range = rangeOf(offset, batches, nextOffset)
     this.observe(logStartOffset, highWatermark)
+    // Other partitions have filled the response. The source's start can lie inside a batch, where the copy must not end.
+    if (range.to === offset && offset > (this.end ?? 0) && offset < highWatermark) return
     const { tail } = cursor
     if (tail !== undefined) {
       const difference = await this.#deps.firstDifference(tail, range)

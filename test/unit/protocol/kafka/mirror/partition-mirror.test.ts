@@ -129,6 +129,23 @@ test('offsets that expire uncopied are lost, but not those before the first star
   assert.deepEqual([pair.state, pair.lost, pair.copy.start], [['copying', 10], 5, 9])
 })
 
+test('an empty response does not start the copy inside a batch', async () => {
+  const pair = new Pair()
+  const { mirror } = pair
+  pair.source = { batches: [SECOND], start: 3, end: 4 }
+  const nextPosition = async () => {
+    while (mirror.position() === undefined) await nextTurn()
+    return mirror.position() ?? assert.fail()
+  }
+  await mirror.accept({ kind: 'failed', position: await nextPosition(), error: responseError(KAFKA_ERROR.offsetOutOfRange, 't-0') })
+  const bounds = { logStartOffset: 3, highWatermark: 4, lastStableOffset: 4 }
+  await mirror.accept({ kind: 'fetched', position: await nextPosition(), batches: [], nextOffset: 3, ...bounds })
+  await mirror.settled()
+  assert.equal(pair.copy.end, 0)
+  await pair.follow([SECOND], 4, 3)
+  assert.deepEqual([pair.state, pair.copy.start], [['copying', 4], 3])
+})
+
 test("a topic that fills the disk gets no records, but follows its source's start", async () => {
   const pair = new Pair()
   await pair.follow([FIRST], 2)
