@@ -9,7 +9,7 @@ import type { TestScope } from '../../../cluster/server-process.ts'
 export interface Run {
   readonly records: number
   readonly seconds: number
-  /** Of the acknowledgements. The consumer's tool measures no latency. */
+  /** Acknowledgement latency. The consumer's tool measures no latency. */
   readonly p99Ms?: number
 }
 

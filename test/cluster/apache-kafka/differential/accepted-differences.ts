@@ -249,7 +249,7 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     request: 'Create or Delete on the cluster',
     kafka: 'Overrides a deny ACL on a topic',
     robustmq: 'Does not. Delete also allows deleting records',
-    reason: 'A denial always wins, and whoever may delete a topic may trim it',
+    reason: 'A deny ACL takes precedence. Deleting a topic would delete its records too',
   },
   {
     id: 'superusers',
