@@ -35,11 +35,17 @@ export class Compatibility {
     return this.#versions.clusterVersion >= since
   }
 
-  /** Throws conflict unless the feature is allowed. `subject` names what needs it. */
-  require(feature: Feature, subject: string): void {
-    if (this.allows(feature)) return
+  /** Why `subject`, which needs the feature, is refused. Undefined if the feature is allowed. */
+  refusalOf(feature: Feature, subject: string): string | undefined {
+    if (this.allows(feature)) return undefined
     const remedy = 'upgrade every node, then run robustmq ctl cluster finalize, after which a rollback is impossible'
-    throw new PlatformError(ERROR_CODES.conflict, `${subject} is available once the upgrade is finalized: ${remedy}`)
+    return `${subject} is available once the upgrade is finalized: ${remedy}`
+  }
+
+  /** Throws conflict unless the feature is allowed. */
+  require(feature: Feature, subject: string): void {
+    const refusal = this.refusalOf(feature, subject)
+    if (refusal !== undefined) throw new PlatformError(ERROR_CODES.conflict, refusal)
   }
 
   has(fact: DataFact): boolean {

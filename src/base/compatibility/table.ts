@@ -50,6 +50,10 @@ export const FEATURES = {
   refuseSetting: { since: 13, text: 'A runtime override of `security.denied_publish` with `"refuse"`' },
   copiedTopics: { since: 13, text: 'A Kafka topic can be copied with its offsets, as a rescue does' },
   kafkaMirror: { since: 13, text: 'A connector of type `kafka-mirror`' },
+  kafka44TopicConfigs: {
+    since: 13,
+    text: 'The Kafka topic configs `max.decompressed.message.bytes`, `errors.deadletterqueue.group.enable` and `remote.copy.lag.*`',
+  },
   pullExceptions: {
     since: 13,
     text: 'A member of a share group or RocketMQ group passes the dead letters that it may not read. Before that, it waits behind them',

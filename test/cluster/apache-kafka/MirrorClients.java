@@ -42,6 +42,10 @@ public class MirrorClients {
         return transact(config, name, Integer.parseInt(words[3]));
       case "consume":
         return consume(config, name, words[3], words[4], Integer.parseInt(words[5]));
+      case "join":
+        var member = subscribe(config, name, words[3], words[4]);
+        while (member.assignment().isEmpty()) member.poll(Duration.ofMillis(100));
+        return "";
       case "leave":
         MEMBERS.remove(name).close();
         return "";
@@ -58,7 +62,7 @@ public class MirrorClients {
     for (var word : rest) if (word.contains("=")) configs.put(word.split("=")[0], word.split("=")[1]);
     var result =
         switch (command) {
-          case "create" -> admin.createTopics(List.of(new NewTopic(name, Integer.parseInt(rest[0]), (short) 1).configs(configs))).all();
+          case "create" -> admin.createTopics(List.of(new NewTopic(name, Optional.of(Integer.parseInt(rest[0])), Optional.empty()).configs(configs))).all();
           case "configure" -> {
             var changes = configs.entrySet().stream().map(each -> new AlterConfigOp(new ConfigEntry(each.getKey(), each.getValue()), AlterConfigOp.OpType.SET));
             yield admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.TOPIC, name), changes.toList())).all();
@@ -115,12 +119,18 @@ public class MirrorClients {
     return "";
   }
 
-  /** Reads and commits `count` records, and stays in the group until `leave`. Returns their offsets. */
-  private static List<Long> consume(Map<String, Object> config, String group, String protocol, String topic, int count) {
+  /** The consumer stays in the group until `leave`. */
+  private static KafkaConsumer<byte[], byte[]> subscribe(Map<String, Object> config, String group, String protocol, String topic) {
     config.putAll(Map.of("group.id", group, "group.protocol", protocol, "auto.offset.reset", "earliest", "enable.auto.commit", false, "max.poll.records", 1));
     var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     MEMBERS.put(group, consumer);
     consumer.subscribe(List.of(topic));
+    return consumer;
+  }
+
+  /** Reads and commits `count` records. Returns their offsets. */
+  private static List<Long> consume(Map<String, Object> config, String group, String protocol, String topic, int count) {
+    var consumer = subscribe(config, group, protocol, topic);
     var offsets = new ArrayList<Long>();
     while (offsets.size() < count) for (var record : consumer.poll(Duration.ofSeconds(1))) offsets.add(record.offset());
     consumer.commitSync();

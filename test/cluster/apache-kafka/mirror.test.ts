@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import { PASSWORD } from '../connector-api.ts'
+import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { compileJava, JavaProcess, withoutJava } from '../java.ts'
 import { startKafkaNode } from '../kafka/kafka-nodes.ts'
@@ -120,6 +120,8 @@ test('a move from Apache Kafka', { skip: withoutJava }, async (context) => {
         const report = await dryRun()
         for (const part of parts) assert.match(report, part)
       })
+    await source('allow orders topic describe')
+    await reports(/blocked: the source may hide topics that match 'orders\*'/)
     await source('allow * topic describe')
     await reports(
       /lacks the permission Read/,
@@ -130,6 +132,7 @@ test('a move from Apache Kafka', { skip: withoutJava }, async (context) => {
     for (const group of ['classic', 'consumer', 'share']) await source(`allow ${group} group describe`)
     await reports(/'orders-aborts' is not copied: compression.type/, /size on disk is unknown/, /groups 'classic', 'consumer', 'share'/)
     assert.doesNotMatch(await dryRun(), /blocked/)
+    assert.match(await admin.output(`${put('filter=orders*')} --dry-run`), /blocked: the source may hide groups that match '\*'/)
   })
 
   await context.test('a million records in five codecs are identical, after five kills and a restart of the source', async () => {
@@ -167,6 +170,21 @@ test('a move from Apache Kafka', { skip: withoutJava }, async (context) => {
     await admin.until('running')
   })
 
+  await context.test('a pattern that may hide groups blocks the mirror and its promotion', async () => {
+    await admin.done('connectors update old groups=* --yes')
+    await admin.until('blocked', /may hide groups that match '\*'/)
+    await admin.refused('connectors promote old --dry-run', /may hide groups/)
+    await source('allow * group describe')
+    await admin.done('connectors resume old')
+    await admin.until('running')
+  })
+
+  await context.test('members that have never committed delay the promotion', async () => {
+    for (const protocol of ['classic', 'consumer']) await source(`join new-${protocol} ${protocol} orders-high`)
+    await admin.refused('connectors promote old --dry-run', /members in the source: 'new-classic', 'new-consumer'/)
+    for (const protocol of ['classic', 'consumer']) await source(`leave new-${protocol}`)
+  })
+
   await context.test('after the promotion, groups resume without repeat or gap, and an idempotent producer continues', async () => {
     for (const group of ['classic', 'consumer'])
       assert.equal(await source(`consume ${group} ${group} orders-high 20`), offsetsFrom(HIGH_START + 37, 20))
@@ -179,6 +197,30 @@ test('a move from Apache Kafka', { skip: withoutJava }, async (context) => {
       assert.equal(await clients(target.bootstrap, `consume ${group} ${group} orders-high 63`), offsetsFrom(HIGH_START + 57, 63))
     assert.deepEqual(await startAndLag(await WireClient.connect(context, target.kafkaPort), 'share'), [HIGH_START + 50, 70])
   })
+})
+
+test('a mirror follows three brokers over TLS, through the kill of each', { skip: withoutJava }, async (context) => {
+  const settings = { 'min.insync.replicas': 2, 'broker.session.timeout.ms': 4000, 'broker.heartbeat.interval.ms': 500 }
+  const kafka = await ApacheKafka.start(context, { nodes: 3, tls: true, settings })
+  const clients = await startClients(context)
+  await clients(kafka.bootstrap, 'create orders 6')
+  const target = await startKafkaNode(context, { settings: [`admin.password=${PASSWORD}`] })
+  const admin = await mirrorAdminAt(target.process.httpPort)
+  const ca = readFileSync(kafka.authority?.cert ?? '', 'utf8')
+  const api = await ConnectorApi.login(target.process.httpPort)
+  await api.set('old', { type: 'kafka-mirror', brokers: kafka.secureBootstrap, ca, filter: 'orders' })
+
+  for (const node of [0, 1, 2]) {
+    await kafka.kill(node)
+    await clients(kafka.bootstrap, 'produce orders 6000 100 lz4')
+    await admin.untilEnds('orders', Array(6).fill((node + 1) * 1000))
+    await kafka.start(node)
+    await until(async () => (await runKcat(kafka.bootstrap, '-L -t orders')).filter((line) => /isrs: \d,\d,\d/.test(line)).length === 6)
+  }
+
+  for (let index = 0; index < 6; index++)
+    assert.deepEqual(await digestOf(target.bootstrap, 'orders', index), await digestOf(kafka.bootstrap, 'orders', index))
+  await admin.until('running')
 })
 
 test('the rate of a mirror', { skip: withoutJava }, async (context) => {

@@ -4,12 +4,13 @@ import { Semaphore } from '#base/async/semaphore'
 import { groupBy } from '#base/collection/group-by'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { listNames } from '#contract/change/name-list'
 import type { GroupStatus } from '#contract/client/kafka-mirror'
 import type { KafkaClient } from '../client/kafka-client.ts'
 import type { CopiedOffsets, GroupDirectory } from '../group/group-directory.ts'
 import type { NamePatterns } from './name-patterns.ts'
 import { type Problem, problemOf } from './problem.ts'
-import { countMembers, listGroups, readGroup, type SourceGroup } from './source-groups.ts'
+import { hiddenGroups, listGroups, readGroup, readMembers, type SourceGroup } from './source-groups.ts'
 import type { TopicMirror } from './topic-mirror.ts'
 
 type Copies = ReadonlyMap<string, Pick<TopicMirror, 'name' | 'id' | 'partitions' | 'problem' | 'isHalted'>>
@@ -28,6 +29,7 @@ export class MirroredGroups {
   /** The offsets that were last stored, by topic id and group. */
   readonly #stored = new Map<string, string>()
   #listed: readonly string[] = []
+  #hidden: ReadonlyMap<string, Problem> = new Map()
   #listProblem: Problem | undefined
 
   constructor(client: KafkaClient, local: Pick<GroupDirectory, 'copyOffsets' | 'describe'>, patterns: NamePatterns) {
@@ -49,7 +51,7 @@ export class MirroredGroups {
   sync(copies: Copies): Promise<void> {
     return this.#rounds.run(async () => {
       try {
-        if (copies.size > 0) this.#listed = await listGroups(this.#client, this.#patterns)
+        if (copies.size > 0) await this.#list()
         this.#listProblem = undefined
       } catch (error) {
         this.#listProblem = problemOf(error)
@@ -62,19 +64,31 @@ export class MirroredGroups {
   copyFinal(copies: Copies): Promise<readonly GroupStatus[]> {
     return this.#rounds.run(async () => {
       this.forgetStored()
-      this.#listed = await listGroups(this.#client, this.#patterns)
+      await this.#list()
       return await this.#copyAll(copies)
     })
   }
 
-  /** The groups that have offsets in these topics, and members in the source. */
-  async active(copies: Copies): Promise<readonly string[]> {
-    this.#listed = await listGroups(this.#client, this.#patterns)
+  /** Why the offsets in these topics may still change in the source, or be incomplete. */
+  async obstacles(copies: Copies): Promise<readonly string[]> {
+    await this.#list()
     const isActive = async (name: string): Promise<boolean> => {
-      const { isShare, offsets } = await readGroup(this.#client, name)
-      return offsets.some(({ topic }) => copies.has(topic)) && (await countMembers(this.#client, name, isShare)) > 0
+      const members = await readMembers(this.#client, name)
+      if (members.length === 0) return false
+      // A member may not have committed yet, and has no assignment during a rebalance.
+      const { offsets } = await readGroup(this.#client, name)
+      return [...members.flat(), ...offsets.map(({ topic }) => topic)].some((topic) => copies.has(topic))
     }
-    return await this.#map(async (name) => ((await isActive(name)) ? name : undefined))
+    const active = await this.#map(async (name) => ((await isActive(name)) ? name : undefined))
+    return [
+      ...(active.length > 0 ? [`these groups have members in the source: ${listNames(active)}: stop their consumers`] : []),
+      ...Array.from(this.#hidden.values(), ({ reason }) => reason),
+    ]
+  }
+
+  async #list(): Promise<void> {
+    this.#listed = await listGroups(this.#client, this.#patterns)
+    this.#hidden = await hiddenGroups(this.#client, this.#patterns)
   }
 
   async #map<Result>(work: (name: string) => Promise<Result | undefined>): Promise<readonly Result[]> {
@@ -84,7 +98,8 @@ export class MirroredGroups {
 
   async #copyAll(copies: Copies): Promise<readonly GroupStatus[]> {
     if (copies.size === 0) return []
-    return await this.#map(async (name) => {
+    const hidden = Array.from(this.#hidden, ([name, { reason }]): GroupStatus => ({ name, state: 'blocked', problem: reason }))
+    const copied = await this.#map(async (name): Promise<GroupStatus | undefined> => {
       try {
         return await this.#copy(name, await readGroup(this.#client, name), copies)
       } catch (error) {
@@ -92,6 +107,7 @@ export class MirroredGroups {
         return { name, state: state === 'retrying' ? state : 'blocked', problem: reason }
       }
     })
+    return [...hidden, ...copied]
   }
 
   async #copy(name: string, group: SourceGroup, copies: Copies): Promise<GroupStatus | undefined> {

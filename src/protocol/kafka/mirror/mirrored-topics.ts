@@ -10,7 +10,7 @@ import type { KnownTopic, Topics } from '../topic/topics.ts'
 import type { NamePatterns } from './name-patterns.ts'
 import type { PartitionMirror } from './partition-mirror.ts'
 import { type Problem, problemOf } from './problem.ts'
-import { sourceConfigs, sourceTopics } from './source-topics.ts'
+import { hiddenTopics, sourceConfigs, sourceTopics } from './source-topics.ts'
 import { configsOfCopy, newCopy, TopicMirror, type TopicMirrorDeps } from './topic-mirror.ts'
 import { planTopic, type SourceConfig } from './topic-plan.ts'
 
@@ -20,7 +20,7 @@ export const topicsOf = (topics: Topics, mirror: string): readonly KnownTopic[] 
 export class MirroredTopics {
   /** The selected topics that are read-only here. */
   readonly copies = new Map<string, TopicMirror>()
-  /** The selected topics that could not be created. */
+  /** The selected topics that could not be created, and the patterns that the source may not list in full. */
   uncopied: ReadonlyMap<string, Problem> = new Map()
   readonly #deps: TopicMirrorDeps
   readonly #patterns: NamePatterns
@@ -77,7 +77,7 @@ export class MirroredTopics {
         client,
         described.map(({ source }) => source.name),
       )
-      const uncopied = new Map<string, Problem>()
+      const uncopied = new Map(await hiddenTopics(client, this.#patterns))
       const creations = plans.filter(({ plan }) => plan === 'create')
       await Promise.all(
         creations.map(({ source }) =>

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Selects topics or groups by names in which '*' stands for any text.
 
+/** Replaces each '*' of a pattern, to make a name that nobody has granted by itself. */
+const PROBE = 'robustmq-probe'
+
 export class NamePatterns {
   /** The names without a '*', which need no permission to list. */
   readonly literals: readonly string[]
@@ -14,6 +17,11 @@ export class NamePatterns {
 
   get hasWildcards(): boolean {
     return this.#wildcards.length > 0
+  }
+
+  /** For each pattern, a name that it matches. A user who may describe that name has a grant that covers the pattern (D-4255). */
+  get probes(): readonly { readonly pattern: string; readonly name: string }[] {
+    return this.#wildcards.map((parts) => ({ pattern: parts.join('*'), name: parts.join(PROBE) }))
   }
 
   matches(name: string): boolean {

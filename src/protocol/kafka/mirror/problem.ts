@@ -22,6 +22,11 @@ export function problemOf(error: unknown): Problem {
   return { state: isBlocking(error) || LOCAL_BLOCKS.includes(error.code) ? 'blocked' : 'retrying', reason: error.message }
 }
 
+export const incompleteListing = (kind: 'topic' | 'group', pattern: string): Problem => ({
+  state: 'blocked',
+  reason: `the source may hide ${kind}s that match '${pattern}': grant the user Describe on all of them, or list the ${kind}s by name`,
+})
+
 export const divergence = (subject: string, cause: string): Problem => ({
   state: 'diverged',
   reason: `${subject} has diverged: ${cause}; delete the topic here to copy it again, or keep the copy with promote --force`,

@@ -93,8 +93,7 @@ export class Promoter {
     const copies = await this.#askSource(() => this.#measure(request))
     const nowMs = this.#clock.monotonic()
     const obstacles = [...copies.values()].flatMap((copy) => obstacleTo(copy, nowMs) ?? [])
-    const active = copies.size > 0 ? await this.#askSource(() => this.#groups.active(copies)) : []
-    if (active.length > 0) obstacles.unshift(`these groups have members in the source: ${listNames(active)}: stop their consumers`)
+    if (copies.size > 0) obstacles.unshift(...(await this.#askSource(() => this.#groups.obstacles(copies))))
     if (obstacles.length > 0) throw refusal(obstacles)
     return copies
   }

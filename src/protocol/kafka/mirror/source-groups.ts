@@ -4,9 +4,11 @@ import { kafkaErrorOf, responseError, throwIfError } from '../client/client-erro
 import type { KafkaClient } from '../client/kafka-client.ts'
 import { type CommittedOffset, committedOffsets } from '../client/offsets.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import { decodeAssignment } from '../group/core/consumer-protocol.ts'
 import { CONSUMER_GROUP_DESCRIBE, DESCRIBE_GROUPS, LIST_GROUPS } from '../group/message/admin-messages.ts'
 import { DESCRIBE_SHARE_GROUP_OFFSETS, SHARE_GROUP_DESCRIBE } from '../share/share-api.ts'
 import type { NamePatterns } from './name-patterns.ts'
+import { incompleteListing, type Problem } from './problem.ts'
 
 export interface SourceGroup {
   readonly isShare: boolean
@@ -23,6 +25,17 @@ export async function listGroups(client: KafkaClient, patterns: NamePatterns): P
   const responses = await Promise.all(brokers.map((broker) => client.request(broker, LIST_GROUPS, {})))
   for (const { error } of responses) throwIfError(error, 'listing the groups')
   return responses.flatMap(({ groups }) => groups.map(({ groupId }) => groupId)).filter((name) => patterns.matches(name))
+}
+
+/** The problems of the patterns that match more than the user may describe, by pattern. */
+export async function hiddenGroups(client: KafkaClient, { probes }: NamePatterns): Promise<ReadonlyMap<string, Problem>> {
+  const hidden = new Map<string, Problem>()
+  for (const { pattern, name } of probes)
+    await unlessOtherType(committedOffsets(client, name, [])).catch((error: unknown) => {
+      if (kafkaErrorOf(error) !== KAFKA_ERROR.groupAuthorizationFailed) throw error
+      hidden.set(pattern, incompleteListing('group', pattern))
+    })
+  return hidden
 }
 
 /** An unknown group has no offsets. */
@@ -42,18 +55,22 @@ async function shareOffsets(client: KafkaClient, groupId: string): Promise<reado
   )
 }
 
-/** Each group protocol has its own request. DescribeGroups calls a group of another protocol dead. */
-export async function countMembers(client: KafkaClient, name: string, isShare: boolean): Promise<number> {
+/**
+ * The topics that are assigned to each member. Each group protocol has its own request, and DescribeGroups calls a group of another
+ * protocol dead.
+ */
+export async function readMembers(client: KafkaClient, name: string): Promise<readonly (readonly string[])[]> {
   const request = { groupIds: [name] }
-  const count = async (
-    response: Promise<{ readonly groups: readonly { readonly error: number; readonly members: readonly unknown[] }[] }>,
-  ) => answerOf(client, name, (await response).groups).members.length
-  if (isShare) return await count(client.requestCoordinator(name, SHARE_GROUP_DESCRIBE, request))
-  return (
-    (await unlessOtherType(count(client.requestCoordinator(name, CONSUMER_GROUP_DESCRIBE, request)))) ??
-    (await unlessOtherType(count(client.requestCoordinator(name, DESCRIBE_GROUPS, request)))) ??
-    0
-  )
+  const namesOf = (topics: readonly { readonly name: string }[]): readonly string[] => topics.map((topic) => topic.name)
+  const describeConsumerGroup = async () =>
+    answerOf(client, name, (await client.requestCoordinator(name, CONSUMER_GROUP_DESCRIBE, request)).groups).members
+  const describeShareGroup = async () =>
+    answerOf(client, name, (await client.requestCoordinator(name, SHARE_GROUP_DESCRIBE, request)).groups).members
+  const describeClassicGroup = async () =>
+    answerOf(client, name, (await client.requestCoordinator(name, DESCRIBE_GROUPS, request)).groups).members
+  const members = (await unlessOtherType(describeConsumerGroup())) ?? (await unlessOtherType(describeShareGroup()))
+  if (members !== undefined) return members.map(({ assignment }) => namesOf(assignment.topics))
+  return ((await unlessOtherType(describeClassicGroup())) ?? []).map(({ assignment }) => namesOf(decodeAssignment(assignment)))
 }
 
 function answerOf<Answer extends { readonly error: number }>(client: KafkaClient, name: string, [answer]: readonly Answer[]): Answer {

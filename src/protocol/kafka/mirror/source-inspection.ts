@@ -14,8 +14,9 @@ import { DESCRIBE_LOG_DIRS } from '../topic/request/describe-cluster.ts'
 import { METADATA } from '../topic/request/metadata.ts'
 import { OPERATIONS_OMITTED } from '../topic/request/operations.ts'
 import { NamePatterns } from './name-patterns.ts'
-import { listGroups, readGroup } from './source-groups.ts'
-import { sourceConfigs, sourceTopics } from './source-topics.ts'
+import type { Problem } from './problem.ts'
+import { hiddenGroups, listGroups, readGroup } from './source-groups.ts'
+import { hiddenTopics, sourceConfigs, sourceTopics } from './source-topics.ts'
 import { configsOfCopy, type MirrorDeps, newCopy } from './topic-mirror.ts'
 import { planTopic } from './topic-plan.ts'
 
@@ -25,6 +26,7 @@ const CONCURRENT_GROUPS = 16
 
 const notice = (message: string): Effect => ({ kind: 'notice', message })
 const wouldBlock = (reason: string): Effect => notice(`the mirror would be blocked: ${reason}`)
+const blocksOf = (problems: ReadonlyMap<string, Problem>): Effect[] => Array.from(problems.values(), ({ reason }) => wouldBlock(reason))
 
 export async function inspectSource(deps: MirrorDeps, spec: MirrorSpec): Promise<readonly Effect[]> {
   const client = new KafkaClient(deps.context.ports, { ...spec.source, timeoutMs: Math.min(spec.source.timeoutMs, TIMEOUT_MS_MAX) })
@@ -46,9 +48,10 @@ export async function inspectSource(deps: MirrorDeps, spec: MirrorSpec): Promise
 async function inspectTopics(deps: MirrorDeps, spec: MirrorSpec, client: KafkaClient) {
   const { topics } = deps
   await topics.upToDate()
-  const effects: Effect[] = []
+  const patterns = new NamePatterns(spec.topics)
+  const effects = blocksOf(await hiddenTopics(client, patterns))
   const copied: TopicMetadata[] = []
-  for (const source of await sourceTopics(client, new NamePatterns(spec.topics))) {
+  for (const source of await sourceTopics(client, patterns)) {
     const plan = planTopic(spec.name, source, topics.stored(source.name) ?? topics.byName(source.name))
     if (typeof plan !== 'string') effects.push(wouldBlock(plan.reason))
     else if (plan !== 'promoted') copied.push(source)
@@ -123,8 +126,8 @@ async function inspectGroups(client: KafkaClient, patterns: NamePatterns, topics
   const summary =
     copied.length > 0
       ? `the mirror would copy the offsets of the groups ${listNames(copied.sort())}`
-      : 'no selected group that the user may describe has offsets in these topics'
-  return [...problems.flat(), notice(summary)]
+      : 'no selected group has offsets in these topics'
+  return [...blocksOf(await hiddenGroups(client, patterns)), ...problems.flat(), notice(summary)]
 }
 
 async function orEffect(effectOf: (reason: string) => Effect, inspect: () => Promise<readonly Effect[]>): Promise<readonly Effect[]> {

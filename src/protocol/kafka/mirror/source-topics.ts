@@ -9,6 +9,7 @@ import { DESCRIBE_CONFIGS } from '../topic/request/describe-configs.ts'
 import { RESOURCE } from '../topic/request/resource.ts'
 import { SOURCE } from '../topic/setting/setting-describer.ts'
 import type { NamePatterns } from './name-patterns.ts'
+import { incompleteListing, type Problem } from './problem.ts'
 import type { SourceConfig } from './topic-plan.ts'
 
 const CONFIGS_PER_REQUEST = 200
@@ -25,6 +26,13 @@ export async function sourceTopics(
   for (const { name } of selected) unlisted.delete(name)
   const named = unlisted.size > 0 ? (await client.metadata([...unlisted])).topics : []
   return [...selected, ...named].sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+/** The problems of the patterns that match more than the user may describe, by pattern. */
+export async function hiddenTopics(client: KafkaClient, { probes }: NamePatterns): Promise<ReadonlyMap<string, Problem>> {
+  const { topics } = probes.length > 0 ? await client.metadata(probes.map(({ name }) => name)) : { topics: [] }
+  const denied = new Set(topics.filter(({ error }) => error === KAFKA_ERROR.topicAuthorizationFailed).map(({ name }) => name))
+  return new Map(probes.filter(({ name }) => denied.has(name)).map(({ pattern }) => [pattern, incompleteListing('topic', pattern)]))
 }
 
 /** By topic name. */

@@ -36,9 +36,9 @@ export class PartitionPlacements {
     this.#brokers = brokers
   }
 
-  /** The replication factor, capped by the number of live engines. `wanted` is undefined for the default. */
+  /** The replication factor, capped by the number of engines. `wanted` is undefined for the default. */
   replicationFactor(wanted: number | undefined): number {
-    return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#liveEngines().length)
+    return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#engines().length)
   }
 
   /** The placements of all partitions. Those that share a log have the same one, which is computed once. */
@@ -60,13 +60,7 @@ export class PartitionPlacements {
     const node = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#roundRobin(topic, partition)
     const preferred = this.#workerOf(node, topic, partition) ?? node
     const leader = listed.live.includes(preferred) ? preferred : inTurn(listed, topic, partition)
-    if (log === undefined || place === undefined || place.replicas.length === 0) {
-      // An empty partition is in sync on every engine.
-      const engines = this.#liveEngines()
-      const first = Math.max(0, engines.indexOf(node))
-      const replicas = [...engines.slice(first), ...engines.slice(0, first)].slice(0, this.replicationFactor(topic.replicas))
-      return { leader, replicas, inSync: replicas, offline: [] }
-    }
+    if (log === undefined || place === undefined || place.replicas.length === 0) return this.#ofUnwritten(topic, leader, node)
     // Tools take the first replica for the preferred leader, and verify a reassignment by the order of the replicas.
     const assignment = this.#context.placement?.().assignmentOf(log)
     const order = assignment?.isPinned === true ? assignment.voters : [node]
@@ -74,6 +68,18 @@ export class PartitionPlacements {
     const replicas = place.replicas.toSorted((a, b) => rankOf(a) - rankOf(b) || a - b)
     const offline = this.#offlineOf(replicas)
     return { leader, replicas, inSync: replicas.filter((replica) => !offline.includes(replica)), offline }
+  }
+
+  /** A partition without a log is in sync on every live engine. Offline engines complete its replication factor. */
+  #ofUnwritten(topic: KnownTopic, leader: number, node: number): PartitionPlacement {
+    const engines = this.#engines()
+    const down = this.#offlineOf(engines)
+    const live = engines.filter((engine) => !down.includes(engine))
+    const first = Math.max(0, live.indexOf(node))
+    const factor = this.replicationFactor(topic.replicas)
+    const inSync = [...live.slice(first), ...live.slice(0, first)].slice(0, factor)
+    const offline = down.slice(0, factor - inSync.length)
+    return { leader, replicas: [...inSync, ...offline], inSync, offline }
   }
 
   /** The list of Kafka brokers shows a failure sooner than the roster, but says nothing about engines that serve no Kafka clients. */
@@ -85,10 +91,8 @@ export class PartitionPlacements {
     return unlisted.filter((node) => servesKafka(node) || roster?.isDown(node) === true)
   }
 
-  #liveEngines(): readonly number[] {
-    const engines = this.#context.roster?.members('engine') ?? this.#brokers.live
-    const offline = this.#offlineOf(engines)
-    return engines.filter((node) => !offline.includes(node))
+  #engines(): readonly number[] {
+    return this.#context.roster?.members('engine') ?? this.#brokers.live
   }
 
   /** Round-robin spreads leadership, because the first broker produced to creates and leads the log. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates, expands, alters and deletes topics for Kafka clients and the admin API. Validates in Kafka's order; the caller authorizes.
 
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Config } from '#base/config/schema'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { Clock } from '#base/port/clock'
@@ -17,7 +18,15 @@ import type { RequestQuota } from '../service.ts'
 import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
 import { withSettings } from './setting/config-hold.ts'
 import { GUARANTEES } from './setting/ignored-configs.ts'
-import { changeSettings, hasPolicy, MODEL, type SettingChange, type TopicOverrides, withHeld } from './setting/topic-settings.ts'
+import {
+  CONFIG_FEATURES,
+  changeSettings,
+  hasPolicy,
+  MODEL,
+  type SettingChange,
+  type TopicOverrides,
+  withHeld,
+} from './setting/topic-settings.ts'
 import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC, OFFSETS_TOPIC_USE, readOnlyCopy } from './topic.ts'
 import { modelOf, type TopicEntry, type TopicModel } from './topic-index.ts'
 import type { Decision, TopicTable } from './topic-table.ts'
@@ -49,6 +58,7 @@ export interface ChangeOptions {
 }
 
 export interface ChangesHost {
+  readonly compatibility: Compatibility
   readonly quota: QuotaGuard | undefined
   isView(name: string): boolean
   /** Whether the topic's [[topic]] table has `storage = "external"`. */
@@ -258,6 +268,11 @@ export class TopicChanges {
   }
 
   #changeSettings(name: string, before: TopicOverrides, changes: readonly SettingChange[]): TopicOverrides | Refusal {
+    for (const change of changes) {
+      const feature = change.operation === 'delete' ? undefined : CONFIG_FEATURES.get(change.name)
+      const refusal = feature && this.#host.compatibility.refusalOf(feature, `The config ${change.name}`)
+      if (refusal !== undefined) return new Refusal(KAFKA_ERROR.invalidConfig, `${refusal}.`)
+    }
     const settings = changeSettings(before, changes, this.#config())
     if (settings instanceof Refusal || !this.#host.isExternal(name) || !hasPolicy(settings, 'compact', this.#config())) return settings
     return new Refusal(KAFKA_ERROR.invalidConfig, `Invalid cleanup.policy for '${name}': ${EXTERNAL_NOT_COMPACTED}.`)

@@ -98,6 +98,7 @@ export class Topics implements KafkaTopics, Component {
     this.#strays = new StrayPublishes(ports.logger, this, shared.messaging.router)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
+      compatibility: context.compatibility,
       quota: shared.quota,
       isView: (name) => this.views.topicOf(name) !== undefined,
       isExternal: (name) => this.isExternal(name),

@@ -105,13 +105,14 @@ export function consumerGroup(ledger: Ledger, groupId: string, name: string, sel
       assertOk(fetched.filter(({ error }) => error !== KAFKA_ERROR.notLeaderOrFollower))
       for (const { index, records } of fetched) offsets.set(index, deliver(records, offsets.get(index) ?? 0, inbox))
     })
-    const { topics } = await wire.call(OFFSET_COMMIT, {
-      groupId,
-      generation: -1,
-      memberId: '',
-      topics: [{ name, partitions: positions() }],
+    const commit = { groupId, generation: -1, memberId: '', topics: [{ name, partitions: positions() }] }
+    const outcomes = await eventually(async () => {
+      const committed = (await wire.call(OFFSET_COMMIT, commit)).topics.flatMap((topic) => topic.partitions)
+      // A coordinator answers this after a slow write, and clients retry.
+      assertOk(committed.filter(({ error }) => error === KAFKA_ERROR.notCoordinator))
+      return committed
     })
-    assertOk(topics.flatMap((topic) => topic.partitions))
+    assertOk(outcomes)
   }
   // The group begins to exist with its first commit.
   return { create: async () => {}, read: (at) => withConnection(at, read) }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka's topic configs. All are validated and stored for tool compatibility; only those with an `effect` change behaviour.
 
+import type { Feature } from '#base/compatibility/table'
 import type { Config } from '#base/config/schema'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { zeroIfNone } from '#contract/topic/limit'
@@ -155,6 +156,14 @@ const ALL = { ...EFFECTIVE, ...STORED_ONLY }
 
 /** Sorted by name. */
 export const TOPIC_SETTINGS: ReadonlyMap<string, TopicSetting> = new Map(Object.entries(ALL).sort(([a], [b]) => (a < b ? -1 : 1)))
+
+/** The configs that need a feature, because an earlier release would neither apply nor delete them. */
+export const CONFIG_FEATURES: ReadonlyMap<string, Feature> = new Map<keyof typeof ALL, Feature>([
+  ['errors.deadletterqueue.group.enable', 'kafka44TopicConfigs'],
+  ['max.decompressed.message.bytes', 'kafka44TopicConfigs'],
+  ['remote.copy.lag.bytes', 'kafka44TopicConfigs'],
+  ['remote.copy.lag.ms', 'kafka44TopicConfigs'],
+])
 
 /** Applies all of `changes` or none. */
 export function changeSettings(overrides: TopicOverrides, changes: readonly SettingChange[], config: Config): TopicOverrides | Refusal {

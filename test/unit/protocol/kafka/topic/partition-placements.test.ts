@@ -93,4 +93,9 @@ describe('partition metadata', () => {
   it('lists as many replicas as the brokers allow before the first produce', () => {
     assert.deepEqual(placeOf([1, 2], undefined), { leader: 2, replicas: [2, 1], inSync: [2, 1], offline: [] })
   })
+
+  it('keeps the replication factor of an unwritten partition while an engine is down', () => {
+    const roster: ClusterRoster = { hasRole: () => true, members: () => [1, 2, 3], serving: () => [], isDown: (node) => node === 1 }
+    assert.deepEqual(placeOf([2, 3], undefined, roster), { leader: 3, replicas: [3, 2, 1], inSync: [3, 2], offline: [1] })
+  })
 })

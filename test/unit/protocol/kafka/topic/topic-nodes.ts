@@ -2,6 +2,7 @@
 // The topics of several nodes on one metadata.
 
 import assert from 'node:assert/strict'
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
@@ -27,6 +28,7 @@ export async function topicNodes(config = configOf()) {
     const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
     await table.watch(() => {})
     const host = {
+      compatibility: NEW_INSTALLATION,
       quota: undefined,
       isView: (name: string) => name === 'a-view',
       isExternal: (name: string) => name.startsWith('external'),
