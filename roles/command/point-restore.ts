@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq restore --archive`: restores a recovery point into an empty data directory, or only verifies it. The archive is only read.
+
 import { type ChosenPoint, choosePoint, fillEmpty, PointReader, pointIdOf, requireEmpty } from '#backup'
 import type { LoadedConfig } from '#base/config/load'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -7,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { parseTime } from '#base/text/time-text'
 import type { Archive, Archives } from '#contract/client/pack-store'
+import { packPrefixesOf } from '#engine'
 import { NodeClock, NodeDisk, NodeFileReader } from '#runtime'
 import type { PointRestoreOptions } from '../arguments.ts'
 import { withAssignedId } from '../cluster/assigned-id.ts'
@@ -119,6 +121,8 @@ const warningsOf = ({ skipped }: ChosenPoint, { lacking }: PointReader): readonl
 
 /** An archive that cannot be listed now is reported by the node. */
 async function hasPacks(archives: Archives, owner: string): Promise<boolean> {
-  const listings = await Promise.allSettled(archives.all().map(({ store }) => store.list(`${owner}/logs/`)))
+  const listings = await Promise.allSettled(
+    archives.all().flatMap(({ store }) => packPrefixesOf(owner).map((prefix) => store.list(prefix))),
+  )
   return listings.some((listing) => listing.status === 'fulfilled' && listing.value.length > 0)
 }

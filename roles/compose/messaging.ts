@@ -107,7 +107,8 @@ export function composeMessaging(
   })
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat(engine.placement))
-  const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker })
+  const archiveNames = (): readonly string[] => stack.topics.resolver.policy.inputs.archives.map(({ name }) => name)
+  const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker, archives, archiveNames })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   const unread = unreadAlarm(
     () => engine.unreadMonitor?.alarmingReaders,

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects the tenants' quotas to this node's engine, disk and peers.
+
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import { type ClusterDeps, type LogSize, QuotaExchange, QuotaMonitor } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { LogId } from '#contract/client/engine-client'
 import type { TenantDirectory } from '#contract/client/tenant-directory'
 import type { TenantId } from '#contract/record/tenant'
 import type { EngineService } from '#engine'
@@ -17,16 +19,23 @@ interface QuotasDeps {
 }
 
 export function composeQuotas(config: Config, { ports, engine, tenants, nodes, cluster }: QuotasDeps) {
+  const sizeOf = (log: LogId, bytes: number): LogSize => {
+    const use = engine.archiveUseOf(log)
+    const holdsQueues = engine.holdsQueues(log)
+    return use === undefined ? [log, bytes, holdsQueues] : [log, bytes, holdsQueues, use.archivedBytes, use.heldBytes]
+  }
   const logSizes = (): ReadonlyMap<TenantId, readonly LogSize[]> =>
-    new Map(
-      Array.from(engine.tenantBytes(), ([tenant, logs]) => [
-        tenant,
-        Array.from(logs, ([log, bytes]): LogSize => [log, bytes, engine.holdsQueues(log)]),
-      ]),
-    )
+    new Map(Array.from(engine.tenantBytes(), ([tenant, logs]) => [tenant, Array.from(logs, ([log, bytes]) => sizeOf(log, bytes))]))
   const peers = (): readonly number[] =>
     [...(cluster?.roster.serving('broker') ?? []), ...(cluster?.roster.serving('engine') ?? [])].filter((node) => node !== nodes.self)
-  const exchange = new QuotaExchange(ports, { tenants, nodes, peers, logSizes, setStorage: (use) => engine.setTenantStorage(use) })
+  const exchange = new QuotaExchange(ports, {
+    tenants,
+    nodes,
+    peers,
+    logSizes,
+    setStorage: (use) => engine.setTenantStorage(use),
+    setArchiveAllowance: (tenant, allowance) => engine.setArchiveAllowance(tenant, allowance),
+  })
   const isEngine = config.roles.includes('engine')
   const disks = nodes.share('tenantCapacity', { sizeBytes: async () => (isEngine ? (await ports.disk.space()).sizeBytes : 0) })
   const capacityBytes = async (): Promise<number | undefined> => {

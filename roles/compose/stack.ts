@@ -18,7 +18,7 @@ import type { ConfigFacts, HeldChanges, TenantChanges, TopicSettings } from '#me
 import type { TenantMeta } from '#meta'
 import { Searches } from '#search'
 import type { PendingRemovals } from '../restore/pending-removals.ts'
-import type { NodeArchives } from './archives.ts'
+import type { StackArchives } from './archives.ts'
 import { composeConnectors } from './connectors.ts'
 import { composeTopics } from './topics.ts'
 
@@ -27,8 +27,7 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
   readonly engine: MessagingEngine
   readonly protocols: readonly ProtocolFactory[]
   readonly auditFeed: AuditFeed
-  /** Only `default` has archives. */
-  readonly archives: NodeArchives | undefined
+  readonly archives: StackArchives
   readonly facts: ConfigFacts
   readonly removals: PendingRemovals
   readonly tenantChanges: TenantChanges

@@ -13,6 +13,7 @@ import {
   type ClusterDeps,
   type QuotaExchange,
   quotaProblem,
+  revocationProblem,
   type TenantInstance,
   type TenantQuota,
   withMeteredReads,
@@ -26,6 +27,7 @@ import { AllNodes, type TenantRoutes, type TenantRpc } from '#server'
 import { Node } from '../node.ts'
 import { type TenantTimers, tenantPorts } from '../wiring/tenant-ports.ts'
 import { lazyRoutes, type RouteHints } from '../wiring/tenant-routes.ts'
+import { type NodeArchives, tenantArchives } from './archives.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
 
 /** What the node shares with its tenants. */
@@ -33,6 +35,7 @@ export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'aud
   readonly ports: Ports
   readonly meta: MetaService
   readonly engine: EngineService
+  readonly archives: NodeArchives
   readonly tenants: TenantDirectory
   readonly node: Broker['node']
   readonly quotas: QuotaExchange
@@ -48,7 +51,7 @@ export interface RunningTenant extends TenantInstance, TenantRoutes {
   readonly name: string
   readonly stack: Stack
   readonly quota: TenantQuota
-  /** The alarms of the tenant's own quotas, connectors and links. */
+  /** The alarms of the tenant's own quotas, grants, connectors and links. */
   readonly alarms: Alarms
 }
 
@@ -74,7 +77,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     secrets,
     removals,
     auditFeed: NO_AUDIT_FEED,
-    archives: undefined,
+    archives: tenantArchives(host.archives, tenancy.tenant),
     tenantChanges: () => [],
     changeHolders: [],
   })
@@ -104,6 +107,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     checkAlarms: () => {
       for (const component of reporters) component.reportAlarms?.(alarms)
       alarms.report('tenant_quota', quotaProblem(quota))
+      alarms.report('archive', revocationProblem(tenancy.tenant(), stack.topics.resolver))
     },
     whenStopped: (stopped) => {
       if (isClosed) stopped()

@@ -10,6 +10,7 @@ import {
   type Broker,
   type ClusterDeps,
   FileTenants,
+  grantCheck,
   TenantEraser,
   TenantInstances,
   TenantNotices,
@@ -36,6 +37,8 @@ const TENANT_EFFECTS_MAX = 20
 export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers' | 'timers' | 'routeHints'> {
   /** The broker of `default`. */
   readonly broker: Broker
+  /** The names of the engines' archives, which a broker's configuration may lack. */
+  readonly archiveNames: () => readonly string[]
   readonly tenants: TenantTable
   readonly nodes: ClusterQueries
   readonly cluster: ClusterDeps | undefined
@@ -53,7 +56,7 @@ export interface ComposedTenants {
   readonly previewAccess: ConfigPreview
 }
 
-export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
+export function composeTenants(config: Config, { nodes, cluster, broker, archiveNames, ...deps }: TenantsDeps): ComposedTenants {
   const { ports, meta, engine, tenants } = deps
   const watchers: TenantHost['watchers'] = new Map()
   tenants.watch((id) => watchers.get(id)?.())
@@ -82,12 +85,14 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
     broker.shared.scopes.security.hasUserWithPrefix(qualifiedName(name, ''))
       ? `a user of 'default' has a name that begins with '${name}+', and could no longer log in`
       : undefined
-  const file = new FileTenants(ports, config, tenants, conflictOf, deps.audit)
+  const checkSettings = grantCheck(meta.compatibility, archiveNames)
+  const file = new FileTenants(ports, config, tenants, conflictOf, checkSettings, deps.audit)
   const usage = tenantUsage({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
   const notices = new TenantNotices(ports.logger.scope('tenants'), tenants)
   const routes = tenantRoutes({
     table: tenants,
     conflictOf,
+    checkSettings,
     isInFile: (name) => file.has(name),
     storedBytes: usage.storedBytes,
     creationNotices: notices.effects,

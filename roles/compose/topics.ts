@@ -29,7 +29,7 @@ import {
   topicSettingsRoutes,
 } from '#messaging'
 import type { TenantMeta } from '#meta'
-import type { NodeArchives } from './archives.ts'
+import type { StackArchives } from './archives.ts'
 
 interface TopicsDeps {
   readonly ports: Ports
@@ -37,7 +37,7 @@ interface TopicsDeps {
   readonly engine: MessagingEngine
   readonly broker: Broker
   readonly nodes: BrokerDeps['nodes']
-  readonly archives: NodeArchives | undefined
+  readonly archives: StackArchives
   readonly cluster: BrokerDeps['cluster']
   readonly facts: ConfigFacts
   readonly tenancy: BrokerDeps['tenancy']
@@ -80,7 +80,7 @@ export function composeTopics(
   const editor = new TopicEditor(
     meta,
     settings,
-    (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row),
+    (row, policy) => broker.validateTopic(row, policy) ?? archives.conflictOf(row),
     storageChanges(handovers, placementsOf),
   )
   const estimator = new LossEstimator(ports.clock, engine)
@@ -90,6 +90,7 @@ export function composeTopics(
     partitions: partitionedTopics().find(({ name }) => name === topic),
     isCluster: config.metaAddrs.length > 0,
     hasOneStripe: stripes() === 1,
+    tenant: tenancy.kind === 'tenant' ? tenancy.tenant().settings : undefined,
     isForcedDurable: broker.shared.messaging.router.isForcedDurable(topic),
   })
   const lifetimesOf = async (topic: string, { partitions, isForcedDurable }: TopicFacts, scopes: readonly SizeScope[]) => {

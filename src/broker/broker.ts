@@ -230,8 +230,6 @@ export class Broker implements Component {
   /** Returns an error message if the topic settings refer to an unknown or unusable schema, or do not suit a protocol's topic. */
   validateTopic(table: TopicRow, policy: TopicPolicy): string | undefined {
     const { schema } = table
-    if (table.archive !== undefined && this.#deps.tenancy.kind === 'tenant')
-      return 'archives and external storage are not available to tenants'
     const obstacle =
       (schema === undefined ? undefined : this.schemas.obstacleToUse(schema)) ?? this.shared.messaging.views.conflictWith(table)
     if (obstacle !== undefined) return obstacle

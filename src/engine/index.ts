@@ -10,6 +10,7 @@ export type { ArchiveReport } from './archive/archive-report.ts'
 export type { ArchiveOptions } from './archive/archiving.ts'
 export { LostLogs } from './archive/lost/lost-logs.ts'
 export { PackReader } from './archive/pack/pack-reader.ts'
+export { packPrefixesOf } from './archive/pack-name.ts'
 export {
   appendTimeOf,
   isNodeRow,

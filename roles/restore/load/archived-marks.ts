@@ -4,7 +4,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import { parentIndexOf } from '#contract/client/stripe-lineage'
-import { originPairs, type PackedMarks, PackReader, readPackedMarks, type SnapshotLogs, stripeNamed } from '#engine'
+import { originPairs, type PackedMarks, PackReader, readPackedMarks, type SnapshotLogs, stripeNamed, unqualified } from '#engine'
 import type { RestoredMeta } from '#meta'
 import { SILENT } from '../../wiring/silent-logger.ts'
 import { NO_METRICS } from '../../wiring/tenant-ports.ts'
@@ -41,10 +41,10 @@ export async function loadArchivedMarks(
 
 /** The log that each stripe was split off. */
 function parentsOf(logs: StoredLogs, meta: RestoredMeta, initialCount: number): ReadonlyMap<LogId, LogId | undefined> {
-  const stripes = [...logs].flatMap(([log, { isStripe, storage }]) => {
+  const stripes = [...logs].flatMap(([log, { storage }]) => {
     const name = meta.logs.get(log)?.topic
     const stripe = name === undefined ? { set: undefined, index: log % initialCount } : stripeNamed(name)
-    return isStripe && stripe !== undefined ? [{ log, set: `${storage} ${stripe.set}`, index: stripe.index }] : []
+    return stripe === undefined ? [] : [{ log, set: `${unqualified(name ?? '').tenant} ${storage} ${stripe.set}`, index: stripe.index }]
   })
   const byAddress = new Map(stripes.map(({ log, set, index }) => [`${set} ${index}`, log]))
   return new Map(stripes.map(({ log, set, index }) => [log, byAddress.get(`${set} ${parentIndexOf(index, initialCount)}`)]))

@@ -9,6 +9,8 @@ import type { Setting } from './setting.ts'
 export const ADDED_KEYS: Readonly<Record<string, Feature>> = {
   'engine.retention.unread': 'unreadSetting',
   'topic[].unread': 'unreadSetting',
+  'tenant[].archives': 'tenantArchives',
+  'tenant[].archived_bytes': 'tenantArchives',
   'security.denied_publish = "refuse"': 'refuseSetting',
 }
 

@@ -7,10 +7,10 @@ import { ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import type { TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
+import type { ArchiveAllowance, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import type { TenantId } from '#contract/record/tenant'
 import { EMPTY_REPORT, EXCHANGED_KEYS, type LogSize, type QuotaReport, storedBytesOf } from './quota-keys.ts'
-import { type ClusterUse, TenantQuota } from './tenant-quota.ts'
+import { type ClusterUse, freeArchiveBytes, TenantQuota } from './tenant-quota.ts'
 
 const ROUND_MS = 1_000
 /** The least time between two early exchanges. */
@@ -33,6 +33,7 @@ export interface ExchangeDeps {
   /** This node's full replicas. */
   readonly logSizes: () => ReadonlyMap<TenantId, readonly LogSize[]>
   readonly setStorage: (use: ReadonlyMap<TenantId, StorageUse>) => void
+  readonly setArchiveAllowance: (tenant: TenantId, allowance: ArchiveAllowance) => void
 }
 
 interface Message {
@@ -99,8 +100,11 @@ export class QuotaExchange implements Component {
   open(id: TenantId): TenantQuota {
     this.#follow()
     this.#sinceMs.set(id, this.#ports.clock.monotonic())
-    const quota = new TenantQuota(this.#ports.clock, this.#useOf(id), () => this.#hurry(id))
+    this.#measure([id])
+    const use = this.#useOf(id)
+    const quota = new TenantQuota(this.#ports.clock, use, () => this.#hurry(id))
     this.#quotas.set(id, quota)
+    this.#allowArchives(id, use)
     if (this.#isExchanged(id)) this.#hurry(id)
     return quota
   }
@@ -126,11 +130,7 @@ export class QuotaExchange implements Component {
     const higher = [...this.#peers.keys()].filter((node) => node > self)
     this.#send(higher, undefined)
     const storage = new Map<TenantId, StorageUse>()
-    for (const id of this.#inUse()) {
-      const use = this.#useOf(id)
-      this.#quotas.get(id)?.update(use)
-      storage.set(id, this.#storageOf(id, use))
-    }
+    for (const id of this.#inUse()) storage.set(id, this.#storageOf(id, this.#apply(id)))
     if (storage.size > 0) this.#deps.setStorage(storage)
   }
 
@@ -193,11 +193,27 @@ export class QuotaExchange implements Component {
   }
 
   #update(ids: readonly TenantId[]): void {
-    for (const id of ids) this.#quotas.get(id)?.update(this.#useOf(id))
+    for (const id of ids) if (this.#quotas.has(id)) this.#apply(id)
+  }
+
+  #apply(id: TenantId): ClusterUse {
+    const use = this.#useOf(id)
+    this.#quotas.get(id)?.update(use)
+    this.#allowArchives(id, use)
+    return use
+  }
+
+  #allowArchives(id: TenantId, use: ClusterUse): void {
+    this.#deps.setArchiveAllowance(id, { archives: use.settings.archives ?? [], freeBytes: freeArchiveBytes(use) })
+  }
+
+  #isMeasured(id: TenantId): boolean {
+    const { storedBytes, archivedBytes } = this.#settingsOf(id)
+    return storedBytes !== undefined || archivedBytes !== undefined
   }
 
   #measure(ids: readonly TenantId[]): void {
-    if (ids.some((id) => this.#settingsOf(id).storedBytes !== undefined)) this.#measureAll()
+    if (ids.some((id) => this.#isMeasured(id))) this.#measureAll()
   }
 
   #measureAll(): void {
@@ -227,7 +243,7 @@ export class QuotaExchange implements Component {
   }
 
   #reportOf(id: TenantId): QuotaReport {
-    const logs = this.#settingsOf(id).storedBytes === undefined ? [] : (this.#logs.get(id) ?? [])
+    const logs = this.#isMeasured(id) ? (this.#logs.get(id) ?? []) : []
     return { ...EMPTY_REPORT, ...this.#quotas.get(id)?.report(), logs }
   }
 

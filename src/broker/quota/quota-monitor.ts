@@ -36,6 +36,7 @@ interface Row {
   readonly quota: TenantQuota | undefined
   readonly connections: number
   readonly storedBytes: number
+  readonly archivedBytes: number
   readonly trafficBytes: number
 }
 
@@ -46,6 +47,7 @@ const SERIES: readonly (readonly [name: string, help: string, read: (row: Row) =
   ['messages_sent_total', 'Messages sent', ({ quota }) => quota?.messagesOut],
   ['bytes_sent_total', 'Bytes sent to consumers', ({ quota }) => quota?.rates.deliveryByteRate.taken],
   ['stored_bytes', 'Size of the replicas', ({ storedBytes }) => storedBytes],
+  ['archived_bytes', 'Size in archives of the logs with a replica', ({ archivedBytes }) => archivedBytes],
 ]
 
 /** For the tenant's own alarms. */
@@ -136,8 +138,8 @@ export class QuotaMonitor implements Component {
       if (tenant === undefined || tenant.state === 'deleting') return []
       const quota = quotas.get(id)
       const trafficBytes = (quota?.rates.byteRate.taken ?? 0) + (quota?.rates.deliveryByteRate.taken ?? 0)
-      const storedBytes = storedBytesOf([{ logs: logs.get(id) ?? [] }]).all
-      return { tenant: tenant.name, quota, connections: quota?.localUse().connections ?? 0, storedBytes, trafficBytes }
+      const { all: storedBytes, archived: archivedBytes } = storedBytesOf([{ logs: logs.get(id) ?? [] }])
+      return { tenant: tenant.name, quota, connections: quota?.localUse().connections ?? 0, storedBytes, archivedBytes, trafficBytes }
     })
   }
 }

@@ -20,6 +20,8 @@ export interface StorageFacts {
   readonly logBytes: number
   /** The part of `logBytes` that is in queues. */
   readonly queueBytes: number
+  /** The part of `logBytes` that waits for an archive, and that "drop-oldest" therefore cannot drop. */
+  readonly heldBytes: number
   /** On the monotonic clock. */
   readonly measuredMs: number
   readonly processCount: number
@@ -41,6 +43,7 @@ export class StorageBudget implements StorageGuard {
     countsAll: false,
     logBytes: 0,
     queueBytes: 0,
+    heldBytes: 0,
     measuredMs: 0,
     processCount: 1,
   }
@@ -134,10 +137,10 @@ export class StorageBudget implements StorageGuard {
 
   /** Returns the free bytes. */
   #refresh(): number {
-    const { bytesMax, dropsOldest } = this.#facts
+    const { bytesMax, dropsOldest, heldBytes } = this.#facts
     const freeBytes = bytesMax === UNLIMITED ? UNLIMITED : bytesMax - this.blockingBytes
     this.#freeBytes = freeBytes
-    this.isFull = freeBytes <= 0 && !dropsOldest
+    this.isFull = dropsOldest ? heldBytes >= bytesMax : freeBytes <= 0
     this.isPinnedFull = freeBytes <= this.#copies.total
     if (freeBytes > 0) this.#reservedBytes = 0
     return freeBytes

@@ -5,7 +5,17 @@ import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { CountKey, LocalKey, QuotaGuard, QuotaKey, RateKey, Reservation } from '#contract/client/quota-guard'
 import type { TenantSettings } from '#contract/client/tenant-directory'
-import { COUNT_KEYS, type Figures, LOCAL_KEYS, QUOTA_KEYS, QUOTA_REASONS, type QuotaReport, RATE_KEYS, sumOf } from './quota-keys.ts'
+import {
+  COUNT_KEYS,
+  type Figures,
+  LOCAL_KEYS,
+  QUOTA_KEYS,
+  QUOTA_REASONS,
+  type QuotaReport,
+  RATE_KEYS,
+  type StoredBytes,
+  sumOf,
+} from './quota-keys.ts'
 import { RateAccount } from './rate-account.ts'
 import { SharedRate } from './shared-rate.ts'
 import { StorageBudget } from './storage-budget.ts'
@@ -20,7 +30,7 @@ export interface ClusterUse {
   readonly silentCount: number
   /** When the oldest part of `stored` was obtained. */
   readonly measuredMs: number
-  readonly stored: { readonly all: number; readonly queues: number }
+  readonly stored: StoredBytes
 }
 
 export type RateAccounts = Readonly<Record<Exclude<RateKey, 'connectRate'>, RateAccount>>
@@ -199,6 +209,7 @@ export class TenantQuota implements QuotaGuard {
   update(cluster: ClusterUse): void {
     const { settings, reports, silentCount, stored } = cluster
     if (settings !== this.#cluster.settings) this.#limitedKeys = limitedKeysOf(settings)
+    if (freeArchiveBytes(cluster) <= 0 && freeArchiveBytes(this.#cluster) > 0) this.refuse('archivedBytes')
     this.#cluster = cluster
     if (silentCount === 0) this.#usedAtSilence = undefined
     else this.#usedAtSilence ??= withoutZeros(LOCAL_KEYS.map((key) => [key, this.#used(key)]))
@@ -212,6 +223,7 @@ export class TenantQuota implements QuotaGuard {
       countsAll: cluster.countsAllBytes,
       logBytes: stored.all,
       queueBytes: stored.queues,
+      heldBytes: stored.held,
       measuredMs: cluster.measuredMs,
       processCount: reports.length + 1,
     })
@@ -235,6 +247,7 @@ export class TenantQuota implements QuotaGuard {
 
   #used(key: QuotaKey): number {
     if (key === 'storedBytes') return this.storage.usedBytes
+    if (key === 'archivedBytes') return this.#cluster.stored.archived
     const others = this.#cluster.reports.map(({ used }) => used)
     const own = isRate(key) ? this.rates[key].used : (this.#stored.get(key)?.read() ?? 0) + (this.#local.get(key)?.() ?? 0)
     return own + sumOf(others, key)
@@ -258,6 +271,9 @@ export class TenantQuota implements QuotaGuard {
     if (Math.abs(read() + added - (this.#reported[key] ?? 0)) * (length + 1) >= this.#free(key) - added) this.#hurry()
   }
 }
+
+export const freeArchiveBytes = ({ settings, stored }: ClusterUse): number =>
+  (settings.archivedBytes ?? Number.POSITIVE_INFINITY) - stored.archived
 
 const limitedKeysOf = (settings: TenantSettings): readonly QuotaKey[] => QUOTA_KEYS.filter((key) => settings[key] !== undefined)
 

@@ -116,6 +116,7 @@ function quotasOf({ isUsed, settings }: Tenant, usages: readonly NodeUsage[]) {
   const [locals, refusals] = [instances.map(({ local }) => local), instances.map(({ refusals }) => refusals)]
   const usedOf = (key: QuotaKey): number | undefined => {
     if (key === 'storedBytes') return storedBytesOf(usages).all + Math.max(0, ...instances.map(({ stored }) => stored.storedBytes ?? 0))
+    if (key === 'archivedBytes') return storedBytesOf(usages).archived
     const isStored = key === 'subscriptions' || !EXCHANGED_KEYS.includes(key)
     if (isStored && isUsed && instances.length === 0) return undefined
     return Math.round((instances[0]?.stored[key] ?? 0) + sumOf(locals, key))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the [[tenant]] tables of the configuration file in the cluster, at startup and on reload. Removing a table deletes nothing: the
 // tenant then belongs to the admin API.
+
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { isSame } from '#base/config/same-value'
@@ -9,6 +10,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
+import type { SettingsCheck } from './archive-grants.ts'
 import { settingsOfRow, tableOfSettings } from './tenant-settings.ts'
 import type { TenantTable } from './tenant-table.ts'
 
@@ -26,6 +28,7 @@ export class FileTenants implements Component {
   }
   readonly #table: TenantTable
   readonly #conflictOf: (name: string) => string | undefined
+  readonly #checkSettings: SettingsCheck
   readonly #audit: AuditRecorder
   readonly #retries: PeriodicTask
   /** The tables that are not stored yet, with the reason. */
@@ -38,8 +41,10 @@ export class FileTenants implements Component {
     config: Config,
     table: TenantTable,
     conflictOf: (name: string) => string | undefined,
+    checkSettings: SettingsCheck,
     audit: AuditRecorder,
   ) {
+    this.#checkSettings = checkSettings
     this.#audit = audit
     this.#rows = config.tenant
     this.#table = table
@@ -91,6 +96,7 @@ export class FileTenants implements Component {
     const { name } = row
     const [previous, settings] = [this.#table.named(name)?.settings, settingsOfRow(row)]
     if (isSame(previous, settings)) return
+    this.#checkSettings(previous, settings)
     const [before, after] = [previous, settings].map((one) => one && { settings: tableOfSettings(one) })
     const change = await this.#audit.begin({ ...BY_FILE, tenant: name, target: `/tenants/${name}`, before, after })
     try {

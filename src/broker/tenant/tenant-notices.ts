@@ -5,11 +5,11 @@ import type { Logger } from '#base/port/logger'
 import type { Effect } from '#contract/change/effect'
 import type { TenantTable } from './tenant-table.ts'
 
-const NO_ARCHIVE = "a tenant's messages are never archived, and only an operator of the cluster can get them back from a backup"
+const NO_RESTORE = "only an operator of the cluster can get a tenant's messages back from a backup"
 
 export class TenantNotices implements Component {
   readonly name = 'tenant notices'
-  readonly effects: readonly Effect[] = [{ kind: 'notice', message: NO_ARCHIVE }]
+  readonly effects: readonly Effect[] = [{ kind: 'notice', message: NO_RESTORE }]
   readonly #logger: Logger
   readonly #table: TenantTable
   #isLogged = false
@@ -29,6 +29,6 @@ export class TenantNotices implements Component {
   #log(): void {
     if (this.#isLogged || [...this.#table.all()].length === 0) return
     this.#isLogged = true
-    this.#logger.log('info', NO_ARCHIVE)
+    this.#logger.log('info', NO_RESTORE)
   }
 }

@@ -119,7 +119,9 @@ export class TenantTable implements TenantDirectory, Component {
     if (name === DEFAULT_TENANT_NAME) throw new PlatformError(ERROR_CODES.invalid, "the tenant 'default' has no settings")
     for (;;) {
       const current = this.named(name)
-      const tenant = { ...(current ?? this.#newTenant(name)), settings: change(current?.settings) }
+      const settings = change(current?.settings)
+      const knownArchives = [...new Set([...(current?.knownArchives ?? []), ...(settings.archives ?? [])])]
+      const tenant = { ...(current ?? this.#newTenant(name)), ...(knownArchives.length > 0 && { knownArchives }), settings }
       const changes = new Map<string, Entry>([[name, tenant]])
       if (current === undefined) changes.set(LAST_ID, tenant.id)
       if (await this.#commit(changes)) return tenant

@@ -10,6 +10,7 @@ import type { Effect } from '#contract/change/effect'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, type PreviewContext, widening } from '#contract/http/preview'
 import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
+import type { SettingsCheck } from './archive-grants.ts'
 import { settingsEffects } from './tenant-effects.ts'
 import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
@@ -20,6 +21,7 @@ export interface TenantsAdminDeps {
   readonly conflictOf: (name: string) => string | undefined
   /** Whether this node's configuration file defines the tenant. */
   readonly isInFile: (name: string) => boolean
+  readonly checkSettings: SettingsCheck
   readonly creationNotices: readonly Effect[]
   readonly storedBytes: (id: Tenant['id']) => Promise<number>
 }
@@ -99,7 +101,9 @@ function settingsAfter(
   refuseIfInFile(deps, name)
   const conflict = current === undefined ? deps.conflictOf(name) : method === 'post' ? `the tenant '${name}' exists already` : undefined
   if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-  return changeSettings(name, (method === 'patch' && current) || {}, settings)
+  const after = changeSettings(name, (method === 'patch' && current) || {}, settings)
+  deps.checkSettings(current, after)
+  return after
 }
 
 async function previewSettings(deps: TenantsAdminDeps, request: SettingsRequest, { estimate }: PreviewContext): Promise<readonly Effect[]> {
@@ -179,12 +183,14 @@ function deleteRoute(deps: TenantsAdminDeps): ApiRoute {
       risk: 'data-loss',
       preview: async ({ params: { name }, query, estimate }) => {
         check(name, query.confirm)
-        const bytes = await estimate(deps.storedBytes(tenantNamed(deps.table, name).id))
+        const { id, knownArchives } = tenantNamed(deps.table, name)
+        const bytes = await estimate(deps.storedBytes(id))
+        const inArchives = `its objects in the archives ${knownArchives?.join(', ')} are deleted once no recovery point needs them`
         return lossOf(
           'data-loss',
           `all messages, sessions, users and settings of tenant '${name}' are erased, and a backup cannot restore one tenant alone`,
           bytes ? { bytes } : undefined,
-        )
+        ).concat(knownArchives === undefined ? [] : lossOf('data-loss', inArchives))
       },
     },
     async ({ params: { name }, query }) => {

@@ -2,12 +2,14 @@
 // What publishers need to know before they append: which topics are refused, and whether an external log's uploads keep up.
 import type { LogId } from './engine-client.ts'
 
-/** Shared by all logs of one archive, on one broker. */
+/** Shared by all logs of one tenant and archive, on one broker. */
 export interface LogIntake {
   /** The batches without an outcome have used up the archive's budget, so its publishers should pause. */
   readonly isFull: boolean
   /** Why the last upload failed, until one succeeds. */
   readonly failure: string | undefined
+  /** Why the tenant may store no payload in the archive: it has no grant, or has used up its quota. */
+  readonly refusal: string | undefined
   /** Calls `submit` once, just before the next upload, which includes what `submit` appends. A batch can thus grow at no cost in latency. */
   beforeUpload(submit: () => void): void
 }

@@ -30,13 +30,13 @@ export async function hasObject(store: Pick<PackStore, 'read'>, name: string): P
 /** The clusters that have written packs or snapshots to an archive, or with 'backups' those. Costs about two listings for each. */
 export async function listOwners(
   store: Pick<PackStore, 'list'>,
-  content: 'logs|snapshots' | 'backups' = 'logs|snapshots',
+  content: 'logs|snapshots|tenants' | 'backups' = 'logs|snapshots|tenants',
 ): Promise<readonly string[]> {
   const owners = new Set<string>()
   for (let page = await store.list(''); page.length > 0; ) {
     let after = ''
     for (const { name } of page) {
-      const [, owner, kind = ''] = /^([^/]+)\/(backups|logs|snapshots)\//.exec(name) ?? []
+      const [, owner, kind = ''] = /^([^/]+)\/(backups|logs|snapshots|tenants)\//.exec(name) ?? []
       if (owner !== undefined && content.includes(kind)) owners.add(owner)
       // Skips the cluster's backups, its remaining objects, or all intake objects. All sort before 'z'.
       const folder = kind === 'backups' ? `${owner}/backups` : (owner ?? /^(intake)\/[\da-f]{12}\//.exec(name)?.[1])

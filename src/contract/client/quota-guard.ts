@@ -4,7 +4,7 @@ import type { TenantQuotas } from './tenant-directory.ts'
 
 export type QuotaKey = keyof TenantQuotas
 export type RateKey = 'connectRate' | 'messageRate' | 'byteRate' | 'deliveryByteRate'
-export type CountKey = Exclude<QuotaKey, RateKey | 'storedBytes'>
+export type CountKey = Exclude<QuotaKey, RateKey | 'storedBytes' | 'archivedBytes'>
 /** Objects that exist only in the process that serves them. */
 export type LocalKey = 'connections' | 'searches' | 'subscriptions'
 

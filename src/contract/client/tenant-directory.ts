@@ -21,6 +21,8 @@ export interface TenantQuotas {
   readonly deliveryByteRate?: number | undefined
   /** The size limit for one replica of the tenant's messages, queues included. */
   readonly storedBytes?: number | undefined
+  /** The size limit for the tenant's packs and external payloads, in all archives. */
+  readonly archivedBytes?: number | undefined
 }
 
 /** What the cluster's administrators decide for a tenant. */
@@ -33,6 +35,15 @@ export interface TenantSettings extends TenantQuotas {
   readonly exactMaxBytes?: boolean | undefined
   /** The hosts that the tenant's connectors may reach; none by default. */
   readonly connectorHosts?: readonly string[] | undefined
+  /** The archives that the tenant may write to; none by default. */
+  readonly archives?: readonly string[] | undefined
+}
+
+/** What a tenant may write to archives now. */
+export interface ArchiveAllowance {
+  readonly archives: readonly string[]
+  /** What is left of `archivedBytes`. Infinity without that quota. */
+  readonly freeBytes: number
 }
 
 export interface Tenant {
@@ -44,6 +55,8 @@ export interface Tenant {
   readonly createdAtMs: number
   /** Absent until the tenant is migrated. Release 0.4.0 reads it as the default of `keepUnread`, `countAllBytes` and `exactMaxBytes`. */
   readonly hasCurrentDefaults?: boolean
+  /** Every archive that was ever granted. Its `max_age` applies to the tenant's packs after the grant is revoked, too. */
+  readonly knownArchives?: readonly string[]
   readonly settings: TenantSettings
 }
 

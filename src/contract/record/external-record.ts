@@ -2,9 +2,10 @@
 // An external record's payload is in an intake object of an archive, and its payload field holds a pointer. All other fields stay, so
 // deduplication, fences, transactions and indexes treat it like any record (D-2000).
 //
-//   pointer := archive u32 | owner 6 bytes | epoch u32 | stamp 10 bytes | offset u32 | length u32 | crc32c u32       36 bytes
+//   pointer := archive u32 | owner 6 bytes | epoch u32 | stamp 10 bytes | offset u32 | length u32 | crc32c u32 | [tenant u32]
 //
-// A pointer is complete in itself, because readers regroup records, and a restored cluster has another owner.
+// A pointer is complete in itself, because readers regroup records, and a restored cluster has another owner. The default
+// tenant's pointers omit the tenant.
 
 import { assert } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
@@ -13,19 +14,22 @@ import { ERROR_CODES } from '#base/error-code'
 import { AT, BATCH_HEADER_BYTES, versionOf } from './batch-header.ts'
 import { isMarker } from './packed-record.ts'
 import { ATTRIBUTE, ENTRY_SPARE_BYTES, RecordBatch, RecordCursor } from './record-batch.ts'
+import { DEFAULT_TENANT, type TenantId, tenantFolderOf } from './tenant.ts'
 
 export const POINTER_BYTES = 36
+const TENANT_POINTER_BYTES = POINTER_BYTES + 4
 export const OWNER_BYTES = 6
 export const STAMP_BYTES = 10
 
-const POINTER_AT = { archive: 0, owner: 4, epoch: 10, stamp: 14, offset: 24, length: 28, crc: 32 } as const
+const POINTER_AT = { archive: 0, owner: 4, epoch: 10, stamp: 14, offset: 24, length: 28, crc: 32, tenant: 36 } as const
 
-/** An object with the payloads that one broker received in one flush interval. */
+/** An object with the payloads of one tenant that one broker received in one flush interval. */
 export interface IntakeObject {
   /** See `archiveIdOf`. */
   readonly archive: number
   /** Identifies the cluster that wrote the object, in hex. */
   readonly owner: string
+  readonly tenant: TenantId
   /** Objects are deleted by epoch. */
   readonly epoch: number
   /** Random, in hex. */
@@ -41,18 +45,20 @@ export interface Pointer {
 
 export const archiveIdOf = (archiveName: string): number => crc32c(Buffer.from(archiveName))
 
-/** A listing is in the order of epochs. */
+/** A listing has the default tenant's objects and then those of each other tenant, in the order of epochs. */
 export const intakePrefixOf = (owner: string): string => `intake/${owner}/`
 
-export const intakeEpochPrefixOf = (owner: string, epoch: number): string => `${intakePrefixOf(owner)}${String(epoch).padStart(10, '0')}/`
+export const intakeEpochPrefixOf = ({ owner, tenant, epoch }: Pick<IntakeObject, 'owner' | 'tenant' | 'epoch'>): string =>
+  `${intakePrefixOf(owner)}${tenantFolderOf(tenant)}${String(epoch).padStart(10, '0')}/`
 
-export const intakeNameOf = ({ owner, epoch, stamp }: Omit<IntakeObject, 'archive'>): string =>
-  `${intakeEpochPrefixOf(owner, epoch)}${stamp}`
+export const intakeNameOf = (object: Omit<IntakeObject, 'archive'>): string => `${intakeEpochPrefixOf(object)}${object.stamp}`
+
+const INTAKE_NAME = /^intake\/([\da-f]{12})(?:\/tenants\/([1-9]\d*))?\/(\d{10})\/([\da-f]{20})$/
 
 /** Undefined for the name of anything else. */
 export function parseIntakeName(name: string): Omit<IntakeObject, 'archive'> | undefined {
-  const [, owner, epoch, stamp] = /^intake\/([\da-f]{12})\/(\d{10})\/([\da-f]{20})$/.exec(name) ?? []
-  return owner === undefined || stamp === undefined ? undefined : { owner, epoch: Number(epoch), stamp }
+  const [, owner, tenant = DEFAULT_TENANT, epoch, stamp] = INTAKE_NAME.exec(name) ?? []
+  return owner === undefined || stamp === undefined ? undefined : { owner, tenant: Number(tenant), epoch: Number(epoch), stamp }
 }
 
 /** Retained values and transaction markers stay in the log, because applying an entry never calls the store. */
@@ -69,7 +75,8 @@ export function externalPayloadsOf(batch: RecordBatch): readonly Buffer[] {
 /** The batch with pointers to its `externalPayloadsOf`, which `object` holds back to back from `offset` on. */
 export function withPointers(batch: RecordBatch, object: IntakeObject, offset: number): RecordBatch {
   assert(!batch.hasPointers, 'payloads leave a batch once')
-  const template = Buffer.alloc(POINTER_BYTES)
+  const template = Buffer.alloc(object.tenant === DEFAULT_TENANT ? POINTER_BYTES : TENANT_POINTER_BYTES)
+  if (object.tenant !== DEFAULT_TENANT) template.writeUInt32BE(object.tenant, POINTER_AT.tenant)
   template.writeUInt32BE(object.archive, POINTER_AT.archive)
   template.write(object.owner, POINTER_AT.owner, OWNER_BYTES, 'hex')
   template.writeUInt32BE(object.epoch, POINTER_AT.epoch)
@@ -92,10 +99,13 @@ const isExternal = ({ attributes }: RecordCursor): boolean => (attributes & ATTR
 export function pointerAt({ bytes }: RecordBatch, record: RecordCursor): Pointer | undefined {
   if (!isExternal(record)) return undefined
   const at = record.payloadStart
-  if (record.end - at !== POINTER_BYTES) throw new PlatformError(ERROR_CODES.dataDamaged, 'an external record has no valid pointer')
+  const hasTenant = record.end - at === TENANT_POINTER_BYTES
+  if (!hasTenant && record.end - at !== POINTER_BYTES)
+    throw new PlatformError(ERROR_CODES.dataDamaged, 'an external record has no valid pointer')
   const object = {
     archive: bytes.readUInt32BE(at + POINTER_AT.archive),
     owner: bytes.toString('hex', at + POINTER_AT.owner, at + POINTER_AT.epoch),
+    tenant: hasTenant ? bytes.readUInt32BE(at + POINTER_AT.tenant) : DEFAULT_TENANT,
     epoch: bytes.readUInt32BE(at + POINTER_AT.epoch),
     stamp: bytes.toString('hex', at + POINTER_AT.stamp, at + POINTER_AT.offset),
   }

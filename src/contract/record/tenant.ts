@@ -10,3 +10,6 @@ export { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 
 /** Leaves room to derive a log id from the number. */
 export const TENANT_ID_MAX: TenantId = 2 ** 28
+
+/** The folder of a tenant's objects in an archive, below a cluster's prefix. It has the id, because names are reused. */
+export const tenantFolderOf = (tenant: TenantId): string => (tenant === DEFAULT_TENANT ? '' : `tenants/${tenant}/`)

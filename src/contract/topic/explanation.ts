@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // What applies to one topic, and why. It asks the resolver the same questions as retention does, so the two cannot disagree.
+
 import { snakeCase } from '#base/config/schema'
 import { STRIPE_REPLICAS } from '../client/stripe-set.ts'
+import type { TenantSettings } from '../client/tenant-directory.ts'
 import { SIZE_LIMITS } from './lifetime.ts'
 import { describeSource, formatLimit, higher, type Limit, type SettingKey, type Unit } from './limit.ts'
 import { formatOrderBy, orderKeyOf } from './order-key.ts'
@@ -40,6 +42,8 @@ export interface TopicFacts {
   readonly partitions: PartitionedTopic | undefined
   readonly isCluster: boolean
   readonly hasOneStripe?: boolean
+  /** Undefined for `default`. */
+  readonly tenant?: Pick<TenantSettings, 'archives' | 'archivedBytes'> | undefined
   /** A connector, a view or a binding reads the topic from its log, so every message is stored on disk. */
   readonly isForcedDurable: boolean
 }
@@ -47,7 +51,12 @@ export interface TopicFacts {
 export function explainTopic(resolver: TopicResolver, topic: string, facts: TopicFacts): Explanation {
   return {
     settings: settingsOf(resolver, topic, facts),
-    limits: [...storageLimits(resolver, topic, facts), ...quotaLimits(resolver), ...deliveryLimits(resolver, topic)],
+    limits: [
+      ...storageLimits(resolver, topic, facts),
+      ...quotaLimits(resolver),
+      ...archiveLimits(resolver, topic, facts),
+      ...deliveryLimits(resolver, topic),
+    ],
   }
 }
 
@@ -188,6 +197,18 @@ function quotaLimits({ policy }: TopicResolver): readonly ExplainedLimit[] {
   const { quota } = policy.inputs
   const removes = quota?.mode === 'drop-oldest' ? 'messages' : 'nothing'
   return ifLimited(SIZE_LIMITS.tenant, removes, 'bytes', quota && { value: quota.bytes, source: { kind: 'quota' } })
+}
+
+/** What stops a tenant's writes to the topic's archive. */
+function archiveLimits(resolver: TopicResolver, topic: string, { tenant, partitions }: TopicFacts): readonly ExplainedLimit[] {
+  const archive = resolver.archiveOf(topic)
+  if (tenant === undefined || archive === undefined || (partitions !== undefined && !canArchive(partitions))) return []
+  const { archives = [], archivedBytes } = tenant
+  const limit = (amount: number, value: string, key: string): readonly ExplainedLimit[] => [
+    { name: 'archived size of the tenant', value, source: `${key} of the tenant`, removes: 'nothing', amount },
+  ]
+  if (!archives.includes(archive)) return limit(0, `no more: '${archive}' is not granted`, 'archives')
+  return archivedBytes === undefined ? [] : limit(archivedBytes, formatLimit(archivedBytes, 'bytes'), 'archived_bytes')
 }
 
 /** Messages stay where they were stored, so those from before a change of archive can have another age. */

@@ -1,16 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wraps every engine call to an archive, and tracks failures and corrupt packs for operator warnings.
+
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive, Archives } from '#contract/client/pack-store'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import type { Pack } from '../log/archived/pack.ts'
 import type { Series } from '../log/archived/series.ts'
 import { findRewrite } from './erase/find-rewrite.ts'
 import { Lru } from './pack/cache/lru.ts'
 import type { LocatedPack } from './pack/pack-reads.ts'
+import { parsePackName } from './pack-name.ts'
+import { readErrorFor } from './tenant-errors.ts'
 
 /** Failures expire, because the failed operation might never be retried. */
 const FAILURE_TTL_MS: Readonly<Record<ArchiveOperation, number>> = { writing: 300_000, reading: 60_000, deleting: 300_000 }
@@ -111,12 +115,16 @@ export class ArchiveAccess {
       this.#corruptPacks.delete(pack.name)
       return result
     } catch (error) {
-      if (!isPlatformError(error) || !isObjectError(error)) throw error
-      const isMissing = error.code === ERROR_CODES.notFound
-      const problem = await this.noteCorrupt({ log, series, pack, isMissing, reason: isMissing ? NOT_FOUND : error.message })
-      if (problem === undefined) throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
-      throw new PlatformError(ERROR_CODES.dataDamaged, problem, { cause: error, detail: { archive: series.archive } })
+      throw readErrorFor(parsePackName(pack.name)?.tenant ?? DEFAULT_TENANT, await this.#readErrorOf(log, series, pack, error))
     }
+  }
+
+  async #readErrorOf(log: LogId, series: Series, pack: Pack, error: unknown): Promise<unknown> {
+    if (!isPlatformError(error) || !isObjectError(error)) return error
+    const isMissing = error.code === ERROR_CODES.notFound
+    const problem = await this.noteCorrupt({ log, series, pack, isMissing, reason: isMissing ? NOT_FOUND : error.message })
+    if (problem === undefined) return new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
+    return new PlatformError(ERROR_CODES.dataDamaged, problem, { cause: error, detail: { archive: series.archive } })
   }
 
   /** Resolves with the warning, or undefined if the pack is no longer listed. Rejects with notReady. */

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dependencies shared by the archiving components.
+
 import type { Ports } from '#base/port/ports'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
 import type { Archives } from '#contract/client/pack-store'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import type { Stripe } from '../log/stripe.ts'
+import type { Allowances } from './allowances.ts'
 import type { ArchiveAccess } from './archive-access.ts'
 import type { ArchivePlan } from './archive-plan.ts'
 import type { PackReads } from './pack/pack-reads.ts'
@@ -24,12 +26,15 @@ export interface ArchiveContext extends Pick<Ports, 'kv' | 'clock' | 'logger' | 
   readonly access: ArchiveAccess
   readonly packs: PackReads
   readonly logs: ArchivedLogs
-  /** Undefined while the settings of a partition's topic are not known. */
+  readonly allowances: Allowances
+  /** Undefined while the settings of the log's tenant, or of a partition's topic, are not known. */
   readonly cleanupOf: (log: LogId) => CleanupPolicy | undefined
   /** Undefined for a log that is no partition. */
   readonly policyOf: (log: LogId) => PartitionRetentionPolicy | undefined
-  /** The current plan. Its identity changes whenever the settings change. */
-  readonly plan: () => ArchivePlan
+  /** The current plan of the log's tenant. Its identity changes whenever the settings change. */
+  readonly plan: (log: LogId) => ArchivePlan
+  /** False while the log's tenant does not run on this node, and once the replica is gone. */
+  readonly hasPlan: (log: LogId) => boolean
   /** This cluster's object name prefix. Rejects while the meta service is unavailable. */
   readonly owner: () => Promise<string>
   /** Records from before this time expire only with their pack once their topic has left the archive. 0 in most installations. */
@@ -42,10 +47,9 @@ export const expiresByAge = ({ cleanupOf }: ArchiveContext, log: LogId): boolean
 
 /** Whether a log has external records or may get some. Its packs are then the primary copy. */
 export function isExternal({ logs, plan }: Pick<ArchiveContext, 'logs' | 'plan'>, log: LogId): boolean {
-  const { tenant, archive, topic } = logs.describe(log) ?? {}
-  if (tenant !== undefined) return false
+  const { archive, topic } = logs.describe(log) ?? {}
   if (archive !== undefined || (logs.get(log)?.machine.tables.intake.end ?? 0) > 0) return true
-  return topic !== undefined && plan().topics.resolve(topic).externalArchive !== undefined
+  return topic !== undefined && plan(log).topics.resolve(topic).externalArchive !== undefined
 }
 
 /**
@@ -55,6 +59,6 @@ export function isExternal({ logs, plan }: Pick<ArchiveContext, 'logs' | 'plan'>
 export function externalRetentionOf(context: ArchiveContext, log: LogId): PartitionRetentionPolicy | undefined {
   const policy = context.policyOf(log)
   if (policy === undefined || !isExternal(context, log)) return undefined
-  const settings = context.plan().topics.resolve(context.logs.describe(log)?.topic ?? '')
+  const settings = context.plan(log).topics.resolve(context.logs.describe(log)?.topic ?? '')
   return settings.own('archive') === settings.externalArchive ? policy : undefined
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The resolver's answers in the form that archiving needs: the selection of each archive, and the ages at which to make a pass.
 
+import { crc32c } from '#base/binary/crc32c'
 import { filterLevels, overlaps } from '#base/filter-relation'
 import { externalArchiveOf } from '#contract/client/stripe-set'
 import type { ArchiveRule, TopicResolver } from '#contract/topic/topic-resolver'
@@ -15,18 +16,24 @@ const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 /** Stands for an age in the pass that evicts released pointers, and the records before them. */
 export const RELEASED = -1
 
+export const digestOf = (value: unknown): string => crc32c(Buffer.from(JSON.stringify(value))).toString(16)
+
 export class ArchivePlan {
   readonly topics: TopicResolver
   /** The distinct ages at which local copies are removed, by `keep_local` or by expiry. */
   readonly localAgesMs: readonly number[]
   /** No archived record expires before this age. */
   readonly shortestAgeMs: number
+  /** Changes whenever the age limit of any topic does, and is otherwise the same on all nodes. Undefined for a provisional plan. */
+  readonly ageBasis: string | undefined
   readonly #stripeSelections: ReadonlyMap<string, Selection>
   /** By archive. */
   readonly #shortestLocalAgesMs = new Map<string, number>()
 
-  constructor(topics: TopicResolver) {
+  /** A provisional plan lacks the stored settings, which may keep more. */
+  constructor(topics: TopicResolver, isProvisional = false) {
     this.topics = topics
+    this.ageBasis = isProvisional ? undefined : digestOf(topics.archivedAgeInputs())
     const rules = topics.archiveRules()
     const filters = rules.flatMap(({ filter, archive }) => (archive === undefined ? [] : filter))
     const regions = topics.regionsWithin(filters)

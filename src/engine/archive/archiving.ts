@@ -14,6 +14,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecoveryPoints } from '#contract/client/kept-points'
 import type { Archives } from '#contract/client/pack-store'
 import { notWhileReadOnly, type Restoration } from '#contract/client/restoration'
+import type { TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
 import { PackList } from '../log/archived/pack-list.ts'
@@ -24,7 +25,7 @@ import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { ArchiveAccess, type IsListed } from './archive-access.ts'
 import { type ArchiveContext, type ArchivedLogs, isExternal } from './archive-context.ts'
 import { ArchiveOwner } from './archive-owner.ts'
-import { ArchivePlan } from './archive-plan.ts'
+import { ArchivePlans } from './archive-plans.ts'
 import { type ArchiveReport, type LogTotals, oldestIn, registerArchiveGauges, reportArchives, totalsByLog } from './archive-report.ts'
 import { Eraser } from './erase/eraser.ts'
 import { PackRewriter } from './erase/pack-rewriter.ts'
@@ -74,13 +75,14 @@ export interface ArchiveOptions {
 
 export interface ArchivingDeps {
   readonly logs: ArchivedLogs
-  /** The settings until the first `setTopics`. */
+  /** The default tenant's settings until the first `setTopics`. */
   readonly topics: TopicResolver
   readonly catalogue: LogCatalogue
   readonly unpacker: Unpacker
   readonly metricsOf: (machine: StripeMachine) => StripeMetrics
   readonly payloads: PayloadSource
   readonly stores: MarkedStores
+  readonly allowances: ArchiveContext['allowances']
   readonly cleanupOf: ArchiveContext['cleanupOf']
   readonly policyOf: ArchiveContext['policyOf']
   /** Asks the catalogue which logs were removed. */
@@ -115,7 +117,7 @@ export class Archiving {
   /** In-flight jobs by name. */
   readonly #jobs = new Map<string, Promise<void>>()
   readonly #retryAtMs = new Map<string, number>()
-  #plan: ArchivePlan
+  readonly #plans: ArchivePlans
   #timer: Timer | undefined
   #isStarted = false
   #isStopping = false
@@ -126,7 +128,7 @@ export class Archiving {
     const owner = new ArchiveOwner(options.kv, random, options.clusterName)
     this.#ports = ports
     this.#options = options
-    this.#plan = new ArchivePlan(deps.topics)
+    this.#plans = new ArchivePlans(deps.topics)
     const isMemoryOnly = (name: string): boolean => {
       const log = parsePackName(name)?.log ?? 0
       // An adopted pack names a log that is gone, and may be external.
@@ -139,9 +141,12 @@ export class Archiving {
       return machine !== undefined && (await new PackList(kv, machine).has(series, pack))
     }
     const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, isListed)
-    const { cleanupOf, policyOf, removedLogs } = deps
-    const rules = { cleanupOf, policyOf, wholePacksBeforeMs: options.wholePacksBeforeMs }
-    const state = { plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
+    const { allowances, policyOf, removedLogs } = deps
+    const plan: ArchiveContext['plan'] = (log) => this.#plans.of(deps.logs.get(log)?.machine)
+    const hasPlan: ArchiveContext['hasPlan'] = (log) => this.#plans.has(deps.logs.get(log)?.machine)
+    const cleanupOf: ArchiveContext['cleanupOf'] = (log) => (hasPlan(log) ? deps.cleanupOf(log) : undefined)
+    const rules = { allowances, cleanupOf, policyOf, wholePacksBeforeMs: options.wholePacksBeforeMs }
+    const state = { plan, hasPlan, owner: () => owner.get(), isStopping: () => this.#isStopping }
     const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...rules, ...state }
     this.#context = context
     this.reads = new ArchivedReads(context, deps.unpacker)
@@ -206,11 +211,25 @@ export class Archiving {
   }
 
   /** Takes effect at once: records that these settings select are held until they are archived. */
-  setTopics(topics: TopicResolver): void {
-    this.#plan = new ArchivePlan(topics)
-    this.#eraser.setAgeRules(topics.archivedAgeInputs())
+  setTopics(tenant: TenantId, topics: TopicResolver): void {
+    this.#plans.set(tenant, topics)
     this.#holdAll()
     this.#schedule(0)
+  }
+
+  /** For a tenant that has stopped. Its series stay as they are, and nothing in them expires. */
+  dropTopics(tenant: TenantId): void {
+    this.#plans.delete(tenant)
+  }
+
+  /** Call before a deleted tenant's logs are removed. Rejects while the meta service is unavailable. */
+  forgetLostLogs(tenant: TenantId): Promise<void> {
+    return this.#adoption.forgetTenant(tenant)
+  }
+
+  /** Packs the current records of those logs that this node leads, without waiting for `pack_age`. */
+  flush(stripes: readonly Stripe[]): void {
+    for (const stripe of stripes) this.#packing.flush(stripe, stripe.machine.end)
   }
 
   /** Whether reads of a log go through `reads`: it has packs, or may get its first while it is read. */
@@ -257,7 +276,7 @@ export class Archiving {
       ...this.#series.warnings(),
       ...this.#adoption.warnings(),
     ]
-    if (this.#plan.isEmpty) return failures
+    if (this.#plans.isEmpty) return failures
     const wanted = new Set(logs.all.flatMap(({ machine }) => [...machine.archive.wanted.keys()]))
     const unknown = [...wanted].filter((name) => archives.get(name) === undefined)
     return [
@@ -280,15 +299,23 @@ export class Archiving {
     if (restoration.isReadOnly) throw new PlatformError(ERROR_CODES.notReady, notWhileReadOnly(restoration, 'it changes no archive'))
     const deadlineMs = clock.monotonic() + timeoutMs
     const ends = logs.all.map((stripe) => [stripe, stripe.machine.end] as const)
-    const isDone = ({ machine: { archive, isAbandoned } }: Stripe, end: Position): boolean =>
-      isAbandoned || [...archive.wanted.keys()].every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
-    for (let left = ends; left.length > 0; left = left.filter(([stripe, end]) => !isDone(stripe, end))) {
+    for (let left = ends; left.length > 0; left = left.filter(([stripe, end]) => !this.#isPacked(stripe, end))) {
       if (clock.monotonic() >= deadlineMs || this.#isStopping)
         throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? this.#whyUnpacked(left))
       for (const [stripe, end] of left) this.#packing.flush(stripe, end)
       await sleep(clock, PACKED_POLL_MS)
     }
     return ends.flatMap(([{ machine }]) => (machine.isAbandoned ? [] : [machine.log]))
+  }
+
+  /** A tenant that may not write keeps nobody waiting. */
+  #isPacked(stripe: Stripe, end: Position): boolean {
+    const { archive, isAbandoned } = stripe.machine
+    const isDone = (name: string): boolean => {
+      const series = archive.openSeries(name)
+      return series !== undefined && (series.progress.end >= end || this.#packing.isStopped(stripe, series))
+    }
+    return isAbandoned || [...archive.wanted.keys()].every(isDone)
   }
 
   #whyUnpacked(ends: readonly (readonly [Stripe, Position])[]): string {
@@ -306,17 +333,15 @@ export class Archiving {
   async relieveDiskPressure(missingBytes: number): Promise<boolean> {
     const held = this.#context.logs.all.filter(({ machine }) => this.isArchived(machine))
     if (held.length === 0) return false
-    for (const stripe of held) this.#packing.flush(stripe, stripe.machine.end)
+    this.flush(held)
     await this.#packs.dropCache()
     const machines = held.map(({ machine }) => machine)
     return await holdsBytes(machines, missingBytes)
   }
 
   /** Evicts local copies, as the first step of a retention round. */
-  async run(nowMs: number, stopped: () => boolean): Promise<void> {
-    for (const { machine } of this.#context.logs.all)
-      if (!stopped() && !machine.isAbandoned && this.#context.logs.describe(machine.log)?.tenant === undefined)
-        await this.#copies.evict(machine, nowMs, stopped)
+  async run(nowMs: number, stopped: () => boolean, stripes = this.#context.logs.all): Promise<void> {
+    for (const { machine } of stripes) if (!stopped() && !machine.isAbandoned) await this.#copies.evict(machine, nowMs, stopped)
   }
 
   /** Hides the archived records of a deleted topic. False if the topic can have none. */
@@ -338,8 +363,8 @@ export class Archiving {
   }
 
   /** Schedules deletion of the removed log's packs. */
-  onLogRemoved({ archive, log }: StripeMachine): void {
-    if (archive.series.length > 0 && !this.#isStopping) this.#startJob(`sweep log ${log}`, () => this.#sweeper.addLog(log))
+  onLogRemoved({ archive, log, tenant }: StripeMachine): void {
+    if (archive.series.length > 0 && !this.#isStopping) this.#startJob(`sweep log ${log}`, () => this.#sweeper.addLog(log, tenant))
   }
 
   /**
@@ -378,7 +403,7 @@ export class Archiving {
     if (origins.length > 0)
       for (const archive of archives.all()) this.#startJob(`origins ${archive.name}`, () => this.origins.poll(archive))
     if (!isReadOnly) this.#startJobs(archived)
-    if (archived.length > 0 || !this.#plan.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)
+    if (archived.length > 0 || !this.#plans.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)
   }
 
   #startJobs(archived: readonly Stripe[]): void {

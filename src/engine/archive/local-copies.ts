@@ -60,7 +60,7 @@ export class LocalCopies {
 
   /** Removes copies past their topic's local retention. Part of a retention round. A compacted log keeps them: packs are not compacted. */
   async evict(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
-    const plan = this.#context.plan()
+    const plan = this.#context.plan(machine.log)
     if (machine.isPartial) this.#evictions.delete(machine)
     if (machine.stored === undefined || machine.isPartial || machine.archive.series.length === 0) return
     const localAgesMs = this.#context.cleanupOf(machine.log) === 'delete' ? plan.localAgesMs : undefined

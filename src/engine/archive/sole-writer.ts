@@ -15,7 +15,7 @@ import type { Archive } from '#contract/client/pack-store'
 import { archiveIdOf, intakePrefixOf } from '#contract/record/external-record'
 import { type EpochKv, intakeOwnerOf, STALE } from '../external/intake-epochs.ts'
 import type { ArchiveContext } from './archive-context.ts'
-import { newStamp, packPrefixOf } from './pack-name.ts'
+import { newStamp, packPrefixesOf } from './pack-name.ts'
 
 /** A node deletes no message before it has run for `delete_after`. The other writer has shown itself by then. */
 const BEATS_PER_DELAY = 3
@@ -143,7 +143,7 @@ export class SoleWriter {
   /** Nothing is written to an unused archive, or to a wrong location. */
   async #isInUse({ store }: Archive): Promise<boolean> {
     const owner = await this.#context.owner()
-    for (const prefix of [packPrefixOf(owner), intakePrefixOf(intakeOwnerOf(owner)), `${owner}/backups/`])
+    for (const prefix of [...packPrefixesOf(owner), intakePrefixOf(intakeOwnerOf(owner)), `${owner}/backups/`])
       if ((await store.list(prefix)).length > 0) return true
     return false
   }

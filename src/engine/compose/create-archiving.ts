@@ -2,8 +2,8 @@
 // Connects archiving to the engine's logs, catalogue and scrubber.
 
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import { DEFAULT_TENANT } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
+import type { Allowances } from '../archive/allowances.ts'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
 import type { LostLog } from '../archive/lost/lost-logs.ts'
 import type { DynamicLogs } from '../catalogue/dynamic-logs.ts'
@@ -16,6 +16,7 @@ import type { ExternalStores } from '../external/external-stores.ts'
 import type { Payloads } from '../log/read/payloads.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { unqualified } from '../log/tenant-name.ts'
 import type { Maintenance } from '../maintenance/maintenance.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
@@ -28,6 +29,7 @@ export interface ArchivingWiring {
   readonly unpacker: Unpacker
   readonly payloads: Payloads
   readonly stores: ExternalStores
+  readonly allowances: Allowances
   readonly metricsOf: (storage: StorageType) => StripeMetrics
 }
 
@@ -49,6 +51,7 @@ export function createArchiving(
     },
     unpacker,
     stores,
+    allowances: deps.allowances,
     payloads: { resolve: (batches) => payloads.resolve(batches), verify: (archive) => stores.verified(archive) },
     policyOf: (log) => partitions.policyOf(log),
     onCorruption: (log, from) => scrubber.examine(log, from),
@@ -68,9 +71,8 @@ export function createArchiving(
   })
 }
 
-/** Only the default tenant's logs have packs. */
 async function createSuccessor(logs: DynamicLogs, { storage, name, replicas }: LostLog): Promise<LogId | undefined> {
   const partition = partitionNamed(name)
-  if (partition !== undefined) return await logs.createPartition(DEFAULT_TENANT, partition, replicas)
+  if (partition !== undefined) return await logs.createPartition(unqualified(name).tenant, partition, replicas)
   return stripeNamed(name) === undefined ? logs.obtain(storage, name) : await logs.createStripe(storage, name)
 }

@@ -13,12 +13,14 @@ import { isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { AppendOutcome, EngineClient, LogDescription, LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { PackedFormat } from '#contract/client/partition-client'
+import type { ArchiveAllowance } from '#contract/client/tenant-directory'
 import { STAMP_BYTES } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { Placements, planOf } from '#contract/topic/placement'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { ReplicaMode } from '#raft'
+import { Allowances } from '../archive/allowances.ts'
 import { ArchiveOwner } from '../archive/archive-owner.ts'
 import type { Archiving } from '../archive/archiving.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from '../catalogue/dynamic-logs.ts'
@@ -69,7 +71,7 @@ import { TrialPayloads } from '../read/trial-payloads.ts'
 import { StripeSplits } from '../split/stripe-splits.ts'
 import { RefusalTracker } from '../tenant/refusal-tracker.ts'
 import { StorageQuotas, type TenantStorage } from '../tenant/storage-quotas.ts'
-import { StoredBytes } from '../tenant/stored-bytes.ts'
+import { type ArchiveUse, archiveUseOf, StoredBytes } from '../tenant/stored-bytes.ts'
 import type { MessagingEngine, TenantEngine } from '../tenant/tenant-engine.ts'
 import { eraseLogs } from '../tenant/tenant-erasure.ts'
 import { TenantViews } from '../tenant/tenant-views.ts'
@@ -108,6 +110,7 @@ export class EngineService implements Component {
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
   readonly externalTopics = new ExternalTopics()
+  readonly #allowances = new Allowances()
   readonly externalStores: ExternalStores
   /** Undefined for an engine that was given no archives. */
   readonly intakeEpochs: IntakeEpochs | undefined
@@ -297,13 +300,25 @@ export class EngineService implements Component {
    * Removes some of a deleted tenant's logs from the whole cluster, and resolves with the number left. Call it once the tenant's views are
    * closed on all nodes, and again until the result is 0. Errors are retriable.
    */
-  eraseTenant(tenant: TenantId): Promise<number> {
-    return eraseLogs({ table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster }, tenant)
+  async eraseTenant(tenant: TenantId): Promise<number> {
+    await this.archives?.forgetLostLogs(tenant)
+    return await eraseLogs({ table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster }, tenant)
   }
 
   /** The sizes of this node's full replicas, as quotas count them. */
   tenantBytes(): ReadonlyMap<TenantId, ReadonlyMap<LogId, number>> {
     return this.#bytes.byTenant()
+  }
+
+  /** Undefined unless the local replica has an archive. */
+  archiveUseOf(log: LogId): ArchiveUse | undefined {
+    const machine = this.#table.get(log)?.machine
+    return machine && archiveUseOf(machine)
+  }
+
+  /** A tenant other than the default one writes to no archive before this call. Repeat it whenever the tenant is measured. */
+  setArchiveAllowance(tenant: TenantId, allowance: ArchiveAllowance): void {
+    this.#allowances.set(tenant, allowance)
   }
 
   holdsQueues(log: LogId): boolean {
@@ -324,15 +339,23 @@ export class EngineService implements Component {
     if (tenant === undefined || this.#table.descriptionsOf(tenant).length > 0) return
     this.#retention.forget(tenant)
     this.#quotas.forget(tenant)
+    this.#allowances.forget(tenant)
     this.#replicaCounts?.setTopics(undefined, tenant)
+  }
+
+  #onViewClosed(tenant: TenantId): void {
+    this.#intake.close(tenant)
+    this.externalTopics.forget(tenant)
+    this.archives?.dropTopics(tenant)
+    this.#forgetIfUnused(tenant)
   }
 
   #setTopics(tenant: TenantId, topics: TopicResolver): void {
     this.#retention.setTopics(tenant, topics)
     this.#replicaCounts?.setTopics(topics, tenant)
-    if (tenant !== DEFAULT_TENANT) return
-    this.archives?.setTopics(topics)
-    this.externalTopics.setTopics(topics)
+    if (this.#views.get(tenant) === undefined) return
+    this.archives?.setTopics(tenant, topics)
+    this.externalTopics.setTopics(tenant, topics)
   }
 
   unready(): string | undefined {
@@ -552,6 +575,7 @@ export class EngineService implements Component {
       table: this.#table,
       cluster: () => this.#cluster,
       bytes: this.#bytes,
+      archives: () => this.archives,
       maintenance: this.#maintenance,
       retention: this.#retention,
       sharedPartitions: () => this.#sharedPartitions,
@@ -601,7 +625,7 @@ export class EngineService implements Component {
         },
         unreadBacklogs: async () => (await this.unreadMonitor?.readers()) ?? [],
         expectReader: (tenant, filter) => this.#unread.surveys.expectReader(tenant, filter),
-        onClosed: (tenant) => this.#forgetIfUnused(tenant),
+        onClosed: (tenant) => this.#onViewClosed(tenant),
         isStopping: () => this.#stopping,
       },
       create,
@@ -666,6 +690,7 @@ export class EngineService implements Component {
       {
         topics: this.externalTopics,
         stores: this.externalStores,
+        allowances: this.#allowances,
         newObject: async () => ({
           ...(await must(this.intakeEpochs, 'an engine with an archive has epochs').current()),
           stamp: must(this.#options.external, 'the archive came with these options').random.bytes(STAMP_BYTES).toString('hex'),
@@ -739,6 +764,7 @@ export class EngineService implements Component {
       metricsOf: this.#metricsOf,
       payloads: this.payloads,
       stores: this.externalStores,
+      allowances: this.#allowances,
       topics: this.#options.topics,
       logs: () => this.#dynamicLogs,
     }

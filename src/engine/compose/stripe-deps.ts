@@ -3,7 +3,7 @@
 
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogDescription, StorageType } from '#contract/client/engine-client'
-import type { TenantId } from '#contract/record/tenant'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { createEvictionCounter, createStripeMetrics } from '../engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from '../engine-options.ts'
 import { ChunkPageBudget } from '../log/read/chunk-pages.ts'
@@ -60,6 +60,7 @@ export function createStripeDeps(
     node,
     reserve,
     tableTypes: TABLE_TYPES,
+    tenant: DEFAULT_TENANT,
   })
   return {
     rocksdb: depsOf('rocksdb', tailBytes, new ChunkBuilder()),
@@ -77,5 +78,5 @@ export function stripeDepsOf(
   const { storage, tenant } = description
   const deps = storage === 'memory' ? { ...shared.memory, listener: inMemory(tenantOf(description)) } : shared[storage]
   if (tenant === undefined) return deps
-  return { ...deps, meta: { retain: (writes) => deps.meta.retain(writes.map((write) => ({ ...write, tenant }))) } }
+  return { ...deps, tenant, meta: { retain: (writes) => deps.meta.retain(writes.map((write) => ({ ...write, tenant }))) } }
 }

@@ -3,24 +3,25 @@
 
 import type { LogDescription } from '#contract/client/engine-client'
 import { externalArchiveOf } from '#contract/client/stripe-set'
+import type { TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
+import { tenantOf } from '../log/tenant-name.ts'
 
 export class ExternalTopics {
-  /** Undefined while no topic is external. */
-  #topics: TopicResolver | undefined
+  /** The settings of the tenants that have external topics. */
+  readonly #topics = new Map<TenantId, TopicResolver>()
 
-  setTopics(topics: TopicResolver): void {
-    this.#topics = topics.rows.some((row) => externalArchiveOf(row) !== undefined) ? topics : undefined
+  setTopics(tenant: TenantId, topics: TopicResolver): void {
+    if (topics.rows.some((row) => externalArchiveOf(row) !== undefined)) this.#topics.set(tenant, topics)
+    else this.forget(tenant)
   }
 
-  archiveOfTopic(topic: string): string | undefined {
-    return this.#topics?.resolve(topic).externalArchive
+  forget(tenant: TenantId): void {
+    this.#topics.delete(tenant)
   }
 
   /** The archive for a log's new records. A stripe's is fixed, while a partition or a dedicated log follows its topic's settings. */
-  archiveOfLog({ tenant, archive, topic }: Pick<LogDescription, 'tenant' | 'archive' | 'topic'>): string | undefined {
-    // The settings are the default tenant's.
-    if (tenant !== undefined) return undefined
-    return topic === undefined ? archive : this.archiveOfTopic(topic)
+  archiveOfLog(log: Pick<LogDescription, 'tenant' | 'archive' | 'topic'>): string | undefined {
+    return log.topic === undefined ? log.archive : this.#topics.get(tenantOf(log))?.resolve(log.topic).externalArchive
   }
 }

@@ -1,20 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gathers the payloads that this broker receives for one archive, of all logs, into intake objects. An object is uploaded when it has
-// `flush_bytes`, or `flush_interval` after it was begun. A slow store gets it as several smaller objects.
+// Gathers the payloads that this broker receives for one archive, of all logs of one tenant, into intake objects. An object is uploaded
+// when it has `flush_bytes`, or `flush_interval` after it was begun. A slow store gets it as several smaller objects.
 
-import { BACKPRESSURE_BYTES } from '#base/async/write-budget'
 import type { Timer } from '#base/port/clock'
 import type { LogId } from '#contract/client/engine-client'
 import type { LogIntake } from '#contract/client/log-intake'
 import { externalPayloadsOf, type IntakeObject, withPointers } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import type { Allowances } from '../archive/allowances.ts'
+import { ASK_OPERATOR } from '../archive/tenant-errors.ts'
 import type { IntakeMetrics } from './intake-metrics.ts'
 import { type IntakePorts, Upload, type UploadDeps, type UploadResult } from './upload.ts'
 import { type UploadEnd, UploadWindow } from './upload-window.ts'
 
 export interface WriterDeps extends UploadDeps {
+  readonly allowances: Pick<Allowances, 'refusalOf' | 'spend'>
   /** Receives each stored object, before its pointers are appended. */
   readonly remember: (object: IntakeObject, bytes: Buffer) => void
+}
+
+export interface WriterTarget {
+  readonly tenant: TenantId
+  readonly archive: string
+  /** The size of the unanswered batches at which publishers pause. */
+  readonly budgetBytes: () => number
 }
 
 export interface WaitingBatch {
@@ -54,8 +64,8 @@ interface Flight {
 const UPLOADS_MAX = 4
 /** A store counts as too slow while a batch has been due for this long. */
 const SLOW_MS = 5_000
-/** Publishers that do not pause at the budget are rejected here. */
-const BYTES_MAX = 2 * BACKPRESSURE_BYTES
+/** Publishers that do not pause at the budget are rejected at this multiple of it. */
+const BUDGETS_MAX = 2
 const PROBE_INTERVAL_MS = 1_000
 /** A failure is forgotten after this long without a publisher, since the archive may no longer be in use. */
 const FAILURE_TTL_MS = 300_000
@@ -64,11 +74,14 @@ const PROBE = Buffer.of(0)
 export class IntakeWriter implements LogIntake {
   /** The size of the batches that have no outcome yet. */
   bytes = 0
-  failure: string | undefined
+  /** `failure` with the store's error, for operators of the cluster. */
+  problem: string | undefined
   readonly #ports: IntakePorts
   readonly #deps: WriterDeps
   readonly #metrics: IntakeMetrics
+  readonly #tenant: TenantId
   readonly #archive: string
+  readonly #budgetBytes: () => number
   #open: Member[] = []
   #openBytes = 0
   readonly #sealed: Sealed[] = []
@@ -85,27 +98,38 @@ export class IntakeWriter implements LogIntake {
   #usedMs = 0
   #isStopped = false
 
-  constructor(ports: IntakePorts, deps: WriterDeps, metrics: IntakeMetrics, archive: string) {
+  constructor(ports: IntakePorts, deps: WriterDeps, metrics: IntakeMetrics, { tenant, archive, budgetBytes }: WriterTarget) {
     this.#ports = ports
     this.#deps = deps
     this.#metrics = metrics
+    this.#tenant = tenant
     this.#archive = archive
+    this.#budgetBytes = budgetBytes
     this.#window = new UploadWindow(ports.clock)
   }
 
+  get failure(): string | undefined {
+    if (this.problem === undefined || this.#tenant === DEFAULT_TENANT) return this.problem
+    return `the external topics of archive '${this.#archive}' accept no messages now; ${ASK_OPERATOR}`
+  }
+
+  get refusal(): string | undefined {
+    return this.#deps.allowances.refusalOf(this.#tenant, this.#archive)
+  }
+
   get isFull(): boolean {
-    return this.bytes >= BACKPRESSURE_BYTES
+    return this.bytes >= this.#budgetBytes()
   }
 
   get isOverLimit(): boolean {
-    return this.bytes >= BYTES_MAX
+    return this.bytes >= BUDGETS_MAX * this.#budgetBytes()
   }
 
   /** Undefined while the store keeps up, or has failed. */
   get slowness(): string | undefined {
     const [oldest] = this.#flights
     const waitedMs = oldest === undefined ? 0 : this.#ports.clock.monotonic() - oldest.sealedMs
-    if (waitedMs < SLOW_MS || this.failure !== undefined) return undefined
+    if (waitedMs < SLOW_MS || this.problem !== undefined) return undefined
     const backlog = `${Math.ceil(this.bytes / 1024)} KiB have waited up to ${Math.round(waitedMs / 1000)} s for their upload`
     return `archive '${this.#archive}' is too slow for its external topics: ${backlog}`
   }
@@ -130,6 +154,7 @@ export class IntakeWriter implements LogIntake {
       return
     }
     const payloadBytes = payloads.reduce((sum, { length }) => sum + length, 0)
+    this.#deps.allowances.spend(this.#tenant, payloadBytes)
     this.#open.push({ batch, waiting, payloads, payloadBytes, offset: 0 })
     this.#openBytes += payloadBytes
     if (this.#openBytes < (this.#deps.stores.find(this.#archive)?.flushBytes ?? 0)) this.#startInterval()
@@ -220,7 +245,8 @@ export class IntakeWriter implements LogIntake {
   }
 
   #upload(members: readonly Member[], bytes: Buffer, sealedMs: number): void {
-    const request = { archive: this.#archive, bytes, drainMs: this.#window.drainMs(bytes.length), wasWorking: this.#isWorking }
+    const drainMs = this.#window.drainMs(bytes.length)
+    const request = { archive: this.#archive, tenant: this.#tenant, bytes, drainMs, wasWorking: this.#isWorking }
     const upload = new Upload(this.#ports, this.#deps, this.#metrics, request, (result: UploadResult) => {
       this.#end(flight, result.kind)
       this.#isWorking = result.kind === 'stored'
@@ -244,8 +270,8 @@ export class IntakeWriter implements LogIntake {
   }
 
   #stored(members: readonly Member[], object: IntakeObject, bytes: Buffer): void {
-    if (this.failure !== undefined) this.#ports.logger.log('info', 'an external store accepts uploads again', { archive: this.#archive })
-    this.failure = undefined
+    if (this.problem !== undefined) this.#ports.logger.log('info', 'an external store accepts uploads again', { archive: this.#archive })
+    this.problem = undefined
     if (members.length > 0) this.#deps.remember(object, bytes)
     for (const { batch, waiting, offset } of members) if (!waiting.isRejected) waiting.uploaded(withPointers(batch, object, offset))
   }
@@ -253,8 +279,8 @@ export class IntakeWriter implements LogIntake {
   /** Also fails the batches whose upload has not begun, so that no publisher waits out one timeout after another. */
   #failed(members: readonly Member[], reason: string): void {
     const archive = this.#archive
-    if (this.failure === undefined) this.#ports.logger.log('warn', 'an external store does not accept uploads', { archive, reason })
-    this.failure = `the external topics of archive '${archive}' accept no messages: ${reason}`
+    if (this.problem === undefined) this.#ports.logger.log('warn', 'an external store does not accept uploads', { archive, reason })
+    this.problem = `the external topics of archive '${archive}' accept no messages: ${reason}`
     this.collect()
     this.#seal()
     const queued = this.#sealed.splice(0).flatMap((sealed) => sealed.members)
@@ -265,8 +291,8 @@ export class IntakeWriter implements LogIntake {
   /** Finds out when the store is back, because publishers that are refused at once cause no upload. */
   readonly #probe = (): void => {
     this.#probeTimer = undefined
-    if (this.#ports.clock.monotonic() - this.#usedMs > FAILURE_TTL_MS) this.failure = undefined
-    if (this.failure === undefined) return
+    if (this.#ports.clock.monotonic() - this.#usedMs > FAILURE_TTL_MS || this.refusal !== undefined) this.problem = undefined
+    if (this.problem === undefined) return
     if (this.#flights.size === 0) this.#upload([], PROBE, this.#ports.clock.monotonic())
     // The uploads in flight may be cancelled before they have an outcome.
     else this.#probeTimer = this.#ports.clock.after(PROBE_INTERVAL_MS, this.#probe)

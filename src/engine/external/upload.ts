@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The upload of one intake object. Publishers wait for it, so it soon fails without progress, and a silent attempt gets a second beside it.
 // All attempts write the same bytes under the same name, so it does not matter which of them reach the store.
+
 import { ProgressTimeout } from '#base/async/progress-timeout'
 import { errorOf, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { archiveIdOf, type IntakeObject, intakeNameOf } from '#contract/record/external-record'
+import type { TenantId } from '#contract/record/tenant'
 import type { ExternalStores } from './external-stores.ts'
 import type { IntakeMetrics } from './intake-metrics.ts'
 
@@ -14,13 +16,14 @@ export type IntakePorts = Pick<Ports, 'clock' | 'logger' | 'metrics' | 'crash' |
 export interface UploadDeps {
   readonly stores: Pick<ExternalStores, 'find' | 'verified'>
   /** Names a new object of the current epoch. */
-  readonly newObject: () => Promise<Omit<IntakeObject, 'archive'>>
+  readonly newObject: () => Promise<Omit<IntakeObject, 'archive' | 'tenant'>>
 }
 
 export type UploadResult = { readonly kind: 'stored'; readonly object: IntakeObject } | { readonly kind: 'failed'; readonly reason: string }
 
 export interface UploadRequest {
   readonly archive: string
+  readonly tenant: TenantId
   readonly bytes: Buffer
   /** Extends the timeouts by the time in which buffers may hide the progress. */
   readonly drainMs: number
@@ -94,13 +97,13 @@ export class Upload {
 
   async #put(attempt: AbortController): Promise<IntakeObject | undefined> {
     const { stores, newObject } = this.#deps
-    const { archive, bytes } = this.#request
+    const { archive, tenant, bytes } = this.#request
     const options = { signal: attempt.signal, onProgress: () => this.#progressed(attempt) }
     try {
       const { store } = await stores.verified(archive)
       const name = this.#object ?? (await newObject())
       if (attempt.signal.aborted) return undefined
-      this.#object ??= { ...name, archive: archiveIdOf(archive) }
+      this.#object ??= { ...name, tenant, archive: archiveIdOf(archive) }
       this.#metrics.puts.add(1)
       await store.put(intakeNameOf(this.#object), [bytes], options)
       return this.#object

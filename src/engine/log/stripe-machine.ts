@@ -12,6 +12,7 @@ import type { Ports } from '#base/port/ports'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { BATCH_HEADER_BYTES, RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
 import { CONFLICTING_ENTRY, type Entry, type InstalledSnapshot, ReplicaKv, type StateMachine, type StateSnapshot } from '#raft'
 import type { AppendReserve } from './append/append.ts'
 import { batchBytesOf, entryNumberOf } from './append/append-number.ts'
@@ -91,6 +92,7 @@ export interface StripeDeps extends ChunkBuilders {
   readonly node: NodeId | undefined
   readonly reserve: AppendReserve | undefined
   readonly tableTypes: TableTypes
+  readonly tenant: TenantId
 }
 
 /** The components of a replica that writes to the store. */
@@ -106,6 +108,7 @@ export interface StripeStore {
 
 export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly log: LogId
+  readonly tenant: TenantId
   readonly storage: StorageType
   /** For the ages of the log's records. */
   readonly clock: Pick<StripePorts['clock'], 'realtime' | 'expiry'>
@@ -144,6 +147,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const { clock, crash } = deps.ports
     const kv = new ReplicaKv(deps.ports.kv)
     this.log = log
+    this.tenant = deps.tenant
     this.clock = clock
     this.storage = storage
     this.#kv = kv

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The last stage of a client's read, local or remote: resolves pointers, and unpacks the packed records that had one. The stages
 // before it never read an intake object (D-2010).
+
 import { must } from '#base/assert'
 import { BoundedMap } from '#base/collection/bounded-map'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -11,6 +12,7 @@ import { isCount, isString } from '#base/text/json-shape'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { pointerAt } from '#contract/record/external-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { readErrorFor } from '../archive/tenant-errors.ts'
 import type { LogQueries, LogQuery } from '../catalogue/log-queries.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import type { ExternalTopics } from '../external/external-topics.ts'
@@ -23,6 +25,7 @@ import { hasPointers, positionAfter } from '../log/read/payloads.ts'
 import { RecordSelection } from '../log/read/record-selection.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { Stripe } from '../log/stripe.ts'
+import { tenantOf } from '../log/tenant-name.ts'
 import { withoutAborted } from '../log/transaction/aborted-index.ts'
 import type { ClientReads } from './cluster-log-reader.ts'
 import type { TrialPayloads } from './trial-payloads.ts'
@@ -134,7 +137,7 @@ export class ResolvingReader implements ClientReads {
       try {
         return { ...stored, batches: await this.#deadlines.run(archive ?? '', (signal) => payloads.resolve(stored.batches, signal)) }
       } catch (error) {
-        if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
+        if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw this.#errorFor(log, error)
         this.#ports.probe.reached('engine.external.missing')
         const inherited = await this.#deps.trialPayloads()?.resolve(log, stored.batches)
         if (inherited !== undefined) return { ...stored, batches: inherited }
@@ -147,9 +150,13 @@ export class ResolvingReader implements ClientReads {
   async #requireSuperseded(log: LogId, batches: readonly RecordBatch[], failure: PlatformError): Promise<void> {
     const { topic, position, owner } = must(firstPointerOf(batches), 'only pointers fail to resolve')
     if ((await this.#isSuperseded(log, topic, position)) !== false) return
-    if (owner === (await this.#deps.epochs?.owner())) throw this.#report(log, position, endOf(batches), failure)
+    if (owner === (await this.#deps.epochs?.owner())) throw this.#errorFor(log, this.#report(log, position, endOf(batches), failure))
     // The cluster that this one was restored from has packed the payloads since. The packer takes them from there.
     throw new PlatformError(ERROR_CODES.notReady, `log ${log} has not recovered the external payloads of its backup yet; try again`)
+  }
+
+  #errorFor(log: LogId, error: unknown): unknown {
+    return readErrorFor(tenantOf(this.#deps.table.describe(log) ?? {}), error)
   }
 
   async #unpack({ log, from, bytesMax, recordsMax = ALL, withHistory }: PageRequest, page: ReadResult): Promise<ReadResult> {

@@ -13,7 +13,6 @@ import { type InheritedContext, InheritedPayloads } from '../archive/intake/inhe
 import { PackReader } from '../archive/pack/pack-reader.ts'
 import type { ExternalStores } from '../external/external-stores.ts'
 import type { Payloads } from '../log/read/payloads.ts'
-import { intakeObjectOf } from '../log/state/intake-table.ts'
 
 const LISTED_LOGS_MAX = 256
 const NO_SERIES = { add: () => {}, observe: () => {} }
@@ -58,7 +57,7 @@ export class TrialPayloads {
       return (await this.#payloads.resolve([batch]))[0]
     } catch (error) {
       if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
-      return await inherited.resolve(batch, intakeObjectOf(batch)?.owner ?? '')
+      return await inherited.resolve(batch)
     }
   }
 }

@@ -8,6 +8,7 @@ import { isPlatformError } from '#base/error'
 import { expiryTime } from '#base/port/clock'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import type { Archiving } from '../archive/archiving.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { EnginePorts } from '../engine-options.ts'
@@ -19,12 +20,14 @@ import { advanceMarks } from '../maintenance/create-space-reclaimer.ts'
 import type { Maintenance } from '../maintenance/maintenance.ts'
 import type { RetentionPlans } from '../maintenance/retention-plans.ts'
 import type { SharedPartitions } from '../partition/shared/shared-partitions.ts'
-import type { StoredBytes } from './stored-bytes.ts'
+import { archiveUseOf, type StoredBytes } from './stored-bytes.ts'
 
 /** A reported usage may describe the replicas as they were this long ago. */
 const REPORT_LAG_MS = 5_000
 /** From this part of its quota on, a tenant gets retention rounds at this interval, so that expired records stop counting. */
 const EARLY_ROUNDS = { fromPart: 0.9, intervalMs: 2_000 } as const
+/** Near the quota, records are packed early once those that wait for an archive take this part of it. */
+const HELD_PART_MAX = 0.5
 
 /** Cluster-wide figures. */
 export interface TenantStorage {
@@ -42,6 +45,8 @@ export interface QuotaDeps {
   /** Undefined on a standalone node. */
   readonly cluster: () => EngineCluster | undefined
   readonly bytes: StoredBytes
+  /** Undefined on a node without data. */
+  readonly archives: () => Pick<Archiving, 'flush' | 'run'> | undefined
   readonly maintenance: Maintenance
   readonly retention: RetentionPlans
   readonly sharedPartitions: () => SharedPartitions
@@ -133,18 +138,29 @@ export class StorageQuotas {
       if (retention.hasSettings(tenant)) retention.of(tenant).hasExactSizes = hasExactSizes && isNear(quota)
       if (!isNear(quota)) continue
       advanceMarks(table.replicasOf(tenant), cluster())
+      this.#packIfHeld(tenant)
       await this.#retainIfDue(tenant)
       if (dropsOldest) await maintenance.step(() => this.#dropExcess(tenant))
     }
   }
 
+  #packIfHeld(tenant: TenantId): void {
+    const { table, bytes, archives } = this.#deps
+    const quota = this.#quotas.get(tenant)
+    const stripes = table.replicasOf(tenant)
+    const heldBytes = stripes.reduce((sum, { machine }) => sum + (archiveUseOf(machine)?.heldBytes ?? 0), 0)
+    const allowance = quota && allowanceOf(quota, bytes.totalOf(tenant))
+    if (allowance !== undefined && heldBytes > allowance * HELD_PART_MAX) archives()?.flush(stripes)
+  }
+
   async #retainIfDue(tenant: TenantId): Promise<void> {
-    const { table, maintenance, retention } = this.#deps
+    const { table, maintenance, retention, archives } = this.#deps
     const { clock } = this.#ports
     const logs = table.replicasOf(tenant).map(({ machine }) => machine.log)
     if (logs.length === 0 || clock.monotonic() < (this.#roundsAtMs.get(tenant) ?? Number.NEGATIVE_INFINITY) + EARLY_ROUNDS.intervalMs)
       return
     this.#roundsAtMs.set(tenant, clock.monotonic())
+    await maintenance.step(async () => archives()?.run(expiryTime(clock), maintenance.isStopping, table.replicasOf(tenant)))
     await maintenance.retainOnly(logs, retention.of(tenant), expiryTime(clock))
   }
 

@@ -9,6 +9,13 @@ import type { StripeMachine } from '../log/stripe-machine.ts'
 /** Stands for the framing and the delivery state of a queued message. */
 const QUEUED_OVERHEAD_BYTES = 64
 
+export interface ArchiveUse {
+  /** The size of the log's packs, and of its external payloads that are not packed yet. */
+  readonly archivedBytes: number
+  /** An estimate of the local records that nothing can delete until they are packed. */
+  readonly heldBytes: number
+}
+
 export class StoredBytes {
   readonly #table: LogTable
   /** Summing takes a pass over all queues, so it is repeated only after a change. */
@@ -65,3 +72,14 @@ export class StoredBytes {
 /** An estimate until the next retention round has removed the trimmed records. */
 const withoutTrimmed = ({ start, first, end }: StripeMachine, bytes: number): number =>
   first <= start ? bytes : Math.round((bytes * (end - first)) / (end - start))
+
+/** Undefined for a log without an archive. */
+export function archiveUseOf({ archive, tables, stored, start, end, unarchivedFrom }: StripeMachine): ArchiveUse | undefined {
+  if (archive.series.length === 0 && archive.wanted.size === 0) return undefined
+  const packedTo = archive.series.reduce((to, { progress }) => Math.max(to, progress.end), 0)
+  const heldFrom = Math.max(start, unarchivedFrom)
+  return {
+    archivedBytes: archive.series.reduce((sum, { progress }) => sum + progress.bytes, tables.intake.bytesIn(packedTo, end)),
+    heldBytes: heldFrom < end ? Math.round(((stored?.writer.totalBytes ?? 0) * (end - heldFrom)) / (end - start)) : 0,
+  }
+}

@@ -303,13 +303,13 @@ export class TenantView implements TenantEngine, TenantScope {
 
   abandonAppends(): void {
     if (this.#isClosed) return
-    if (this.tenant === DEFAULT_TENANT) this.#node.intake.abandon()
+    this.#node.intake.abandon(this.tenant)
     this.handover.appends.abandon()
     this.#node.abandonAppends((log) => this.own(log) !== NO_LOG)
   }
 
   intakeOf(log: LogId): LogIntake | undefined {
-    return this.tenant === DEFAULT_TENANT ? this.#node.intake.of(log) : undefined
+    return this.#isClosed ? undefined : this.#node.intake.of(this.own(log))
   }
 
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean> {
@@ -482,7 +482,7 @@ export class TenantView implements TenantEngine, TenantScope {
   }
 
   #afterWaitingAppends<Result>(publishers: readonly number[], sequence: number | undefined, work: () => Promise<Result>): Promise<Result> {
-    const afterUploads = () => (this.tenant === DEFAULT_TENANT ? this.#node.intake.afterSequences(publishers, sequence, work) : work())
+    const afterUploads = () => this.#node.intake.afterSequences(this.tenant, publishers, sequence, work)
     const waits = publishers.flatMap((publisher) => this.handover.appends.sequences.settled(publisher, sequence) ?? [])
     return waits.length === 0 ? afterUploads() : Promise.all(waits).then(afterUploads)
   }

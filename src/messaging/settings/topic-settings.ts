@@ -15,7 +15,7 @@ import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import { NO_DEADLINE_MS } from '#contract/change/held-change'
-import type { Archives } from '#contract/client/pack-store'
+import type { Archive } from '#contract/client/pack-store'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
 import { withFormerOneCopy } from '#contract/topic/one-copy'
@@ -45,8 +45,8 @@ export interface ConfigFacts {
 export interface TopicSettingsDeps extends ConfigFacts {
   readonly ports: Pick<Ports, 'clock' | 'logger' | 'hashing'>
   readonly meta: Pick<TenantMeta, 'topicSettings' | 'tables' | 'compatibility'>
-  /** Undefined for a tenant, which has none. */
-  readonly archives: Pick<Archives, 'all'> | undefined
+  /** For a tenant, the archives that it was ever granted. */
+  readonly archives: { all(): readonly Pick<Archive, 'name' | 'maxAgeMs'>[] }
   readonly partitionedTopics: () => readonly PartitionedTopic[]
   readonly views: () => readonly View[]
   readonly quota: () => StorageQuota | undefined
@@ -123,7 +123,7 @@ export class TopicSettings implements Component {
   }
 
   onTenantChanged(): void {
-    if (!isSame(this.#deps.quota(), this.#file.quota)) this.reload(this.#config)
+    if (!isSame(this.#inputsOf(this.#config), this.#file)) this.reload(this.#config)
   }
 
   /** Errors in settings stored by a version with different keys. */
@@ -187,7 +187,7 @@ export class TopicSettings implements Component {
 
   #inputsOf(config: Config): PolicyInputs {
     const quota = this.#deps.quota()
-    return { ...inputsOf(config, this.#deps.archives?.all(), this.#deps.isSet), ...(quota && { quota }) }
+    return { ...inputsOf(config, this.#deps.archives.all(), this.#deps.isSet), ...(quota && { quota }) }
   }
 
   #heldPolicyOf({ id, before, after }: Pick<Hold, 'id' | 'before' | 'after'>): HeldPolicy {

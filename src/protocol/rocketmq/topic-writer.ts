@@ -39,6 +39,7 @@ export class TopicWriter {
     const { publisher, store } = this.#shared.messaging
     const shard = this.#durableShard(message.topic)
     const intake = store.intakeOf?.(shard.logFor(IMPLIED_QOS))
+    if (intake?.refusal !== undefined) return Promise.reject(new StatusError('TOO_MANY_REQUESTS', intake.refusal))
     const problem = intake?.failure ?? (intake?.isFull === true ? 'too many bytes wait for their upload to the external store' : undefined)
     if (problem !== undefined) return Promise.reject(new StatusError('HA_NOT_AVAILABLE', `the message was not stored: ${problem}`))
     const index = publisher.nextIndexOf(shard, IMPLIED_QOS)

@@ -20,8 +20,8 @@ async function effectsOf(node: ServerProcess, method: string, path: string, requ
 test('notices', async (context) => {
   const node = await start(context, BEHIND_PROXY)
 
-  await context.test('a tenant has no archive or restore of its own', async () => {
-    assert.match(await effectsOf(node, 'PUT', '/tenants/acme', {}), /never archived.*whole cluster/)
+  await context.test('a tenant has no restore of its own', async () => {
+    assert.match(await effectsOf(node, 'PUT', '/tenants/acme', {}), /only an operator of the cluster can get a tenant's messages back/)
     assert.equal(await effectsOf(node, 'PUT', '/tenants/acme', {}), '')
     assert.match(await effectsOf(node, 'DELETE', '/tenants/acme?confirm=acme&dryRun=true'), /cannot restore one tenant alone/)
   })

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { crc32c } from '#base/binary/crc32c'
@@ -13,8 +14,9 @@ import {
   withPointers,
 } from '#contract/record/external-record'
 import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 
-const NAMED = { owner: 'a1b2c3d4e5f6', epoch: 7, stamp: '00112233445566778899' }
+const NAMED = { owner: 'a1b2c3d4e5f6', tenant: DEFAULT_TENANT, epoch: 7, stamp: '00112233445566778899' }
 const OBJECT = { archive: archiveIdOf('lake'), ...NAMED }
 const FIELDS = { count: 3, newestMs: 7, producer: 5, producerEpoch: 1, firstSequence: 0 }
 
@@ -64,4 +66,16 @@ test('a record that is copied into another batch is still a pointer', () => {
 test("an intake object's name gives back its parts", () => {
   assert.deepEqual(parseIntakeName(intakeNameOf(OBJECT)), NAMED)
   assert.equal(parseIntakeName(`${intakeNameOf(OBJECT)}.tmp`), undefined)
+})
+
+test("a tenant's pointers name an object in the tenant's folder, and resolve to the original bytes", () => {
+  const [batch, object] = [mixedBatch(), { ...OBJECT, tenant: 12 }]
+  const stored = RecordBatch.parseForAppend(withPointers(batch, object, 0).bytes)
+  assert.deepEqual(
+    pointersIn(stored).map((pointer) => pointer.object),
+    [object, object],
+  )
+  assert.deepEqual(withPayloads(stored, externalPayloadsOf(batch)).bytes, batch.bytes)
+  assert.equal(intakeNameOf(object), 'intake/a1b2c3d4e5f6/tenants/12/0000000007/00112233445566778899')
+  assert.deepEqual(parseIntakeName(intakeNameOf(object)), { ...NAMED, tenant: 12 })
 })

@@ -243,9 +243,10 @@ export class EngineNode {
   backup(kv = this.kv.fork()): () => Promise<EngineNode> {
     const logs = new Map<LogId, readonly Entry[]>()
     const disk = new Map(this.logGroups.disk)
-    for (const { id, storage, model, set } of this.engine.defaultTenant.logs()) {
+    for (const { id, storage, model, set, tenant } of this.engine.measuredLogs.logs()) {
       const group = this.groups.get(id)
-      if (storage !== 'memory' && group !== undefined) (model === 'shared' && set === undefined ? logs : disk).set(id, [...group.entries])
+      const isInitial = model === 'shared' && set === undefined && tenant === undefined
+      if (storage !== 'memory' && group !== undefined) (isInitial ? logs : disk).set(id, [...group.entries])
     }
     return () => EngineNode.start({ ...this.#options, kv, clock: this.clock, meta: this.meta, logs, disk })
   }

@@ -65,6 +65,7 @@ export function checkArchives(config: Config): readonly Conflict[] {
     })),
     ...config.archive.flatMap((row, index) => within('archive', index, [...checkKeys(row), ...checkLocation(row, config.dataPath)])),
     ...config.topic.flatMap((row, index) => within('topic', index, [...conflictsInTopic(row), ...conflictsWithNode(row, config)])),
+    ...config.tenant.flatMap((row, index) => within('tenant', index, checkGrants(row, config))),
     ...checkBackup(config),
   ]
 }
@@ -116,6 +117,11 @@ function unknownArchiveHint(archive: string, config: Pick<Config, 'archive'>): s
   const meant = names[lowered.indexOf(nearest(archive, lowered) ?? '')]
   if (meant !== undefined) return `did you mean "${meant}"?`
   return names.length === 0 ? 'this node has none' : `this node has ${names.map((name) => `"${name}"`).join(', ')}`
+}
+
+function checkGrants({ archives = [] }: Config['tenant'][number], config: Config): readonly Conflict[] {
+  const hints = config.roles.includes('engine') ? archives.flatMap((archive) => unknownArchiveHint(archive, config) ?? []) : []
+  return hints.map((hint) => ({ path: 'archives', expected: `names of [[archive]] tables: ${hint}` }))
 }
 
 function checkBackup(config: Config): readonly Conflict[] {

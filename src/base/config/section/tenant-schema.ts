@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [[tenant]], which the admin API accepts too.
+
 import { isHostEntry } from '../../allowed-hosts.ts'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { boolean, choice, integer, optional, size, tables, text, texts } from '../key.ts'
+import { ARCHIVE_NAME } from './archive-schema.ts'
 
 const count = (example: number, text: string) => optional(integer({ example, min: 0, max: 1_000_000_000, text }))
 const rate = (example: number, text: string) => optional(integer({ example, min: 1, max: 1_000_000_000, text }))
@@ -53,6 +55,22 @@ export const TENANTS = tables(
       boolean({
         example: true,
         text: 'From 90 % of stored_bytes, the size limit of an independent topic deletes single messages instead of whole files. Default: true.',
+      }),
+    ),
+    archives: optional(
+      texts({
+        example: ['cold'],
+        pattern: ARCHIVE_NAME,
+        expected: 'the name of an [[archive]] table',
+        text: 'The archives that the tenant may use, also for external storage. Default: none.',
+      }),
+    ),
+    archivedBytes: optional(
+      size({
+        example: '1TiB',
+        min: '1MiB',
+        max: '1024TiB',
+        text: 'Maximum size of the messages in archives, external ones included. Beyond it, packing stops and external messages are refused.',
       }),
     ),
     connectorHosts: optional(

@@ -74,7 +74,7 @@ export function TopicSettingsForm({ api, actions, entry }: TopicSettingsFormProp
       <Field
         {...field('archive')}
         label="Archive"
-        note="Name of an [[archive]] table: older messages move there, or with external storage all payloads"
+        note="Name of an archive, which a tenant must be granted: older messages move there, or with external storage all payloads"
       />
       <Field {...field('keep_local')} label="Local retention" placeholder="1d" note="With an archive only, and not with external storage" />
       <Field name="order" label="Order" type="number" value={String(entry?.order ?? '')} note="Lower numbers are evaluated first" />

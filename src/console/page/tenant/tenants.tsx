@@ -25,7 +25,7 @@ const linesOf = ({ settings }: Tenant): readonly string[] => Object.entries(sett
 
 function settingOf(name: string, text: string): unknown {
   if (text === 'unlimited' || text === '') return null
-  if (name === 'connector_hosts') return text.split(',').map((host) => host.trim())
+  if (name === 'connector_hosts' || name === 'archives') return text.split(',').map((item) => item.trim())
   return /^\d+$/.test(text) ? Number(text) : text
 }
 
@@ -39,7 +39,9 @@ const SettingsField = ({ value = '' }: { readonly value?: string }) => (
     label="Settings"
     rows={8}
     value={value}
-    placeholder={'connections=5000\nbyte_rate=10MiB\nstored_bytes=50GiB\nconnector_hosts=db.acme.example,10.1.0.0/16'}
+    placeholder={
+      'connections=5000\nbyte_rate=10MiB\nstored_bytes=50GiB\narchives=cold\narchived_bytes=1TiB\nconnector_hosts=db.acme.example,10.1.0.0/16'
+    }
     note="Keys of a [[tenant]] table, one name=value per line. A quota that is left out is unlimited"
   />
 )
@@ -142,6 +144,7 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
               rows={[
                 ['Created', formatTime(tenant.createdAt)],
                 ['When storage is full', String(tenant.settings['on_full'] ?? 'reject')],
+                ['Archives', [tenant.settings['archives'] ?? []].flat().join(', ') || 'none'],
                 ['Connector hosts', [tenant.settings['connector_hosts'] ?? 'none'].flat().join(', ')],
               ]}
             />

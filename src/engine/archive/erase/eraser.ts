@@ -4,7 +4,6 @@
 // A series has one scan for deletions and one for each age limit. A scan only moves forward, and starts again when the deletions or the
 // limits change. The scan for the shortest limit starts the others as it meets their topics. A pack is thus visited once per limit.
 
-import { crc32c } from '#base/binary/crc32c'
 import { ageCutoff } from '#base/clock-correction'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -17,7 +16,8 @@ import type { ErasureScan, Series } from '../../log/archived/series.ts'
 import { FilterSet } from '../../log/read/filter-set.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
-import { packPrefixOf } from '../pack-name.ts'
+import { digestOf } from '../archive-plan.ts'
+import { parsePackName } from '../pack-name.ts'
 import { hiddenIn, limitingArchive } from './hidden-records.ts'
 import type { PackRewriter } from './pack-rewriter.ts'
 
@@ -43,24 +43,17 @@ export class Eraser {
   readonly #rewriter: PackRewriter
   /** By archive, monotonic. */
   readonly #lastRunMs = new Map<string, number>()
-  /** Empty until the stored settings are known, which may keep more than the file does. */
-  #ageBasis = ''
 
   constructor(context: ArchiveContext, rewriter: PackRewriter) {
     this.#context = context
     this.#rewriter = rewriter
   }
 
-  /** `rules` is JSON that changes whenever the plan's age limit of any topic does, and is otherwise the same on all nodes. */
-  setAgeRules(rules: unknown): void {
-    this.#ageBasis = digestOf(rules)
-  }
-
   /** Erases once in each `delete_after`, so that a run of deletions shares its rewrites. Calls for one archive must not overlap. */
   async run({ name, deleteAfterMs }: Archive): Promise<void> {
     const { clock, logs } = this.#context
     const startedMs = clock.monotonic()
-    if (this.#ageBasis === '' || startedMs - (this.#lastRunMs.get(name) ?? Number.NEGATIVE_INFINITY) < deleteAfterMs) return
+    if (startedMs - (this.#lastRunMs.get(name) ?? Number.NEGATIVE_INFINITY) < deleteAfterMs) return
     let failure: Error | undefined
     for (const stripe of [...logs.all])
       for (const series of stripe.machine.archive.series) {
@@ -76,13 +69,18 @@ export class Eraser {
   }
 
   async #erase(stripe: Stripe, series: Series): Promise<void> {
-    const { isStopping } = this.#context
+    const { isStopping, plan } = this.#context
     const { machine } = stripe
-    const ageBasis = this.#ageBasis
+    const { ageBasis } = plan(machine.log)
+    if (ageBasis === undefined) return
     const known = series.progress.scans ?? []
     const scans = known.filter(({ ageMs, basis }) => ageMs === undefined || basis === ageBasis).map((scan) => ({ ...scan }))
     const stopped = (): boolean =>
-      isStopping() || !stripe.leading || machine.isAbandoned || machine.archive.get(series.id) !== series || this.#ageBasis !== ageBasis
+      isStopping() ||
+      !stripe.leading ||
+      machine.isAbandoned ||
+      machine.archive.get(series.id) !== series ||
+      plan(machine.log).ageBasis !== ageBasis
     const pass: Pass = { stripe, series, scans, stopped }
     try {
       await this.#eraseDeleted(pass)
@@ -119,7 +117,7 @@ export class Eraser {
   async #eraseExpired(pass: Pass, basis: string): Promise<void> {
     const { clock, logs } = this.#context
     const { stripe, series, scans } = pass
-    const plan = this.#context.plan()
+    const plan = this.#context.plan(stripe.machine.log)
     const wholeAgeMs = plan.longestAgeMs(series.selection, series.archive)
     const addScan = (ageMs: number): void => {
       if (ageMs < wholeAgeMs && !scans.some((scan) => scan.ageMs === ageMs)) scans.push({ basis, ageMs, to: 0 })
@@ -143,14 +141,14 @@ export class Eraser {
   async #advance(pass: Pass, scan: Scan, isDue: (pack: Pack) => boolean, visit: (pack: Pack) => Promise<void>): Promise<void> {
     const { stripe, series, stopped } = pass
     const list = new PackList(this.#context.kv, stripe.machine)
-    const prefix = packPrefixOf(await this.#context.owner())
+    const owner = await this.#context.owner()
     let isComplete = true
     await list.upToDate()
     for await (const pack of list.each(series.id, Math.max(scan.to, series.progress.start))) {
       if (stopped() || !isDue(pack)) return
       try {
         // A restored cluster could not delete the original of an inherited pack.
-        if (pack.name.startsWith(prefix)) await visit(pack)
+        if (parsePackName(pack.name)?.owner === owner) await visit(pack)
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
         isComplete = false
@@ -176,5 +174,3 @@ export class Eraser {
     return access.read(stripe.machine.log, series, pack, (located) => packs.topics(located, filters))
   }
 }
-
-const digestOf = (value: unknown): string => crc32c(Buffer.from(JSON.stringify(value))).toString(16)

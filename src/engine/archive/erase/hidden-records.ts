@@ -19,7 +19,7 @@ export function hiddenIn(
   { archive, log }: StripeMachine,
   packedIn?: string,
 ): (records: Pick<RecordBatch, 'topics' | 'appendTimeMs'>) => readonly Position[] | undefined {
-  const plan = context.plan()
+  const plan = context.plan(log)
   const nowMs = expiryTime(context.clock)
   const expires = expiresByAge(context, log)
   return ({ topics, appendTimeMs }) => {

@@ -42,9 +42,9 @@ export class PackRewriter {
   async rewrite(stripe: Stripe, series: Series, old: Pack): Promise<void> {
     const { access, clock, plan } = this.#context
     const { machine } = stripe
-    const planned = plan()
+    const planned = plan(machine.log)
     const batches = await this.#survivorsOf(machine, series, old)
-    if (plan() !== planned) throw outdated(old)
+    if (plan(machine.log) !== planned) throw outdated(old)
     if (batches.length === 0) return await this.drop(stripe, series, old)
     const { head } = await access.read(machine.log, series, old, ({ store, pack }) => readPackHead(store, pack))
     const written = await writePack(clock, head, batches.splice(0))

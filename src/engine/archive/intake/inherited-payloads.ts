@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { listAllObjects, listOwners } from '#contract/client/pack-listing'
 import type { PackStore, StoredObject } from '#contract/client/pack-store'
-import { type Pointer, pointerAt, withPayloads } from '#contract/record/external-record'
+import { type IntakeObject, type Pointer, pointerAt, withPayloads } from '#contract/record/external-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { intakeOwnerOf } from '../../external/intake-epochs.ts'
 import type { Pack } from '../../log/archived/pack.ts'
@@ -38,13 +38,15 @@ export class InheritedPayloads {
     this.#log = log
   }
 
-  /** The batch with its payloads; undefined if the packs of `owner` lack one. Rejects with notReady while an archive fails. */
-  async resolve(batch: RecordBatch, owner: string): Promise<RecordBatch | undefined> {
+  /** The batch with its payloads; undefined if its writer's packs lack one. Rejects with notReady while an archive fails. */
+  async resolve(batch: RecordBatch): Promise<RecordBatch | undefined> {
     const pointers = pointersByPosition(batch)
+    const [first] = pointers.values()
+    if (first === undefined) return batch
     const positions = [...pointers.keys()]
     const range = { from: positions[0] ?? 0, to: (positions.at(-1) ?? 0) + 1 }
     const found = new Map<Position, Buffer>()
-    for (const pack of await this.#packsOf(owner)) {
+    for (const pack of await this.#packsOf(first.object)) {
       if (pack.from >= range.to || pack.to <= range.from || found.size === pointers.size) continue
       const batches = await this.#context.access.use(pack.archive, 'reading', ({ store }) => this.#read(store, pack, range)).catch(ifGone)
       for (const other of batches) collectPayloads(other, pointers, found)
@@ -54,7 +56,7 @@ export class InheritedPayloads {
   }
 
   /** The topic may have changed its archive since the backup, so all are searched. */
-  async #packsOf(owner: string): Promise<readonly OldPack[]> {
+  async #packsOf({ owner, tenant }: IntakeObject): Promise<readonly OldPack[]> {
     const { access, archives } = this.#context
     const known = this.#listings.get(owner)
     if (known !== undefined) return known
@@ -63,7 +65,7 @@ export class InheritedPayloads {
       await access.use(archive, 'reading', async ({ store }) => {
         const prefix = (await listOwners(store)).find((name) => intakeOwnerOf(name) === owner)
         if (prefix === undefined) return
-        for await (const object of listAllObjects(store, logPrefixOf(prefix, this.#log))) {
+        for await (const object of listAllObjects(store, logPrefixOf({ owner: prefix, tenant, log: this.#log }))) {
           const parsed = parsePackName(object.name)
           if (parsed !== undefined) packs.push({ ...object, archive, from: parsed.from, to: parsed.to })
         }

@@ -2,14 +2,17 @@
 // Deletes the intake objects of retired epochs, whether a log ever referred to them or not. Retirement is permanent, so safety needs no
 // clock; `delete_after` only spares readers a detour. Every sweep lists from the first epoch on, and so finds an object that was put
 // late, or that an earlier listing omitted (D-2020).
+
 import type { RecoveryPoints } from '#contract/client/kept-points'
 import type { Archive } from '#contract/client/pack-store'
 import { intakeEpochPrefixOf, intakePrefixOf, parseIntakeName } from '#contract/record/external-record'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { type IntakeEpochs, sealedBefore } from '../../external/intake-epochs.ts'
 import type { ArchiveContext } from '../archive-context.ts'
 import type { SoleWriter } from '../sole-writer.ts'
 
 const DELETED_AT_ONCE = 256
+const EPOCH_MAX = 2 ** 32 - 1
 
 /** The epochs before `sealedBefore` that are not pinned are retired. */
 interface Retirement {
@@ -52,10 +55,12 @@ export class IntakeSweeper {
   async #checkEpochs(archive: string): Promise<void> {
     const owner = await this.#epochs.owner()
     const currentEpoch = async (): Promise<number> => (await this.#epochs.counter())?.epoch ?? 0
-    const after = `${intakeEpochPrefixOf(owner, await currentEpoch())}z`
-    const last = (await this.#context.access.use(archive, 'deleting', ({ store }) => store.list(intakePrefixOf(owner), after))).at(-1)
-    if (last !== undefined && (parseIntakeName(last.name)?.epoch ?? 0) > (await currentEpoch()))
-      await this.#writer.reportAhead(archive, last.name)
+    const after = `${intakeEpochPrefixOf({ owner, tenant: DEFAULT_TENANT, epoch: await currentEpoch() })}z`
+    const objects = await this.#context.access.use(archive, 'deleting', ({ store }) => store.list(intakePrefixOf(owner), after))
+    if (objects.length === 0) return
+    const reached = await currentEpoch()
+    const ahead = objects.findLast(({ name }) => (parseIntakeName(name)?.epoch ?? 0) > reached)
+    if (ahead !== undefined) await this.#writer.reportAhead(archive, ahead.name)
   }
 
   /** All reads are linearizable, and the counter comes first: no pin of a sealed epoch can be added after that. */
@@ -82,9 +87,12 @@ export class IntakeSweeper {
         archive,
         retired.map(({ name }) => name),
       )
-      const last = named.at(-1)
-      if (last === undefined || (last.epoch ?? 0) >= sealedBefore) return
-      after = last.epoch !== undefined && pinned.has(last.epoch) ? `${intakeEpochPrefixOf(owner, last.epoch)}z` : last.name
+      after = objects.at(-1)?.name
+      if (after === undefined) return
+      const last = parseIntakeName(after)
+      // Skips the tenant's remaining epochs, or the rest of a pinned one.
+      if (last !== undefined && last.epoch >= sealedBefore) after = `${intakeEpochPrefixOf({ ...last, epoch: EPOCH_MAX })}z`
+      else if (last !== undefined && pinned.has(last.epoch)) after = `${intakeEpochPrefixOf(last)}z`
     }
   }
 

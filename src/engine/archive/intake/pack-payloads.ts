@@ -147,7 +147,7 @@ export class PackPayloads {
     const result = await this.#tryResolve([batch])
     const owner = intakeObjectOf(batch)?.owner
     if (typeof result !== 'string' || owner === undefined || owner === intakeOwnerOf(await this.#context.owner())) return result
-    const found = await inherited.resolve(batch, owner)
+    const found = await inherited.resolve(batch)
     if (found === undefined) return result
     this.#context.probe.reached('engine.intake.inherited')
     return [found]

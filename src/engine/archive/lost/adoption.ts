@@ -7,9 +7,11 @@ import { groupBy } from '#base/collection/group-by'
 import { slicesOf } from '#base/collection/slices'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { listAllObjects } from '#contract/client/pack-listing'
+import type { TenantId } from '#contract/record/tenant'
 import { STALE } from '../../external/intake-epochs.ts'
 import type { SelectionRule } from '../../log/archived/selection.ts'
 import type { Stripe } from '../../log/stripe.ts'
+import { unqualified } from '../../log/tenant-name.ts'
 import type { ArchiveContext } from '../archive-context.ts'
 import { readPackHead } from '../pack/pack-head.ts'
 import { logPrefixOf, parsePackName, revisionOf } from '../pack-name.ts'
@@ -77,11 +79,21 @@ export class Adoption {
       if (stripe?.leading) startJob(`adopt ${row.id}`, () => this.#adopt(stripe, row.id))
       if (row.state === 'stranded')
         problems.push(
-          `the packs of the discarded log ${row.id} ('${row.name}') are kept but not served, because its successor could not adopt them: delete the objects under ${logPrefixOf(await owner(), row.id)} when you no longer need them`,
+          `the packs of the discarded log ${row.id} ('${row.name}') are kept but not served, because its successor could not adopt them: delete the objects under ${folderOf(await owner(), row)} when you no longer need them`,
         )
     }
     this.#warning = summarize(problems)
     if (isCoordinator && all.size > 0) startJob('review lost logs', () => this.#review(all))
+  }
+
+  /** Gives up the packs of a deleted tenant's lost logs, which must get no successors. */
+  async forgetTenant(tenant: TenantId): Promise<void> {
+    const { lost, onReleased } = this.#deps
+    for (const { id, name } of (await lost.all()).values()) {
+      if (unqualified(name).tenant !== tenant) continue
+      await lost.forget(id)
+      onReleased()
+    }
   }
 
   /** The log that has yet to adopt the packs, if it exists. */
@@ -172,9 +184,9 @@ export class Adoption {
     const owner = await this.#context.owner()
     const packs: FoundPack[] = []
     for (const { name: archive } of archives.all())
-      for (const { id } of sources)
+      for (const source of sources)
         await access.use(archive, 'reading', async ({ store }) => {
-          for await (const object of listAllObjects(store, logPrefixOf(owner, id))) {
+          for await (const object of listAllObjects(store, folderOf(owner, source))) {
             const parsed = parsePackName(object.name)
             if (parsed !== undefined && packs.push({ ...parsed, ...object, archive }) >= countMax) return
           }
@@ -182,6 +194,8 @@ export class Adoption {
     return packs
   }
 }
+
+const folderOf = (owner: string, { id, name }: LostLog): string => logPrefixOf({ owner, tenant: unqualified(name).tenant, log: id })
 
 const maxOf = (packs: readonly FoundPack[], numberOf: (pack: FoundPack) => number): number =>
   packs.reduce((max, pack) => Math.max(max, numberOf(pack)), 0)

@@ -9,7 +9,7 @@ import type { Pack } from '../../log/archived/pack.ts'
 import { Selection, type SelectionRule } from '../../log/archived/selection.ts'
 import { findRewrite } from '../erase/find-rewrite.ts'
 import { readPackHead } from '../pack/pack-head.ts'
-import { packPrefixOf, parsePackName } from '../pack-name.ts'
+import { packPrefixesOf, parsePackName } from '../pack-name.ts'
 import { emptySeries, type SnapshotLog, type SnapshotLogs } from './log-tables.ts'
 import { followChain, type ListedPack, type PackChain, type PositionRange } from './pack-chain.ts'
 
@@ -76,7 +76,7 @@ export async function continuesPacks(known: SnapshotLogs, archives: readonly Nam
       const { log, series, to } = objects.reduce((last, pack) => (pack.to > last.to ? pack : last))
       const listed = known.logs.get(log)?.series.get(series)
       const hasExpired = listed === undefined ? series < (known.logs.get(log)?.nextSeries ?? 0) : to <= listed.progress.start
-      if (!hasExpired && !listed?.packs.some((pack) => pack.to === to && pack.name.startsWith(packPrefixOf(owner)))) return false
+      if (!hasExpired && !listed?.packs.some((pack) => pack.to === to && parsePackName(pack.name)?.owner === owner)) return false
     }
   return true
 }
@@ -87,8 +87,8 @@ const adoptedBy = ({ log, series }: SnapshotLog): readonly string[] =>
 
 async function listPacks(store: PackStore, owners: ReadonlySet<string>): Promise<readonly ListedPack[]> {
   const listed: ListedPack[] = []
-  for (const owner of owners)
-    for await (const object of listAllObjects(store, packPrefixOf(owner))) {
+  for (const prefix of [...owners].flatMap(packPrefixesOf))
+    for await (const object of listAllObjects(store, prefix)) {
       const name = parsePackName(object.name)
       if (name !== undefined) listed.push({ ...name, ...object })
     }

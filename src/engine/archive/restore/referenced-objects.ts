@@ -184,7 +184,7 @@ class ReferenceCheck {
       const owners = this.#owners.get(archive) ?? (await listOwners(archive.store))
       this.#owners.set(archive, owners)
       const owner = owners.find((name) => intakeOwnerOf(name) === object.owner)
-      for (const listed of owner === undefined ? [] : (await this.#listing(archive, logPrefixOf(owner, log))).values()) {
+      for (const listed of owner === undefined ? [] : (await this.#listing(archive, logPrefixOf({ ...object, owner, log }))).values()) {
         const range = parsePackName(listed.name)
         if (range === undefined || range.from > reached || range.to <= reached) continue
         if (!this.#substitutes.has(listed.name)) this.#substitutes.set(listed.name, await this.#flawOfUnlisted(archive, listed, range))

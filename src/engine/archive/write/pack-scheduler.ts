@@ -56,12 +56,21 @@ export class PackScheduler {
   }
 
   /**
-   * Append time of the oldest unarchived record, or the start of the open transaction that holds it back. Undefined without a backlog, or
-   * on a follower.
+   * Append time of the oldest unarchived record, or the start of the open transaction that holds it back. Undefined without a backlog, on a
+   * follower, or while the series is stopped.
    */
   waitingSinceMs(series: Series): number | undefined {
     const work = this.#works.get(series)
-    return work?.backlog.first?.timeMs ?? work?.stripe.machine.tables.transactions.unstableSinceMs
+    if (work === undefined || this.isStopped(work.stripe, series)) return undefined
+    return work.backlog.first?.timeMs ?? work.stripe.machine.tables.transactions.unstableSinceMs
+  }
+
+  /**
+   * Whether the log's tenant may add no pack to a series. External records are packed all the same: they are in the store already, and
+   * their pins would keep the intake objects of all tenants.
+   */
+  isStopped({ machine }: Stripe, { archive, progress }: Series): boolean {
+    return progress.end >= machine.tables.intake.end && this.#context.allowances.refusalOf(machine.tenant, archive) !== undefined
   }
 
   /** Unarchived bytes, capped at about one pack. */
@@ -165,7 +174,7 @@ export class PackScheduler {
 
   #packAgeMs({ stripe: { machine }, isDiskLow }: Work, archive: Archive): number {
     const context = this.#context
-    let ageMs = isDiskLow ? 0 : context.plan().shortestLocalAgeMs(archive.name)
+    let ageMs = isDiskLow ? 0 : context.plan(machine.log).shortestLocalAgeMs(archive.name)
     if (isExternal(context, machine.log))
       ageMs = Math.min(ageMs, EXTERNAL_AGE_MS_MAX, externalRetentionOf(context, machine.log)?.maxAgeMs || ageMs)
     return Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, ageMs))
@@ -181,12 +190,13 @@ export class PackScheduler {
     const clearTo = first?.position ?? to
     const shouldAdvance = isUrgent || backlog.scannedBytes >= archive.packBytes || clock.monotonic() - work.extendedAtMs >= ADVANCE_MS
     if (clearTo > from && shouldAdvance) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
-    if (first === undefined) return false
+    if (first === undefined || this.isStopped(stripe, series)) return false
     if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < this.#packAgeMs(work, archive)) return false
     const waves = this.#waves.get(archive.name) ?? new PackWaves()
     this.#waves.set(archive.name, waves)
     const pack = async (): Promise<boolean> =>
-      series.progress.end !== from || (await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes))
+      series.progress.end !== from ||
+      (!this.isStopped(stripe, series) && (await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes)))
     return await (first.position < stripe.machine.tables.intake.end ? waves.together(backlog.bytes, pack) : waves.alone(pack))
   }
 }

@@ -104,11 +104,12 @@ export class Packer {
   }
 
   async #store(draft: Draft, lane: Lane, attempts: number): Promise<boolean> {
-    const { clock, random, probe, owner } = this.#context
+    const { clock, random, probe, owner, allowances } = this.#context
     const { stripe, series, range, batches, isWanted } = draft
     const { packedTo } = series.progress
     const location = { log: stripe.machine.log, series: series.id, from: firstRecordOf(batches[0] as RecordBatch).position, to: range.to }
-    const name = formatPackName({ ...location, owner: await owner(), stamp: newStamp(random) })
+    const { tenant } = stripe.machine
+    const name = formatPackName({ ...location, tenant, owner: await owner(), stamp: newStamp(random) })
     const { parts, facts } = await writePack(clock, { ...location, selection: series.selection.rules, after: packedTo }, batches.splice(0))
     const pack: Pack = { name, from: location.from, to: range.to, ...facts }
     let isAccepted = false
@@ -124,6 +125,8 @@ export class Packer {
       if (!isAccepted) await this.#sweeper.addCandidates(series.archive, [name])
     }
     probe.reached(isAccepted ? 'engine.archive.packed' : 'engine.archive.pack-abandoned')
+    // External payloads have counted since their upload.
+    if (isAccepted && location.from >= stripe.machine.tables.intake.end) allowances.spend(tenant, pack.bytes)
     this.written.packs += Number(isAccepted)
     this.written.bytes += isAccepted ? pack.bytes : 0
     return isAccepted
@@ -194,7 +197,7 @@ export class Packer {
   /** Leaves out what is archived or deleted already, and expired external records, whose objects a restored cluster may not find. */
   #exclusionOf(machine: StripeMachine, series: Series): Exclusion {
     const context = this.#context
-    const plan = context.plan()
+    const plan = context.plan(machine.log)
     const nowMs = expiryTime(context.clock)
     const expires = expiresByAge(context, machine.log)
     const retentionMs = externalRetentionOf(context, machine.log)?.maxAgeMs || NEVER

@@ -60,6 +60,11 @@ function localOnlyBytes({ archive, stored, start, end }: StripeMachine): number 
   return from < end ? ((stored?.writer.storedBytes ?? 0) * (end - from)) / (end - start) : 0
 }
 
+function open(stripe: Stripe, archive: string, { rules }: Selection): Promise<boolean> {
+  const { archive: table, start } = stripe.machine
+  return stripe.changeArchive({ kind: 'open', series: table.nextSeries, definition: { archive, rules, from: start } })
+}
+
 export class SeriesReconciler {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
@@ -78,6 +83,7 @@ export class SeriesReconciler {
    */
   hold(stripe: Stripe): ReadonlyMap<string, Selection> {
     const { log, stored, archive, tables } = stripe.machine
+    if (!this.#context.hasPlan(log)) return archive.wanted
     const cleanup = this.#context.cleanupOf(log)
     const isArchived = cleanup === 'delete' || (cleanup !== undefined && (archive.hasPacks || tables.intake.spans.length > 0))
     const selections = stored !== undefined && isArchived ? this.#selectionsOf(stripe) : NO_SELECTIONS
@@ -85,19 +91,21 @@ export class SeriesReconciler {
     return selections
   }
 
-  /** Runs only on the log's leader. Changes nothing while the log's cleanup policy is unknown. */
+  /** Runs only on the log's leader. Changes nothing while the log's cleanup policy is unknown, except to finish opening series. */
   async reconcile(stripe: Stripe): Promise<void> {
     const { machine } = stripe
     const table = machine.archive
-    if (this.#context.cleanupOf(machine.log) === undefined || table.awaitsAdoption) return
+    if (table.awaitsAdoption) return
+    if (this.#context.cleanupOf(machine.log) === undefined) {
+      // A tenant may be suspended just after its first write, whose pointers must still be packed.
+      for (const [archive, selection] of table.wanted) if (table.openSeries(archive) === undefined) await open(stripe, archive, selection)
+      return
+    }
     const selections = this.hold(stripe)
     const unwanted = table.series.filter(({ archive, progress }) => progress.isOpen && !selections.has(archive))
     for (const { id } of unwanted) await stripe.changeArchive({ kind: 'close', series: id })
-    for (const [archive, selection] of selections) {
-      if (table.openSeries(archive)?.selection.equals(selection) === true) continue
-      const definition = { archive, rules: selection.rules, from: machine.start }
-      await stripe.changeArchive({ kind: 'open', series: table.nextSeries, definition })
-    }
+    for (const [archive, selection] of selections)
+      if (table.openSeries(archive)?.selection.equals(selection) !== true) await open(stripe, archive, selection)
     for (const series of table.series) if (series.progress.packs > 0 && !this.#paused.has(series)) await this.#expire(stripe, series)
   }
 
@@ -112,14 +120,14 @@ export class SeriesReconciler {
   }
 
   warnings(): readonly string[] {
-    const problem = summarize(this.#suspendedTopics().map((topic) => `the retention of the Kafka topic '${topic}' is suspended`))
+    const problem = summarize(this.#suspendedTopics().map((topic) => `the retention of ${topic} is suspended`))
     return problem === undefined ? [] : [`${problem}: ${ARCHIVED_HISTORY}`]
   }
 
-  /** The Kafka topics whose retention waits behind archived packs. */
-  #suspendedTopics(): readonly (string | undefined)[] {
+  /** Describes the Kafka topics whose retention waits behind archived packs. Warnings are public, so they name nothing of a tenant. */
+  #suspendedTopics(): readonly string[] {
     const { logs, policyOf, cleanupOf } = this.#context
-    const topics = new Set<string | undefined>()
+    const topics = new Set<string>()
     for (const { machine } of logs.all) {
       const { log, archive, end } = machine
       const oldest = oldestWithPacks(machine)
@@ -128,7 +136,9 @@ export class SeriesReconciler {
       const isSuspended = external === undefined ? archive.localOnlyFrom < end && cleanupOf(log) === 'delete' : !oldest.selection.takesAll
       if (!isSuspended) continue
       const { maxAgeMs = 0, maxBytes = 0 } = external ?? policyOf(log) ?? {}
-      if (maxAgeMs > 0 || maxBytes > 0) topics.add(logs.describe(machine.log)?.topic)
+      const { tenant, topic } = logs.describe(log) ?? {}
+      if (maxAgeMs > 0 || maxBytes > 0)
+        topics.add(tenant === undefined ? `the Kafka topic '${topic}'` : `a tenant's Kafka topic in log ${log}`)
     }
     return [...topics]
   }
@@ -154,7 +164,7 @@ export class SeriesReconciler {
   #selectionsOf(stripe: Stripe): ReadonlyMap<string, Selection> {
     const { machine } = stripe
     const { intake } = machine.tables
-    const plan = this.#context.plan()
+    const plan = this.#context.plan(machine.log)
     let planned = this.#selections.get(stripe)
     if (planned?.plan !== plan) {
       planned = this.#plan(machine, plan)
@@ -169,9 +179,8 @@ export class SeriesReconciler {
    * expire, so a removed rule stays until the records that it routed here are packed (D-2021).
    */
   #plan(machine: StripeMachine, plan: ArchivePlan): Planned {
-    const { tenant, topic, holdsQueues, holdsPartitions, archive } = this.#context.logs.describe(machine.log) ?? {}
-    // The plan is the default tenant's.
-    const isExempt = holdsQueues || holdsPartitions || tenant !== undefined
+    const { topic, holdsQueues, holdsPartitions, archive } = this.#context.logs.describe(machine.log) ?? {}
+    const isExempt = holdsQueues || holdsPartitions
     const store = topic === undefined || isExempt ? undefined : externalStoreOf(machine, plan, topic)
     if (store !== undefined && topic !== undefined)
       return { plan, selections: externalSelections(store, [topic]), interim: undefined, until: 0 }
@@ -217,14 +226,14 @@ export class SeriesReconciler {
   #copiesAgeMs({ log }: StripeMachine): number {
     const { logs, plan, policyOf } = this.#context
     const [policy, topic] = [policyOf(log), logs.describe(log)?.topic]
-    if (policy === undefined || topic === undefined || plan().topics.resolve(topic).own('archive') !== undefined) return 0
+    if (policy === undefined || topic === undefined || plan(log).topics.resolve(topic).own('archive') !== undefined) return 0
     return policy.maxAgeMs || Number.POSITIVE_INFINITY
   }
 
   async #expire(stripe: Stripe, series: Series): Promise<void> {
     const { kv, clock, probe } = this.#context
     const { machine } = stripe
-    const plan = this.#context.plan()
+    const plan = this.#context.plan(machine.log)
     const { revision, start } = series.progress
     const cached = this.#expiries.get(series)
     const ageMs = cached?.plan === plan ? cached.ageMs : plan.longestAgeMs(series.selection, series.archive)

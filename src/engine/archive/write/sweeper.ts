@@ -6,16 +6,18 @@
 // With continuous backup, an orphan also waits until the recovery points that may list it are deleted.
 //
 // Most orphans are known when they arise. A daily listing of all packs verifies that none was missed, as after a crash.
+
 import { must } from '#base/assert'
 import { ignoreFailure } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecoveryPoints } from '#contract/client/kept-points'
 import type { Archive } from '#contract/client/pack-store'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
 import { custodianOf, type LostLog, type LostLogs } from '../lost/lost-logs.ts'
-import { logPrefixOf, type PackName, packPrefixOf, parsePackName, revisionOf } from '../pack-name.ts'
+import { logPrefixOf, type PackName, packPrefixesOf, parsePackName, revisionOf } from '../pack-name.ts'
 import type { SoleWriter } from '../sole-writer.ts'
 import { DeferredOrphans } from './deferred-orphans.ts'
 import { SweepState } from './sweep-state.ts'
@@ -27,7 +29,7 @@ const LISTING_FACTOR = 96
 const STEP_OBJECTS = 1000
 /** The pause after a step: 200 objects a second, or 83 minutes for a million. */
 const PAUSE_MS_PER_OBJECT = 5
-/** Followed by a log's id, the candidate that stands for all packs of that log. */
+/** Followed by a log's id and its tenant, if any, the candidate that stands for all packs of that log. */
 const WHOLE_LOG = 'log '
 
 /** 'open' means that the series may still accept the object. */
@@ -73,8 +75,9 @@ export class Sweeper {
   }
 
   /** Lists the packs of a removed log after `delete_after`. */
-  async addLog(log: LogId): Promise<void> {
-    for (const { name } of this.#context.archives.all()) await this.addCandidates(name, [WHOLE_LOG + log])
+  async addLog(log: LogId, tenant: TenantId): Promise<void> {
+    const candidate = tenant === DEFAULT_TENANT ? WHOLE_LOG + log : `${WHOLE_LOG}${log} ${tenant}`
+    for (const { name } of this.#context.archives.all()) await this.addCandidates(name, [candidate])
   }
 
   /** Brings the next listing of all packs forward. */
@@ -97,7 +100,7 @@ export class Sweeper {
     if (clock.monotonic() < state.dueMs) return
     // Holds if the step fails.
     state.dueMs = clock.monotonic() + deleteAfterMs
-    const rest = await this.#list(name, packPrefixOf(await owner()), state.after, STEP_OBJECTS)
+    const rest = await this.#list(name, packPrefixesOf(await owner()), state.after, STEP_OBJECTS)
     if (rest === undefined) await state.schedule(undefined, intervalMs)
     else await state.schedule(rest.after, PAUSE_MS_PER_OBJECT * rest.count)
   }
@@ -118,7 +121,7 @@ export class Sweeper {
   /** Makes candidates of the objects that no log lists. Unless it reaches the end, resolves with its last object and their number. */
   async #list(
     archive: string,
-    prefix: string,
+    prefixes: readonly string[],
     from: string | undefined,
     countMin: number,
   ): Promise<{ readonly after: string | undefined; readonly count: number } | undefined> {
@@ -126,9 +129,20 @@ export class Sweeper {
     const state = await this.#stateOf(archive)
     const fates = await this.#readFates()
     let [after, count] = [from, 0]
+    let at =
+      from === undefined
+        ? 0
+        : Math.max(
+            0,
+            prefixes.findIndex((prefix) => from.startsWith(prefix)),
+          )
     while (count < countMin && !isStopping()) {
-      const objects = await access.use(archive, 'deleting', ({ store }) => store.list(prefix, after))
-      if (objects.length === 0) return undefined
+      const prefix = prefixes[at]
+      if (prefix === undefined) return undefined
+      const objects = await access.use(archive, 'deleting', ({ store }) =>
+        store.list(prefix, after?.startsWith(prefix) ? after : undefined),
+      )
+      if (objects.length === 0) at++
       const unlisted: string[] = []
       for (const { name } of objects) {
         if ((await this.#classify(name, fates)) === 'listed') continue
@@ -137,7 +151,7 @@ export class Sweeper {
       }
       // A step that keeps failing lists the same objects again, which must not delay their deletion.
       await state.add(unlisted.filter((name) => !state.candidates.has(name)))
-      after = objects.at(-1)?.name
+      after = objects.at(-1)?.name ?? after
       count += objects.length
     }
     return { after, count }
@@ -163,8 +177,9 @@ export class Sweeper {
       }
       if (due.size === 0) return
       for (const name of [...due.keys()].filter((one) => one.startsWith(WHOLE_LOG))) {
-        const prefix = logPrefixOf(await owner(), Number(name.slice(WHOLE_LOG.length)))
-        if ((await this.#list(archive, prefix, undefined, Number.POSITIVE_INFINITY)) !== undefined) return
+        const [log = 0, tenant = DEFAULT_TENANT] = name.slice(WHOLE_LOG.length).split(' ').map(Number)
+        const prefix = logPrefixOf({ owner: await owner(), tenant, log })
+        if ((await this.#list(archive, [prefix], undefined, Number.POSITIVE_INFINITY)) !== undefined) return
       }
       const fates = await this.#readFates()
       const verdicts: Record<Verdict, string[]> = { listed: [], open: [], orphan: [] }

@@ -76,8 +76,10 @@ const COMPACTED_EXTERNAL = new BatchRefusal(KAFKA_ERROR.policyViolation, EXTERNA
 const STORE_BEHIND = retriable('too many bytes wait for their upload to the external store')
 
 /** A request that waited for a store would hold up the responses behind it, and memory that the producers of other topics need. */
-export function refusalOfIntake({ failure, isFull }: LogIntake, { isCompacted }: ProduceRules): BatchRefusal | undefined {
+export function refusalOfIntake({ refusal, failure, isFull }: LogIntake, { isCompacted }: ProduceRules): BatchRefusal | undefined {
   if (isCompacted) return COMPACTED_EXTERNAL
+  if (refusal !== undefined)
+    return new BatchRefusal(KAFKA_ERROR.policyViolation, 'the tenant may not write to the external store', [], refusal)
   if (failure !== undefined) return new BatchRefusal(KAFKA_ERROR.notEnoughReplicas, 'the external store accepts no uploads', [], failure)
   return isFull ? STORE_BEHIND : undefined
 }

@@ -7,7 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type LogSize, QuotaExchange, QuotaMonitor, type TenantQuota } from '#broker'
 import type { ClusterQueries, QueryHandlers } from '#contract/client/cluster/cluster-queries'
-import type { Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
+import type { ArchiveAllowance, Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import type { StorageUse } from '../../../../src/broker/quota/quota-exchange.ts'
 import { fairShare } from '../../../../src/broker/quota/shared-rate.ts'
 import { SimMetrics } from '../../../sim/port/metrics.ts'
@@ -21,6 +21,7 @@ async function cluster(settings: TenantSettings) {
   const clock = new HandClock()
   const state = { settings, cutOff: -1, fenced: -1, calls: 0, logs: NODES.map((): readonly LogSize[] => []) }
   const storage: (StorageUse | undefined)[] = []
+  const allowances: ArchiveAllowance[] = []
   const watchers: ((id: number) => void)[] = []
   const row = (): Tenant => ({ id: ID, name: 'acme', state: 'active', isUsed: true, createdAtMs: 0, settings: state.settings })
   const tenants: TenantDirectory = { named: row, numbered: row, all: () => [row()], size: 1, watch: (one) => void watchers.push(one) }
@@ -40,6 +41,9 @@ async function cluster(settings: TenantSettings) {
         nodes: { self, share } as unknown as ClusterQueries,
         peers: () => NODES.filter((node) => node !== self && node !== state.fenced),
         logSizes: () => new Map([[ID, state.logs[self] ?? []]]),
+        setArchiveAllowance: (_, allowance) => {
+          allowances[self] = allowance
+        },
         setStorage: (use) => {
           storage[self] = use.get(ID)
         },
@@ -72,7 +76,7 @@ async function cluster(settings: TenantSettings) {
     for (const changed of watchers) changed(ID)
   }
   await pass(STEP_MS)
-  return { clock, tenants, state, storage, quotas: quotas as [TenantQuota, TenantQuota, TenantQuota], pass, offer, set }
+  return { clock, tenants, state, storage, allowances, quotas: quotas as [TenantQuota, TenantQuota, TenantQuota], pass, offer, set }
 }
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
@@ -283,4 +287,23 @@ test('copies get a tenth of the quota at a time in a tenant that publishers have
   assert.deepEqual(await spaceAt(0, 3000), [0, 100, 0])
   assert.deepEqual(await spaceAt(0, 3100), [0, 0, 0])
   assert.deepEqual(await spaceAt(0, 2000), [0, 100, 0])
+})
+
+test('archived bytes count once for each log, and every process learns what is left', async () => {
+  const { state, quotas, allowances, pass, set } = await cluster({ archives: ['cold'], archivedBytes: 1000 })
+  state.logs = [[[7, 10, false, 600, 0]], [[7, 10, false, 500, 0]], [[8, 10, false, 300, 0]]]
+  await pass(2000)
+  assert.deepEqual(allowances, Array(3).fill({ archives: ['cold'], freeBytes: 100 }))
+  assert.deepEqual(quotas[0]?.nearlyReached(), ['archivedBytes'])
+  set({ archivedBytes: 900 })
+  assert.deepEqual([allowances[2], quotas[2]?.refusals], [{ archives: [], freeBytes: 0 }, { archivedBytes: 1 }])
+})
+
+test('with "drop-oldest", records that wait for an archive cannot grow beyond stored_bytes', async () => {
+  const { state, quotas, pass } = await cluster({ storedBytes: 1000, onFull: 'drop-oldest' })
+  for (const heldBytes of [999, 1000, 0]) {
+    state.logs = [[[7, 1200, false, 0, heldBytes]], [], []]
+    await pass(2000)
+    assert.equal(quotas[2]?.storage.isFull, heldBytes === 1000)
+  }
 })

@@ -21,7 +21,7 @@ const TIMEOUT_MS = 10_000
 /** A tenant at its quota of retained messages. A read of the metadata finds one after `answer`, or fails after its timeout. */
 function tenant(clock: HandClock) {
   const [store, config] = [new FakeShardStore(), configOf({})]
-  const use = { countsAllBytes: false, reports: [], silentCount: 0, measuredMs: 0, stored: { all: 0, queues: 0 } }
+  const use = { countsAllBytes: false, reports: [], silentCount: 0, measuredMs: 0, stored: { all: 0, queues: 0, held: 0, archived: 0 } }
   const quota = new TenantQuota(clock, { ...use, settings: { retained: 1 } }, () => {})
   const answers = new Map<string, () => void>()
   const retained = (topic: string) =>

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Archives that fail or lose replies or objects, also while disk space runs low.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvOperation } from '#base/port/kv'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { formatPackName } from '../../../../src/engine/archive/pack-name.ts'
 import { ArchiveTable } from '../../../../src/engine/log/archived/archive-table.ts'
 import type { ArchiveChange } from '../../../../src/engine/log/archived/series.ts'
@@ -36,7 +38,7 @@ test('an archive that hangs holds up no other', async () => {
 test('orphans are deleted, except objects of other clusters and packs that their series may still adopt', async () => {
   const one = await ArchivingNode.start([PLANT])
   const name = (owner: string, log: number, from: number, series = 0): string =>
-    formatPackName({ owner, log, series, from, to: from + 5, stamp: 'ab' })
+    formatPackName({ owner, tenant: DEFAULT_TENANT, log, series, from, to: from + 5, stamp: 'ab' })
   const kept = [name('other-1', SEGMENT, 0), name(OWNER, SEGMENT, 0, 1), name(OWNER, 77, 0), `${OWNER}/logs/notes.txt`]
   for (const planted of [...kept, name(OWNER, SEGMENT, 0)]) one.cold.objects.set(planted, Buffer.from('x'))
   await one.write(SEGMENT, TOPICS, 30)

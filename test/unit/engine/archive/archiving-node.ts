@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import type { TopicRow } from '#base/config/topic-table'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import type { ArchiveOptions } from '#engine'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { placementsOf, resolverOf } from '../../contract/topic/resolvers.ts'
@@ -50,8 +51,8 @@ export class ArchivingNode {
 
   setTopics(tables: readonly TopicRow[], resolver = resolverOf(tables)): void {
     this.#tables = tables
-    this.archives.setTopics(resolver)
-    this.engine.externalTopics.setTopics(resolver)
+    this.archives.setTopics(DEFAULT_TENANT, resolver)
+    this.engine.externalTopics.setTopics(DEFAULT_TENANT, resolver)
     place(this.engine, placementsOf(tables))
   }
 

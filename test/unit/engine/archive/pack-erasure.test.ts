@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { TopicRetention } from '../../../../src/engine/log/maintenance/topic-retention.ts'
 import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { recordsOf } from '../engine-node.ts'
@@ -72,7 +73,7 @@ const ONE_HAS_LEFT = resolverOf([{ ...PLANT, filter: 'plant/2', maxAge: 9000 * S
 
 test("a topic that has left an archive leaves its shared packs at the archive's age", async () => {
   const one = await packed(['plant/1', 'plant/2'])
-  one.archives.setTopics(ONE_HAS_LEFT)
+  one.archives.setTopics(DEFAULT_TENANT, ONE_HAS_LEFT)
   await one.pass(40 * SECOND + BOUND_MS)
   assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [0, 20])
 })
@@ -83,7 +84,7 @@ test('in an upgraded installation, that spares the packs from before the migrati
   await one.write(SEGMENT, ['plant/1', 'plant/2'], 5)
   await one.pass(20 * SECOND)
   assert.equal(storedOf(one, 'plant/1'), 25)
-  one.archives.setTopics(ONE_HAS_LEFT)
+  one.archives.setTopics(DEFAULT_TENANT, ONE_HAS_LEFT)
   await one.pass(40 * SECOND + BOUND_MS)
   assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [20, 25])
 })

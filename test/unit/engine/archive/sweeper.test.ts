@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The listing of a large archive is paced, and resumes after a restart. A candidate that is added again waits again.
+
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { must } from '#base/assert'
-import { formatPackName, packPrefixOf } from '../../../../src/engine/archive/pack-name.ts'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { formatPackName } from '../../../../src/engine/archive/pack-name.ts'
 import { Sweeper } from '../../../../src/engine/archive/write/sweeper.ts'
 import { ArchivingNode, OWNER, PLANT, SECOND } from './archiving-node.ts'
 
 const LOG = 2
 const OBJECTS = 3500
-const PREFIX = packPrefixOf(OWNER)
+const PREFIX = `${OWNER}/logs/`
 
 /** The first listing begins after 5 s, and takes a step every 5 s. */
 async function withLargeArchive() {
@@ -48,7 +50,7 @@ test('a listing pauses after each thousand objects, and a restart neither repeat
 test('an orphan that was found before a restart is deleted after it', async () => {
   const { one, restart } = await withLargeArchive()
   await one.write(LOG, ['plant/1'], 30)
-  const orphan = formatPackName({ owner: OWNER, log: LOG, series: 0, from: 0, to: 1, stamp: 'ff' })
+  const orphan = formatPackName({ owner: OWNER, tenant: DEFAULT_TENANT, log: LOG, series: 0, from: 0, to: 1, stamp: 'ff' })
   one.cold.objects.set(orphan, Buffer.of(1))
   await one.pass(3 * SECOND)
   await restart()
@@ -74,7 +76,7 @@ async function withListedCandidate(context: TestContext) {
   await one.write(LOG, ['plant/1'], 3)
   await one.pass(DELETE_AFTER_MS + 5 * SECOND)
   const pack = must(one.cold.packs[0], 'the records are archived')
-  const orphan = formatPackName({ owner: OWNER, log: LOG, series: 0, from: 0, to: 1, stamp: 'ff' })
+  const orphan = formatPackName({ owner: OWNER, tenant: DEFAULT_TENANT, log: LOG, series: 0, from: 0, to: 1, stamp: 'ff' })
   one.cold.objects.set(orphan, Buffer.of(1))
   const sweeper = runs.calls.at(-1)?.this as Sweeper
   await sweeper.addCandidates('cold', [pack, orphan])

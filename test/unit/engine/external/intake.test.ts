@@ -10,6 +10,8 @@ import type { Archive, PutOptions } from '#contract/client/pack-store'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { archiveIdOf, externalPayloadsOf, intakeNameOf, pointersIn } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { Allowances } from '../../../../src/engine/archive/allowances.ts'
 import { ExternalStores } from '../../../../src/engine/external/external-stores.ts'
 import { ExternalTopics } from '../../../../src/engine/external/external-topics.ts'
 import { Intake } from '../../../../src/engine/external/intake.ts'
@@ -24,6 +26,8 @@ import { createMetaNode } from '../../meta/meta-node.ts'
 import { MemoryStore } from '../archive/memory-store.ts'
 
 const [LOCAL, STRIPE, DEDICATED, POND] = [0, 10, 11, 12]
+const TENANTS = [1, 2]
+const TENANT_STRIPES = 20
 const FLUSH_MS = 250
 const MIB = 1024 * 1024
 const EMPTY = Buffer.alloc(0)
@@ -34,6 +38,7 @@ const LOGS = new Map<LogId, Omit<LogDescription, 'id'>>([
   [STRIPE, LAKE_STRIPE],
   [PROVISIONAL_LOGS, LAKE_STRIPE],
   [DEDICATED, { storage: 'segment', model: 'independent', topic: 'own' }],
+  ...TENANTS.map((tenant) => [TENANT_STRIPES + tenant, { ...LAKE_STRIPE, tenant }] as const),
   [POND, { storage: 'segment', model: 'shared', set: '3@pond', index: 0, archive: 'pond' }],
 ])
 
@@ -46,8 +51,9 @@ function archivesOf(stores: Readonly<Record<string, MemoryStore>>, flushBytes = 
 function rig(flushBytes?: number) {
   const clock = new HandClock()
   const stores = { lake: new MemoryStore(), pond: new MemoryStore() }
+  const allowances = new Allowances()
   const topics = new ExternalTopics()
-  topics.setTopics(resolverOf([{ filter: 'own', storage: 'external', archive: 'lake' }]))
+  topics.setTopics(DEFAULT_TENANT, resolverOf([{ filter: 'own', storage: 'external', archive: 'lake' }]))
   const logger = { log: () => {}, scope: () => logger }
   const cluster = { stamps: 0, answers: true }
   /** What reached the logs, with each pointer looked up in its store at that moment. */
@@ -66,6 +72,7 @@ function rig(flushBytes?: number) {
     { clock, logger, metrics: new SimMetrics(), crash, probe: { reached: () => {}, fault: () => false } },
     {
       topics,
+      allowances,
       stores: new ExternalStores(archivesOf(stores, flushBytes)),
       newObject: async () => ({ owner: 'a1b2c3d4e5f6', epoch: 1, stamp: String(++cluster.stamps).padStart(20, '0') }),
       remember: () => {},
@@ -97,7 +104,7 @@ function rig(flushBytes?: number) {
     stores.lake.delay = () => new Promise((resolve) => puts.push(resolve))
     return puts
   }
-  return { ...stores, clock, topics, cluster, intake, appended, answers, outcomes, append, pass, holdPuts }
+  return { ...stores, clock, topics, allowances, cluster, intake, appended, answers, outcomes, append, pass, holdPuts }
 }
 
 test('the batches of all logs share one object per flush interval, and local logs do not wait', async () => {
@@ -119,7 +126,7 @@ test('uploads overlap, and a log keeps its order across its provisional id and a
   append(PROVISIONAL_LOGS, 'first')
   append(DEDICATED, 'external')
   append(STRIPE, 'second')
-  topics.setTopics(resolverOf([]))
+  topics.setTopics(DEFAULT_TENANT, resolverOf([]))
   append(DEDICATED, 'inline')
   await pass(0)
   assert.equal(puts.length, 3)
@@ -314,7 +321,7 @@ test('a release waits for a retransmission of its sequence, and for nothing else
   const { intake, appended, client, pass } = clientRig()
   client('external').publish(Buffer.from('again'), 19)
   const release = (name: string, publisher: number, sequence?: number): Promise<number> =>
-    intake.afterSequences([publisher], sequence, async () => appended.push(name))
+    intake.afterSequences(DEFAULT_TENANT, [publisher], sequence, async () => appended.push(name))
   const releases = [release('same', 1, 19), release('all', 1), release('other sequence', 1, 20), release('other publisher', 2, 19)]
   await pass(FLUSH_MS)
   await Promise.all(releases)
@@ -351,4 +358,25 @@ test('a node whose archive is another store is refused, even if it was the first
   recover()
   await assert.rejects(stray, /archive 'lake' of this node is not the store that the cluster uses/)
   assert.deepEqual([shared.objects.size, other.objects.size], [1, 0])
+})
+
+test("tenants share one budget, and abandoning one tenant's batches spares the others", async () => {
+  const { allowances, intake, outcomes, append, pass, holdPuts } = rig()
+  const puts = holdPuts()
+  const [acme, beta] = [TENANT_STRIPES + 1, TENANT_STRIPES + 2]
+  const fullLogs = (): readonly LogId[] => [STRIPE, acme, beta].filter((log) => intake.of(log)?.isFull)
+  for (const tenant of TENANTS) allowances.set(tenant, { archives: ['lake'], freeBytes: Number.POSITIVE_INFINITY })
+  append(acme, 'a'.repeat(40 * MIB))
+  append(STRIPE, 'default')
+  assert.deepEqual(fullLogs(), [])
+  append(beta, 'beta')
+  assert.deepEqual(fullLogs(), [acme])
+  intake.abandon(1)
+  await pass(FLUSH_MS)
+  for (const put of puts) put()
+  await pass(0)
+  assert.deepEqual(
+    outcomes.map((outcome) => outcome.replace(/^a+/, 'acme')),
+    ['acme busy', 'default appended', 'beta appended'],
+  )
 })

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CACHE_IDLE_MS } from '#base/collection/idle-keys'
@@ -6,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Archive } from '#contract/client/pack-store'
 import { externalPayloadsOf, intakeNameOf, withPointers } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { PayloadResolver } from '../../../../src/engine/external/payload-resolver.ts'
 import { ReadDeadlines } from '../../../../src/engine/external/read-deadlines.ts'
 import { WaitingBatches } from '../../../../src/engine/interest/waiting-batches.ts'
@@ -27,7 +29,13 @@ function setUp(cacheBytes?: number) {
   let position = 0
   /** Stores one object with a batch for each text. */
   const upload = (...texts: readonly string[]) => {
-    const object = { archive: 1, owner: 'ab'.repeat(6), epoch: 1, stamp: String(store.objects.size).padStart(20, '0') }
+    const object = {
+      archive: 1,
+      owner: 'ab'.repeat(6),
+      tenant: DEFAULT_TENANT,
+      epoch: 1,
+      stamp: String(store.objects.size).padStart(20, '0'),
+    }
     const plain = texts.map((payload) => batchOf([{ topic: 't', payload }]))
     const bytes = Buffer.concat(plain.flatMap(externalPayloadsOf))
     const batches = plain.map((batch, at) => withPointers(batch, object, texts.slice(0, at).join('').length))

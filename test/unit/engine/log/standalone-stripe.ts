@@ -2,6 +2,7 @@
 // One log without the service around it, on the fakes of an engine.
 
 import type { StorageType } from '#contract/client/engine-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import type { EpochPins } from '../../../../src/engine/log/append/pin-gate.ts'
 import { ChunkPageBudget } from '../../../../src/engine/log/read/chunk-pages.ts'
 import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
@@ -83,6 +84,7 @@ export function standaloneStripe({ storage, ...options }: StandaloneStripeOption
     keepsRecords: options.keepsRecords ?? true,
     node: options.node,
     tableTypes: options.tableTypes ?? TABLE_TYPES,
+    tenant: DEFAULT_TENANT,
     reserve: undefined,
   }
   return new Stripe(0, storage, deps, options.pins)

@@ -98,6 +98,7 @@ class Cluster {
       loaded.config,
       { named: () => undefined, set } as never,
       () => undefined,
+      () => {},
       { begin: async () => ({ finish: async () => {}, cancel: () => {} }), record: () => {} },
     )
     await member.node.start([settings, ...settings.followers.add([follower, tenants.configuration, tenants])])

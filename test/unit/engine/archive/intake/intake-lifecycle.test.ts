@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // No needed intake object is deleted, and no other remains.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { intakeNameOf } from '#contract/record/external-record'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { resolverOf } from '../../../contract/topic/resolvers.ts'
 import { packedBatch } from '../../packed-samples.ts'
@@ -44,7 +46,7 @@ test('a cluster without external topics writes only its heartbeats to the root s
 test("an orphan is deleted, even one that appears after its epoch was swept, but never another cluster's object", async () => {
   const log = await ExternalLog.stripe()
   const put = (owner: string): string => {
-    const name = intakeNameOf({ owner, epoch: 1, stamp: 'f'.repeat(20) })
+    const name = intakeNameOf({ owner, tenant: DEFAULT_TENANT, epoch: 1, stamp: 'f'.repeat(20) })
     log.node.cold.objects.set(name, Buffer.of(1))
     return name
   }
@@ -212,7 +214,10 @@ test('retention of an external partition continues while the removal of its tabl
   const log = await ExternalLog.partition({ ...KEEP_ALL, maxBytes: 10_000 })
   await log.send(textsOf(0, 3, 1000))
   log.node.setTopics([])
-  log.node.archives.setTopics(new TopicResolver(resolverOf([]).policy, [{ id: 'held', policy: resolverOf([ORDERS]).policy }]))
+  log.node.archives.setTopics(
+    DEFAULT_TENANT,
+    new TopicResolver(resolverOf([]).policy, [{ id: 'held', policy: resolverOf([ORDERS]).policy }]),
+  )
   await log.send(textsOf(3, 30, 1000))
   await log.node.pass(5 * SECOND)
   const { first } = log.node.engine.defaultTenant.extent(log.id)

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KvOperation, KvPair } from '#base/port/kv'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { continuesPacks, RestoredLog, SnapshotLogs, searchPacks } from '#engine'
 import { NodeClock } from '#runtime'
 import { writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'
@@ -39,7 +41,7 @@ class LostCluster {
     batch.stamp(from, 1000 + from, 1)
     const place = { log, series, from, to }
     const { parts, facts } = await writePack(new NodeClock(), { ...place, selection: RULES, after }, [batch])
-    const name = formatPackName({ ...place, owner: 'old', stamp })
+    const name = formatPackName({ ...place, owner: 'old', tenant: DEFAULT_TENANT, stamp })
     await this.store.put(name, parts)
     return { ...facts, name, from, to }
   }

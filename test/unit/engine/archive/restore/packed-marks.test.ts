@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { originPairs, type PackedMarks, PackReader, readPackedMarks, SnapshotLogs, searchPacks } from '#engine'
 import { NodeClock } from '#runtime'
 import { SILENT } from '../../../../../roles/wiring/silent-logger.ts'
@@ -23,7 +25,7 @@ async function marksWithin(scannedBytes: number, listedMarks: number): Promise<P
     batch.stamp(from, 1000 + input, 1)
     const place = { log: LOG, series: 0, from, to: from + 1 }
     const { parts } = await writePack(clock, { ...place, selection: [], after: from || -1 }, [batch])
-    await store.put(formatPackName({ ...place, owner: 'old', stamp: 'ab' }), parts)
+    await store.put(formatPackName({ ...place, owner: 'old', tenant: DEFAULT_TENANT, stamp: 'ab' }), parts)
   }
   const [known, archives] = [new SnapshotLogs(), [{ name: 'cold', store }]]
   await searchPacks(known, { archives, owner: 'old', hasLog: () => true })

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withPointers } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { EpochCloser } from '../../../../../src/engine/archive/intake/epoch-closer.ts'
 import { IntakeEpochs } from '../../../../../src/engine/external/intake-epochs.ts'
 import type { NumberedOutcome } from '../../../../../src/engine/log/append/append-number.ts'
@@ -15,7 +17,7 @@ const OWNER = 'a1b2c3d4e5f6'
 
 const inline = (): RecordBatch => batchOf([{ topic: 'a' }])
 const external = (epoch: number, owner = OWNER): RecordBatch =>
-  withPointers(inline(), { archive: 1, owner, epoch, stamp: '0'.repeat(20) }, 0)
+  withPointers(inline(), { archive: 1, owner, tenant: DEFAULT_TENANT, epoch, stamp: '0'.repeat(20) }, 0)
 
 async function setUp() {
   const root = new RootKv(OWNER)
