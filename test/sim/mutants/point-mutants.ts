@@ -10,8 +10,8 @@ export const POINT_MUTANTS: readonly Mutant[] = [
     name: 'point-skips-the-barrier',
     scenario: 'logs are cut',
     file: 'src/backup/continuous/point-cuts.js',
-    from: 'captureOnce(barrier, capture,',
-    to: 'captureOnce(NO_BARRIER, capture,',
+    from: 'captureOnce(barrier, silent, capture,',
+    to: 'captureOnce(NO_BARRIER, silent, capture,',
     expected: ['duplicate'],
   },
   {
