@@ -63,7 +63,9 @@ export function reportRestore(
       ...unpacked,
       ...new Set(losses.map(lossText)),
       ...topicsText(logs.flatMap(({ log, topicsLost }) => (holdsQueues(log) ? [] : topicsLost))),
-      ...(logs.some(({ log }) => holdsQueues(log)) ? ['the messages in queues, which are never archived: the queues start empty'] : []),
+      ...(logs.some(({ log }) => holdsQueues(log))
+        ? ['the messages in queues, also those in packs, which only a backup restores: the queues start empty']
+        : []),
     ],
   }
 }

@@ -66,12 +66,13 @@ export async function archiveInput(
   const config = configure(cluster)
   const { meta, logs: known } = newest?.visitor ?? createScan()
   const logs = storedLogsOf(config, meta)
-  const found = await searchPacks(known, { archives, owner, hasLog: (log) => logs.has(log) })
+  const holdsQueues = (log: number): boolean => logs.get(log)?.holdsQueues === true
+  const found = await searchPacks(known, { archives, owner, hasLog: (log) => logs.has(log), holdsQueues })
   const restored = [...known.logs.values()]
     .filter(({ log }) => logs.has(log))
     .map((log) => new RestoredLog(log))
     .sort((a, b) => a.log - b.log)
-  const ofSnapshot = reportRestore(clusters, cluster, restored, found, (log) => logs.get(log)?.holdsQueues === true)
+  const ofSnapshot = reportRestore(clusters, cluster, restored, found, holdsQueues)
   const report = { ...ofSnapshot, missing: [...ofSnapshot.missing, ...(await describePoints(archives, owner))] }
   const plan = { archives, cluster, logs, restored, report }
   const lostPacks = [...new Set(found.losses.filter(({ kind }) => kind === 'gone' || kind === 'damaged').map(lossText))]

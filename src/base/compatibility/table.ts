@@ -59,6 +59,7 @@ export const FEATURES = {
     text: 'A member of a share group or RocketMQ group passes the dead letters that it may not read. Before that, it waits behind them',
   },
   tenantArchives: { since: 13, text: '`archives` and `archived_bytes` of a tenant, and so its archived and external topics' },
+  queueArchives: { since: 13, text: 'The AMQP policy key `archive`' },
   unreadSetting: { since: 13, text: '`unread` in stored topic settings and in runtime overrides' },
 } as const satisfies Readonly<Record<string, Change>>
 

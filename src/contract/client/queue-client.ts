@@ -169,6 +169,13 @@ export interface QueueStats {
   readonly accepted: number
 }
 
+/** Totals over a queue's packs. A pack stays until all of its messages are settled. */
+export interface PackedMessages {
+  readonly packs: number
+  readonly messages: number
+  readonly bytes: number
+}
+
 export interface DeadLetter extends QueueMessage {
   readonly reason: 'rejected' | 'expired' | 'overflow' | 'failures'
   /** Committed before the message is offered, so a retry has the same origin. */
@@ -215,6 +222,8 @@ export interface QueueOwner {
   readonly routesVersion: number
   /** See `isAutoDelete` and `idleMsMax`. The owner deletes the queue. */
   onUnused(queue: QueueId): Promise<void>
+  /** The archive that takes the queue's backlog when it is large. Undefined keeps new messages on disk; existing packs stay in use. */
+  archiveOf(queue: QueueId): string | undefined
   /** Names the queue in log lines. */
   describe(queue: QueueId): LogFields
 }
@@ -262,6 +271,8 @@ export interface QueueClient {
   stats(queue: QueueId): Promise<QueueStats | 'deleted'>
   /** Like `stats`, and restarts the `idleMsMax` period. */
   touch(queue: QueueId): Promise<QueueStats | 'deleted'>
+  /** Undefined if the log was removed. Needs the feature `queueArchives`. */
+  packed(queue: QueueId): Promise<PackedMessages | undefined>
   /** The next ready messages, without leasing them. `bytesMax` is a soft limit. */
   peek(queue: QueueId, count: number, bytesMax: number): Promise<readonly QueueMessage[] | 'deleted'>
   /**

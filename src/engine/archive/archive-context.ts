@@ -27,7 +27,7 @@ export interface ArchiveContext extends Pick<Ports, 'kv' | 'clock' | 'logger' | 
   readonly packs: PackReads
   readonly logs: ArchivedLogs
   readonly allowances: Allowances
-  /** Undefined while the settings of the log's tenant, or of a partition's topic, are not known. */
+  /** Undefined while the settings of the log's tenant, or of a partition's topic, are not known, and for a queue log. */
   readonly cleanupOf: (log: LogId) => CleanupPolicy | undefined
   /** Undefined for a log that is no partition. */
   readonly policyOf: (log: LogId) => PartitionRetentionPolicy | undefined

@@ -18,6 +18,7 @@ import type { TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
 import { PackList } from '../log/archived/pack-list.ts'
+import { isOfTopics } from '../log/archived/series.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -38,6 +39,7 @@ import { LostLogs } from './lost/lost-logs.ts'
 import { unlistInherited, unlistMissingRun } from './lost/missing-packs.ts'
 import { PackReader } from './pack/pack-reader.ts'
 import { parsePackName } from './pack-name.ts'
+import { QueuePacking, type QueuePolicies } from './queue/queue-packing.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
 import { ArchivedSearches } from './read/archived-searches.ts'
 import { RunningOrigins } from './running-origins.ts'
@@ -85,6 +87,7 @@ export interface ArchivingDeps {
   readonly allowances: ArchiveContext['allowances']
   readonly cleanupOf: ArchiveContext['cleanupOf']
   readonly policyOf: ArchiveContext['policyOf']
+  readonly queues: QueuePolicies
   /** Asks the catalogue which logs were removed. */
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
   /** Resolves when this node has all that was committed to the catalogue and to the log. Rejects with notReady. */
@@ -110,6 +113,7 @@ export class Archiving {
   readonly #eraser: Eraser
   readonly #adoption: Adoption
   readonly #packing: PackScheduler
+  readonly #queues: QueuePacking
   readonly #copies: LocalCopies
   readonly #payloads: PackPayloads
   readonly #markers: MarkerKeeper
@@ -141,7 +145,7 @@ export class Archiving {
       return machine !== undefined && (await new PackList(kv, machine).has(series, pack))
     }
     const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, isListed)
-    const { allowances, policyOf, removedLogs } = deps
+    const { allowances, policyOf, removedLogs, onCorruption, queues: policies } = deps
     const plan: ArchiveContext['plan'] = (log) => this.#plans.of(deps.logs.get(log)?.machine)
     const hasPlan: ArchiveContext['hasPlan'] = (log) => this.#plans.has(deps.logs.get(log)?.machine)
     const cleanupOf: ArchiveContext['cleanupOf'] = (log) => (hasPlan(log) ? deps.cleanupOf(log) : undefined)
@@ -154,27 +158,23 @@ export class Archiving {
     this.writer = new SoleWriter(context, options.kv)
     this.origins = new RunningOrigins(context, options.restoration)
     const lost = new LostLogs(options.kv)
+    const startJob = (name: string, work: () => Promise<void>): void => this.#startJob(name, work)
     this.#adoption = new Adoption(context, {
       lost,
       catalogue: deps.catalogue,
       removedLogs,
-      startJob: (name, work) => this.#startJob(name, work),
+      startJob,
       onReleased: () => this.#sweeper.listSoon(),
     })
-    this.#sweeper = new Sweeper(context, {
-      lost,
-      writer: this.writer,
-      points,
-      removedLogs,
-      catchUp: deps.catchUp,
-    })
+    this.#sweeper = new Sweeper(context, { lost, writer: this.writer, points, removedLogs, catchUp: deps.catchUp })
     this.#series = new SeriesReconciler(context, this.#sweeper)
     this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper))
     this.#payloads = new PackPayloads(context, deps.payloads)
     this.verifier = new ArchiveVerifier(context, { points, removedLogs, payloads: this.#payloads, wake: () => this.#schedule(0) })
     this.#markers = new MarkerKeeper(context, deps.stores)
     const packer = new Packer(context, this.#sweeper, this.#payloads)
-    this.#packing = new PackScheduler(context, packer, deps.onCorruption)
+    this.#packing = new PackScheduler(context, packer, onCorruption)
+    this.#queues = new QueuePacking(context, { policies, packer, scheduler: this.#packing, series: this.#series, startJob, onCorruption })
     this.#copies = new LocalCopies(context, deps.metricsOf)
     this.#intake = new IntakeLifecycle(context, {
       epochs: new IntakeEpochs(options.kv, owner),
@@ -182,7 +182,7 @@ export class Archiving {
       points,
       epochMs: options.intakeEpochMs,
       removedLogs,
-      startJob: (name, work) => this.#startJob(name, work),
+      startJob,
       flush: (stripe, to) => this.#packing.flush(stripe, to),
     })
     const counts = {
@@ -232,9 +232,9 @@ export class Archiving {
     for (const stripe of stripes) this.#packing.flush(stripe, stripe.machine.end)
   }
 
-  /** Whether reads of a log go through `reads`: it has packs, or may get its first while it is read. */
+  /** Whether reads of a log of topics go through `reads`: it has packs, or may get its first while it is read. */
   isArchived({ archive, stored }: StripeMachine): boolean {
-    return stored !== undefined && (archive.series.length > 0 || archive.wanted.size > 0)
+    return stored !== undefined && (archive.series.some(isOfTopics) || archive.wanted.size > 0)
   }
 
   /** This cluster's object name prefix. Rejects while the meta service is unavailable. */
@@ -255,12 +255,13 @@ export class Archiving {
     return oldestIn(this.#context, archive)
   }
 
-  /** A hash that changes when a local log adds or removes a series in the archive. Undefined while the archive has no series. */
+  /** A hash that changes when a local log adds or removes a series of topics in the archive. Undefined while the archive has no series. */
   seriesMark(archive: string): number | undefined {
     let mark: number | undefined
     for (const { machine } of this.#context.logs.all)
       for (const series of machine.archive.series)
-        if (series.archive === archive) mark = (Math.imul(mark ?? 1, 1_000_003) + Math.imul(machine.log, 8191) + series.id) | 0
+        if (series.archive === archive && isOfTopics(series))
+          mark = (Math.imul(mark ?? 1, 1_000_003) + Math.imul(machine.log, 8191) + series.id) | 0
     return mark
   }
 
@@ -274,6 +275,7 @@ export class Archiving {
       ...this.#payloads.warnings(),
       ...this.#markers.warnings(),
       ...this.#series.warnings(),
+      ...this.#queues.warnings(),
       ...this.#adoption.warnings(),
     ]
     if (this.#plans.isEmpty) return failures
@@ -332,7 +334,7 @@ export class Archiving {
    */
   async relieveDiskPressure(missingBytes: number): Promise<boolean> {
     const held = this.#context.logs.all.filter(({ machine }) => this.isArchived(machine))
-    if (held.length === 0) return false
+    if (held.length === 0 && !this.#context.logs.all.some(({ machine }) => machine.archive.hasPacks)) return false
     this.flush(held)
     await this.#packs.dropCache()
     const machines = held.map(({ machine }) => machine)
@@ -410,13 +412,14 @@ export class Archiving {
     const { archives } = this.#context
     for (const stripe of archived) if (stripe.leading) this.#startJob(`log ${stripe.machine.log}`, () => this.#series.reconcile(stripe))
     this.#packing.poll(this.#options.fullNodes?.() ?? [])
+    this.#queues.round()
     this.#intake.round()
     for (const one of this.#context.access.damaged)
       if (one.isMissing) this.#startJob(`unlist ${one.log} ${one.series.id}`, () => unlistInherited(this.#context, one))
     this.#startJob('verify', () => this.verifier.poll())
     this.#startJob('lost logs', () => this.#adoption.round(this.#intake.isCoordinator))
     for (const archive of archives.all()) {
-      this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))
+      this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name))
       this.#startJob(`heartbeat ${archive.name}`, () => this.writer.poll(archive, this.#intake.isCoordinator))
       this.#startJob(`marker ${archive.name}`, () => this.#markers.poll(archive.name))
       this.#startJob(`erase ${archive.name}`, () => this.#eraser.run(archive))
@@ -425,9 +428,9 @@ export class Archiving {
   }
 
   /** A missing pack blocks only its own log. */
-  async #confirm(archive: string, stripes: readonly Stripe[]): Promise<void> {
+  async #confirm(archive: string): Promise<void> {
     let corruption: PlatformError | undefined
-    for (const { machine } of stripes)
+    for (const { machine } of this.#context.logs.all.filter((stripe) => stripe.machine.stored !== undefined))
       for (const series of machine.archive.series) {
         if (series.archive !== archive || series.confirmedTo >= series.progress.packedTo) continue
         try {

@@ -6,8 +6,9 @@ import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { Allowances } from '../archive/allowances.ts'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
 import type { LostLog } from '../archive/lost/lost-logs.ts'
+import type { QueuePolicies } from '../archive/queue/queue-packing.ts'
 import type { DynamicLogs } from '../catalogue/dynamic-logs.ts'
-import { stripeNamed } from '../catalogue/dynamic-stripe.ts'
+import { isQueueLogName, stripeNamed } from '../catalogue/dynamic-stripe.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import { partitionNamed } from '../catalogue/partition-name.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
@@ -26,6 +27,7 @@ export interface ArchivingWiring {
   readonly logs: () => DynamicLogs
   readonly meta: EngineMeta
   readonly partitions: PartitionRegistry
+  readonly queues: QueuePolicies
   readonly unpacker: Unpacker
   readonly payloads: Payloads
   readonly stores: ExternalStores
@@ -49,6 +51,7 @@ export function createArchiving(
       idOf: (storage, name) => table.idOf(storage, name),
       createSuccessor: (lost) => createSuccessor(deps.logs(), lost),
     },
+    queues: deps.queues,
     unpacker,
     stores,
     allowances: deps.allowances,
@@ -58,6 +61,7 @@ export function createArchiving(
     catchUp: async (log) => cluster()?.requireCaughtUp([log]),
     metricsOf: ({ storage }) => metricsOf(storage),
     cleanupOf: (log) => {
+      if (table.holdsQueues(log)) return undefined
       if (table.describe(log)?.partition === undefined) return 'delete'
       const policy = partitions.policyOf(log)
       if (policy?.compaction === undefined) return policy && 'delete'
@@ -72,6 +76,7 @@ export function createArchiving(
 }
 
 async function createSuccessor(logs: DynamicLogs, { storage, name, replicas }: LostLog): Promise<LogId | undefined> {
+  if (isQueueLogName(name)) return await logs.createQueueLog(name)
   const partition = partitionNamed(name)
   if (partition !== undefined) return await logs.createPartition(unqualified(name).tenant, partition, replicas)
   return stripeNamed(name) === undefined ? logs.obtain(storage, name) : await logs.createStripe(storage, name)

@@ -4,10 +4,16 @@
 import { must } from '#base/assert'
 import { WriteGate } from '#base/async/write-gate'
 import type { NodeId } from '#base/port/peer-transport'
+import { isCount } from '#base/text/json-shape'
 import type { LogId } from '#contract/client/engine-client'
 import type { RestoredQueues } from '#contract/client/rescue'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
+import { packedMessagesOf } from '../archive/queue/packed-messages.ts'
+import type { QueuePolicies } from '../archive/queue/queue-packing.ts'
+import { readQueued } from '../archive/queue/queue-reads.ts'
+import type { ArchivedReads } from '../archive/read/archived-reads.ts'
+import type { LogQueries } from '../catalogue/log-queries.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
 import type { EngineCluster, EngineClusterOptions } from '../cluster/engine-cluster.ts'
 import type { EnginePorts } from '../engine-options.ts'
@@ -27,12 +33,15 @@ export interface QueueWiring {
   readonly node: NodeId
   readonly table: LogTable
   readonly logs: QueueLogs
+  readonly queries: LogQueries
+  /** Undefined on a node without data. */
+  readonly archived: ArchivedReads | undefined
   /** Both are undefined on a standalone node. */
   readonly cluster: EngineCluster | undefined
   readonly peers: EngineClusterOptions | undefined
 }
 
-export interface NodeQueues extends RestoredQueues {
+export interface NodeQueues extends RestoredQueues, Pick<QueuePolicies, 'archiveOf'> {
   readonly server: QueueServer
   readonly gate: WriteGate
   /** The local replicas with range queues. */
@@ -41,7 +50,8 @@ export interface NodeQueues extends RestoredQueues {
   readonly open: (tenant: TenantId) => QueueService
 }
 
-export function createQueues(ports: EnginePorts, { node, table, logs, cluster, peers }: QueueWiring): NodeQueues {
+export function createQueues(ports: EnginePorts, wiring: QueueWiring): NodeQueues {
+  const { node, table, logs, queries, cluster, peers } = wiring
   const deps: LeaderDeps = {
     ports: { ...ports, logger: ports.logger.scope('queues') },
     node,
@@ -60,7 +70,7 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
   if (peers !== undefined) serveQueues(peers.server, (client, from) => server.accept(client, from))
   logs.watch({
     opened: (stripe) => {
-      const log = queueLogOf(stripe, table)
+      const log = queueLogOf(stripe, wiring)
       stripe.onLeadershipChanged = () => server.update(log)
       server.update(log)
     },
@@ -69,11 +79,12 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       server.remove(stripe.machine.log)
     },
   })
+  const packed = queries.define('packedMessages', [isCount], async ({ machine }, uid: number) => packedMessagesOf(machine.archive, uid))
   const open = (tenant: TenantId): QueueService =>
     new QueueService(
       {
         ...deps,
-        logs: { place: (uid) => logs.place(uid, tenant) },
+        logs: { place: (uid) => logs.place(uid, tenant), packed },
         incarnation: () => peers?.incarnations.own() ?? 0,
         ...locatorOf(node, cluster, (log) => table.holdsQueues(log) && table.tenantOf(log) === tenant),
         connect: (leader, client) => connectToLeader(must(peers, 'only a cluster has other leaders').client, leader, client),
@@ -83,8 +94,10 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
     )
   const leasedLogs = (): LogId[] => table.all.flatMap(({ machine }) => (machine.tables.queues.rangeQueues.size > 0 ? machine.log : []))
   const messagesOf: NodeQueues['messagesOf'] = ({ log, uid }) =>
-    storedMessages(queueLogOf(must(table.get(log), 'a standalone node has all logs'), table), uid)
-  return { server, gate: deps.gate, leasedLogs, open, messagesOf }
+    storedMessages(queueLogOf(must(table.get(log), 'a standalone node has all logs'), wiring), uid)
+  const archiveOf: NodeQueues['archiveOf'] = ({ log, tenant }, { uid, settings }) =>
+    server.ownerOf(tenant, settings.owner)?.archiveOf({ log, uid })
+  return { server, gate: deps.gate, leasedLogs, open, messagesOf, archiveOf }
 }
 
 /** Finds the leaders of the logs for which `exists` is true. */
@@ -106,7 +119,7 @@ export const locatorOf = (
   },
 })
 
-export function queueLogOf(stripe: Stripe, table: LogTable): QueueLog {
+export function queueLogOf(stripe: Stripe, { table, archived }: QueueWiring): QueueLog {
   const { machine } = stripe
   return {
     id: machine.log,
@@ -128,7 +141,9 @@ export function queueLogOf(stripe: Stripe, table: LogTable): QueueLog {
         )
     },
     async read(topic, from, bytesMax) {
-      const { batches, next } = await machine.catchUp.read({ from, filters: [topic], bytesMax })
+      const { batches, next } = await (archived === undefined
+        ? machine.catchUp.read({ from, filters: [topic], bytesMax })
+        : readQueued(archived, machine, topic, from, bytesMax))
       return { records: queueRecordsOf(batches), next }
     },
   }

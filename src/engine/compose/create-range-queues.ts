@@ -43,7 +43,7 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
     isWatching = true
     stripe.onLeadershipChanged = () => server.remove(log)
     const report = ({ kind, fields }: LimitNotice): void => limitLogs[kind].log({ ...fields, log })
-    return Object.assign(queueLogOf(stripe, table), { source: { ...sourceOf(wiring, log), report } })
+    return Object.assign(queueLogOf(stripe, wiring), { source: { ...sourceOf(wiring, log), report } })
   }
   const connect = peers && multiplexedConnector(peers.client)
   const progress = queries.define('rangeQueueProgress', [isString], async ({ machine }, name: string) =>

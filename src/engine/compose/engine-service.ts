@@ -23,6 +23,7 @@ import type { ReplicaMode } from '#raft'
 import { Allowances } from '../archive/allowances.ts'
 import { ArchiveOwner } from '../archive/archive-owner.ts'
 import type { Archiving } from '../archive/archiving.ts'
+import type { QueuePolicies } from '../archive/queue/queue-packing.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from '../catalogue/dynamic-logs.ts'
 import { LogQueries } from '../catalogue/log-queries.ts'
 import { LogTable } from '../catalogue/log-table.ts'
@@ -201,7 +202,7 @@ export class EngineService implements Component {
     const partitions = new Partitions({ ...common, searches, clock: ports.clock })
     const settings = { retention: this.#retention, policies: this.#partitionRegistry }
     this.placement = new LogPlacement({ ...deps, ...settings, partitions, peers: cluster })
-    const queueWiring = { ...common, logs: this.queueLogs, peers: cluster }
+    const queueWiring = { ...common, logs: this.queueLogs, peers: cluster, archived: this.archives?.reads }
     const queues = createQueues(ports, queueWiring)
     this.nodeQueues = queues
     const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server, compatibility: meta.compatibility })
@@ -760,6 +761,10 @@ export class EngineService implements Component {
       table: this.#table,
       meta,
       partitions: this.#partitionRegistry,
+      queues: {
+        archiveOf: (machine, queue) => this.nodeQueues.archiveOf(machine, queue),
+        isShortOfSpace: ({ log, tenant }) => this.queueLogs.isShortOfSpace(log) || this.#quotas.isNearlyUsed(tenant),
+      } satisfies QueuePolicies,
       unpacker: this.#unpacker,
       metricsOf: this.#metricsOf,
       payloads: this.payloads,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The logs that store queued messages: per tenant, up to `engine.stripes` segment logs with their own files, each created on first use.
-// Retention and archiving do not apply to them (D-1120).
+// Retention and topic settings do not apply to them (D-1120).
 
 import { PeriodicTask } from '#base/async/periodic-task'
 import { isPlatformError, messageOf } from '#base/error'
@@ -101,6 +101,11 @@ export class QueueLogs {
     if (replica === undefined || this.#deps.cluster?.supportsQueueBudget === false) return false
     const isSpent = replica.blockers.overBudget.length > 0 || this.#budgetReason !== undefined
     return isSpent && !this.#exempt.has(this.#deps.table.tenantOf(log))
+  }
+
+  /** Whether the disk of this node or of another voter limits the log's queues. */
+  isShortOfSpace(log: LogId): boolean {
+    return this.#diskState() !== 'normal' || this.isOverBudget(log) || (this.#replicas.get(log)?.blockers.full.length ?? 0) > 0
   }
 
   /** The size of the stored messages, which includes settled ones until they are cleaned, and of the files. */

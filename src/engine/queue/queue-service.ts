@@ -12,6 +12,7 @@ import type {
   LeaseHolder,
   NewQueueMessage,
   Origin,
+  PackedMessages,
   QueueClient,
   QueueConfigurator,
   QueueId,
@@ -33,7 +34,13 @@ import { costOf, type OperationOf } from './protocol.ts'
 const SLAB_BYTES = 64 * 1024
 
 /** `connect` is used only for other nodes. */
-export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node'> & SessionHost & { readonly logs: { place(uid: number): Promise<LogId> } }
+export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node'> &
+  SessionHost & {
+    readonly logs: {
+      place(uid: number): Promise<LogId>
+      packed(log: LogId, uid: number): Promise<PackedMessages | undefined>
+    }
+  }
 
 export class QueueService implements QueueClient {
   pendingBytes = 0
@@ -130,6 +137,10 @@ export class QueueService implements QueueClient {
 
   touch(queue: QueueId): Promise<QueueStats | 'deleted'> {
     return this.#stats(queue, true)
+  }
+
+  packed({ log, uid }: QueueId): Promise<PackedMessages | undefined> {
+    return this.#deps.logs.packed(log, uid)
   }
 
   async peek({ log, uid }: QueueId, count: number, bytesMax: number): Promise<readonly QueueMessage[] | 'deleted'> {

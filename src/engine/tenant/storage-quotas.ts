@@ -88,6 +88,10 @@ export class StorageQuotas {
     }, this.#ports.crash)
   }
 
+  isNearlyUsed(tenant: TenantId): boolean {
+    return isNear(this.#quotas.get(tenant))
+  }
+
   /** Whether exact size limits would free space in a tenant that is about to refuse messages. */
   needsExactSizes(tenant: TenantId): boolean {
     const { retention } = this.#deps

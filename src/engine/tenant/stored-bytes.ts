@@ -48,7 +48,9 @@ export class StoredBytes {
       // A new replica is incomplete until it takes over from the feed.
       if (stored === undefined || isPartial || this.#table.remote(log) !== undefined) continue
       const bytes = stored.writer.totalBytes
-      logs.set(log, this.#table.holdsQueues(log) ? this.#queuedBytes(machine.tables.queues) : withoutTrimmed(machine, bytes))
+      if (!this.#table.holdsQueues(log)) logs.set(log, withoutTrimmed(machine, bytes))
+      // The queue table also counts the messages that are only in packs.
+      else logs.set(log, Math.min(this.#queuedBytes(machine.tables.queues), machine.archive.hasPacks ? bytes : Number.POSITIVE_INFINITY))
     }
     return logs
   }

@@ -72,6 +72,7 @@ const ownerOf = (letters: string[]): QueueOwner => ({
   retry: async () => [],
   canRoute: async () => false,
   routesVersion: 0,
+  archiveOf: () => undefined,
   onUnused: async () => {},
   describe: () => ({}),
 })

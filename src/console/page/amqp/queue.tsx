@@ -161,7 +161,7 @@ const Actions = ({ api, queue, actions }: ActionsProps) => (
 
 function Activity({ queue }: { readonly queue: AmqpQueue }) {
   const rates = useQueueRates(queue)(queue)
-  const { stats } = queue
+  const { stats, archive, archived } = queue
   if (stats === undefined) return <p class="notice">The counts are unavailable because the queue's log is not responding.</p>
   const { ready, unacked = 0, readyBytes = 0, deadLetters = 0 } = stats
   if (queue.type === 'stream')
@@ -176,6 +176,13 @@ function Activity({ queue }: { readonly queue: AmqpQueue }) {
       <Stat name="Unacked" value={formatCount(unacked)} />
       {deadLetters > 0 && <Stat name="Dead letters" value={formatCount(deadLetters)} note="Not forwarded yet" />}
       <Stat name="Size" value={formatBytes(readyBytes)} note="Bodies of the ready messages" />
+      {(archive ?? archived) !== undefined && (
+        <Stat
+          name={archive === undefined ? 'Archived' : `Archived in ${archive}`}
+          value={formatBytes(archived?.bytes ?? 0)}
+          note="Packs with unsettled messages"
+        />
+      )}
       <Stat name="Published" value={rates && formatRate(rates.published)} unit="/s" />
       <Stat name="Delivered" value={rates && formatRate(rates.delivered)} unit="/s" />
       <Stat name="Acked" value={rates && formatRate(rates.acked)} unit="/s" />

@@ -107,7 +107,7 @@ export class ArchivedReads {
     const { all, to: neededTo } = neededSeries(machine, filters, from, packed)
     const to = Math.max(first, Math.min(neededTo, local?.next ?? start))
     const wanted = { filters, from: first, to, ...limits }
-    const pages = first === to ? [] : await Promise.all(all.map((series) => this.#readSeries(machine, series, wanted)))
+    const pages = first === to ? [] : await Promise.all(all.map((series) => this.readSeries(machine, series, wanted)))
     const end = Math.min(to, ...pages.map(({ next }) => next))
     const found = [...(local === undefined ? [] : [local]), ...pages].filter(({ batches }) => batches.length > 0)
     const hidden = hiddenIn(this.#context, machine)
@@ -134,7 +134,7 @@ export class ArchivedReads {
   }
 
   /** Reads a page from the first pack that ends after `wanted.from`. */
-  async #readSeries(machine: StripeMachine, series: Series, wanted: PageRequest): Promise<Page> {
+  async readSeries(machine: StripeMachine, series: Series, wanted: PageRequest): Promise<Page> {
     const { access, archives, packs } = this.#context
     const [pack, ...later] = await this.#packsAfter(machine, series, Math.max(wanted.from, series.progress.start))
     if (pack === undefined || pack.from >= wanted.to) return { batches: [], next: wanted.to }

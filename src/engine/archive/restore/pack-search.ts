@@ -21,6 +21,8 @@ export interface PackSearch {
   readonly owner: string
   /** Whether the new cluster has a stored log with this id. */
   hasLog(log: LogId): boolean
+  /** A queue log is restored without packs, because a snapshot does not say which of their messages were settled (D-1120). */
+  holdsQueues(log: LogId): boolean
 }
 
 /** What the new cluster cannot read. */
@@ -46,7 +48,8 @@ export interface PacksFound {
 }
 
 /** Updates `known` in place. Store errors propagate. */
-export async function searchPacks(known: SnapshotLogs, { archives, owner, hasLog }: PackSearch): Promise<PacksFound> {
+export async function searchPacks(known: SnapshotLogs, { archives, owner, hasLog, holdsQueues }: PackSearch): Promise<PacksFound> {
+  for (const { log, series } of known.logs.values()) if (holdsQueues(log)) series.clear()
   const losses: PackLoss[] = []
   const used = new Set([...known.logs.values()].flatMap(({ series }) => [...series.values()].map(({ definition }) => definition.archive)))
   for (const archive of used) if (!archives.some(({ name }) => name === archive)) losses.push({ kind: 'no-archive', archive })
@@ -56,7 +59,7 @@ export async function searchPacks(known: SnapshotLogs, { archives, owner, hasLog
     const sizes = new Map(listed.map(({ name, bytes }) => [name, bytes]))
     for (const log of known.logs.values()) losses.push(...(await unlistMissing(log, archive, sizes)))
     const adopted = new Set([...known.logs.values()].flatMap(adoptedBy))
-    for (const objects of bySeries(listed.filter((pack) => pack.owner === owner))) {
+    for (const objects of bySeries(listed.filter((pack) => pack.owner === owner && !holdsQueues(pack.log)))) {
       const { log } = objects[0] as ListedPack
       const chain = hasLog(log) ? await extend(known.of(log), archive, objects) : undefined
       if (chain === undefined && !objects.some(({ name }) => adopted.has(name))) losses.push(await unknownLog(archive, objects))

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Schedules packs for the logs that this node leads. Archives are written independently, so a hung one blocks no other.
+// Schedules packs for the logs of topics that this node leads. Archives are written independently, so a hung one blocks no other.
 
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
-import type { Series } from '../../log/archived/series.ts'
+import { isOfTopics, type Series } from '../../log/archived/series.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import { type ArchiveContext, externalRetentionOf, isExternal } from '../archive-context.ts'
 import { Backlog } from './backlog.ts'
@@ -38,6 +38,8 @@ interface Work {
   /** A node that stores the log is low on disk space. */
   isDiskLow: boolean
 }
+
+const isScheduled = (series: Series): boolean => series.progress.isOpen && isOfTopics(series)
 
 export class PackScheduler {
   readonly #context: ArchiveContext
@@ -81,7 +83,7 @@ export class PackScheduler {
   /** Packs the records before `to` immediately, if this node leads the log. */
   flush(stripe: Stripe, to: Position): void {
     for (const series of stripe.leading ? stripe.machine.archive.series : []) {
-      if (!series.progress.isOpen) continue
+      if (!isScheduled(series)) continue
       const work = this.#workOf(stripe, series)
       work.urgentTo = Math.max(work.urgentTo, to)
     }
@@ -96,7 +98,7 @@ export class PackScheduler {
       archive.blocksAppends = isDiskLow && archive.series.some((series) => this.#isOverdue(stripe, series))
       if (!stripe.leading) continue
       for (const series of archive.series) {
-        if (!series.progress.isOpen) continue
+        if (!isScheduled(series)) continue
         current.add(series)
         const work = this.#workOf(stripe, series)
         work.isDiskLow = isDiskLow
@@ -106,6 +108,11 @@ export class PackScheduler {
     for (const [series, { isBusy }] of this.#works) if (!isBusy && !current.has(series)) this.#works.delete(series)
   }
 
+  /** Runs the work for a pack that is scheduled elsewhere, within the archive's limit on memory. */
+  inTurn(archive: string, pack: () => Promise<boolean>): Promise<boolean> {
+    return this.#wavesOf(archive).alone(pack)
+  }
+
   /** Waits for in-flight work at shutdown. */
   async drain(): Promise<void> {
     await Promise.all(this.#inFlight)
@@ -113,8 +120,8 @@ export class PackScheduler {
 
   /** A follower does not know the backlog's age and assumes it is overdue, so that no appends slip through when it becomes leader. */
   #isOverdue({ machine, leading }: Stripe, series: Series): boolean {
-    const { isOpen, end } = series.progress
-    if (!isOpen || end >= machine.storedStableEnd) return false
+    const { end } = series.progress
+    if (!isScheduled(series) || end >= machine.storedStableEnd) return false
     if (!leading) return true
     const backlog = this.#works.get(series)?.backlog
     if (backlog?.from !== end || backlog.to === end) return machine.archive.blocksAppends
@@ -135,6 +142,12 @@ export class PackScheduler {
     }
     this.#works.set(series, work)
     return work
+  }
+
+  #wavesOf(archive: string): PackWaves {
+    const waves = this.#waves.get(archive) ?? new PackWaves()
+    this.#waves.set(archive, waves)
+    return waves
   }
 
   #start(work: Work): void {
@@ -192,8 +205,7 @@ export class PackScheduler {
     if (clearTo > from && shouldAdvance) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
     if (first === undefined || this.isStopped(stripe, series)) return false
     if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < this.#packAgeMs(work, archive)) return false
-    const waves = this.#waves.get(archive.name) ?? new PackWaves()
-    this.#waves.set(archive.name, waves)
+    const waves = this.#wavesOf(archive.name)
     const pack = async (): Promise<boolean> =>
       series.progress.end !== from ||
       (!this.isStopped(stripe, series) && (await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes)))

@@ -17,7 +17,7 @@ import type { ArchivePlan } from '../archive-plan.ts'
 import type { Sweeper } from './sweeper.ts'
 
 /** Packs that one entry drops. */
-const DROPPED_MAX = 256
+export const DROPPED_MAX = 256
 const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 /** The size limit of a partition that keeps no record. */
 const KEEPS_NOTHING = 1
@@ -149,11 +149,11 @@ export class SeriesReconciler {
     if (series === undefined) return false
     const { revision } = series.progress
     const isListed = await new PackList(this.#context.kv, stripe.machine).has(id, pack)
-    return isListed && (await this.#drop(stripe, series, revision, [pack], 0))
+    return isListed && (await this.drop(stripe, series, revision, [pack], 0))
   }
 
   /** Unlists packs. The sweeper deletes their objects later. */
-  async #drop(stripe: Stripe, series: Series, revision: number, packs: readonly Pack[], start: Position): Promise<boolean> {
+  async drop(stripe: Stripe, series: Series, revision: number, packs: readonly Pack[], start: Position): Promise<boolean> {
     const dropped = packs.map(({ to, bytes, records }) => ({ to, bytes, records }))
     if (!(await stripe.changeArchive({ kind: 'drop', series: series.id, revision, start, packs: dropped }))) return false
     const names = packs.map(({ name }) => name)
@@ -255,6 +255,6 @@ export class SeriesReconciler {
     const kept = packs.findIndex((pack) => !isExpired(pack))
     const expired = kept < 0 ? packs : packs.slice(0, kept)
     const last = expired.at(-1)
-    if (last !== undefined && (await this.#drop(stripe, series, revision, expired, last.to))) probe.reached('engine.archive.expired')
+    if (last !== undefined && (await this.drop(stripe, series, revision, expired, last.to))) probe.reached('engine.archive.expired')
   }
 }

@@ -2,6 +2,7 @@
 // The replicated table of a log's archive series. Only `thinnedTo`, `wanted`, `blocksAppends`, `awaitsAdoption` and each series'
 // confirmed position are local to the replica. Pack lists stay in the store (pack-list.ts).
 
+import { groupBy } from '#base/collection/group-by'
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { FilterSet } from '../read/filter-set.ts'
@@ -25,6 +26,7 @@ interface LocalState {
 }
 
 const ARCHIVE_CHANGE = 9
+const NO_SERIES: readonly Series[] = []
 
 export const encodeArchiveChange = (change: ArchiveChange): Buffer => encodeControl(ARCHIVE_CHANGE, Buffer.from(JSON.stringify(change)))
 
@@ -40,7 +42,9 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   blocksAppends = false
   /** The log is empty and may have to continue a lost one, so it takes no batches and opens no series. */
   awaitsAdoption = false
-  #series: readonly Series[] = []
+  #series = NO_SERIES
+  /** An index of `#series`, built on demand. */
+  #byQueue: { readonly source: readonly Series[]; readonly topics: ReadonlyMap<string | undefined, readonly Series[]> } | undefined
   readonly #hidden = new Map<string, Position>()
   #head: Head = { index: 0, nextSeries: 0 }
   #thinnedTo: Position = 0
@@ -78,11 +82,15 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return this.#series.some(({ progress }) => progress.packs > 0)
   }
 
-  /** Records from this position on may still have to be archived and must not be removed. Infinity when nothing is pending. */
+  /**
+   * Records from this position on may still have to be archived and must not be removed. Infinity when nothing is pending, and in a queue
+   * log, whose queue table protects its records.
+   */
   get unarchivedFrom(): Position {
     for (const [archive, selection] of this.wanted) if (this.openSeries(archive)?.selection.equals(selection) !== true) return 0
     let from = Number.POSITIVE_INFINITY
-    for (const { progress, safeTo } of this.#series) if (progress.isOpen || safeTo < progress.end) from = Math.min(from, safeTo)
+    for (const { progress, safeTo, queueTopic } of this.#series)
+      if (queueTopic === undefined && (progress.isOpen || safeTo < progress.end)) from = Math.min(from, safeTo)
     return from
   }
 
@@ -110,11 +118,19 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return this.#series.find((series) => series.progress.isOpen && series.archive === archive)
   }
 
-  /** Whether archives have the records of a topic in [from, to), which ends at or before `unarchivedFrom`. */
-  has(topic: string, from: Position, to: Position): boolean {
+  /** The series of a queue log's topic, in the order of the log. They do not overlap. */
+  ofQueue(topic: string): readonly Series[] {
+    const source = this.#series
+    if (source.length === 0) return NO_SERIES
+    if (this.#byQueue?.source !== source) this.#byQueue = { source, topics: groupBy(source, ({ queueTopic }) => queueTopic) }
+    return this.#byQueue.topics.get(topic) ?? NO_SERIES
+  }
+
+  /** Whether archives have the records of a topic in [from, to), as far as this replica has confirmed. */
+  has(topic: string, from: Position, to: Position, candidates = this.#series): boolean {
     // Chunk boundaries differ between replicas, so a chunk may span two series.
     let reached = from
-    for (const series of this.#series)
+    for (const series of candidates)
       if (series.from <= reached && series.safeTo > reached && series.selection.includes(topic)) reached = series.safeTo
     return reached >= to
   }
@@ -220,8 +236,10 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
 
   #open({ series: id, definition }: Change<'open'>, operations: KvOperation[]): boolean {
     if (id !== this.#head.nextSeries) return false
-    const before = this.openSeries(definition.archive)
     const series = new Series(id, definition)
+    const { queueTopic, from } = series
+    if (queueTopic !== undefined && this.ofQueue(queueTopic).some(({ progress }) => progress.isOpen || progress.end > from)) return false
+    const before = queueTopic === undefined ? this.openSeries(definition.archive) : undefined
     this.#series = [...this.#series, series]
     operations.push(putJson(this.keys.definition(id), definition))
     this.#update(series, {}, operations)

@@ -10,10 +10,12 @@ export interface SeriesDefinition {
   readonly rules: readonly SelectionRule[]
   /** Every selected record from here to the series' end is in a pack of this series or an earlier one. */
   readonly from: Position
+  /** The only rule names a topic of a queue log, and records that its queue no longer needs may be missing. Needs `queueArchives`. */
+  readonly isQueue?: true
 }
 
 export interface SeriesProgress {
-  /** Only an open series grows. A log has at most one for each archive. */
+  /** Only an open series grows. A log has at most one for each archive, and a queue log at most one for each topic. */
   readonly isOpen: boolean
   /** Packs before this position have expired. */
   readonly start: Position
@@ -40,7 +42,7 @@ export interface ErasureScan {
 
 /** A command of the archive table. Each names the state that it was based on, so a stale or repeated command has no effect. */
 export type ArchiveChange =
-  /** Opens a series, and closes the archive's previous one. */
+  /** Opens a series, and closes the archive's previous one. A queue's series must follow its earlier ones, which must be closed. */
   | { readonly kind: 'open'; readonly series: number; readonly definition: SeriesDefinition }
   | { readonly kind: 'close'; readonly series: number }
   /** Moves the series' end from `from` to `to`. Has no pack when the range holds no selected record. */
@@ -97,15 +99,18 @@ export class Series {
   readonly archive: string
   readonly selection: Selection
   readonly from: Position
+  /** Set in a queue log, where a series has one topic. */
+  readonly queueTopic: string | undefined
   progress: SeriesProgress
   /** This replica has verified that the archive holds all packs that start before this position. */
   confirmedTo: Position
 
-  constructor(id: number, { archive, rules, from }: SeriesDefinition) {
+  constructor(id: number, { archive, rules, from, isQueue }: SeriesDefinition) {
     this.id = id
     this.archive = archive
     this.selection = new Selection(rules)
     this.from = from
+    this.queueTopic = isQueue && rules[0]?.filter
     this.progress = { isOpen: true, start: from, end: from, packedTo: -1, packs: 0, bytes: 0, records: 0, revision: 0 }
     this.confirmedTo = from
   }
@@ -115,3 +120,5 @@ export class Series {
     return this.confirmedTo < this.progress.packedTo ? this.confirmedTo : this.progress.end
   }
 }
+
+export const isOfTopics = ({ queueTopic }: Series): boolean => queueTopic === undefined

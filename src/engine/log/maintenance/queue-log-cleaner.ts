@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reclaims the space of settled messages in one replica of a queue log (D-1121). Only the committed queue table decides what is
-// removed, so replicas clean independently and no limit ever drops a message.
+// removed, so replicas clean independently and no limit ever drops a message. The local copy of a packed message goes like a settled one,
+// once this replica has confirmed the pack.
 //
 //   start            head                               end
 //     | relocated to   | in the Raft log's files          |
@@ -62,8 +63,10 @@ export interface CleanerDeps extends Pick<Ports, 'kv' | 'clock' | 'probe'> {
 
 interface CheckedChunk {
   readonly chunk: Chunk
-  /** The topics that have unsettled records in the chunk. */
+  /** The topics that have unsettled records in the chunk, and no packs of them. */
   readonly live: readonly number[]
+  /** Another topic has unsettled records in the chunk, which are packed. */
+  readonly hasCopies: boolean
 }
 
 export class QueueLogCleaner {
@@ -114,8 +117,10 @@ export class QueueLogCleaner {
     const through = state === 'normal' ? Math.min(closed, this.#previous.closed) : closed
     this.#previous = { written, closed }
     await this.#advanceHead(0, through)
-    await this.#sweeps.run(policy, `${written}`, () => this.#sweep(policy))
-    const relocateTo = await this.#surveys.run(policy, `${written} ${through}`, () => this.#survey(policy, through))
+    // Confirming a pack takes no entry.
+    const inputs = `${written} ${this.#machine.archive.series.reduce((sum, { confirmedTo }) => sum + confirmedTo, 0)}`
+    await this.#sweeps.run(policy, inputs, () => this.#sweep(policy))
+    const relocateTo = await this.#surveys.run(policy, `${inputs} ${through}`, () => this.#survey(policy, through))
     if (relocateTo !== undefined && relocateTo > this.#head) await this.#advanceHead(relocateTo, through)
   }
 
@@ -179,12 +184,18 @@ export class QueueLogCleaner {
     const page: CheckedChunk[] = []
     let bytes = 0
     for (const chunk of chunks) {
-      const live = chunk.topicIds.filter((id) => queues.needs(names.get(id) ?? '', chunk.base, chunk.end))
-      page.push({ chunk, live })
+      const needed = chunk.topicIds.filter((id) => queues.needs(names.get(id) ?? '', chunk.base, chunk.end))
+      const live = needed.filter((id) => !this.#isPacked(names.get(id) ?? '', chunk))
+      page.push({ chunk, live, hasCopies: live.length < needed.length })
       bytes += chunk.bytes
       if (bytes >= STEP.bytes) break
     }
     return page
+  }
+
+  #isPacked(topic: string, { base, end }: Chunk): boolean {
+    const { archive } = this.#machine
+    return archive.has(topic, base, end, archive.ofQueue(topic))
   }
 
   /** Relocates the chunks before `relocateTo` and deletes the settled ones that follow, releasing files up to entry `through`. */
@@ -215,7 +226,7 @@ export class QueueLogCleaner {
   #isPinned(relocateTo: Position): boolean {
     if (this.#pin?.head !== this.#head) return false
     const { chunk, topic } = this.#pin
-    return chunk.base >= relocateTo && this.#machine.tables.queues.needs(topic, chunk.base, chunk.end)
+    return chunk.base >= relocateTo && this.#machine.tables.queues.needs(topic, chunk.base, chunk.end) && !this.#isPacked(topic, chunk)
   }
 
   /** Finds the position up to which relocation gains the most, among the chunks up to entry `through`. */
@@ -279,6 +290,11 @@ export class QueueLogCleaner {
     const rewrites = chunks.map(async ({ chunk, live }) => chunk.bytes - (await rewriteChunk(this.#store, chunk, live, operations)))
     await Promise.allSettled(rewrites)
     const freed = (await Promise.all(rewrites)).reduce((sum, bytes) => sum + bytes, 0)
+    const evicted = chunks.findLast(({ hasCopies }) => hasCopies)
+    if (evicted !== undefined) {
+      operations.push(this.#machine.archive.markEvicted(evicted.chunk.end))
+      this.#deps.probe.reached('engine.queue.evicted')
+    }
     this.#store.writer.add(operations, freed)
     await this.#store.writer.flush()
     this.#rewrites++

@@ -107,9 +107,8 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
     if (queue === undefined) return false
     if (to === Number.POSITIVE_INFINITY) return true
     if (queue.progress?.backlogs.some((backlog) => backlog.priority === priority && backlog.next < to && backlog.end > from)) return true
-    for (let index = pageIndexOf(from); queue.pages !== undefined && index <= pageIndexOf(to - 1); index++)
-      for (const row of queue.pages.get(index)?.messages.values() ?? [])
-        if (row.priority === priority && row.position >= from && row.position < to) return true
+    for (const { messages } of pagesIn(queue, from, to))
+      for (const row of messages.values()) if (row.priority === priority && row.position >= from && row.position < to) return true
     return false
   }
 
@@ -276,5 +275,15 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
 }
 
 const pageIndexOf = (position: Position): number => Math.floor(position / PAGE_POSITIONS)
+
+/** May include other pages: the range of a pack can span millions of indexes, and it is then cheaper to visit all pages. */
+function* pagesIn({ pages }: StoredQueue, from: Position, to: Position): Iterable<Page> {
+  const [first, last] = [pageIndexOf(from), pageIndexOf(to - 1)]
+  if (pages === undefined || last - first > pages.size) return yield* pages?.values() ?? []
+  for (let index = first; index <= last; index++) {
+    const page = pages.get(index)
+    if (page !== undefined) yield page
+  }
+}
 
 const decodeChanges = (bytes: Buffer): readonly Change[] => decode(CHANGES, bytes, (reason) => corruptEntry(`a queue command ${reason}`))

@@ -36,6 +36,8 @@ const SESSION_TIMEOUT_TICKS = 10_000 / TICK_MS
 /** An idle log empties its cache in this many ticks. */
 const CACHE_TICKS = 64
 const READS_MAX = 32
+/** A read gives up its slot after this many ticks, so that reads from a hung archive do not hold up those of other queues. */
+const READ_TICKS_MAX = 2
 
 export interface StepOutput extends RangeOutput {
   /** A batch or a control record. Undefined if there is nothing to commit. */
@@ -87,7 +89,8 @@ export class Dispatcher {
   /** A wakeup is stale unless its time is its queue's `wakeAtMs`. */
   #wakeups = new Heap(isEarlier)
   readonly #waitingReads = new Ring<Task>()
-  #readsInFlight = 0
+  /** The reads that take a slot, with their age in ticks. */
+  readonly #reads = new Map<Task, number>()
   #output = emptyOutput()
 
   /** Takes time in proportion to the queues and their unsettled messages, whatever the backlog. */
@@ -148,6 +151,9 @@ export class Dispatcher {
   /** Call every TICK_MS. */
   tick(): void {
     this.#ranges?.tick()
+    for (const [task, ticks] of this.#reads)
+      if (ticks + 1 < READ_TICKS_MAX) this.#reads.set(task, ticks + 1)
+      else this.#reads.delete(task)
     this.#log.cache.charge(this.#log.limits.cacheBytes / CACHE_TICKS)
     for (const session of this.#sessions.values()) {
       if (session.attachment !== undefined) continue
@@ -220,7 +226,7 @@ export class Dispatcher {
 
   onTaskEnded(task: Task, outcome: TaskOutcome): void {
     const { source } = task
-    if (task.kind === 'read') this.#readsInFlight--
+    this.#reads.delete(task)
     if (this.#touch(source.queue.uid) !== source) return
     source.onTaskEnded(task, outcome)
   }
@@ -234,8 +240,11 @@ export class Dispatcher {
       this.#wakeAt(target, target.plan(start))
     }
     this.#ranges?.advance(output)
-    for (; this.#readsInFlight < READS_MAX && this.#waitingReads.size > 0; this.#readsInFlight++)
-      output.tasks.push(this.#waitingReads.shift() as Task)
+    while (this.#reads.size < READS_MAX && this.#waitingReads.size > 0) {
+      const task = this.#waitingReads.shift() as Task
+      this.#reads.set(task, 0)
+      output.tasks.push(task)
+    }
     for (const [client, session] of this.#attached) {
       const events = session.attachment?.takeEvents() ?? []
       if (events.length === 0 && !session.awaitsResponse) continue

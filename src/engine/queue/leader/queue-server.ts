@@ -51,7 +51,7 @@ export class QueueServer {
     this.remove(log.id)
     if (!log.isLeading || this.#isStopped) return
     const { tenant = DEFAULT_TENANT } = log
-    const owners = { get: (name: string) => this.#tenants.get(tenant)?.owners.get(name) }
+    const owners = { get: (name: string) => this.ownerOf(tenant, name) }
     const replica: Replica = { tenant, holdsQueues: log.source === undefined }
     this.#replicas.set(log.id, replica)
     replica.leader = new QueueLeader(log, this.#deps, owners, () => {
@@ -88,6 +88,11 @@ export class QueueServer {
         if (isOpen()) this.#tenants.delete(tenant)
       },
     }
+  }
+
+  /** Undefined until the owner has started. */
+  ownerOf(tenant: TenantId, name: string): QueueOwner | undefined {
+    return this.#tenants.get(tenant)?.owners.get(name)
   }
 
   remove(log: LogId): void {

@@ -6,7 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
-import { type Policies, policyRowOf } from '../topology/policies.ts'
+import type { Policies } from '../topology/policies.ts'
 import { hasEffect } from '../topology/policy-keys.ts'
 import { APPLY_TO, KIND_NAMES, type Policy, type PolicyDeclaration } from '../topology/policy-model.ts'
 import type { PolicyRow } from '../topology/rows.ts'
@@ -21,7 +21,7 @@ const BODY = z.strictObject({
   pattern: z.string().describe('A regular expression that is searched for in the names.'),
   applyTo: z.enum(APPLY_TO).default('all'),
   priority: z.int32().default(0).describe('Of the matching policies, only the one with the highest priority applies.'),
-  definition: TABLE.describe("RabbitMQ's policy keys, such as `max-length`."),
+  definition: TABLE.describe("RabbitMQ's policy keys, such as `max-length`, and `archive`."),
 })
 
 const POLICY = z
@@ -91,9 +91,9 @@ export function policyRoutes(deps: AdminDeps): readonly ApiRoute[] {
   ]
 }
 
-function rowOf({ kind }: Policies, declaration: PolicyDeclaration): PolicyRow {
+function rowOf(policies: Policies, declaration: PolicyDeclaration): PolicyRow {
   checkField('path.name', () => checkLabel('policy name', declaration.name))
-  return checkField('body', () => policyRowOf(kind, declaration, false))
+  return checkField('body', () => policies.rowOf(declaration, false))
 }
 
 const inertKeysOf = (definition: PolicyDeclaration['definition']): readonly Effect[] =>

@@ -10,6 +10,7 @@ import type { Declaration, Exchange, Queue } from '../topology/model.ts'
 import { PolicySet, StoredPolicy } from '../topology/policy-index.ts'
 import { type PolicyTarget, policyArguments } from '../topology/policy-keys.ts'
 import type { Policy } from '../topology/policy-model.ts'
+import { archiveOf } from '../topology/queue-archive.ts'
 import { type PolicyRow, policyKeyOf } from '../topology/rows.ts'
 import type { AdminDeps } from './common-admin.ts'
 import { alternateEffects, describeObjects } from './deletion-effects.ts'
@@ -34,18 +35,23 @@ export async function policyEffects(deps: AdminDeps, vhost: string, change: Poli
     if (after !== undefined) alternates.set(exchange, stringOf(effectiveArguments(after).get('alternate-exchange')))
   })
   const routes = new RoutePreview(deps, vhost, { alternates, declared: change.declared })
-  const queuesByLoss = new Map<string, Queue[]>()
+  const byOutcome = new Map<string, { readonly kind: Effect['kind']; readonly queues: Queue[] }>()
   await share.each(topology.catalog.queues(vhost).values(), (queue) => {
     const after = resolve(planned, queue.type, queue)
     if (after === undefined && alternates.size === 0) return
-    for (const loss of lossesOf(routes, queue, { ...(after ?? declarationOf(queue)), type: queue.type })) {
-      const queues = queuesByLoss.get(loss) ?? []
-      queues.push(queue)
-      queuesByLoss.set(loss, queues)
+    const add = (kind: Effect['kind'], outcome: string): void => {
+      const group = byOutcome.get(outcome) ?? { kind, queues: [] }
+      group.queues.push(queue)
+      byOutcome.set(outcome, group)
     }
+    for (const loss of lossesOf(routes, queue, { ...(after ?? declarationOf(queue)), type: queue.type })) add('data-loss', loss)
+    const [archiveBefore, archive] = [archiveOf(deps, queue), archiveOf(deps, after ?? queue)]
+    if (archive === archiveBefore) return
+    if (archive === undefined) add('notice', `a growing backlog stays on disk instead of moving to the archive '${archiveBefore}'`)
+    else add('notice', `a large backlog moves to the archive '${archive}', and a backup file then only refers to it`)
   })
   return [
-    ...Array.from(queuesByLoss, ([loss, queues]): Effect => ({ kind: 'data-loss', message: `in ${describeObjects(queues)}, ${loss}` })),
+    ...Array.from(byOutcome, ([outcome, { kind, queues }]): Effect => ({ kind, message: `in ${describeObjects(queues)}, ${outcome}` })),
     ...(alternates.size === 0 ? [] : await alternateEffects(deps, vhost, routes)),
   ]
 }

@@ -4,14 +4,15 @@
 import * as z from 'zod'
 import type { Effect } from '#contract/change/effect'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
-import type { QueueStats } from '#contract/client/queue-client'
-import { EFFECTS, type PreviewContext } from '#contract/http/preview'
+import type { PackedMessages, QueueStats } from '#contract/client/queue-client'
+import { bestEffort, EFFECTS, type PreviewContext } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import { PROTOCOL_NAME } from '../context.ts'
 import { QUEUE_TYPES, type Queue } from '../topology/model.ts'
+import { archiveOf } from '../topology/queue-archive.ts'
 import { checkNotReserved, validateQueue } from '../topology/validation.ts'
 import {
   type AdminDeps,
@@ -46,6 +47,11 @@ const QUEUE = DECLARATION.extend({
   exclusive: z.boolean(),
   log: COUNT.describe('The log that stores the messages.'),
   group: GROUP_ID,
+  archive: z.string().optional().describe('The archive that takes the backlog when it is large.'),
+  archived: z
+    .object({ packs: COUNT, messages: COUNT, bytes: COUNT })
+    .optional()
+    .describe('What the queue has in archives, with the settled messages of partly consumed packs. Absent in a list, and without packs.'),
   stats: STATS.optional().describe('Absent while the log does not respond. A stream has only `ready`.'),
 }).meta({ id: 'AmqpQueue' })
 
@@ -62,9 +68,11 @@ function singleQueueRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { topology } = deps
   const one = { path: '/amqp/queues/{name}', params: NAME_PARAMS }
   return [
-    tenantRoute({ ...READ, ...one, summary: 'Show a queue', query: VHOST_QUERY, reply: QUEUE }, ({ params, query }) =>
-      describe(deps, topology.queueFor(query.vhost, params.name, undefined)),
-    ),
+    tenantRoute({ ...READ, ...one, summary: 'Show a queue', query: VHOST_QUERY, reply: QUEUE }, async ({ params, query }) => {
+      const queue = topology.queueFor(query.vhost, params.name, undefined)
+      const [described, archived] = await Promise.all([describe(deps, queue), archivedOf(deps, queue)])
+      return { ...described, archived }
+    }),
     tenantRoute(
       {
         ...CHANGE,
@@ -158,7 +166,7 @@ function listRoute(deps: AdminDeps): () => ApiRoute {
         const page = mergeNodePages(await leaders.all('deepest', [query], { withinMs: STATS_MS_MAX }), query.limit)
         const data = itemsOf(page).flatMap((stats) => {
           const queue = catalog.queueById(stats.uid)
-          return queue === undefined ? [] : queueJson(queue, statsJson(stats))
+          return queue === undefined ? [] : queueJson(deps, queue, statsJson(stats))
         })
         return { data, meta: metaOf(page) }
       },
@@ -167,7 +175,13 @@ function listRoute(deps: AdminDeps): () => ApiRoute {
 
 export async function describe(deps: AdminDeps, queue: Queue): Promise<z.input<typeof QUEUE>> {
   const stats = await readStats(deps, queue)
-  return queueJson(queue, typeof stats === 'string' ? undefined : 'leased' in stats ? statsJson(stats) : stats)
+  return queueJson(deps, queue, typeof stats === 'string' ? undefined : 'leased' in stats ? statsJson(stats) : stats)
+}
+
+async function archivedOf({ engine, meta, ports }: AdminDeps, queue: Queue): Promise<PackedMessages | undefined> {
+  if (queue.type === 'stream' || !meta.compatibility.allows('queueArchives')) return undefined
+  const packed = await bestEffort(ports.clock, STATS_MS_MAX, engine.queues.packed(queue.id))
+  return packed?.packs === 0 ? undefined : packed
 }
 
 const statsJson = ({ ready, readyBytes, leased, deadLetters, consumers, enqueued, delivered, accepted }: QueueStats): Stats => ({
@@ -179,11 +193,12 @@ const statsJson = ({ ready, readyBytes, leased, deadLetters, consumers, enqueued
   totals: { published: enqueued, delivered, acked: accepted },
 })
 
-const queueJson = (queue: Queue, stats: Stats | undefined): z.input<typeof QUEUE> => ({
+const queueJson = (deps: AdminDeps, queue: Queue, stats: Stats | undefined): z.input<typeof QUEUE> => ({
   ...declarationJson(queue),
   type: queue.type,
   exclusive: queue.isExclusive,
   log: queue.id.log,
   group: groupOfLog(queue.id.log),
+  archive: archiveOf(deps, queue),
   stats,
 })

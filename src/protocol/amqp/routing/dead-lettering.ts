@@ -23,6 +23,7 @@ import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
 import { type AmqpMessage, decodeMessage } from '../message.ts'
 import { queueSettingsOf } from '../topology/arguments.ts'
 import type { DeadLetterSettings, Queue } from '../topology/model.ts'
+import { archiveOf } from '../topology/queue-archive.ts'
 import { deletesItself } from '../topology/queue-lifecycle.ts'
 import type { Topology } from '../topology/topology.ts'
 import { DESTINATIONS_LANE, isOversizedLane, laneOf, oversizedLaneOf, uidOfLane } from './dead-letter-lanes.ts'
@@ -111,6 +112,10 @@ export class DeadLettering implements Component, QueueOwner {
     const queue = this.#queueOf(id)
     // The policy that made the queue expire may be gone.
     if (deletesItself(queue)) await this.#topology.deleteIfUnused(queue)
+  }
+
+  archiveOf({ uid }: QueueId): string | undefined {
+    return archiveOf(this.#context, this.#topology.catalog.queueById(uid))
   }
 
   describe({ uid }: QueueId): LogFields {

@@ -5,9 +5,11 @@ import { slicesOf } from '#base/collection/slices'
 import { PATTERN_RULE } from '#base/text/name-pattern'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
+import type { AmqpContext } from '../context.ts'
 import { isSupportedPattern } from './policy-index.ts'
 import { validateDefinition } from './policy-keys.ts'
 import { APPLY_TO, type Policy, type PolicyDeclaration, type PolicyKind } from './policy-model.ts'
+import { checkArchive } from './queue-archive.ts'
 import { type PolicyRow, policyKeyOf, type Row, storeTable, vhostKeyOf } from './rows.ts'
 import type { SettingsSync } from './settings-sync.ts'
 import type { TopologyStore } from './store.ts'
@@ -18,11 +20,13 @@ const ROWS_PER_COMMIT = 8
 
 export class Policies {
   readonly kind: PolicyKind
+  readonly #context: AmqpContext
   readonly #store: TopologyStore
   readonly #sync: SettingsSync
 
-  constructor(kind: PolicyKind, store: TopologyStore, sync: SettingsSync) {
+  constructor(kind: PolicyKind, context: AmqpContext, store: TopologyStore, sync: SettingsSync) {
     this.kind = kind
+    this.#context = context
     this.#store = store
     this.#sync = sync
   }
@@ -38,9 +42,16 @@ export class Policies {
     return this.#store.catalog.policiesOf(vhost)?.byName[this.kind].get(name)
   }
 
+  /** Like `policyRowOf`, and checks that the cluster can follow the policy. */
+  rowOf(declaration: PolicyDeclaration, isImported: boolean): PolicyRow {
+    const row = policyRowOf(this.kind, declaration, isImported)
+    checkArchive(this.#context, row)
+    return row
+  }
+
   /** Creates or replaces the policy. Resolves with whether it is new. */
   async put(declaration: PolicyDeclaration): Promise<boolean> {
-    return (await this.putRows([policyRowOf(this.kind, declaration, false)])) > 0
+    return (await this.putRows([this.rowOf(declaration, false)])) > 0
   }
 
   /** Stores policies of either kind in order, ROWS_PER_COMMIT at a time. Resolves with the number of new ones. */

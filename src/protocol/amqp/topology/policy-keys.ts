@@ -13,6 +13,9 @@ export type PolicyTarget = QueueType | 'exchange'
 
 type Precedence = 'lower' | 'argument' | 'policy'
 
+/** RobustMQ's own key, which has no equivalent argument. */
+export const ARCHIVE_KEY = 'archive'
+
 const QUEUE_KEYS = {
   expires: 'lower',
   'message-ttl': 'lower',
@@ -37,7 +40,7 @@ const UNSUPPORTED: Readonly<Partial<Record<PolicyTarget, RegExp>>> = {
     /^(max-age|stream-max-segment-size-bytes|initial-cluster-size|delivery-limit|dead-letter-strategy|max-in-memory-.*|target-group-size)$/,
   quorum: /^(max-age|stream-max-segment-size-bytes|initial-cluster-size|max-priority|queue-(mode|master-locator)|ha-.*)$/,
   stream:
-    /^(expires|message-ttl|dead-letter-.*|max-(length|priority|in-memory-.*)|overflow|queue-(mode|master-locator)|delivery-limit|ha-.*|target-group-size)$/,
+    /^(archive|expires|message-ttl|dead-letter-.*|max-(length|priority|in-memory-.*)|overflow|queue-(mode|master-locator)|delivery-limit|ha-.*|target-group-size)$/,
 }
 
 const TARGETS: Readonly<Record<ApplyTo, readonly PolicyTarget[]>> = {
@@ -89,6 +92,7 @@ const VALUES: Readonly<Record<PolicyKind, ReadonlyMap<string, ValueRule>>> = {
   policy: new Map(
     Object.entries({
       ...OPERATOR_VALUES,
+      [ARCHIVE_KEY]: NAME,
       'alternate-exchange': NAME,
       'consumer-timeout': integer(0),
       'dead-letter-exchange': NAME,
@@ -129,7 +133,7 @@ export function validateDefinition(kind: PolicyKind, definition: FieldTable, isI
 const valueText = (field: FieldValue): string =>
   field.type === 'double' && Number.isInteger(field.value) ? field.value.toFixed(1) : JSON.stringify(fieldToJson(field))
 
-export const hasEffect = (key: string): boolean => Object.values(PRECEDENCE).some((keys) => Object.hasOwn(keys, key))
+export const hasEffect = (key: string): boolean => key === ARCHIVE_KEY || Object.values(PRECEDENCE).some((keys) => Object.hasOwn(keys, key))
 
 export const targetsOf = (applyTo: ApplyTo, definition: FieldTable): readonly PolicyTarget[] =>
   TARGETS[applyTo].filter((target) => ![...definition.keys()].some((key) => UNSUPPORTED[target]?.test(key)))

@@ -72,8 +72,8 @@ export class Topology implements Component {
     this.#sync = new SettingsSync(context, this.#store)
     this.#lifecycle = new QueueLifecycle(context, this.#store, this.#sync)
     this.vhosts = new VirtualHosts(context, this.#store, this.#lifecycle)
-    this.policies = new Policies('policy', this.#store, this.#sync)
-    this.operatorPolicies = new Policies('operatorPolicy', this.#store, this.#sync)
+    this.policies = new Policies('policy', context, this.#store, this.#sync)
+    this.operatorPolicies = new Policies('operatorPolicy', context, this.#store, this.#sync)
     this.#exclusive = new ExclusiveQueues(context)
     this.#sweeper = new Sweeper(context, this.#store, this.#lifecycle, this.#exclusive, this.vhosts)
     this.catalog = this.#store.catalog

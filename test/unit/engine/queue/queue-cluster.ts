@@ -113,6 +113,8 @@ export class QueueCluster {
   isDiskFull = false
   isOverBudget = false
   isCorrupt = false
+  /** The reads of these topics never end. */
+  readonly hungTopics = new Set<string>()
   isForwardingDown = false
   readonly isolated = new Set<number>()
   readonly fenced = new Map<number, number>()
@@ -166,7 +168,7 @@ export class QueueCluster {
       node,
       boot: ++this.#boots,
       limits: this.#limits,
-      logs: { place: async () => LOG },
+      logs: { place: async () => LOG, packed: async () => undefined },
       incarnation: () => 1,
       lastFenced: (other) => this.fenced.get(other) ?? 0,
       discarded: {
@@ -207,6 +209,7 @@ export class QueueCluster {
       retry: () => assert.fail('no letter is held'),
       canRoute: () => assert.fail('no letter is held'),
       routesVersion: 0,
+      archiveOf: () => undefined,
       describe: ({ uid }) => ({ queue: `q${uid}` }),
       onUnused: async (queue) => {
         this.unused.push(queue.uid)
@@ -328,6 +331,7 @@ export class QueueCluster {
         }),
       read: async (topic, from) => {
         this.reads++
+        if (this.hungTopics.has(topic)) await new Promise(() => {})
         if (this.isCorrupt) throw new PlatformError(ERROR_CODES.dataDamaged, 'the CRC does not match')
         const found = this.records.filter((record) => record.topic === topic && record.position >= from)
         return { records: found.slice(0, RECORDS_PER_READ), next: found[RECORDS_PER_READ]?.position ?? this.#end }

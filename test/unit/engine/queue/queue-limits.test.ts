@@ -2,6 +2,7 @@
 // The budgets that the queues of a log share, and the log lines of limits that act.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { queueTopic } from '../../../../src/engine/log/state/queue-changes.ts'
 import { QUEUE_LIMITS, unsettledCapOf } from '../../../../src/engine/queue/core/limits.ts'
 import { messageOf, numbers, QueueCluster, settleAll, textsBy, textsOf } from './queue-cluster.ts'
 
@@ -79,4 +80,17 @@ test('the limits on deliveries, origins, dead letters, sessions and disk space a
   void cluster.enqueue(queue, ['b'])
   await cluster.clock.pass(100)
   assertLines(cluster, /^q2: .*too many dead letters/, /^q2: .*could not be forwarded/, /no disk space/)
+})
+
+test('reads that hang do not hold up the reads of other queues', async () => {
+  const cluster = new QueueCluster({ cacheBytes: 0 })
+  for (let count = 0; count < 40; count++) {
+    const queue = await cluster.create()
+    cluster.hungTopics.add(queueTopic(queue.uid, 0))
+    await cluster.publish(queue, 'archived')
+    assert.deepEqual((await cluster.consume(queue, 1)).received, [])
+  }
+  const other = await cluster.create()
+  await cluster.publish(other, 'local')
+  assert.deepEqual(textsBy(await cluster.consume(other, 1)), ['local'])
 })

@@ -5,7 +5,6 @@ import { groupBy } from '#base/collection/group-by'
 import { PATTERN_RULE } from '#base/text/name-pattern'
 import type { Effect } from '#contract/change/effect'
 import { areTablesEquivalent } from '../../codec/field-table.ts'
-import { policyRowOf } from '../../topology/policies.ts'
 import { isSupportedPattern, PolicySet, StoredPolicy } from '../../topology/policy-index.ts'
 import { hasEffect } from '../../topology/policy-keys.ts'
 import { KIND_NAMES, type Policy, type PolicyKind } from '../../topology/policy-model.ts'
@@ -106,7 +105,8 @@ export class PolicyPlan {
 
   #add(entry: FilePolicy): void {
     const { kind, vhost, name } = entry
-    const row = policyRowOf(kind, { ...entry, applyTo: entry['apply-to'] }, true)
+    const { policies, operatorPolicies } = this.#deps.topology
+    const row = (kind === 'policy' ? policies : operatorPolicies).rowOf({ ...entry, applyTo: entry['apply-to'] }, true)
     const existing = this.#deps.topology.catalog.policiesOf(vhost)?.byName[kind].get(name)
     const inert = Object.keys(entry.definition).filter((key) => !hasEffect(key))
     if (inert.length > 0) this.#report.warn(describePolicy(entry), `no effect here: ${inert.join(', ')}`)

@@ -57,7 +57,12 @@ class LostCluster {
   async restore(end: number) {
     const known = read(this.#operations as readonly KvPair[])
     known.of(LOG).end = end
-    const found = await searchPacks(known, { archives: [{ name: 'cold', store: this.store }], owner: 'old', hasLog: (log) => log === LOG })
+    const found = await searchPacks(known, {
+      archives: [{ name: 'cold', store: this.store }],
+      owner: 'old',
+      hasLog: (log) => log === LOG,
+      holdsQueues: () => false,
+    })
     const restored = new RestoredLog(known.of(LOG))
     const next = read([...restored.pages()].flat())
     const again = next.of(LOG)

@@ -28,7 +28,7 @@ async function marksWithin(scannedBytes: number, listedMarks: number): Promise<P
     await store.put(formatPackName({ ...place, owner: 'old', tenant: DEFAULT_TENANT, stamp: 'ab' }), parts)
   }
   const [known, archives] = [new SnapshotLogs(), [{ name: 'cold', store }]]
-  await searchPacks(known, { archives, owner: 'old', hasLog: () => true })
+  await searchPacks(known, { archives, owner: 'old', hasLog: () => true, holdsQueues: () => false })
   const reader = new PackReader({ clock, disk: undefined, logger: SILENT, metrics: NO_METRICS }, () => 0)
   return await readPackedMarks(reader, archives, known.of(LOG), { scannedBytes, listedMarks }).finally(() => reader.stop())
 }
