@@ -10,7 +10,7 @@ export const ADDED_KEYS: Readonly<Record<string, Feature>> = {
   'engine.retention.unread': 'unreadSetting',
   'topic[].unread': 'unreadSetting',
   'tenant[].archives': 'tenantArchives',
-  'tenant[].archived_bytes': 'tenantArchives',
+  'tenant[].archivedBytes': 'tenantArchives',
   'security.denied_publish = "refuse"': 'refuseSetting',
 }
 

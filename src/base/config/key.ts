@@ -176,15 +176,17 @@ export function text(options: (KeyOptions<string> | ColumnOptions<string>) & Tex
   })
 }
 
+type TextList = TextRange & { readonly mayBeEmpty?: boolean }
+
 /** A list of distinct strings. A column needs at least one, because an empty condition would never match. */
-export function texts(options: KeyOptions<readonly string[]> & TextRange): Key<readonly string[]>
-export function texts(options: ColumnOptions<readonly string[]> & TextRange): Column<readonly string[]>
+export function texts(options: KeyOptions<readonly string[]> & TextList): Key<readonly string[]>
+export function texts(options: ColumnOptions<readonly string[]> & TextList): Column<readonly string[]>
 export function texts(
-  options: (KeyOptions<readonly string[]> | ColumnOptions<readonly string[]>) & TextRange,
+  options: (KeyOptions<readonly string[]> | ColumnOptions<readonly string[]>) & TextList,
 ): Key<readonly string[]> | Column<readonly string[]> {
   const { pattern, expected } = options
   const isText = (value: unknown): value is string => typeof value === 'string' && pattern.test(value)
-  const countMin = 'example' in options ? 1 : 0
+  const countMin = 'example' in options && options.mayBeEmpty !== true ? 1 : 0
   const parse = (value: unknown): readonly string[] | undefined => {
     const members = typeof value === 'string' && !value.includes(',') ? [value] : value
     return Array.isArray(members) && members.length >= countMin && members.every(isText) && new Set(members).size === members.length

@@ -40,7 +40,7 @@ function archiveEffects(name: string, before: TenantSettings, after: TenantSetti
   const revoked = before.archives?.filter((archive) => !isGranted(after, archive)) ?? []
   if (granted.length > 0) effects.push(...widening(`tenant '${name}' may write to the archives ${granted.join(', ')}`))
   if (revoked.length > 0) {
-    const message = `tenant '${name}' may only read the archives ${revoked.join(', ')}; while its topic settings name them, ${stop}`
+    const message = `tenant '${name}' may only read the archives ${revoked.join(', ')}; while its topic settings or queue policies name them, ${stop}`
     effects.push({ kind: 'archiving-ends', message })
   }
   if (after.archivedBytes === undefined || after.archivedBytes === before.archivedBytes) return effects

@@ -60,6 +60,7 @@ export const TENANTS = tables(
     archives: optional(
       texts({
         example: ['cold'],
+        mayBeEmpty: true,
         pattern: ARCHIVE_NAME,
         expected: 'the name of an [[archive]] table',
         text: 'The archives that the tenant may use, also for external storage. Default: none.',

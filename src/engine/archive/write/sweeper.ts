@@ -129,13 +129,8 @@ export class Sweeper {
     const state = await this.#stateOf(archive)
     const fates = await this.#readFates()
     let [after, count] = [from, 0]
-    let at =
-      from === undefined
-        ? 0
-        : Math.max(
-            0,
-            prefixes.findIndex((prefix) => from.startsWith(prefix)),
-          )
+    const resumedAt = prefixes.findIndex((prefix) => from?.startsWith(prefix))
+    let at = Math.max(0, resumedAt)
     while (count < countMin && !isStopping()) {
       const prefix = prefixes[at]
       if (prefix === undefined) return undefined
