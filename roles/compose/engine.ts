@@ -62,12 +62,8 @@ export function composeEngine(
   const isEngine = config.roles.includes('engine')
   const keepsRecords = hasDurableLogs(config.roles)
   const scrubbed = scrubTargets(host, GROUP.log)
-  const diskSpace = {
-    disk: ports.disk,
-    freeMinBytes: config.limits.diskFreeMin,
-    queueBytesMax: config.limits.diskQueueMax,
-    reclaimLog: () => host.reclaimDurable(),
-  }
+  const spill = { disk: ports.disk, freeMinBytes: config.limits.diskFreeMin, queueBytesMax: config.limits.diskQueueMax }
+  const diskSpace = { ...spill, reclaimLog: () => host.reclaimDurable() }
   const relocateLog = (log: number, isRead: boolean): Promise<void> => host.locations.move(GROUP.log + log, isRead ? 'retained' : 'durable')
   const options = {
     diskSpace: keepsRecords ? diskSpace : undefined,
@@ -80,6 +76,7 @@ export function composeEngine(
     stripes,
     splits: meta.tables && { tables: meta.tables, firstGroup: GROUP.log },
     memoryBytes,
+    spill,
     tailBytes,
     topicCacheBytes: config.engine.topicCacheBytes,
     scrubRate,

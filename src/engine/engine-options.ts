@@ -12,6 +12,7 @@ import type { AppendReserve } from './log/append/append.ts'
 import type { ScrubTargets } from './log/maintenance/scrubber.ts'
 import type { RelocateLog } from './maintenance/replica-reconciler.ts'
 import type { DiskSpaceOptions } from './maintenance/space-reclaimer.ts'
+import type { SpillOptions } from './queue/memory/memory-budget.ts'
 import type { SplitOptions } from './split/stripe-splits.ts'
 
 export interface EngineOptions {
@@ -20,8 +21,10 @@ export interface EngineOptions {
   readonly stripes: number
   /** Enables stripe splits. */
   readonly splits: SplitOptions | undefined
-  /** Memory budget shared by all in-memory logs. */
+  /** Memory budget, applied separately to the in-memory logs of topics and to the memory queues. */
   readonly memoryBytes: number
+  /** Where memory queues keep their backlog beyond that budget. */
+  readonly spill: SpillOptions & Pick<DiskSpaceOptions, 'queueBytesMax'>
   /** Memory budget for recent records, applied separately to the rocksdb logs and the segment logs. */
   readonly tailBytes: number
   /** Memory budget for the topics of all logs. */
@@ -53,7 +56,7 @@ export interface EngineOptions {
   readonly scrubbed: ScrubTargets
 }
 
-export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe' | 'counterStart'>
+export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe' | 'counterStart' | 'random'>
 
 /**
  * A log whose Raft group the caller creates: in the write-ahead log for rocksdb, in the segment files for segment. An in-memory log

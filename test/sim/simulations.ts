@@ -43,6 +43,7 @@ export const SIMULATIONS = {
   returns: { share: 12, load: async () => seedRunner((await import('./replica/return-simulation.ts')).ReturnSimulation) },
   bandwidth: { share: 12, load: async () => seedRunner((await import('./replica/bandwidth-simulation.ts')).BandwidthSimulation) },
   queues: { share: 12, load: async () => seedRunner((await import('./queue/queue-simulation.ts')).QueueSimulation) },
+  'memory-queues': { share: 12, load: async () => seedRunner((await import('./queue/memory-simulation.ts')).MemoryQueueSimulation) },
   kafka: { share: 12, load: async () => seedRunner((await import('./kafka/kafka-simulation.ts')).KafkaSimulation) },
   shared: { share: 12, load: async () => seedRunner((await import('./kafka/kafka-simulation.ts')).SharedKafkaSimulation) },
   groups: { share: 12, load: async () => seedRunner((await import('./group/group-simulation.ts')).GroupSimulation) },

@@ -60,6 +60,10 @@ export const FEATURES = {
   },
   tenantArchives: { since: 13, text: '`archives` and `archived_bytes` of a tenant, and so its archived and external topics' },
   queueArchives: { since: 13, text: 'The AMQP policy key `archive`' },
+  memoryQueues: {
+    since: 13,
+    text: 'New exclusive and non-durable auto-delete queues are [in memory](../protocols/amqp.md#memory-queues), and others can ask for that',
+  },
   unreadSetting: { since: 13, text: '`unread` in stored topic settings and in runtime overrides' },
 } as const satisfies Readonly<Record<string, Change>>
 

@@ -195,7 +195,7 @@ export const SCHEMA = section('', {
       min: '1MiB',
       max: '64GiB',
       risk: whenLowered('data-loss', 'in-memory logs drop their messages sooner'),
-      text: 'Total size of the in-memory logs; the oldest messages are dropped beyond it.',
+      text: 'Total size of the in-memory logs; the oldest messages are dropped beyond it. Memory queues get the same amount again, and spill to disk beyond it.',
     }),
     tailBytes: size({
       default: '8MiB',

@@ -6,14 +6,25 @@
 // a promise rejects with notReady (no effect) or outcomeUnknown if the log stays without a leader. Callbacks never run inside a call.
 // So that consumers never wait for publishers, the order has exceptions: settlements and credit may overtake other calls, any call
 // overtakes enqueues that wait for disk space, and `acquire`, `peek` and `stats` may see the effect of later calls.
+//
+// The log of a memory queue has no replicas, and exists only in one process, its home. When that ends, the log is lost for good: its
+// queues answer 'deleted', and their consumers end.
 import type { LogFields } from '#base/port/logger'
+import type { BrokerIdentity } from '../record/session.ts'
 import type { LogId, Position } from './engine-client.ts'
 
 export interface QueueId {
   readonly log: LogId
   /** A positive safe integer that is never reused, so a late request cannot affect a queue that was declared again. */
   readonly uid: number
+  /** Set for a memory queue. */
+  readonly home?: BrokerIdentity | undefined
 }
+
+/** The log ids of memory queues are random numbers from here on. */
+export const MEMORY_QUEUE_LOGS_FROM = 2 ** 48
+
+export const isMemoryQueueLog = (log: LogId): boolean => log >= MEMORY_QUEUE_LOGS_FROM
 
 export interface BrowseCursor {
   readonly priority: number
@@ -80,8 +91,11 @@ export interface NewQueueMessage {
   readonly isDeadLetter?: boolean | undefined
 }
 
-/** 'stored': fsynced on a quorum. 'full': refused by a length limit. 'failed': not stored, or the outcome is unknown. */
-export type EnqueueOutcome = 'stored' | 'full' | 'deleted' | 'failed'
+/**
+ * 'stored': fsynced on a quorum, or in the memory of the queue's home. 'full': refused by a length limit. 'lost': the log of a memory
+ * queue is lost. 'failed': not stored, or the outcome is unknown.
+ */
+export type EnqueueOutcome = 'stored' | 'full' | 'deleted' | 'lost' | 'failed'
 
 export interface EnqueueListener {
   onEnqueued(tag: number, outcome: EnqueueOutcome): void
@@ -253,6 +267,10 @@ export interface QueueClient {
   setOwner(name: string, owner: QueueOwner): void
   /** Chooses the log for a new queue, and creates the log if necessary. */
   place(uid: number): Promise<QueueId>
+  /** Makes this process the home of a new memory queue. Needs the feature `memoryQueues`. Throws notReady while it is fenced. */
+  placeInMemory(uid: number): QueueId
+  /** Whether the queue's log is lost. While its home does not respond, waits for the fence. */
+  isLost(queue: QueueId): Promise<boolean>
   /** Idempotent. */
   create(queue: QueueId, settings: QueueSettings): Promise<void>
   /** Resolves with the number of ready messages removed. */
@@ -271,7 +289,7 @@ export interface QueueClient {
   stats(queue: QueueId): Promise<QueueStats | 'deleted'>
   /** Like `stats`, and restarts the `idleMsMax` period. */
   touch(queue: QueueId): Promise<QueueStats | 'deleted'>
-  /** Undefined if the log was removed. Needs the feature `queueArchives`. */
+  /** Undefined for a memory queue, or if the log was removed. Needs the feature `queueArchives`. */
   packed(queue: QueueId): Promise<PackedMessages | undefined>
   /** The next ready messages, without leasing them. `bytesMax` is a soft limit. */
   peek(queue: QueueId, count: number, bytesMax: number): Promise<readonly QueueMessage[] | 'deleted'>

@@ -8,6 +8,7 @@ import { isCount } from '#base/text/json-shape'
 import type { LogId } from '#contract/client/engine-client'
 import type { RestoredQueues } from '#contract/client/rescue'
 import { RecordBatch } from '#contract/record/record-batch'
+import type { BrokerIdentity } from '#contract/record/session'
 import type { TenantId } from '#contract/record/tenant'
 import { packedMessagesOf } from '../archive/queue/packed-messages.ts'
 import type { QueuePolicies } from '../archive/queue/queue-packing.ts'
@@ -26,6 +27,8 @@ import type { LeaderDeps } from '../queue/leader/queue-leader.ts'
 import type { QueueLog } from '../queue/leader/queue-log.ts'
 import { QueueServer } from '../queue/leader/queue-server.ts'
 import { storedMessages } from '../queue/leader/stored-messages.ts'
+import type { MemoryBudget } from '../queue/memory/memory-budget.ts'
+import { MemoryQueues } from '../queue/memory/memory-queues.ts'
 import { QueueService } from '../queue/queue-service.ts'
 import { connectToLeader, serveQueues } from '../queue/rpc.ts'
 
@@ -44,13 +47,14 @@ export interface QueueWiring {
 export interface NodeQueues extends RestoredQueues, Pick<QueuePolicies, 'archiveOf'> {
   readonly server: QueueServer
   readonly gate: WriteGate
+  readonly memory: MemoryQueues
   /** The local replicas with range queues. */
   leasedLogs(): readonly LogId[]
   /** Creates a tenant's client. */
   readonly open: (tenant: TenantId) => QueueService
 }
 
-export function createQueues(ports: EnginePorts, wiring: QueueWiring): NodeQueues {
+export function createQueues(ports: EnginePorts, wiring: QueueWiring, budget: MemoryBudget): NodeQueues {
   const { node, table, logs, queries, cluster, peers } = wiring
   const deps: LeaderDeps = {
     ports: { ...ports, logger: ports.logger.scope('queues') },
@@ -80,11 +84,20 @@ export function createQueues(ports: EnginePorts, wiring: QueueWiring): NodeQueue
     },
   })
   const packed = queries.define('packedMessages', [isCount], async ({ machine }, uid: number) => packedMessagesOf(machine.archive, uid))
+  const memory = new MemoryQueues({ ports, node, server, budget, incarnations: peers?.incarnations })
+  const { metrics } = ports
+  metrics.gauge('robustmq_memory_queue_bytes', 'Memory that the messages of memory queues take in this process.', () => budget.memoryBytes)
+  metrics.gauge('robustmq_memory_queue_spilled_bytes', 'Disk space that the backlog of memory queues takes.', () => budget.files.bytes)
   const open = (tenant: TenantId): QueueService =>
     new QueueService(
       {
         ...deps,
         logs: { place: (uid) => logs.place(uid, tenant), packed },
+        homes: {
+          place: (uid) => memory.place(uid, tenant),
+          locatorOf: (home) => homeLocatorOf(wiring, home),
+          close: () => memory.close(tenant),
+        },
         incarnation: () => peers?.incarnations.own() ?? 0,
         ...locatorOf(node, cluster, (log) => table.holdsQueues(log) && table.tenantOf(log) === tenant),
         connect: (leader, client) => connectToLeader(must(peers, 'only a cluster has other leaders').client, leader, client),
@@ -97,7 +110,7 @@ export function createQueues(ports: EnginePorts, wiring: QueueWiring): NodeQueue
     storedMessages(queueLogOf(must(table.get(log), 'a standalone node has all logs'), wiring), uid)
   const archiveOf: NodeQueues['archiveOf'] = ({ log, tenant }, { uid, settings }) =>
     server.ownerOf(tenant, settings.owner)?.archiveOf({ log, uid })
-  return { server, gate: deps.gate, leasedLogs, open, messagesOf, archiveOf }
+  return { server, gate: deps.gate, memory, leasedLogs, open, messagesOf, archiveOf }
 }
 
 /** Finds the leaders of the logs for which `exists` is true. */
@@ -118,6 +131,20 @@ export const locatorOf = (
     return exists(log)
   },
 })
+
+/** Finds the home of a memory log, which is gone once it is fenced or has left. A home that has restarted says so itself. */
+function homeLocatorOf({ node, cluster, peers }: QueueWiring, home: BrokerIdentity): Pick<SessionHost, 'leaderOf' | 'locate'> {
+  const isFenced = (): boolean => peers !== undefined && home.bootEpoch <= peers.incarnations.lastFenced(home.node)
+  const isPeer = (): boolean => peers?.others().includes(home.node) === true && !peers.isMetaOnly(home.node)
+  const isThere = (): boolean => home.node === node || (!isFenced() && isPeer())
+  return {
+    leaderOf: () => (isThere() ? home.node : undefined),
+    locate: async () => {
+      if (!isThere() && !isFenced()) await cluster?.requireCaughtUp([])
+      return isThere()
+    },
+  }
+}
 
 export function queueLogOf(stripe: Stripe, { table, archived }: QueueWiring): QueueLog {
   const { machine } = stripe

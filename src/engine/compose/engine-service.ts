@@ -13,6 +13,7 @@ import { isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { AppendOutcome, EngineClient, LogDescription, LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { PackedFormat } from '#contract/client/partition-client'
+import { isMemoryQueueLog } from '#contract/client/queue-client'
 import type { ArchiveAllowance } from '#contract/client/tenant-directory'
 import { STAMP_BYTES } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -54,6 +55,7 @@ import { AppendGate } from '../maintenance/append-gate.ts'
 import { createSpaceReclaimer } from '../maintenance/create-space-reclaimer.ts'
 import { createUnread, type NodeUnread } from '../maintenance/create-unread.ts'
 import { Maintenance } from '../maintenance/maintenance.ts'
+import { QueueBudget } from '../maintenance/queue-budget.ts'
 import { RepeatedRemovals } from '../maintenance/repeated-removals.ts'
 import { ReplicaReconciler } from '../maintenance/replica-reconciler.ts'
 import { RetentionPlans } from '../maintenance/retention-plans.ts'
@@ -65,6 +67,7 @@ import { LocalSearches } from '../partition/log-searches.ts'
 import { PartitionRegistry } from '../partition/partition-registry.ts'
 import { Partitions } from '../partition/partitions.ts'
 import { SharedPartitions } from '../partition/shared/shared-partitions.ts'
+import { MemoryBudget } from '../queue/memory/memory-budget.ts'
 import { ClusterLogReader, readsForPeers } from '../read/cluster-log-reader.ts'
 import { awaitRetained, awaitRetainedForPeer, LogReader } from '../read/log-reader.ts'
 import { ResolvingReader } from '../read/resolving-reader.ts'
@@ -108,6 +111,7 @@ export class EngineService implements Component {
   readonly queueLogs: QueueLogs
   readonly splits: StripeSplits
   readonly nodeQueues: NodeQueues
+  readonly queueMemory: MemoryBudget
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
   readonly externalTopics = new ExternalTopics()
@@ -178,7 +182,7 @@ export class EngineService implements Component {
     const retentionDeps = { clock: ports.clock, metricsOf: this.#metricsOf, unreadOf: this.#unread.runsOf }
     this.#retention = new RetentionPlans(options.topics, retentionDeps, segments)
     this.#maintenance = this.#createMaintenance(logger)
-    this.#bytes = new StoredBytes(this.#table)
+    this.#bytes = new StoredBytes(this.#table, (tenant) => this.nodeQueues.memory.spilledOf(tenant))
     this.#quotas = this.#createQuotas()
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
     this.removals = this.#createRemovals()
@@ -203,7 +207,8 @@ export class EngineService implements Component {
     const settings = { retention: this.#retention, policies: this.#partitionRegistry }
     this.placement = new LogPlacement({ ...deps, ...settings, partitions, peers: cluster })
     const queueWiring = { ...common, logs: this.queueLogs, peers: cluster, archived: this.archives?.reads }
-    const queues = createQueues(ports, queueWiring)
+    this.queueMemory = this.#createQueueMemory(logger)
+    const queues = createQueues(ports, queueWiring, this.queueMemory)
     this.nodeQueues = queues
     const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server, compatibility: meta.compatibility })
     this.#views = this.#createViews({ ...common, partitions, openQueues: queues.open, openRangeQueues }, create)
@@ -233,6 +238,7 @@ export class EngineService implements Component {
 
   /** Waits until every log is led here or has caught up. The meta service and the stripes' groups must be running. */
   async start(): Promise<void> {
+    await this.queueMemory.files.removeLeftovers()
     await Promise.all(this.#unreplicated(this.#table.all).map((stripe) => stripe.whenLeading()))
     this.#cluster?.start()
     this.#cluster?.routes.watch((log) => log === undefined && this.#refusals.update())
@@ -267,6 +273,7 @@ export class EngineService implements Component {
     await Promise.all([this.unreadMonitor?.stop(), this.#diskSpace?.stop()])
     await this.#sharedPartitions.stop()
     await this.queueLogs.stop()
+    await this.nodeQueues.memory.stop()
     await this.archives?.stop()
     await this.#dynamicLogs.stop()
     await this.#maintenance.stop()
@@ -282,6 +289,7 @@ export class EngineService implements Component {
   reload(config: Config): void {
     const { engine, limits } = config
     this.#diskSpace?.setLimits(limits.diskFreeMin, limits.diskQueueMax)
+    this.queueMemory.setLimits(limits.diskFreeMin, limits.diskQueueMax)
     this.#maintenance.scrubber.setRate(engine.scrubRate)
     this.#retentionIntervalMs = engine.retention.checkInterval
     const running = new Set(Array.from(this.#views.all(), ({ tenant }) => tenant))
@@ -323,7 +331,7 @@ export class EngineService implements Component {
   }
 
   holdsQueues(log: LogId): boolean {
-    return this.#table.holdsQueues(log)
+    return isMemoryQueueLog(log) || this.#table.holdsQueues(log)
   }
 
   /** Call about once a second while tenants exist. The low-disk purger drops no wanted message of a tenant that was never reported. */
@@ -376,6 +384,7 @@ export class EngineService implements Component {
       ...this.payloads.warnings(),
       ...this.#reader.warnings(),
       ...this.queueLogs.warnings(),
+      ...this.queueMemory.warnings(),
       ...this.#dynamicLogs.waiting.map((log) => `log ${log} could not be created yet`),
       ...(this.#cluster?.warnings() ?? []),
     ]
@@ -794,6 +803,12 @@ export class EngineService implements Component {
     return new QueueLogs(this.#ports, { ...deps, logs: () => this.#dynamicLogs })
   }
 
+  #createQueueMemory(logger: Logger): MemoryBudget {
+    const { memoryBytes, spill } = this.#options
+    const disk = this.#diskSpace ?? { queueBudget: new QueueBudget(spill.queueBytesMax, logger), onAppend: undefined }
+    return new MemoryBudget({ ...this.#ports, logger }, memoryBytes, spill, disk)
+  }
+
   #createSpaceReclaimer(options: DiskSpaceOptions, logger: Logger, segments: SegmentStore) {
     return createSpaceReclaimer({ ...this.#ports, logger }, options, {
       table: this.#table,
@@ -809,7 +824,10 @@ export class EngineService implements Component {
       },
       excessBytes: () => this.#quotas.excessBytes(),
       relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
-      queueUsage: () => this.queueLogs.usage,
+      queueUsage: () => {
+        const [{ storedBytes, fileBytes }, spilledBytes] = [this.queueLogs.usage, this.queueMemory.files.bytes]
+        return { storedBytes: storedBytes + spilledBytes, fileBytes: fileBytes + spilledBytes }
+      },
       pause: () => this.#gate.pause(),
       resume: () => this.#openGate(),
     })

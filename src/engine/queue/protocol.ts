@@ -124,6 +124,8 @@ export const EVENTS = list(
     demand: { consumer: uint, isAwaited: bool },
     drained: { consumer: uint },
     browsed: { query: uint, messages: MESSAGES, next: optional(BROWSE_CURSOR) },
+    /** The home of a memory log does not have it any more. Answers 'attach'. */
+    lost: {},
   }),
 )
 

@@ -22,6 +22,7 @@ import type {
   QueueStats,
   WaitingLetter,
 } from '#contract/client/queue-client'
+import type { BrokerIdentity } from '#contract/record/session'
 import type { TenantId } from '#contract/record/tenant'
 import { ClientHolder, saturate } from './client/lease-holder.ts'
 import { LogSession, type SessionDeps, type SessionHost, timeoutLog } from './client/log-session.ts'
@@ -33,14 +34,19 @@ import { costOf, type OperationOf } from './protocol.ts'
 /** Small messages are copied into shared buffers of this size. */
 const SLAB_BYTES = 64 * 1024
 
+/** A tenant's memory log in this process, and the way to those in others. */
+export interface MemoryHomes {
+  place(uid: number): QueueId
+  locatorOf(home: BrokerIdentity): Pick<SessionHost, 'leaderOf' | 'locate'>
+  /** Loses the log in this process. */
+  close(): void
+}
+
 /** `connect` is used only for other nodes. */
-export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node'> &
-  SessionHost & {
-    readonly logs: {
-      place(uid: number): Promise<LogId>
-      packed(log: LogId, uid: number): Promise<PackedMessages | undefined>
-    }
-  }
+export interface QueueServiceDeps extends Pick<LeaderDeps, 'node'>, SessionHost {
+  readonly logs: { place(uid: number): Promise<LogId>; packed(log: LogId, uid: number): Promise<PackedMessages | undefined> }
+  readonly homes: MemoryHomes
+}
 
 export class QueueService implements QueueClient {
   pendingBytes = 0
@@ -72,6 +78,7 @@ export class QueueService implements QueueClient {
   async close(): Promise<void> {
     this.#isStopped = true
     this.#leaders.close()
+    this.#deps.homes.close()
     const calls = [...this.#sessions.values()].flatMap((session) => {
       const closes = Array.from(session.holders.keys(), (holder) => session.call({ kind: 'close', holder }))
       session.holders.clear()
@@ -104,27 +111,38 @@ export class QueueService implements QueueClient {
     return { log: await this.#deps.logs.place(uid), uid }
   }
 
-  async create({ log, uid }: QueueId, settings: QueueSettings): Promise<void> {
-    await this.#sessionOf(log).call({ kind: 'create', uid, settings })
+  placeInMemory(uid: number): QueueId {
+    if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, 'cannot create a memory queue: this node is stopping')
+    return this.#deps.homes.place(uid)
   }
 
-  delete({ log, uid }: QueueId, { ifUnused = false, ifEmpty = false }: DeleteConditions): ReturnType<QueueClient['delete']> {
-    return this.#sessionOf(log).call({ kind: 'delete', uid, ifUnused, ifEmpty })
+  async isLost(queue: QueueId): Promise<boolean> {
+    return queue.home !== undefined && (await this.#sessionOf(queue).call({ kind: 'barrier' })) === 'deleted'
   }
 
-  purge({ log, uid }: QueueId): Promise<number | 'deleted'> {
-    return this.#sessionOf(log).call({ kind: 'purge', uid })
+  async create(queue: QueueId, settings: QueueSettings): Promise<void> {
+    await this.#sessionOf(queue).call({ kind: 'create', uid: queue.uid, settings })
   }
 
-  enqueue({ log, uid }: QueueId, message: NewQueueMessage, listener: EnqueueListener, tag: number): void {
+  delete(queue: QueueId, { ifUnused = false, ifEmpty = false }: DeleteConditions): ReturnType<QueueClient['delete']> {
+    return this.#sessionOf(queue).call({ kind: 'delete', uid: queue.uid, ifUnused, ifEmpty })
+  }
+
+  purge(queue: QueueId): Promise<number | 'deleted'> {
+    return this.#sessionOf(queue).call({ kind: 'purge', uid: queue.uid })
+  }
+
+  enqueue(queue: QueueId, message: NewQueueMessage, listener: EnqueueListener, tag: number): void {
     const { priority, ttlMs } = message
-    const origin = message.origin && this.#chain(uid, message.origin)
+    const origin = message.origin && this.#chain(queue.uid, message.origin)
     const headers = this.#copy(message.headers)
     const payload = this.#copy(message.payload)
     this.pendingBytes += costOf(message)
-    const call = new EnqueueCall({ kind: 'enqueue', uid, priority, ttlMs, origin, headers, payload }, this, listener, tag)
+    const session = this.#sessionOf(queue)
+    const operation = { kind: 'enqueue', uid: queue.uid, priority, ttlMs, origin, headers, payload } as const
+    const call = new EnqueueCall(operation, this, session, listener, tag)
     call.isDeadLetter = message.isDeadLetter === true
-    this.#sessionOf(log).submit(call)
+    session.submit(call)
   }
 
   openHolder(onLost: () => void): LeaseHolder {
@@ -139,45 +157,54 @@ export class QueueService implements QueueClient {
     return this.#stats(queue, true)
   }
 
-  packed({ log, uid }: QueueId): Promise<PackedMessages | undefined> {
-    return this.#deps.logs.packed(log, uid)
+  async packed({ log, uid, home }: QueueId): Promise<PackedMessages | undefined> {
+    return home === undefined ? await this.#deps.logs.packed(log, uid) : undefined
   }
 
-  async peek({ log, uid }: QueueId, count: number, bytesMax: number): Promise<readonly QueueMessage[] | 'deleted'> {
-    const session = this.#sessionOf(log)
-    const answer = await session.query({ kind: 'peek', uid, query: session.nextId(), count: saturate(count), bytesMax: saturate(bytesMax) })
+  async peek(queue: QueueId, count: number, bytesMax: number): Promise<readonly QueueMessage[] | 'deleted'> {
+    const session = this.#sessionOf(queue)
+    const answer = await session.query({
+      kind: 'peek',
+      uid: queue.uid,
+      query: session.nextId(),
+      count: saturate(count),
+      bytesMax: saturate(bytesMax),
+    })
     return answer === 'deleted' ? answer : answer.messages
   }
 
-  async browse({ log, uid }: QueueId, from: BrowseCursor | undefined, bytesMax: number): Promise<BrowsePage | 'deleted'> {
-    const session = this.#sessionOf(log)
-    return await session.query({ kind: 'browse', uid, query: session.nextId(), from, bytesMax })
+  async browse(queue: QueueId, from: BrowseCursor | undefined, bytesMax: number): Promise<BrowsePage | 'deleted'> {
+    const session = this.#sessionOf(queue)
+    return await session.query({ kind: 'browse', uid: queue.uid, query: session.nextId(), from, bytesMax })
   }
 
-  async peekDeadLetters({ log, uid }: QueueId, count: number, bytesMax: number): Promise<readonly WaitingLetter[] | 'deleted'> {
-    const session = this.#sessionOf(log)
+  async peekDeadLetters(queue: QueueId, count: number, bytesMax: number): Promise<readonly WaitingLetter[] | 'deleted'> {
+    const session = this.#sessionOf(queue)
     const limits = { count: saturate(count), bytesMax: saturate(bytesMax) }
-    const answer = await session.query({ kind: 'peekDeadLetters', uid, query: session.nextId(), ...limits })
+    const answer = await session.query({ kind: 'peekDeadLetters', uid: queue.uid, query: session.nextId(), ...limits })
     return answer === 'deleted' ? answer : answer.messages
   }
 
-  async purgeDeadLetters({ log, uid }: QueueId, lane?: number): Promise<number | 'deleted'> {
-    return await this.#sessionOf(log).call<number | 'deleted'>({ kind: 'purgeDeadLetters', uid, lane })
+  async purgeDeadLetters(queue: QueueId, lane?: number): Promise<number | 'deleted'> {
+    return await this.#sessionOf(queue).call<number | 'deleted'>({ kind: 'purgeDeadLetters', uid: queue.uid, lane })
   }
 
-  async #stats({ log, uid }: QueueId, isUse: boolean): Promise<QueueStats | 'deleted'> {
-    const session = this.#sessionOf(log)
-    const answer = await session.query({ kind: 'stats', uid, query: session.nextId(), isUse })
+  async #stats(queue: QueueId, isUse: boolean): Promise<QueueStats | 'deleted'> {
+    const session = this.#sessionOf(queue)
+    const answer = await session.query({ kind: 'stats', uid: queue.uid, query: session.nextId(), isUse })
     return answer === 'deleted' ? answer : answer.stats
   }
 
-  readonly #sessionOf = (log: LogId): LogSession => {
-    let session = this.#sessions.get(log)
-    if (session === undefined) {
-      session = new LogSession(log, this.#deps)
-      this.#sessions.set(log, session)
-      if (this.#isStopped) session.stop()
-    }
+  readonly #sessionOf = (queue: QueueId): LogSession => this.#sessions.get(queue.log) ?? this.#openSession(queue)
+
+  #openSession({ log, home }: QueueId): LogSession {
+    const deps = this.#deps
+    const session =
+      home === undefined
+        ? new LogSession(log, deps)
+        : new LogSession(log, { ...deps, ...deps.homes.locatorOf(home) }, () => this.#sessions.delete(log))
+    this.#sessions.set(log, session)
+    if (this.#isStopped) session.stop()
     return session
   }
 
@@ -207,12 +234,14 @@ class EnqueueCall implements Call {
   isEnded = false
   isDeadLetter = false
   readonly #service: QueueService
+  readonly #session: LogSession
   readonly #listener: EnqueueListener
   readonly #tag: number
 
-  constructor(operation: OperationOf<'enqueue'>, service: QueueService, listener: EnqueueListener, tag: number) {
+  constructor(operation: OperationOf<'enqueue'>, service: QueueService, session: LogSession, listener: EnqueueListener, tag: number) {
     this.operation = operation
     this.#service = service
+    this.#session = session
     this.#listener = listener
     this.#tag = tag
   }
@@ -220,6 +249,7 @@ class EnqueueCall implements Call {
   onEnd(outcome: unknown): void {
     this.#service.pendingBytes -= costOf(this.operation)
     if (outcome === 0) this.#listener.onEnqueued(this.#tag, 'stored')
+    else if (this.#session.isLost) this.#listener.onEnqueued(this.#tag, 'lost')
     else this.#listener.onEnqueued(this.#tag, outcome === 'full' || outcome === 'deleted' ? outcome : 'failed')
   }
 }

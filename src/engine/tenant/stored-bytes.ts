@@ -5,6 +5,7 @@ import type { TenantId } from '#contract/record/tenant'
 import type { LogTable } from '../catalogue/log-table.ts'
 import { type QueueTable, unsettledOf } from '../log/state/queue-table.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
+import type { MemoryQueues } from '../queue/memory/memory-queues.ts'
 
 /** Stands for the framing and the delivery state of a queued message. */
 const QUEUED_OVERHEAD_BYTES = 64
@@ -18,14 +19,16 @@ export interface ArchiveUse {
 
 export class StoredBytes {
   readonly #table: LogTable
+  readonly #spilledOf: MemoryQueues['spilledOf']
   /** Summing takes a pass over all queues, so it is repeated only after a change. */
   readonly #queued = new WeakMap<QueueTable, { readonly header: QueueTable['header']; readonly bytes: number }>()
 
-  constructor(table: LogTable) {
+  constructor(table: LogTable, spilledOf: MemoryQueues['spilledOf']) {
     this.#table = table
+    this.#spilledOf = spilledOf
   }
 
-  /** Covers the full replicas of stored logs. A tenant without any is absent. */
+  /** Covers the full replicas of stored logs, and what memory queues have spilled. A tenant without any is absent. */
   byTenant(): ReadonlyMap<TenantId, ReadonlyMap<LogId, number>> {
     const tenants = new Map<TenantId, ReadonlyMap<LogId, number>>()
     for (const tenant of this.#table.tenants()) {
@@ -52,7 +55,8 @@ export class StoredBytes {
       // The queue table also counts the messages that are only in packs.
       else logs.set(log, Math.min(this.#queuedBytes(machine.tables.queues), machine.archive.hasPacks ? bytes : Number.POSITIVE_INFINITY))
     }
-    return logs
+    const spilled = this.#spilledOf(tenant)
+    return spilled === undefined ? logs : logs.set(...spilled)
   }
 
   /** Settled messages stay in the log until it is cleaned, so the size comes from the table. */

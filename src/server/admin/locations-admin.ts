@@ -80,4 +80,5 @@ export function locationsRoute(replicas: ReplicaDirectory, { locateTopic, byProt
   )
 }
 
-const whyNoGroup = ({ isInMemory }: LogLocation): string => (isInMemory === true ? 'in the memory of each broker' : 'nothing stored yet')
+const whyNoGroup = ({ isInMemory, home }: LogLocation): string =>
+  isInMemory === true ? `in the memory of ${home === undefined ? 'each broker' : `node ${home}`}` : 'nothing stored yet'

@@ -46,7 +46,14 @@ function amqpRow(name: string, scenario: (broker: Broker, seconds: number) => Pr
 }
 
 /** Publishes the messages numbered `from` up to `to`, with at most `window` unconfirmed. */
-export function publish(channel: ConfirmChannel, queue: string, from: number, to: number, window: number): Promise<void> {
+export function publish(
+  channel: ConfirmChannel,
+  queue: string,
+  from: number,
+  to: number,
+  window: number,
+  persistent = true,
+): Promise<void> {
   const body = Buffer.alloc(BODY_BYTES)
   let [sent, confirmed] = [from, from]
   return new Promise((resolve, reject) => {
@@ -58,7 +65,7 @@ export function publish(channel: ConfirmChannel, queue: string, from: number, to
     const fillWindow = (): void => {
       while (sent < Math.min(to, confirmed + window)) {
         body.writeUInt32BE(sent++)
-        channel.sendToQueue(queue, body, { persistent: true }, onConfirm)
+        channel.sendToQueue(queue, body, { persistent }, onConfirm)
       }
     }
     fillWindow()

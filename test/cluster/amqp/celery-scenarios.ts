@@ -29,11 +29,16 @@ export async function killWorkersNode(context: TestContext, python: string, type
   await untilRun(await submit('before'))
   assert.equal(worker.received.has('dead-lettered'), type === 'quorum', 'only quorum queues delay tasks in the broker')
 
+  // The worker's control queue is in the memory of its node.
+  const untilPinged = () => eventually(async () => assert.deepEqual(await linesOf(python, [PROGRAM, type, 'ping', second.url]), ['1']))
+  await untilPinged()
+
   const pending = await submit('during')
   await first.process.kill()
   const later = await submit('after')
   await untilRun(pending)
   await untilRun(later)
+  await untilPinged()
 
   assert.deepEqual(
     [...worker.received].filter((task) => task.startsWith('early:')),

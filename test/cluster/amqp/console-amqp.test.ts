@@ -73,6 +73,12 @@ test('a queue is created, bound, watched, peeked at, purged and deleted in the b
   await follow(QUEUE)
   await submit('Delete', 'Delete')
   await page.getByText('There is no queue with this name.').waitFor()
+
+  await channel.assertQueue('replies', { exclusive: true })
+  await openSection(page, 'Queues')
+  await page.getByRole('row', { name: 'replies shop classic, in memory' }).waitFor()
+  await follow('replies')
+  await page.getByText('classic, exclusive, in the memory of node 1').waitFor()
 })
 
 test('a virtual host and a policy are created, edited and deleted in the browser', async (context) => {

@@ -22,7 +22,7 @@ const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resol
 
 async function startNode() {
   const entries = new Map<string, Row>()
-  const catalog = new Catalog({ entries, revisionOf: () => 1 })
+  const catalog = new Catalog({ row: (key) => entries.get(key), revisionOf: () => 1 })
   const shards = new ShardRouter({ logOf: () => 1 }, resolverOf([], { storage: 'segment' }))
   const context = {
     ports: { clock: new HandClock(), metrics: { counter: () => undefined, gauge: () => undefined } },

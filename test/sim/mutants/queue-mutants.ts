@@ -128,4 +128,34 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
 ]
 
-export const QUEUE_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'queues', seedsMax: 200 }))
+const IN_MEMORY: typeof INJECTED = [
+  {
+    name: 'memory-queue-frees-leased-messages',
+    rule: 'U10',
+    file: 'src/engine/queue/memory/memory-log.js',
+    from: 'this.table.needs(topic, chunk.from, chunk.to)',
+    to: 'false',
+    expected: ['lost'],
+  },
+  {
+    name: 'memory-queue-deletes-spilled-messages',
+    rule: 'U10',
+    file: 'src/engine/queue/memory/spill-files.js',
+    from: 'if (--file.users > 0)',
+    to: 'if (--file.users > 1)',
+    expected: ['lost', 'liveness'],
+  },
+  {
+    name: 'memory-queue-is-deleted-with-its-home',
+    rule: 'U11',
+    file: 'src/protocol/amqp/topology/queue-lifecycle.js',
+    from: 'isLost ? isTemporary(queue) :',
+    to: 'isLost ? true :',
+    expected: ['protocol', 'liveness'],
+  },
+]
+
+export const QUEUE_MUTANTS: readonly Mutant[] = [
+  ...INJECTED.map((mutant): Mutant => ({ ...mutant, hunt: 'queues', seedsMax: 200 })),
+  ...IN_MEMORY.map((mutant): Mutant => ({ ...mutant, hunt: 'memory-queues', seedsMax: 40 })),
+]

@@ -104,7 +104,7 @@ export function argumentsOf(queue: QueueName, configuration: QueueConfiguration)
   return new Map(Object.entries(all[queue] ?? {}).map(([key, value]) => [key, fieldOf(value)]))
 }
 
-function fieldOf(value: string | number | boolean): FieldValue {
+export function fieldOf(value: string | number | boolean): FieldValue {
   if (typeof value === 'string') return { type: 'string', value: Buffer.from(value) }
   return typeof value === 'number' ? { type: 'int32', value } : { type: 'boolean', value }
 }

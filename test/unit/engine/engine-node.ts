@@ -14,6 +14,8 @@ import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-ba
 import { type EngineClusterOptions, type EngineOptions, EngineService, type SegmentStore } from '#engine'
 import type { Entry } from '#raft'
 import type { RetentionLimits } from '../../../src/engine/log/maintenance/retention.ts'
+import { SimDisk } from '../../sim/port/disk.ts'
+import { SimRandom } from '../../sim/world/random.ts'
 import { resolverOf } from '../contract/topic/resolvers.ts'
 import { FakeCatalogue, FakeLogGroups } from './fake-log-groups.ts'
 import { ManualGroup, settled } from './manual-group.ts'
@@ -167,11 +169,12 @@ export class EngineNode {
     const { maxAgeMs = 0, maxBytes = 0, intervalMs = 60_000, topics = [] } = options.retention ?? {}
     const rows = topics.map((limits) => ({ filter: limits.filter, maxAge: limits.maxAgeMs, maxBytes: limits.maxBytes }))
     this.engine = new EngineService(
-      { kv: this.kv, clock: this.clock, logger, metrics, crash, probe, counterStart: 0 },
+      { kv: this.kv, clock: this.clock, logger, metrics, crash, probe, counterStart: 0, random: new SimRandom(1) },
       {
         node: 1,
         stripes: options.stripes ?? 1,
         memoryBytes: options.memoryBytes ?? 1 << 20,
+        spill: { disk: new SimDisk(), freeMinBytes: 0, queueBytesMax: 0 },
         tailBytes: options.tailBytes ?? 1 << 20,
         topicCacheBytes: options.topicCacheBytes ?? TINY_TOPIC_CACHE_BYTES,
         lingerMs: 20,

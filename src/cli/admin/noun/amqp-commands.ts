@@ -68,7 +68,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
   }),
   command('queues show', 'GET /amqp/queues/{name}', 'Show a queue', { operands: [QUEUE], options: [VHOST] }),
   command('queues create', 'POST /amqp/queues', 'Declare a durable queue: queues create orders x-message-ttl=60000', {
-    item: itemForm(`${APPLIED_POLICIES} type exclusive log group archive archived stats`, DECLARED),
+    item: itemForm(`${APPLIED_POLICIES} type exclusive storage home log group archive archived stats`, DECLARED),
     noticesOf: effectsIn,
     operands: [{ ...QUEUE, key: 'body.name' }, argumentsOperand('x-queue-type=quorum')],
     options: [VHOST, option('auto-delete', 'body.autoDelete', 'Delete the queue when its last consumer leaves')],

@@ -88,8 +88,17 @@ export function QueuePage({ api, role, route }: PageProps) {
   )
 }
 
-const noteOf = ({ type, durable, exclusive, autoDelete, vhost }: AmqpQueue): string =>
-  [type, durable && 'durable', exclusive && 'exclusive', autoDelete && 'auto-delete', `virtual host ${vhost}`].filter(Boolean).join(', ')
+const noteOf = ({ type, durable, exclusive, autoDelete, home, vhost }: AmqpQueue): string =>
+  [
+    type,
+    durable && 'durable',
+    exclusive && 'exclusive',
+    autoDelete && 'auto-delete',
+    home && `in the memory of node ${home}`,
+    `virtual host ${vhost}`,
+  ]
+    .filter(Boolean)
+    .join(', ')
 
 interface ActionsProps {
   readonly api: AdminApi

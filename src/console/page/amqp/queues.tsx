@@ -28,7 +28,7 @@ const NAME_COLUMN: Column<AmqpQueue> = {
   render: (queue) => <a href={resourceLink('queues', queue)}>{queue.name}</a>,
 }
 const COLUMNS: readonly Column<AmqpQueue>[] = [
-  { title: 'Type', isWide: true, render: ({ type }) => type },
+  { title: 'Type', isWide: true, render: ({ type, storage }) => (storage === 'memory' ? `${type}, in memory` : type) },
   { title: 'Ready', kind: 'number', render: ({ stats }) => countText(stats?.ready) },
   { title: 'Unacked', kind: 'number', render: ({ stats }) => countText(stats?.unacked) },
   { title: 'Consumers', kind: 'number', isWide: true, render: ({ stats }) => countText(stats?.consumers) },

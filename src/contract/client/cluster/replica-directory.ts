@@ -69,8 +69,9 @@ export interface LogLocation {
   readonly partition?: number | undefined
   /** False for a log that new messages do not go to, but that may hold earlier ones. */
   readonly isCurrent: boolean
-  /** Set if the messages are only in the memory of each broker. */
+  /** Set if the messages are only in memory: that of `home`, or else of each broker. */
   readonly isInMemory?: boolean
+  readonly home?: NodeId
 }
 
 /** An array, or the equivalent for a topic with very many partitions. */

@@ -254,6 +254,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
   #savePage(page: Page): void {
     const { queue, index, messages } = page
     if (messages.size > 0) {
+      if (!this.#isStored) return
       page.isStored = true
       this.#save(queue.uid, ROW.page, index, { kind: 'messages', uid: queue.uid, rows: [...messages.values()], settled: [] })
       return
@@ -270,7 +271,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
   }
 
   #save(uid: number, kind: number, id: number, change: Change | undefined): void {
-    this.#markDirty().rows.set(`${uid}/${kind}/${id}`, { uid, kind, id, change })
+    if (this.#isStored) this.#markDirty().rows.set(`${uid}/${kind}/${id}`, { uid, kind, id, change })
   }
 }
 

@@ -2,7 +2,6 @@
 // The client side of a lease holder and its consumers, across the logs of their queues.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LogId } from '#contract/client/engine-client'
 import type {
   ConsumerListener,
   ConsumerOptions,
@@ -27,23 +26,24 @@ interface Usage {
 
 export class ClientHolder implements LeaseHolder {
   readonly #id: number
-  readonly #sessionOf: (log: LogId) => LogSession
+  readonly #sessionOf: (queue: QueueId) => LogSession
   readonly #onLost: () => void
   readonly #usages = new Map<LogSession, Usage>()
   #closing: Promise<void> | undefined
 
-  constructor(id: number, sessionOf: (log: LogId) => LogSession, onLost: () => void) {
+  constructor(id: number, sessionOf: (queue: QueueId) => LogSession, onLost: () => void) {
     this.#id = id
     this.#sessionOf = sessionOf
     this.#onLost = onLost
   }
 
   async consume(
-    { log, uid }: QueueId,
+    queue: QueueId,
     { priority, isExclusive }: ConsumerOptions,
     listener: ConsumerListener,
   ): ReturnType<LeaseHolder['consume']> {
-    const session = this.#sessionOf(log)
+    const { uid } = queue
+    const session = this.#sessionOf(queue)
     const { consumers } = this.#use(session)
     const id = session.nextId()
     const result = await session
@@ -64,21 +64,22 @@ export class ClientHolder implements LeaseHolder {
     return consumer
   }
 
-  async acquire({ log, uid }: QueueId, count: number): ReturnType<LeaseHolder['acquire']> {
-    const session = this.#sessionOf(log)
+  async acquire(queue: QueueId, count: number): ReturnType<LeaseHolder['acquire']> {
+    const session = this.#sessionOf(queue)
     const { pulls } = this.#use(session)
     const query = session.nextId()
     pulls.add(query)
     try {
-      return await session.query({ kind: 'acquire', uid, query, holder: this.#id, count: saturate(count) })
+      return await session.query({ kind: 'acquire', uid: queue.uid, query, holder: this.#id, count: saturate(count) })
     } finally {
       pulls.delete(query)
     }
   }
 
-  settle({ log, uid }: QueueId, { position, attempt }: Receipt, settlement: Settlement): void {
+  settle(queue: QueueId, { position, attempt }: Receipt, settlement: Settlement): void {
     if (this.#closing !== undefined) return
-    this.#sessionOf(log).submit({ operation: { kind: 'settle', uid, holder: this.#id, position, attempt, settlement }, isEnded: false })
+    const operation = { kind: 'settle', uid: queue.uid, holder: this.#id, position, attempt, settlement } as const
+    this.#sessionOf(queue).submit({ operation, isEnded: false })
   }
 
   async flush(): Promise<void> {

@@ -96,8 +96,11 @@ export class LogSession {
   /** By holder id, what to call if the session ends. */
   readonly holders = new Map<number, () => void>()
   readonly subscriptions = new Map<number, Subscription>()
+  /** The memory log is lost, so every call ends with 'deleted'. */
+  isLost = false
   readonly #log: LogId
   readonly #deps: SessionDeps
+  readonly #onLost: (() => void) | undefined
   #outbox = new Outbox()
   readonly #queries = new Map<number, PendingQuery>()
   readonly #changedFlows = new Set<Subscription>()
@@ -118,7 +121,9 @@ export class LogSession {
   #isLocating = false
   #isStopped = false
 
-  constructor(log: LogId, deps: SessionDeps) {
+  /** `onLost` is given for a memory log, which never returns once it is missing. */
+  constructor(log: LogId, deps: SessionDeps, onLost?: () => void) {
+    this.#onLost = onLost
     this.#log = log
     this.#deps = deps
   }
@@ -216,6 +221,7 @@ export class LogSession {
     this.#isFlushDue = false
     const connection = this.#connection
     if (this.#isStopped) this.stop()
+    else if (this.isLost) this.#onMissing()
     else if (this.#timer === undefined) {
       this.#restartDeadline()
       this.#poll()
@@ -231,10 +237,12 @@ export class LogSession {
   readonly #poll = (): void => {
     const leader = this.#deps.leaderOf(this.#log)
     if (leader !== undefined && leader !== this.#connection?.node) this.#connect(leader)
+    if (this.isLost) return
     const isAttached = this.#connection?.isAttached === true
     this.#pollAfter(isAttached ? POLL_MS : this.#backoff.next())
+    // A home that is cut off leaves its connections open.
+    if (leader === undefined && (!isAttached || this.#onLost !== undefined)) this.#locate()
     if (isAttached) return
-    if (leader === undefined) this.#locate()
     const waitedMs = this.#deps.ports.clock.monotonic() - this.#waitingSinceMs
     if (waitedMs >= STOP_PATIENCE_MS && this.#deps.isShuttingDown?.() === true) this.stop()
     if (waitedMs < TIMEOUT_MS || this.#isStopped) return
@@ -257,10 +265,7 @@ export class LogSession {
     this.#isLocating = true
     const onLocated = (exists: boolean): void => {
       this.#isLocating = false
-      if (exists) return
-      this.#suspend()
-      for (const query of this.#queries.keys()) this.answer({ kind: 'deleted', query })
-      this.#replaceOutbox().fail('deleted', 'deleted')
+      if (!exists) this.#onMissing()
     }
     this.#deps
       .locate(this.#log)
@@ -269,6 +274,24 @@ export class LogSession {
         this.#isLocating = false
         if (!isPlatformError(error)) this.#deps.ports.crash(errorOf(error))
       })
+  }
+
+  /** The holders stay open, because they may have leases in other logs. */
+  #onMissing(): void {
+    if (this.#onLost !== undefined && !this.isLost) {
+      this.isLost = true
+      this.#onLost()
+    }
+    this.#suspend()
+    for (const query of this.#queries.keys()) this.answer({ kind: 'deleted', query })
+    this.#replaceOutbox().fail('deleted', 'deleted')
+    for (const consumer of this.subscriptions.keys()) this.#onConsumerEnded(consumer)
+  }
+
+  #onConsumerEnded(consumer: number): void {
+    const subscription = this.subscriptions.get(consumer)
+    this.subscriptions.delete(consumer)
+    if (subscription?.isCancelling === false) subscription.listener.onQueueDeleted()
   }
 
   #connect(node: NodeId): void {
@@ -321,12 +344,9 @@ export class LogSession {
         subscription.listener.onMessages(event.messages)
         break
       }
-      case 'consumerEnded': {
-        const subscription = this.subscriptions.get(event.consumer)
-        this.subscriptions.delete(event.consumer)
-        if (subscription?.isCancelling === false) subscription.listener.onQueueDeleted()
+      case 'consumerEnded':
+        this.#onConsumerEnded(event.consumer)
         break
-      }
       case 'demand': {
         const subscription = this.subscriptions.get(event.consumer)
         if (subscription === undefined) break
@@ -346,6 +366,9 @@ export class LogSession {
         break
       case 'expired':
         this.#onExpired()
+        break
+      case 'lost':
+        this.#onMissing()
         break
       case 'acquired':
       case 'stats':

@@ -4,7 +4,7 @@
 import type { Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
-import type { QueueConfigurator, QueueId, QueueOwner, QueueStats } from '#contract/client/queue-client'
+import { isMemoryQueueLog, type QueueConfigurator, type QueueId, type QueueOwner, type QueueStats } from '#contract/client/queue-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { ClientEndpoint, LeaderEndpoint } from '../protocol.ts'
 import { type LeaderDeps, QueueLeader } from './queue-leader.ts'
@@ -29,6 +29,9 @@ export interface TenantLeaders extends QueueConfigurator {
   close(): void
 }
 
+/** What decides whether a log may take an entry. */
+type Admission = Pick<LeaderDeps, 'gate' | 'tryReserve' | 'isOverBudget'>
+
 interface Registrations {
   readonly owners: Map<string, QueueOwner>
   readonly watchers: ((log: LogId) => void)[]
@@ -47,18 +50,18 @@ export class QueueServer {
   }
 
   /** Call when a replica is opened, and whenever it gains or loses the leadership. */
-  update(log: QueueLog): void {
+  update(log: QueueLog, admission?: Admission): void {
     this.remove(log.id)
     if (!log.isLeading || this.#isStopped) return
     const { tenant = DEFAULT_TENANT } = log
     const owners = { get: (name: string) => this.ownerOf(tenant, name) }
     const replica: Replica = { tenant, holdsQueues: log.source === undefined }
     this.#replicas.set(log.id, replica)
-    replica.leader = new QueueLeader(log, this.#deps, owners, () => {
+    replica.leader = new QueueLeader(log, { ...this.#deps, ...admission }, owners, () => {
       if (log.source !== undefined) return this.remove(log.id)
       replica.leader?.stop()
       replica.leader = undefined
-      replica.restart = this.#deps.ports.clock.after(RESTART_MS, () => this.update(log))
+      replica.restart = this.#deps.ports.clock.after(RESTART_MS, () => this.update(log, admission))
     })
     if (replica.holdsQueues) for (const onLeading of this.#tenants.get(tenant)?.watchers ?? []) onLeading(log.id)
   }
@@ -119,7 +122,9 @@ export class QueueServer {
       send: (request) => {
         if (leader !== undefined) return leader.send(request)
         if (request.kind === 'attach') leader = this.#leaderOf(request.log)?.accept(client, node, request)
-        if (leader === undefined) client.close()
+        if (leader !== undefined) return
+        if (request.kind === 'attach' && isMemoryQueueLog(request.log)) client.send([{ kind: 'lost' }])
+        client.close()
       },
       close: () => leader?.close(),
     }

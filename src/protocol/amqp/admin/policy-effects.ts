@@ -8,10 +8,11 @@ import { retentionOf } from '../stream/stream-arguments.ts'
 import { deadLetterSettingsOf, effectiveArguments, queueSettingsOf } from '../topology/arguments.ts'
 import type { Declaration, Exchange, Queue } from '../topology/model.ts'
 import { PolicySet, StoredPolicy } from '../topology/policy-index.ts'
-import { type PolicyTarget, policyArguments } from '../topology/policy-keys.ts'
+import { ARCHIVE_KEY, type PolicyTarget, policyArguments } from '../topology/policy-keys.ts'
 import type { Policy } from '../topology/policy-model.ts'
 import { archiveOf } from '../topology/queue-archive.ts'
-import { type PolicyRow, policyKeyOf } from '../topology/rows.ts'
+import { requestedStorageOf, STORAGE_KEY, storageOf } from '../topology/queue-storage.ts'
+import { loadTable, type PolicyRow, policyKeyOf } from '../topology/rows.ts'
 import type { AdminDeps } from './common-admin.ts'
 import { alternateEffects, describeObjects } from './deletion-effects.ts'
 import { RoutePreview } from './route-preview.ts'
@@ -45,7 +46,8 @@ export async function policyEffects(deps: AdminDeps, vhost: string, change: Poli
       byOutcome.set(outcome, group)
     }
     for (const loss of lossesOf(routes, queue, { ...(after ?? declarationOf(queue)), type: queue.type })) add('data-loss', loss)
-    const [archiveBefore, archive] = [archiveOf(deps, queue), archiveOf(deps, after ?? queue)]
+    if (after !== undefined) for (const reason of unusedKeysOf(queue, after)) add('no-effect', reason)
+    const [archiveBefore, archive] = [archiveOf(deps, queue), archiveOf(deps, { id: queue.id, applied: (after ?? queue).applied })]
     if (archive === archiveBefore) return
     if (archive === undefined) add('notice', `a growing backlog stays on disk instead of moving to the archive '${archiveBefore}'`)
     else add('notice', `a large backlog moves to the archive '${archive}', and a backup file then only refers to it`)
@@ -53,7 +55,27 @@ export async function policyEffects(deps: AdminDeps, vhost: string, change: Poli
   return [
     ...Array.from(byOutcome, ([outcome, { kind, queues }]): Effect => ({ kind, message: `in ${describeObjects(queues)}, ${outcome}` })),
     ...(alternates.size === 0 ? [] : await alternateEffects(deps, vhost, routes)),
+    ...volatilityEffects(topology.catalog.policiesOf(vhost), change),
   ]
+}
+
+function* unusedKeysOf(queue: Queue, after: Omit<Resolved, 'type'>): Iterable<string> {
+  const storage = storageOf(queue)
+  if ((requestedStorageOf(after) ?? storage) !== storage) yield `the storage stays '${storage}': '${STORAGE_KEY}' acts only on new queues`
+  if (storage === 'memory' && after.applied?.policy?.table.has(ARCHIVE_KEY) === true)
+    yield `'${ARCHIVE_KEY}' has no effect: the backlog of a memory queue spills to the local disk`
+}
+
+function* volatilityEffects(current: PolicySet | undefined, { added = [] }: PolicyChange): Iterable<Effect> {
+  for (const { kind, name, pattern, definition } of added) {
+    const before = current?.byName[kind].get(name)
+    const isKnown = before?.pattern === pattern && stringOf(before.table.get(STORAGE_KEY)) === 'memory'
+    if (!isKnown && stringOf(loadTable(definition).get(STORAGE_KEY)) === 'memory')
+      yield {
+        kind: 'fewer-copies',
+        message: `new queues under the policy '${name}' lose their messages when their node stops, even if durable`,
+      }
+  }
 }
 
 function plannedPolicies(current: PolicySet | undefined, { added = [], deleted = [] }: PolicyChange): PolicySet {

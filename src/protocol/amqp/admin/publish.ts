@@ -65,6 +65,7 @@ export async function publish(deps: AdminDeps, vhost: string, given: AmqpMessage
   const outcome = await new Promise<EnqueueOutcome>((resolve) =>
     router.deliver(targets, message, { onEnqueued: (_tag, how) => resolve(how) }, 0),
   )
-  if (outcome === 'failed') throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the message may or may not be stored')
+  if (outcome === 'failed' || outcome === 'lost')
+    throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the message may or may not be stored')
   return outcome === 'deleted' ? { outcome: 'unroutable', targets: [] } : { outcome, targets }
 }

@@ -11,5 +11,6 @@ export const queueLocator =
     if (topology.catalog.queue(vhost, name) === undefined) await topology.upToDate().catch(ignoreFailure)
     const queue = topology.catalog.queue(vhost, name)
     if (queue === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no queue '${name}' in the virtual host '${vhost}'`)
-    return [{ log: queue.id.log, isCurrent: true }]
+    const { log, home } = queue.id
+    return [home === undefined ? { log, isCurrent: true } : { log: undefined, isCurrent: true, isInMemory: true, home: home.node }]
   }

@@ -6,14 +6,14 @@ import type { Effect } from '#contract/change/effect'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import type { PackedMessages, QueueStats } from '#contract/client/queue-client'
 import { bestEffort, EFFECTS, type PreviewContext } from '#contract/http/preview'
-import { GROUP_ID } from '#contract/http/replicas'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import { PROTOCOL_NAME } from '../context.ts'
-import { QUEUE_TYPES, type Queue } from '../topology/model.ts'
+import { QUEUE_STORAGES, QUEUE_TYPES, type Queue } from '../topology/model.ts'
 import { archiveOf } from '../topology/queue-archive.ts'
-import { checkNotReserved, validateQueue } from '../topology/validation.ts'
+import { storageOf } from '../topology/queue-storage.ts'
+import { checkNotReserved } from '../topology/validation.ts'
 import {
   type AdminDeps,
   CHANGE,
@@ -45,8 +45,10 @@ const STATS = z.object({
 const QUEUE = DECLARATION.extend({
   type: z.enum(QUEUE_TYPES),
   exclusive: z.boolean(),
+  storage: z.enum(QUEUE_STORAGES).describe('A `memory` queue loses its messages when its home stops.'),
+  home: COUNT.optional().describe('The node that holds a memory queue.'),
   log: COUNT.describe('The log that stores the messages.'),
-  group: GROUP_ID,
+  group: COUNT.describe('The Raft group of the log, or 0 for a memory queue.'),
   archive: z.string().optional().describe('The archive that takes the backlog when it is large.'),
   archived: z
     .object({ packs: COUNT, messages: COUNT, bytes: COUNT })
@@ -95,7 +97,7 @@ function singleQueueRoutes(deps: AdminDeps): readonly ApiRoute[] {
           arguments: table,
         }
         checkField('body.name', () => checkNotReserved('queue', body.name))
-        checkField('body.arguments', () => validateQueue(topology.withDefaultType(declaration)))
+        checkField('body.arguments', () => topology.validateQueue(topology.withDefaultType(declaration)))
         const { queue } = await topology.declareQueue(declaration, undefined)
         return { ...(await describe(deps, queue)), ...declarationEffects(queue, table) }
       },
@@ -197,8 +199,10 @@ const queueJson = (deps: AdminDeps, queue: Queue, stats: Stats | undefined): z.i
   ...declarationJson(queue),
   type: queue.type,
   exclusive: queue.isExclusive,
+  storage: storageOf(queue),
+  home: queue.id.home?.node,
   log: queue.id.log,
-  group: groupOfLog(queue.id.log),
+  group: queue.id.home === undefined ? groupOfLog(queue.id.log) : 0,
   archive: archiveOf(deps, queue),
   stats,
 })

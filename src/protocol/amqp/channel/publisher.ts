@@ -152,6 +152,8 @@ export class Publisher implements EnqueueListener {
     this.#hasCommitFailed = true
     host.deps.metrics.rejected.add(1)
     if (outcome === 'full') host.logRefusal('an AMQP message was refused by a limit of its destination, such as x-max-length')
+    // The queue has lost its other messages too, so a publisher without confirms keeps its connection.
+    if (outcome === 'lost') host.logRefusal('an AMQP message was dropped, because the home of its memory queue has ended')
     if (outcome !== 'failed') return
     const text = 'message may not have been stored: its destination refused it or is unavailable'
     if (hasConfirm || this.#isCommitting || this.#isClosed) host.logRefusal(`an AMQP ${text}`)

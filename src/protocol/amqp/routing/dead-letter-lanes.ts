@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ids of the lanes in which dead letters wait. They are stored. A queue or stream that does not take letters has the lane of its uid.
-import { UNROUTABLE } from '#contract/client/queue-client'
+import { type Origin, type QueueId, UNROUTABLE } from '#contract/client/queue-client'
 import type { Queue } from '../topology/model.ts'
 import type { Target } from './destination.ts'
 
@@ -18,6 +18,10 @@ export const isOversizedLane = (lane: number): boolean => lane > UID_END
 
 /** 0 if the lane belongs to no queue. */
 export const uidOfLane = (lane: number): number => lane % UID_END
+
+/** A memory queue numbers its letters anew in each home, so each has origins of its own. Targets would otherwise drop them as repeats. */
+export const originIn = ({ log, uid, home }: QueueId, origin: Origin): Origin =>
+  home === undefined ? origin : { ...origin, id: origin.id - uid + ((uid + log) % UID_END) }
 
 export const WAIT_CAUSES = ['forwarding', 'unroutable', 'target', 'oversized'] as const
 

@@ -26,7 +26,7 @@ import type { DeadLetterSettings, Queue } from '../topology/model.ts'
 import { archiveOf } from '../topology/queue-archive.ts'
 import { deletesItself } from '../topology/queue-lifecycle.ts'
 import type { Topology } from '../topology/topology.ts'
-import { DESTINATIONS_LANE, isOversizedLane, laneOf, oversizedLaneOf, uidOfLane } from './dead-letter-lanes.ts'
+import { DESTINATIONS_LANE, isOversizedLane, laneOf, originIn, oversizedLaneOf, uidOfLane } from './dead-letter-lanes.ts'
 import { type Copy, DeadLetterSender } from './dead-letter-sender.ts'
 import { type DeadMessage, type DeathReason, recordDeath } from './death-history.ts'
 import type { Target } from './destination.ts'
@@ -170,7 +170,7 @@ export class DeadLettering implements Component, QueueOwner {
       if (wasOversized && this.#isOversized(source, target, message)) break
       // Later letters have passed an oversized one, so the target would take its sequence for a repeat.
       const origin = wasOversized ? { id: oversizedLaneOf(source), sequence: letter.position + 1 } : letter.origin
-      copies.push({ letter, target, message, origin })
+      copies.push({ letter, target, message, origin: originIn(source.id, origin) })
     }
     const outcomes = await this.#sender.send(copies)
     const [head] = copies
@@ -198,7 +198,7 @@ export class DeadLettering implements Component, QueueOwner {
       for (const target of targets)
         if (target.kind === 'queue' && this.#isOversized(source, target, message)) lanes.add(oversizedLaneOf(target))
         else if (target.kind === 'queue' && existing.has(laneOf(target))) lanes.add(laneOf(target))
-        else copies.push({ target, message, origin: letter.origin })
+        else copies.push({ target, message, origin: originIn(source.id, letter.origin) })
       return { letter, lanes, copies }
     })
     const outcomes = await this.#sender.send(plans.flatMap(({ copies }) => copies)).finally(() => {
@@ -218,7 +218,9 @@ export class DeadLettering implements Component, QueueOwner {
     for (const letter of letters) {
       await this.#share.enter()
       const { message, targets } = this.#route(source, decodeMessage(letter.headers, letter.payload), letter.reason)
-      const copies = targets.filter(({ kind }) => kind !== 'queue').map((target) => ({ target, message, origin: letter.origin }))
+      const copies = targets
+        .filter(({ kind }) => kind !== 'queue')
+        .map((target) => ({ target, message, origin: originIn(source.id, letter.origin) }))
       const toResult = (outcomes: ReadonlyMap<Copy, EnqueueOutcome>): Forwarded => {
         const isHeld = copies.some((copy) => this.#mustHold(source, copy.target, outcomes.get(copy)))
         return copies.length === 0 ? withoutTarget(letter) : { letter, lanes: isHeld ? [DESTINATIONS_LANE] : [], isCopy: letter.isCopy }
@@ -310,10 +312,10 @@ export class DeadLettering implements Component, QueueOwner {
     return recordDeath(original, death, source.deadLetter ?? NO_EXCHANGE)
   }
 
-  /** A queue has no row while it is being declared or deleted. The call is repeated until either has finished. */
-  #queueOf({ uid }: QueueId): Queue {
+  /** No row names the queue's log while it is being declared or deleted. The call is repeated until either has finished. */
+  #queueOf({ log, uid }: QueueId): Queue {
     const queue = this.#topology.catalog.queueById(uid)
-    if (queue === undefined) throw new PlatformError(ERROR_CODES.notReady, `queue ${uid} is being declared or deleted`)
+    if (queue?.id.log !== log) throw new PlatformError(ERROR_CODES.notReady, `queue ${uid} is being declared or deleted`)
     return queue
   }
 

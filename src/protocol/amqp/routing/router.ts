@@ -21,7 +21,7 @@ const STEPS_MAX = 1_000_000
 const COPIED_BYTES_MAX = 512 * 1024 * 1024
 
 /** A message with several targets reports the outcome of highest precedence. */
-const PRECEDENCE: Readonly<Record<EnqueueOutcome, number>> = { deleted: 0, stored: 1, full: 2, failed: 3 }
+const PRECEDENCE: Readonly<Record<EnqueueOutcome, number>> = { deleted: 0, stored: 1, full: 2, lost: 3, failed: 4 }
 
 /** What the search for a message's targets reads. A preview supplies the table that its change would leave. */
 export interface RouteTable {
@@ -109,7 +109,7 @@ export class Router {
 
   /**
    * Calls the listener once, after all targets have answered. `targets` must not be empty. 'deleted' means that all of them were deleted
-   * meanwhile. After 'full' or 'failed', some targets may have the message.
+   * meanwhile. After 'full', 'lost' or 'failed', some targets may have the message.
    */
   deliver(targets: readonly Target[], message: AmqpMessage, listener: EnqueueListener, tag: number, origin?: Origin): void {
     const record: NewQueueMessage = {

@@ -66,4 +66,6 @@ export class Window {
 
 /** 'full' is final from other targets than queues. With reject-publish-dlx, it means that the message was dead-lettered. */
 const mustRetry = (target: Target, outcome: EnqueueOutcome): boolean =>
-  outcome === 'failed' || (outcome === 'full' && target.kind === 'queue' && target.deadLetter?.includesRefused !== true)
+  outcome === 'failed' ||
+  outcome === 'lost' ||
+  (outcome === 'full' && target.kind === 'queue' && target.deadLetter?.includesRefused !== true)

@@ -26,7 +26,9 @@ interface VirtualHost {
 
 type VhostListener = (name: string, before: VhostRow | undefined, after: VhostRow | undefined) => void
 
-type Table = Pick<VersionedTable<Row>, 'entries' | 'revisionOf'>
+interface Table extends Pick<VersionedTable<Row>, 'revisionOf'> {
+  row(key: string): Row | undefined
+}
 
 /** Callers check that a virtual host exists: the catalog creates one on its first use. */
 export class Catalog {
@@ -159,12 +161,13 @@ export class Catalog {
     for (const key of keys) this.#removeIfOutdated(key)
     for (const key of keys) this.#applyPolicy(key)
     for (const key of keys) {
-      const row = this.#objects.has(key) ? undefined : this.#table.entries.get(key)
-      if (row?.kind === 'exchange') this.#add(key, new StoredExchange(row, this.#host(row.vhost).policies))
+      const [row, object] = [this.#table.row(key), this.#objects.get(key)]
+      if (row?.kind === 'exchange' && object === undefined) this.#add(key, new StoredExchange(row, this.#host(row.vhost).policies))
+      else if (row?.kind === 'queue' && object instanceof StoredQueue) object.follow(row)
       else if (row?.kind === 'queue') this.#add(key, new StoredQueue(row, this.#host(row.vhost).policies))
     }
     for (const key of keys) {
-      const row = this.#table.entries.get(key)
+      const row = this.#table.row(key)
       this.#danglingKeys.delete(key)
       if (row?.kind === 'binding') this.#addBinding(key, row)
     }
@@ -172,7 +175,7 @@ export class Catalog {
   }
 
   #applyPolicy(key: string): void {
-    const row = this.#table.entries.get(key)
+    const row = this.#table.row(key)
     const before = this.#policies.get(key)
     const after = row?.kind === 'policy' || row?.kind === 'operatorPolicy' ? new StoredPolicy(row) : undefined
     if (before === undefined && after === undefined) return
@@ -188,7 +191,7 @@ export class Catalog {
   #applyVhost(key: string): void {
     const name = vhostOfKey(key)
     if (name === undefined) return
-    const row = this.#table.entries.get(key)
+    const row = this.#table.row(key)
     const [before, after] = [this.#vhostRows.get(name), row?.kind === 'vhost' ? row : undefined]
     if (after !== undefined) this.#vhostRows.set(name, after)
     else {
@@ -209,7 +212,7 @@ export class Catalog {
     const object = this.#objects.get(key)
     if (object === undefined) return
     if (object.kind !== 'binding') {
-      const row = this.#table.entries.get(key)
+      const row = this.#table.row(key)
       if (row?.kind === object.kind && row.uid === object.uid) return
       for (const binding of this.bindingsOf(object)) {
         this.#remove(binding.key, binding)

@@ -22,6 +22,9 @@ export const HASH_PROPERTIES: ReadonlyMap<string, 'correlationId' | 'messageId' 
 export const QUEUE_TYPES = ['classic', 'quorum', 'stream'] as const
 export type QueueType = (typeof QUEUE_TYPES)[number]
 
+export const QUEUE_STORAGES = ['segment', 'memory'] as const
+export type QueueStorage = (typeof QUEUE_STORAGES)[number]
+
 /** Identifies a connection within this process. Callers without a connection, such as the admin API, may access exclusive queues. */
 export type ConnectionId = number
 
@@ -92,7 +95,7 @@ export interface Queue extends Omit<QueueDeclaration, 'isDeadLetterKeyDenied'>, 
   readonly kind: 'queue'
   /** Distinguishes queues that had the same name. */
   readonly uid: number
-  /** Where the messages are stored. */
+  /** Where the messages are stored. Changes when a memory queue gets a new home. */
   readonly id: QueueId
   readonly type: QueueType
   readonly owner: ExclusiveOwner | undefined

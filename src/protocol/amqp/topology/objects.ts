@@ -93,9 +93,11 @@ export class StoredExchange extends Declared implements Exchange {
   }
 }
 
+const queueIdOf = ({ log, uid, home }: QueueRow): QueueId => (home === undefined ? { log, uid } : { log, uid, home })
+
 export class StoredQueue extends Declared implements Queue {
   readonly kind = 'queue'
-  readonly id: QueueId
+  id: QueueId
   readonly type: QueueType
   readonly owner: ExclusiveOwner | undefined
   readonly isExclusive: boolean
@@ -104,7 +106,7 @@ export class StoredQueue extends Declared implements Queue {
 
   constructor(row: QueueRow, policies: PolicySet) {
     super(row, policies)
-    this.id = { log: row.log, uid: row.uid }
+    this.id = queueIdOf(row)
     this.type = queueTypeOf(effectiveArguments({ arguments: this.arguments, policy: this.fixedPolicy }))
     this.owner = row.owner
     this.isExclusive = row.owner !== undefined
@@ -114,6 +116,11 @@ export class StoredQueue extends Declared implements Queue {
   get deadLetter(): DeadLetterSettings | undefined {
     this.refresh()
     return this.#deadLetter
+  }
+
+  /** A memory queue that gets a new home stays the same object, and so keeps its bindings. */
+  follow(row: QueueRow): void {
+    if (row.log !== this.id.log) this.id = queueIdOf(row)
   }
 
   protected get target(): PolicyTarget {

@@ -10,6 +10,7 @@ import { isSupportedPattern } from './policy-index.ts'
 import { validateDefinition } from './policy-keys.ts'
 import { APPLY_TO, type Policy, type PolicyDeclaration, type PolicyKind } from './policy-model.ts'
 import { checkArchive } from './queue-archive.ts'
+import { checkStoragePolicy } from './queue-storage.ts'
 import { type PolicyRow, policyKeyOf, type Row, storeTable, vhostKeyOf } from './rows.ts'
 import type { SettingsSync } from './settings-sync.ts'
 import type { TopologyStore } from './store.ts'
@@ -45,6 +46,7 @@ export class Policies {
   /** Like `policyRowOf`, and checks that the cluster can follow the policy. */
   rowOf(declaration: PolicyDeclaration, isImported: boolean): PolicyRow {
     const row = policyRowOf(this.kind, declaration, isImported)
+    checkStoragePolicy(row, this.#context.meta.compatibility)
     checkArchive(this.#context, row)
     return row
   }

@@ -6,7 +6,7 @@ import { AmqpError } from '../codec/amqp-error.ts'
 import { fieldToJson, tableToJson } from '../codec/field-json.ts'
 import { EMPTY_TABLE, type FieldTable, type FieldValue, integerOf, stringOf } from '../codec/field-table.ts'
 import { SHORT_STRING_BYTES_MAX } from '../codec/short-string.ts'
-import type { QueueType } from './model.ts'
+import { QUEUE_STORAGES, type QueueType } from './model.ts'
 import type { AppliedPolicies, ApplyTo, PolicyKind } from './policy-model.ts'
 
 export type PolicyTarget = QueueType | 'exchange'
@@ -29,7 +29,7 @@ const QUEUE_KEYS = {
 /** The keys that have an effect, and whether the policy or the equivalent argument wins. */
 const PRECEDENCE: Readonly<Record<PolicyTarget, Readonly<Record<string, Precedence>>>> = {
   exchange: { 'alternate-exchange': 'argument' },
-  classic: { ...QUEUE_KEYS, overflow: 'argument' },
+  classic: { ...QUEUE_KEYS, overflow: 'argument', 'queue-storage': 'argument' },
   quorum: { ...QUEUE_KEYS, overflow: 'policy', 'delivery-limit': 'lower', 'dead-letter-strategy': 'argument' },
   stream: { 'max-age': 'policy', 'max-length-bytes': 'policy', 'initial-cluster-size': 'policy', 'consumer-timeout': 'lower' },
 }
@@ -104,6 +104,7 @@ const VALUES: Readonly<Record<PolicyKind, ReadonlyMap<string, ValueRule>>> = {
       },
       'initial-cluster-size': integer(0),
       'queue-mode': oneOf('default', 'lazy'),
+      'queue-storage': oneOf(...QUEUE_STORAGES),
       'queue-leader-locator': oneOf('client-local', 'balanced', 'random', 'least-leaders'),
       'stream-max-segment-size-bytes': integer(0),
       'stream-filter-size-bytes': integer(16),

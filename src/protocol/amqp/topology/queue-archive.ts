@@ -11,10 +11,13 @@ import type { PolicyRow } from './rows.ts'
 
 type ArchiveDeps = Pick<AmqpContext, 'meta' | 'shared' | 'tenancy'>
 
-/** Undefined also if the tenant's grant was revoked, or if an earlier release has imported the key and the upgrade is not finalized. */
-export function archiveOf({ meta, tenancy }: ArchiveDeps, queue: Pick<Queue, 'applied'> | undefined): string | undefined {
+/**
+ * Undefined also for a memory queue, if the tenant's grant was revoked, or if an earlier release has imported the key and the upgrade is
+ * not finalized.
+ */
+export function archiveOf({ meta, tenancy }: ArchiveDeps, queue: Pick<Queue, 'id' | 'applied'> | undefined): string | undefined {
   const name = stringOf(queue?.applied?.policy?.table.get(ARCHIVE_KEY))
-  if (name === undefined || !meta.compatibility.allows('queueArchives')) return undefined
+  if (name === undefined || queue?.id.home !== undefined || !meta.compatibility.allows('queueArchives')) return undefined
   return tenancy.kind === 'default' || isGranted(tenancy.tenant().settings, name) ? name : undefined
 }
 

@@ -4,9 +4,12 @@
 // The row is written last and removed first, so a crash normally leaves an orphan in the log, which nothing routes to. Only the log can
 // decide a conditional deletion, so that one starts in the log, after the row says that this may happen. Any other row whose queue is
 // missing comes from a restore, and the queue is created again.
+//
+// A memory queue whose log is lost is deleted if it is temporary. Otherwise the first node that notices becomes its new home.
 import { must } from '#base/assert'
 import { backoffMs } from '#base/async/backoff'
 import { sleep } from '#base/async/sleep'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -15,6 +18,7 @@ import type { AmqpContext } from '../context.ts'
 import { effectiveArguments, queueSettingsOf, queueTypeOf } from './arguments.ts'
 import type { ExclusiveOwner, Queue, QueueDeclaration } from './model.ts'
 import { policyArguments } from './policy-keys.ts'
+import { isTemporary, storageForNew } from './queue-storage.ts'
 import { declaredRowOf, keyOf, type QueueRow, vhostKeyOf } from './rows.ts'
 import type { SettingsSync } from './settings-sync.ts'
 import type { TopologyStore } from './store.ts'
@@ -38,15 +42,17 @@ export class QueueLifecycle {
   readonly #store: TopologyStore
   readonly #sync: SettingsSync
   readonly #queues: QueueClient
+  readonly #compatibility: Compatibility
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #repairs = new Map<Queue, Promise<boolean>>()
+  readonly #repairs = new Map<QueueId, Promise<boolean>>()
   readonly #inDoubt = new Set<Queue>()
 
-  constructor({ engine, ports }: AmqpContext, store: TopologyStore, sync: SettingsSync) {
+  constructor({ engine, meta, ports }: AmqpContext, store: TopologyStore, sync: SettingsSync) {
     this.#store = store
     this.#sync = sync
     this.#queues = engine.queues
+    this.#compatibility = meta.compatibility
     this.#clock = ports.clock
     this.#logger = ports.logger
   }
@@ -60,12 +66,13 @@ export class QueueLifecycle {
     const uid = this.#store.newUid()
     const { vhost } = declaration
     const isStream = queueTypeOf(declaration.arguments) === 'stream'
-    const id = await (isStream ? this.#streams.create(uid, this.#withPolicy(declaration)) : this.#queues.place(uid))
+    const id = await (isStream ? this.#streams.create(uid, this.#withPolicy(declaration)) : this.#place(uid, declaration))
     const version = this.#policyVersion(vhost)
     if (!isStream) await this.#queues.create(id, queueSettingsOf(this.#withPolicy(declaration)))
     const isDurable = declaration.isDurable && owner === undefined
     const isDeadLetterKeyDenied = declaration.isDeadLetterKeyDenied || undefined
-    const row: QueueRow = { kind: 'queue', ...declaredRowOf(declaration, uid), isDurable, log: id.log, owner, isDeadLetterKeyDenied }
+    const { log, home } = id
+    const row: QueueRow = { kind: 'queue', ...declaredRowOf(declaration, uid), isDurable, log, home, owner, isDeadLetterKeyDenied }
     const key = keyOf(row)
     const isCreated = await this.#store.update(() => {
       this.#store.checkVhost(vhost)
@@ -74,6 +81,11 @@ export class QueueLifecycle {
     if (!isCreated) await this.#deleteMessages({ id, uid }, isStream).catch(ignoreFailure)
     else if (version !== this.#policyVersion(vhost)) await this.#sync.everywhere()
     return this.#store.catalog.queueById(uid)
+  }
+
+  async #place(uid: number, declaration: QueueDeclaration): Promise<QueueId> {
+    const storage = storageForNew(this.#withPolicy(declaration), this.#compatibility)
+    return storage === 'memory' ? this.#queues.placeInMemory(uid) : await this.#queues.place(uid)
   }
 
   #withPolicy(declaration: QueueDeclaration): QueueDeclaration {
@@ -110,34 +122,53 @@ export class QueueLifecycle {
 
   /** Runs a request on the queue's log, repairing the queue if the log lacks it. */
   async call<Result>(queue: Queue, request: (id: QueueId) => Promise<Result | 'deleted'>): Promise<Result | 'deleted'> {
-    const result = await request(queue.id)
-    return result === 'deleted' && (await this.repair(queue)) ? await request(queue.id) : result
+    const { id } = queue
+    const result = await request(id)
+    if (result !== 'deleted' || !(await this.repair(queue, id))) return result
+    // The new home of a memory queue may be lost too.
+    return await (queue.id === id ? request(id) : this.call(queue, request))
   }
 
-  /** Call when the log has answered 'deleted'. Resolves with true if the queue still exists, and with false if its row is gone too. */
-  repair(queue: Queue): Promise<boolean> {
-    let repair = this.#repairs.get(queue)
+  /** Call when the log of `id` has answered 'deleted'. Resolves with true if the queue still exists, and with false if its row is gone too. */
+  repair(queue: Queue, id = queue.id): Promise<boolean> {
+    let repair = this.#repairs.get(id)
     if (repair === undefined) {
-      repair = this.#repair(queue).finally(() => this.#repairs.delete(queue))
-      this.#repairs.set(queue, repair)
+      repair = this.#repair(queue, id).finally(() => this.#repairs.delete(id))
+      this.#repairs.set(id, repair)
     }
     return repair
   }
 
-  async #repair(queue: Queue): Promise<boolean> {
+  async #repair(queue: Queue, id: QueueId): Promise<boolean> {
+    const isLost = id.home !== undefined && this.#rowOf(queue) !== undefined && (await this.#queues.isLost(id))
     if (this.#rowOf(queue) !== undefined) await this.#store.upToDate()
     const row = this.#rowOf(queue)
     if (row === undefined) return false
-    if (queue.type === 'stream') return true
-    if ((row.deletions ?? 0) > 0 || deletesItself(queue)) {
+    if (queue.type === 'stream' || row.log !== id.log) return true
+    if ((row.deletions ?? 0) > 0 || (isLost ? isTemporary(queue) : deletesItself(queue))) {
       await this.#store.remove(queue)
       return false
     }
     const version = this.#policyVersion(queue.vhost)
-    await this.#queues.create(queue.id, queueSettingsOf(queue))
+    const newId = isLost ? this.#queues.placeInMemory(queue.uid) : id
+    await this.#queues.create(newId, queueSettingsOf(queue))
+    if (isLost && !(await this.#moveRow(queue, id, newId))) {
+      await this.#queues.delete(newId, {}).catch(ignoreFailure)
+      return this.#store.catalog.has(queue)
+    }
     if (version !== this.#policyVersion(queue.vhost)) await this.#sync.everywhere(queue)
-    this.#logger.log('warn', 'recreated a queue that was missing from its log; it is empty', { vhost: queue.vhost, queue: queue.name })
+    const text = isLost ? 'recreated a memory queue whose home has ended' : 'recreated a queue that was missing from its log'
+    this.#logger.log('warn', `${text}; it is empty`, { vhost: queue.vhost, queue: queue.name })
     return true
+  }
+
+  /** Resolves with false if the queue was deleted, or another node has become its home first. */
+  #moveRow(queue: Queue, lost: QueueId, { log, home }: QueueId): Promise<boolean> {
+    const key = keyOf(queue)
+    return this.#store.update(() => {
+      const row = this.#rowOf(queue)
+      return row?.log === lost.log ? { reads: [key], writes: [[key, { ...row, log, home }]] } : undefined
+    })
   }
 
   /** Resolves with the number of ready messages removed. */

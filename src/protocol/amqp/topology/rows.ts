@@ -13,6 +13,7 @@
 // and a loaded binding that its ends are.
 import type { Hashing } from '#base/port/hashing'
 import { arrayOf, isBoolean, isCount, isString, objectOf, optional, unionOf } from '#base/text/json-shape'
+import type { BrokerIdentity } from '#contract/record/session'
 import { decodeTable, EMPTY_TABLE, encodeTable, type FieldTable } from '../codec/field-table.ts'
 import { canonicalTable } from './canonical-field.ts'
 import {
@@ -49,6 +50,8 @@ export interface ExchangeRow extends DeclaredRow {
 export interface QueueRow extends DeclaredRow {
   readonly kind: 'queue'
   readonly log: number
+  /** Set for a memory queue. Needs the feature `memoryQueues`. */
+  readonly home?: BrokerIdentity | undefined
   readonly owner?: ExclusiveOwner | undefined
   readonly isDeadLetterKeyDenied?: boolean | undefined
   /** The conditional deletions in progress. If there are any, the log may have dropped the queue on purpose. */
@@ -118,6 +121,7 @@ const isRow = unionOf<Row['kind']>('kind', {
   queue: {
     ...DECLARED,
     log: isCount,
+    home: optional(objectOf({ node: isCount, bootEpoch: isCount })),
     owner: optional(objectOf({ node: isCount, bootEpoch: isCount, connection: isCount })),
     isDeadLetterKeyDenied: optional(isBoolean),
     deletions: optional(isCount),

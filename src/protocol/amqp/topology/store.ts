@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Changes the topology in the root metadata. A change is decided on the local catalog, and commits only if the rows that it depends on
 // are unchanged, so unrelated declarations never conflict (D-1145).
+//
+// A standalone node does not commit the rows of temporary memory queues: no other node needs them, and a restart deletes these queues.
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure, PlatformError } from '#base/error'
@@ -10,6 +12,8 @@ import { AmqpError } from '../codec/amqp-error.ts'
 import type { AmqpContext } from '../context.ts'
 import { Catalog } from './catalog.ts'
 import { DEFAULT_VHOST, type Exchange, type Queue } from './model.ts'
+import { MultiMap } from './multi-map.ts'
+import { isTemporary } from './queue-storage.ts'
 import { keyOf, markerKeyOf, type Row, readRow, TABLE_NAME } from './rows.ts'
 
 /** Per cluster. Each node checks its own copy, so declarations in flight can exceed them. */
@@ -42,6 +46,9 @@ export class TopologyStore {
   readonly catalog: Catalog
   readonly #context: AmqpContext
   readonly #table: VersionedTable<Row>
+  readonly #uncommitted = new Map<string, Row>()
+  /** The commits in flight, by the keys that they write. */
+  readonly #committing = new MultiMap<string, Change>()
   readonly #refresh: CoalescedCall<void>
   readonly #propagation: CoalescedCall<void>
   readonly #danglingRemoval = new CoalescedCall(() => this.#removeDanglingRows())
@@ -52,7 +59,7 @@ export class TopologyStore {
     const { meta, nodes, cluster } = context
     const table = meta.tables.versionedTable(TABLE_NAME, readRow)
     const peers = nodes.share('amqpTopology', { reached: (revision: number) => table.reached(revision) })
-    this.catalog = new Catalog(table)
+    this.catalog = new Catalog({ row: (key) => this.row(key), revisionOf: (key) => table.revisionOf(key) })
     context.shared.quota?.countStored('queues', () => this.catalog.counts.queue)
     this.#context = context
     this.#table = table
@@ -72,7 +79,7 @@ export class TopologyStore {
   }
 
   get isEmpty(): boolean {
-    return this.#table.entries.size === 0
+    return this.#table.entries.size + this.#uncommitted.size === 0
   }
 
   get revision(): number {
@@ -104,6 +111,7 @@ export class TopologyStore {
 
   load(): Promise<void> {
     return this.#table.watch((keys) => {
+      for (const key of keys) if (this.#table.entries.has(key)) this.#uncommitted.delete(key)
       this.catalog.apply(keys)
       // Bounds the heap's growth during mass declarations. V8 would let garbage pile up to three times the live objects.
       this.#context.ports.memory.noteBulk?.(keys.length * CHANGE_GARBAGE_BYTES)
@@ -111,7 +119,7 @@ export class TopologyStore {
   }
 
   row(key: string): Row | undefined {
-    return this.#table.entries.get(key)
+    return this.#table.entries.get(key) ?? this.#uncommitted.get(key)
   }
 
   /** Resolves when the catalog has everything that was committed before the call. */
@@ -158,10 +166,30 @@ export class TopologyStore {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const change = decide()
       if (change === undefined) return false
-      const expected = new Map(change.reads.map((key) => [key, this.#table.revisionOf(key)]))
-      if (await this.#table.commitIf(expected, new Map(change.writes))) return true
+      const writes = change.writes.filter((write) => !this.#applyUncommitted(write))
+      if (writes.length === 0 || (await this.#commit({ reads: change.reads, writes }))) return true
     }
     throw new PlatformError(ERROR_CODES.notReady, 'other clients keep changing this exchange, queue or binding; try again')
+  }
+
+  async #commit(change: Change): Promise<boolean> {
+    const expected = new Map(change.reads.map((key) => [key, this.#table.revisionOf(key)]))
+    for (const [key] of change.writes) this.#committing.add(key, change)
+    try {
+      return await this.#table.commitIf(expected, new Map(change.writes))
+    } finally {
+      for (const [key] of change.writes) this.#committing.delete(key, change)
+    }
+  }
+
+  /** Returns false if the write has to be committed. That includes a race for the name, which the commits' order then decides. */
+  #applyUncommitted([key, row]: Write): boolean {
+    const isEligible = this.#context.cluster === undefined && isTemporaryInMemory(row) && !this.#committing.has(key)
+    if (!this.#uncommitted.has(key) && (!isEligible || this.#table.entries.has(key))) return false
+    if (row === undefined) this.#uncommitted.delete(key)
+    else this.#uncommitted.set(key, row)
+    this.catalog.apply([key])
+    return true
   }
 
   /**
@@ -227,5 +255,8 @@ export class TopologyStore {
       await this.update(() => ({ reads: [], writes: keys.map(deletion) }))
   }
 }
+
+const isTemporaryInMemory = (row: Row | undefined): boolean =>
+  row?.kind === 'queue' && row.home !== undefined && isTemporary({ ...row, isExclusive: row.owner !== undefined })
 
 const deletion = (key: string): Write => [key, undefined]

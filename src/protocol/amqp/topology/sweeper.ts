@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Removes what dead brokers and interrupted operations leave behind. Every step names a uid and is safe on several nodes at once.
+import { must } from '#base/assert'
 import { CoalescedCall } from '#base/async/coalesced-call'
+import { waitAtMost } from '#base/async/deadline'
 import { PeriodicTask } from '#base/async/periodic-task'
 import { inTurns } from '#base/async/turns'
+import { groupBy } from '#base/collection/group-by'
 import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
@@ -17,6 +20,7 @@ import type { VirtualHosts } from './virtual-hosts.ts'
 const METADATA_SWEEP_MS = 10_000
 const ORPHAN_SWEEP_MS = 60_000
 const CONCURRENT_DELETIONS = 256
+const START_MS_MAX = 5_000
 
 export class Sweeper {
   readonly #context: AmqpContext
@@ -50,7 +54,9 @@ export class Sweeper {
     ]
   }
 
-  start(): void {
+  /** Resolves when the memory queues of this node's last run are back, so that its first clients can publish to them. */
+  async start(): Promise<void> {
+    const { ports, nodes } = this.#context
     for (const task of this.#tasks) task.start()
     this.#context.cluster?.liveness.watch({ fenced: () => void this.#metadataSweep.join(), cutOff: () => undefined })
     void this.#metadataSweep.join()
@@ -58,6 +64,8 @@ export class Sweeper {
       this.#newlyLed.add(log)
       void this.#recreation.join()
     })
+    const own = this.#memoryQueues((home) => home === nodes.self)
+    if (own.length > 0) await waitAtMost(ports.clock, START_MS_MAX, this.#repairLost(own))
   }
 
   stop(): void {
@@ -77,6 +85,7 @@ export class Sweeper {
     const store = this.#store
     const isResponsible = (cluster?.roster.serving('engine')[0] ?? nodes.self) === nodes.self
     await this.deleteAbandoned(this.#exclusive.abandoned().filter((queue) => isResponsible || this.#exclusive.isLocal(queue)))
+    await this.#repairLost(this.#memoryQueues((home) => isResponsible || home === nodes.self))
     if (isResponsible) {
       await this.#vhosts.finishDeletions()
       await store.removeDangling()
@@ -84,6 +93,19 @@ export class Sweeper {
       await this.#forEach(obsolete, (exchange) => store.autoDelete(exchange))
     }
     await this.#lifecycle.finishDeletions()
+  }
+
+  #memoryQueues(isWanted: (home: number) => boolean): readonly Queue[] {
+    return [...this.#store.catalog.allQueues()].filter(({ id: { home } }) => home !== undefined && isWanted(home.node))
+  }
+
+  /** Asks each home once whether it still has its log. Never rejects. */
+  async #repairLost(queues: readonly Queue[]): Promise<void> {
+    const placed = queues.map((queue) => ({ queue, id: queue.id }))
+    await this.#forEach([...groupBy(placed, ({ id }) => id.log).values()], async (ofLog) => {
+      if (await this.#context.engine.queues.isLost(must(ofLog[0], 'a group is not empty').id))
+        await this.#forEach(ofLog, ({ queue, id }) => this.#lifecycle.repair(queue, id))
+    })
   }
 
   /** A restore can leave a log without its queues. Its leader recreates them, or their first publishes would fail. */
@@ -104,7 +126,7 @@ export class Sweeper {
   /** Deletes the queues without a row from the logs that this node leads. */
   async #sweepOrphans(): Promise<void> {
     const { engine, ports } = this.#context
-    const isOrphan = ({ uid }: QueueId): boolean => this.#store.isComplete && this.#store.catalog.queueById(uid) === undefined
+    const isOrphan = ({ log, uid }: QueueId): boolean => this.#store.isComplete && this.#store.catalog.queueById(uid)?.id.log !== log
     const orphans: (QueueId & QueueStats)[] = []
     await inTurns(ports.clock, engine.queues.led(PROTOCOL_NAME), (queue) => {
       if (isOrphan(queue)) orphans.push(queue)

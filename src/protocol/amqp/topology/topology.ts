@@ -16,6 +16,7 @@ import { ExclusiveQueues } from './exclusive-queues.ts'
 import type { BindingDeclaration, ConnectionId, Exchange, ExchangeDeclaration, ExclusiveOwner, Queue, QueueDeclaration } from './model.ts'
 import { Policies } from './policies.ts'
 import { type QueueCounts, QueueLifecycle, type StreamStorage } from './queue-lifecycle.ts'
+import { checkStorageAvailable, STORAGE_ARGUMENT } from './queue-storage.ts'
 import { bindingKeyOf, bindingRowOf, declaredRowOf, type ExchangeRow, keyOf, markerKeyOf, type NewBinding, vhostKeyOf } from './rows.ts'
 import { SettingsSync } from './settings-sync.ts'
 import { TopologyStore } from './store.ts'
@@ -88,7 +89,7 @@ export class Topology implements Component {
   async start(): Promise<void> {
     await this.load()
     this.#sync.start()
-    this.#sweeper.start()
+    await this.#sweeper.start()
   }
 
   async stop(): Promise<void> {
@@ -183,6 +184,12 @@ export class Topology implements Component {
   /** The declaration with the default queue type of its virtual host, as `declareQueue` will see it. */
   withDefaultType(declaration: QueueDeclaration): QueueDeclaration {
     return withDefaultType(declaration, this.catalog.vhostRows.get(declaration.vhost)?.defaultQueueType)
+  }
+
+  /** Checks the declaration of a queue that does not exist yet. */
+  validateQueue(declaration: QueueDeclaration, isServerNamed = false): void {
+    validateQueue(declaration, isServerNamed)
+    checkStorageAvailable(declaration.arguments.get(STORAGE_ARGUMENT), this.#context.meta.compatibility)
   }
 
   async declareQueue(declaration: QueueDeclaration, connection: ConnectionId | undefined, isServerNamed = false): Promise<DeclaredQueue> {
@@ -334,7 +341,7 @@ export class Topology implements Component {
     owner: ExclusiveOwner | undefined,
     isServerNamed: boolean,
   ): Promise<DeclaredQueue | undefined> {
-    validateQueue(declaration, isServerNamed)
+    this.validateQueue(declaration, isServerNamed)
     this.#warnOfMisspellings('queue', declaration)
     const abandoned = this.catalog.queue(declaration.vhost, declaration.name)
     if (abandoned !== undefined) await this.#lifecycle.delete(abandoned, {})

@@ -13,7 +13,7 @@ export const TRANSIENT_ADVICE =
 
 /** Whether a restart would delete the queue in RabbitMQ, while nothing does here. */
 export const isKeptThoughTransient = (queue: Queue): boolean =>
-  !(queue.isDurable || queue.isExclusive || queue.isAutoDelete || effectiveArguments(queue).has('x-expires'))
+  queue.id.home === undefined && !(queue.isDurable || queue.isExclusive || queue.isAutoDelete || effectiveArguments(queue).has('x-expires'))
 
 /** Starts after the topology. */
 export const transientQueueWarning = ({ config, ports }: AmqpContext, catalog: Catalog): Component => ({

@@ -5,10 +5,9 @@
 import { groupBy } from '#base/collection/group-by'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { currentExtent } from '#contract/client/confirmation'
 import type { Position } from '#contract/client/engine-client'
 import type { Move } from '#contract/client/move'
-import type { LeaseHolder, QueueMessage, Receipt } from '#contract/client/queue-client'
+import type { LeaseHolder, QueueId, QueueMessage, Receipt } from '#contract/client/queue-client'
 import { type AmqpMessage, decodeMessage } from '../message.ts'
 import { queueSettingsOf } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
@@ -34,12 +33,14 @@ interface Leased extends Routed {
 
 export async function backlogOf({ topology, engine }: WriterDeps, queue: Queue): Promise<Backlog> {
   const { ready } = await topology.withQueue(queue, (id) => engine.queues.stats(id))
-  const { end } = await currentExtent(engine, queue.id.log)
-  return { queue, ready, end }
+  const { next } = await topology.withQueue(queue, (id) => engine.queues.browse(id, undefined, 0))
+  return { queue, ready, end: next?.end ?? 0 }
 }
 
 export class QueueMover {
   readonly #backlog: Backlog
+  /** Positions and leases mean nothing in the new home of a memory queue. */
+  readonly #id: QueueId
   readonly #addressing: Addressing
   readonly #move: Move
   readonly #writer: OrderedWriter
@@ -51,6 +52,7 @@ export class QueueMover {
 
   constructor(deps: WriterDeps, backlog: Backlog, addressing: Addressing, move: Move) {
     this.#backlog = backlog
+    this.#id = backlog.queue.id
     this.#addressing = addressing
     this.#move = move
     this.#writer = new OrderedWriter(deps, deps.shared.scopes.http)
@@ -79,7 +81,7 @@ export class QueueMover {
 
   #settle(receipt: Receipt, settlement: 'accept' | 'release'): void {
     this.#leases.delete(receipt.position)
-    this.#holder.settle(this.#backlog.queue.id, receipt, settlement)
+    this.#holder.settle(this.#id, receipt, settlement)
   }
 
   async #moveAll(): Promise<void> {
@@ -97,8 +99,8 @@ export class QueueMover {
   }
 
   async #acquire(count: number): Promise<readonly QueueMessage[]> {
-    const { name, id } = this.#backlog.queue
-    const answer = await this.#holder.acquire(id, count)
+    const { name } = this.#backlog.queue
+    const answer = await this.#holder.acquire(this.#id, count)
     if (answer === 'deleted') throw new PlatformError(ERROR_CODES.notFound, `the queue '${name}' was deleted`)
     if (answer.messages.length === 0 && answer.ready > 0)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the queue '${name}' has reached its limit of unacknowledged and skipped messages`)

@@ -13,8 +13,9 @@ import { decodeMessage } from '../message.ts'
 import { browseStream, type Streams } from '../stream/streams.ts'
 import { queueTypeOf } from '../topology/arguments.ts'
 import { type BindingDeclaration, DEFAULT_VHOST, type Queue, type QueueDeclaration } from '../topology/model.ts'
+import { storageOf } from '../topology/queue-storage.ts'
 import { bindingRowOf, declaredRowOf, keyOf, loadTable, TABLE_NAME } from '../topology/rows.ts'
-import { checkNotReserved, checkQueueEquivalence, RESERVED_PREFIX, validateQueue } from '../topology/validation.ts'
+import { checkNotReserved, checkQueueEquivalence, RESERVED_PREFIX } from '../topology/validation.ts'
 import { OrderedWriter, type Routed, type WriterDeps } from './ordered-writer.ts'
 
 const PAGE_MESSAGES = 2_000
@@ -49,6 +50,7 @@ function queueSource({ topology, engine }: WriterDeps, streams: Streams) {
   const find = ({ vhost = DEFAULT_VHOST, name }: RescueRequest): Queue | undefined => topology.catalog.queue(vhost, name)
   const queueOf = (request: RescueRequest): Queue => must(find(request), 'the queue was found before')
   async function* messagesOf(queue: Queue): AsyncGenerator<UnsettledMessage, void> {
+    if (queue.id.home !== undefined) return
     if (queue.type !== 'stream') return yield* must(queues, 'the source is open').messagesOf(queue.id)
     let cursor: BrowseCursor | undefined
     do {
@@ -63,7 +65,10 @@ function queueSource({ topology, engine }: WriterDeps, streams: Streams) {
       await topology.load()
       await streams.start()
     },
-    logsOf: async (request: RescueRequest) => (find(request) === undefined ? undefined : [queueOf(request).id.log]),
+    async logsOf(request: RescueRequest) {
+      const id = find(request)?.id
+      return id && (id.home === undefined ? [id.log] : [])
+    },
     async describe(request: RescueRequest) {
       const queue = queueOf(request)
       const counts = { total: 0, bytes: 0, discarded: 0 }
@@ -75,6 +80,7 @@ function queueSource({ topology, engine }: WriterDeps, streams: Streams) {
       const { type, isExclusive, deadLetter, fixedPolicy } = queue
       return {
         ...{ ...counts, type, isExclusive, row: declaredRowOf(queue, queue.uid), hasFixedPolicy: fixedPolicy !== undefined },
+        storage: storageOf(queue),
         isDeadLetterKeyDenied: deadLetter?.isKeyDenied === true && queue.arguments.has('x-dead-letter-routing-key'),
         bindings: Array.from(topology.catalog.bindingsTo(queue), bindingRowOf),
         firstOffset: type === 'stream' ? ((await browseStream(engine, queue, undefined, 1)).messages[0]?.position ?? 0) : 0,
@@ -124,7 +130,7 @@ async function prepare(deps: WriterDeps, rescue: Rescue<Source>): Promise<Prepar
   const { vhost, name } = declaration
   const existing = topology.catalog.queue(vhost, name)
   const isServerNamed = name.startsWith(RESERVED_PREFIX)
-  if (existing === undefined) validateQueue(declaration, isServerNamed)
+  if (existing === undefined) topology.validateQueue(declaration, isServerNamed)
   else checkQueueEquivalence(existing, declaration)
   if (found.bytes > (shared.quota?.storage.copySpace(found.type === 'stream' ? 'log' : 'queue') ?? found.bytes))
     throw new PlatformError(ERROR_CODES.quotaExceeded, `the messages take ${found.bytes} bytes, more than the tenant's stored_bytes leaves`)
@@ -157,8 +163,9 @@ function declarationOf({ topology }: WriterDeps, { as }: RescueRequest, { row, t
   return (isKept ? own : { ...own, arguments: new Map(table).set('x-queue-type', stringField(type)) }) satisfies QueueDeclaration
 }
 
-const notesOf = ({ discarded, isExclusive, hasFixedPolicy, firstOffset }: Description, keepsOffsets: boolean): string[] =>
+const notesOf = ({ storage, discarded, isExclusive, hasFixedPolicy, firstOffset }: Description, keepsOffsets: boolean): string[] =>
   [
+    storage === 'memory' && 'the queue was in memory, so no backup has its messages',
     discarded > 0 && `${discarded} of the messages were dead letters that no target had taken, and are ready again`,
     isExclusive && 'the queue was exclusive, and the copy is not',
     hasFixedPolicy && 'the arguments that an imported policy had fixed are not restored: set them with a policy',

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # A Celery application with three queues of one TYPE, set up for long tasks. `TYPE worker URLS` prints `received NAME` for each task.
 # `TYPE submit URL BATCH` sends a plain, a retried and a delayed task to each queue, and prints their names. `TYPE block URL` sends an
-# endless task to each.
+# endless task to each. `TYPE ping URL` prints the number of workers that answer on their control queues.
 import itertools
 import os
 import sys
@@ -51,6 +51,8 @@ def block():
 
 if role == "worker":
     app.worker_main(["worker", "--concurrency=1"])
+elif role == "ping":
+    print(len(app.control.ping(timeout=5, limit=1)))
 elif role == "block":
     for queue in QUEUES:
         block.apply_async(queue=queue)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Queue services of three nodes around one log in memory, in virtual time. Clients, RPC formats, leaders and the table are real.
+// Queue services of three nodes around one modelled log, in virtual time. Clients, RPC formats, leaders and the table are real, and so
+// are the memory logs, on simulated disks.
 
 import assert from 'node:assert/strict'
 import { WriteGate } from '#base/async/write-gate'
@@ -28,19 +29,26 @@ import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { decodeControl } from '../../../../src/engine/log/state/control-record.ts'
 import { QueueTable } from '../../../../src/engine/log/state/queue-table.ts'
+import { QueueBudget } from '../../../../src/engine/maintenance/queue-budget.ts'
 import { type QueueRecord, queueRecordsOf } from '../../../../src/engine/queue/core/entry-builder.ts'
 import { QUEUE_LIMITS, type QueueLimits } from '../../../../src/engine/queue/core/limits.ts'
 import type { LeaderDeps } from '../../../../src/engine/queue/leader/queue-leader.ts'
 import type { QueueLog, RecordScanner } from '../../../../src/engine/queue/leader/queue-log.ts'
 import { QueueServer } from '../../../../src/engine/queue/leader/queue-server.ts'
+import { MemoryBudget } from '../../../../src/engine/queue/memory/memory-budget.ts'
+import { MemoryQueues } from '../../../../src/engine/queue/memory/memory-queues.ts'
 import { QueueService, type QueueServiceDeps } from '../../../../src/engine/queue/queue-service.ts'
 import { progressIn, RangeQueueService, stateIn } from '../../../../src/engine/queue/range-queue-service.ts'
 import { connectToLeader, multiplexedConnector, serveQueues } from '../../../../src/engine/queue/rpc.ts'
+import { SimDisk } from '../../../sim/port/disk.ts'
+import { SimRandom } from '../../../sim/world/random.ts'
 import { settled } from '../manual-group.ts'
 
 export const LOG = 12
 const NODES = [1, 2, 3]
 const RECORDS_PER_READ = 3
+/** So small that a few messages spill. */
+export const MEMORY_BYTES = 1024
 
 export const textsOf = (messages: readonly QueueMessage[]): string[] => messages.map(({ payload }) => payload.toString())
 
@@ -124,6 +132,9 @@ export class QueueCluster {
   readonly unused: number[] = []
   /** The log lines of all nodes, each after the name of its queue. */
   readonly lines: string[] = []
+  readonly budgets = new Map<number, MemoryBudget>()
+  readonly disks = new Map(NODES.map((node) => [node, new SimDisk()]))
+  readonly #random = new SimRandom(1)
   readonly #limits: QueueLimits
   readonly #servers = new Map<number, QueueServer>()
   readonly #services = new Map<number, QueueService>()
@@ -163,7 +174,7 @@ export class QueueCluster {
     const duplex = (to: number, call: string, listener: DuplexListener): RpcDuplex => this.#connect(node, to, call, listener)
     const gate = new WriteGate({ clock: this.clock, logger }, 'queues')
     this.gates.set(node, gate)
-    const deps: QueueServiceDeps & LeaderDeps = {
+    const deps: Omit<QueueServiceDeps, 'homes'> & LeaderDeps = {
       ports: { clock: this.clock, logger, crash: assert.ifError, probe: { reached: () => {}, fault: () => false } },
       node,
       boot: ++this.#boots,
@@ -184,7 +195,7 @@ export class QueueCluster {
       connect: (leader, client) => connectToLeader({ duplex }, leader, client),
     }
     const server = new QueueServer(deps)
-    const service = new QueueService(deps, server, DEFAULT_TENANT)
+    const service = new QueueService({ ...deps, homes: this.#homesOf(deps, server) }, server, DEFAULT_TENANT)
     this.#servers.set(node, server)
     const connect = multiplexedConnector({ duplex })
     this.#rangeServices.set(
@@ -217,6 +228,21 @@ export class QueueCluster {
       },
     })
     this.#services.set(node, service)
+  }
+
+  #homesOf({ node, ports }: LeaderDeps, server: QueueServer): QueueServiceDeps['homes'] {
+    const spill = { disk: this.disks.get(node) as SimDisk, freeMinBytes: 0 }
+    const budget = new MemoryBudget(ports, MEMORY_BYTES, spill, { queueBudget: new QueueBudget(0, ports.logger), onAppend: undefined })
+    const memory = new MemoryQueues({ ports: { ...ports, random: this.#random }, node, server, budget, incarnations: undefined })
+    this.budgets.set(node, budget)
+    return {
+      place: (uid) => memory.place(uid, DEFAULT_TENANT),
+      locatorOf: ({ node: home }) => ({
+        leaderOf: () => (this.fenced.has(home) ? undefined : home),
+        locate: async () => !this.fenced.has(home),
+      }),
+      close: () => memory.close(DEFAULT_TENANT),
+    }
   }
 
   /** The new leader loads the stored rows, and replays all entries over them, as after a snapshot. */
@@ -265,8 +291,9 @@ export class QueueCluster {
     return this.clock.pass(ms)
   }
 
-  async create(settings: Partial<QueueSettings> = {}): Promise<QueueId> {
-    const queue = await this.node(3).place(++this.#lastUid)
+  /** The home of a memory queue is node 1. */
+  async create(settings: Partial<QueueSettings> = {}, storage: 'segment' | 'memory' = 'segment'): Promise<QueueId> {
+    const queue = storage === 'memory' ? this.node(1).placeInMemory(++this.#lastUid) : await this.node(3).place(++this.#lastUid)
     await this.run(this.node(3).create(queue, { owner: 'test', ...settings }))
     return queue
   }

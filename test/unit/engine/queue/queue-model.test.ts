@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs random operations against a queue and a plain array. Lost frames, failed entries, elections and cache misses must not show.
+// Runs random operations against a queue and a plain array. Lost frames, failed entries, elections, spills and cache misses must not show.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EnqueueOutcome, LeaseHolder, QueueMessage, QueueSettings, Settlement } from '#contract/client/queue-client'
@@ -91,8 +91,10 @@ class Model {
 
 const describe = ({ payload, attempt, failures }: QueueMessage): string => `${payload} attempt ${attempt} failures ${failures}`
 
-for (let seed = 1; seed <= SEEDS; seed++)
-  test(`a queue behaves like its model under faults, seed ${seed}`, async () => {
+const RUNS = (['segment', 'memory'] as const).flatMap((storage) => Array.from({ length: SEEDS }, (_, at) => ({ storage, seed: at + 1 })))
+
+for (const { storage, seed } of RUNS)
+  test(`a ${storage} queue behaves like its model under faults, seed ${seed}`, async () => {
     const random = new SimRandom(seed)
     const maybe = (min: number, max: number): number | undefined => (random.chance(0.4) ? random.range(min, max) : undefined)
     const maybeTtl = (): number | undefined => (random.chance(0.4) ? (random.range(1, 4) - 0.5) * PERIOD_MS : undefined)
@@ -106,7 +108,7 @@ for (let seed = 1; seed <= SEEDS; seed++)
     }
     const cluster = new QueueCluster({ cacheBytes: random.pick([0, 1000, 1 << 20]) })
     const model = new Model(settings)
-    const queue = await cluster.create(settings)
+    const queue = await cluster.create(settings, storage)
     const pushed = await cluster.consume(queue, 0)
     const openHolder = (): LeaseHolder => cluster.node(random.range(1, 3)).openHolder(() => assert.fail('no holder is lost'))
     let puller = openHolder()
@@ -188,9 +190,11 @@ for (let seed = 1; seed <= SEEDS; seed++)
     }
     assert.deepEqual(forwarded.sort(), settings.hasDeadLetters ? model.deadLetters.sort() : [])
     cluster.save()
-    assert.equal(cluster.records.length, model.ready.length + model.leased.size)
+    assert.equal(cluster.records.length, storage === 'memory' ? 0 : model.ready.length + model.leased.size)
     assert.equal(await cluster.run(cluster.node(1).delete(queue, {})), model.ready.length)
     cluster.save()
-    assert.equal(cluster.rows.size, 1 + cluster.table.sessions.size)
+    assert.equal(cluster.rows.size, storage === 'memory' ? 0 : 1 + cluster.table.sessions.size)
+    await cluster.clock.pass(2_000)
+    assert.deepEqual([cluster.budgets.get(1)?.memoryBytes, cluster.budgets.get(1)?.files.bytes], [0, 0])
     assert.deepEqual(pushed.events, ['deleted'])
   })

@@ -24,7 +24,6 @@ import {
   RESERVED_PREFIX,
   validateBinding,
   validateExchange,
-  validateQueue,
 } from '../../topology/validation.ts'
 import type { AdminDeps } from '../common-admin.ts'
 import { EXCHANGE_TYPES } from '../exchanges-admin.ts'
@@ -125,7 +124,7 @@ export class TopologyPlan {
     else if (/^mqtt-subscription-.*qos[01]$/s.test(name)) this.#report.skip('queues', subject, 'MQTT sessions do not use queues here')
     else if (existing !== undefined) this.#addExisting('queues', subject, () => checkQueueEquivalence(existing, declaration))
     else {
-      validateQueue(declaration)
+      this.#deps.topology.validateQueue(declaration)
       this.#warnOfMisspellings('queue', subject, declaration)
       this.#queues.set(sortKey(vhost, name), entry)
       this.#report.counts.queues.new++

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The topology and router of several nodes on one real metadata group, with queue logs that a test can inspect and break.
+import { NEW_INSTALLATION } from '#base/compatibility/compatibility'
 import type { Ports } from '#base/port/ports'
 import type { EnqueueOutcome, QueueClient, QueueSettings, QueueStats } from '#contract/client/queue-client'
 import { NodeHashing } from '#runtime'
@@ -65,10 +66,14 @@ export const messageTo = (exchange: string, routingKey: string): AmqpMessage => 
 })
 
 function createQueueLogs() {
-  const stored = new Map<number, { ready: number; readonly settings: QueueSettings }>()
+  const stored = new Map<number, { ready: number; readonly log: number; readonly settings: QueueSettings }>()
+  let memoryLog = 2
   const statsOf = (ready: number) => ({ ready, enqueued: ready, consumers: 0 }) as QueueStats
   const stats: QueueClient['stats'] = async ({ uid }) => (stored.has(uid) ? statsOf(stored.get(uid)!.ready) : 'deleted')
-  const queues: Pick<QueueClient, 'place' | 'create' | 'delete' | 'enqueue' | 'stats' | 'touch' | 'led' | 'configurator'> = {
+  const queues: Pick<
+    QueueClient,
+    'place' | 'placeInMemory' | 'isLost' | 'create' | 'delete' | 'enqueue' | 'stats' | 'touch' | 'led' | 'configurator'
+  > = {
     configurator: {
       leads: () => true,
       watch: (onLeading) => onLeading(1),
@@ -77,7 +82,9 @@ function createQueueLogs() {
       },
     },
     place: async (uid) => ({ log: 1, uid }),
-    create: async ({ uid }, settings) => void stored.set(uid, stored.get(uid) ?? { ready: 0, settings }),
+    placeInMemory: (uid) => ({ log: memoryLog, uid, home: { node: 1, bootEpoch: 0 } }),
+    isLost: async ({ log, home }) => home !== undefined && log !== memoryLog,
+    create: async ({ log, uid }, settings) => void stored.set(uid, stored.get(uid) ?? { ready: 0, log, settings }),
     async delete({ uid }, { ifEmpty }) {
       const ready = stored.get(uid)?.ready
       if (ifEmpty && ready) return 'notEmpty'
@@ -92,20 +99,24 @@ function createQueueLogs() {
     },
     stats,
     touch: stats,
-    led: () => [...stored].map(([uid, { ready }]) => ({ log: 1, uid, ...statsOf(ready) })),
+    led: () => [...stored].map(([uid, { log, ready }]) => ({ log, uid, ...statsOf(ready) })),
   }
-  return { stored, queues }
+  const loseMemoryLog = (): void => {
+    for (const [uid, { log }] of stored) if (log === memoryLog) stored.delete(uid)
+    memoryLog++
+  }
+  return { stored, queues, loseMemoryLog }
 }
 
 /** `real` replaces the fake queue logs, and the clock and logger that go with them. */
 export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { readonly queues: QueueClient }) {
   const { service, idle } = await createMetaNode()
   const { kv } = service
-  const { stored, queues } = createQueueLogs()
+  const { stored, queues, loseMemoryLog } = createQueueLogs()
   const clock = new HandClock()
   const ports = { clock, memory: {}, random: new SimRandom(1), hashing: new NodeHashing(1), logger: SILENT, ...real }
-  const start = async (node: number, bootEpoch = 1) => {
-    const meta = { kv, tables: new KvTables(kv, clock, SILENT) }
+  const start = async (node: number, bootEpoch = 1, compatibility = NEW_INSTALLATION) => {
+    const meta = { kv, tables: new KvTables(kv, clock, SILENT), compatibility }
     const amqp = { virtualHosts: [] as string[] }
     const context = {
       ports,
@@ -130,5 +141,5 @@ export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { r
   }
   const rowCount = async (): Promise<number> =>
     (await kv.range({ gte: Buffer.from('table/amqp/'), lt: Buffer.from('table/amqp0') })).items.length
-  return { kv, stored, queues, start, sweep, rowCount, ...(await start(1)) }
+  return { kv, stored, queues, loseMemoryLog, start, sweep, rowCount, ...(await start(1)) }
 }

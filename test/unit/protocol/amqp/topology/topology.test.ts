@@ -110,13 +110,14 @@ test('a queue whose row this version cannot read is not taken for an orphan', as
   assert.deepEqual([topology.catalog.counts.queue, stored.size], [0, 1])
 })
 
-test('an exclusive queue survives neither a close during its declaration nor a restart', async () => {
+test('a replicated exclusive queue survives neither a close during its declaration nor a restart', async () => {
   const { topology, start, stored, sweep, rowCount } = await topologyNodes()
-  await Promise.all([topology.declareQueue(queueNamed('closed', { isExclusive: true }), 1), topology.releaseConnection(1, true)])
+  const exclusive = { isExclusive: true, arguments: new Map([['x-queue-storage', stringField('segment')]]) }
+  await Promise.all([topology.declareQueue(queueNamed('closed', exclusive), 1), topology.releaseConnection(1, true)])
   assert.deepEqual([stored.size, await rowCount()], [0, 0])
-  for (const name of ['again', 'forgotten']) await topology.declareQueue(queueNamed(name, { isExclusive: true }), 2)
+  for (const name of ['again', 'forgotten']) await topology.declareQueue(queueNamed(name, exclusive), 2)
   await topology.stop()
-  const { queue } = await (await start(1, 2)).topology.declareQueue(queueNamed('again', { isExclusive: true }), 2)
+  const { queue } = await (await start(1, 2)).topology.declareQueue(queueNamed('again', exclusive), 2)
   await sweep()
   assert.deepEqual([queue.owner?.bootEpoch, [...stored.keys()], await rowCount()], [2, [queue.uid], 1])
 })
