@@ -82,6 +82,7 @@ const BEGIN_LEADER_EPOCH: Repair = {
   isNeeded: always,
   apply: async ({ kv, clock, part }, facts) => {
     if (part === 'all') await kv.write(facts.history?.epochs.pairs(facts, clock.realtime()) ?? [], { sync: false })
+    if (part === 'metadata') await kv.write(facts.history?.epochs.endedPairs() ?? [], { sync: false })
   },
 }
 

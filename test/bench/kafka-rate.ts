@@ -5,10 +5,10 @@
 // The node has the MALLOC_ variables with which `npm start` and the image run it.
 //
 //   node dist/test/bench/kafka-rate.js [--megabytes 1000] [--codec none|lz4] [--core NUMBER] [--profile DIRECTORY]
-//   node dist/test/bench/kafka-rate.js --partitions 100 [--rate 2000] [--seconds 5]
+//   node dist/test/bench/kafka-rate.js --partitions 100 [--rate 2000] [--seconds 5] [--storage disk,memory]
 //
 // The second form sends single records of 1 KiB at a steady rate, to one partition after the other, and prints how long their
-// acknowledgements take.
+// acknowledgements take, counted from when each was due and from when it was sent. It measures each storage on a node of its own.
 // With --core, all threads of the node run on that core. With --profile, the node writes a CPU profile there. --codec lz4 needs the program
 // lz4.
 import { execFileSync } from 'node:child_process'
@@ -106,38 +106,45 @@ async function fsyncsOf(node: KafkaNode): Promise<number> {
 async function measureDelays(
   client: BulkClient,
   node: KafkaNode,
-  load: { partitions: number; rate: number; seconds: number },
+  load: { storage: string; partitions: number; rate: number; seconds: number },
 ): Promise<void> {
-  const { partitions, rate, seconds } = load
+  const { storage, partitions, rate, seconds } = load
   const batch = sentBatch([record()])
   const produce = (index: number): Promise<void> => client.call(produceRequest(index, batch), checkStored)
   await Promise.all(Array.from({ length: partitions }, (_, index) => produce(index)))
   const [fsyncs, usedUs, beganMs] = [await fsyncsOf(node), processorUs(node.process), performance.now()]
-  const answers: Promise<number>[] = []
+  const answers: Promise<{ readonly dueMs: number; readonly sentMs: number; readonly answeredMs: number }>[] = []
   for (let sent = 0; sent < rate * seconds; sent++) {
     const dueMs = beganMs + (1000 * sent) / rate
     while (performance.now() < dueMs) await sleep(1)
-    answers.push(produce(sent % partitions).then(() => performance.now() - dueMs))
+    const sentMs = performance.now()
+    answers.push(produce(sent % partitions).then(() => ({ dueMs, sentMs, answeredMs: performance.now() })))
   }
-  const delays = (await Promise.all(answers)).sort((a, b) => a - b)
+  const times = await Promise.all(answers)
   const tookMs = performance.now() - beganMs
-  const delayAt = (share: number): number => Number(delays[Math.floor(share * delays.length)]?.toFixed(1))
+  const delayAt = (share: number, since: 'dueMs' | 'sentMs'): number => {
+    const delays = times.map((one) => one.answeredMs - one[since]).sort((a, b) => a - b)
+    return Number(delays[Math.floor(share * delays.length)]?.toFixed(2))
+  }
   print({
+    storage,
     partitions,
-    recordsPerSecond: Math.round((1000 * delays.length) / tookMs),
-    p50Ms: delayAt(0.5),
-    p99Ms: delayAt(0.99),
+    recordsPerSecond: Math.round((1000 * times.length) / tookMs),
+    p50Ms: delayAt(0.5, 'dueMs'),
+    p99Ms: delayAt(0.99, 'dueMs'),
+    p50SinceSentMs: delayAt(0.5, 'sentMs'),
+    p99SinceSentMs: delayAt(0.99, 'sentMs'),
     fsyncsPerSecond: Math.round((1000 * ((await fsyncsOf(node)) - fsyncs)) / tookMs),
-    processorUsPerRecord: Math.round((processorUs(node.process) - usedUs) / delays.length),
+    processorUsPerRecord: Math.round((processorUs(node.process) - usedUs) / times.length),
   })
 }
 
 async function main(): Promise<void> {
   const text = { type: 'string' } as const
   const { values } = parseArgs({
-    options: { megabytes: text, codec: text, core: text, profile: text, partitions: text, rate: text, seconds: text },
+    options: { megabytes: text, codec: text, core: text, profile: text, partitions: text, rate: text, seconds: text, storage: text },
   })
-  const { megabytes = 1000, codec = 'none', core, profile, partitions, rate = 2000, seconds = 5 } = values
+  const { megabytes = 1000, codec = 'none', core, profile, partitions, rate = 2000, seconds = 5, storage: storages = 'disk' } = values
   const endings: (() => Promise<void> | void)[] = []
   const context: TestScope = { after: (end) => void endings.push(end) }
   // Node.js does not accept these options in NODE_OPTIONS.
@@ -147,17 +154,22 @@ async function main(): Promise<void> {
       ...(core === undefined ? [] : ['taskset', '-c', core]),
       ...(profile === undefined ? [] : ['bash', '-c', profiled, 'bash']),
     ]
-    const node = await startKafkaNode(context, { prefix, environment: MEMORY_VARIABLES })
-    const client = await WireClient.connect(context, node.kafkaPort)
-    await client.call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: Number(partitions ?? 1) }] })
-    if (partitions === undefined) await measureThroughput(context, node, Number(megabytes), codec)
-    else
-      await measureDelays(await BulkClient.connect(context, node.kafkaPort), node, {
-        partitions: Number(partitions),
-        rate: Number(rate),
-        seconds: Number(seconds),
+    for (const storage of storages.split(',')) {
+      const node = await startKafkaNode(context, { prefix, environment: MEMORY_VARIABLES })
+      const client = await WireClient.connect(context, node.kafkaPort)
+      await client.call(CREATE_TOPICS, {
+        topics: [{ name: TOPIC, partitionCount: Number(partitions ?? 1), settings: [{ name: 'robustmq.storage', value: storage }] }],
       })
-    await node.process.stop()
+      if (partitions === undefined) await measureThroughput(context, node, Number(megabytes), codec)
+      else
+        await measureDelays(await BulkClient.connect(context, node.kafkaPort), node, {
+          storage,
+          partitions: Number(partitions),
+          rate: Number(rate),
+          seconds: Number(seconds),
+        })
+      await node.process.stop()
+    }
   } finally {
     for (const end of endings.reverse()) await end()
   }

@@ -46,6 +46,7 @@ export const SIMULATIONS = {
   'memory-queues': { share: 12, load: async () => seedRunner((await import('./queue/memory-simulation.ts')).MemoryQueueSimulation) },
   kafka: { share: 12, load: async () => seedRunner((await import('./kafka/kafka-simulation.ts')).KafkaSimulation) },
   shared: { share: 12, load: async () => seedRunner((await import('./kafka/kafka-simulation.ts')).SharedKafkaSimulation) },
+  'memory-topics': { share: 12, load: async () => seedRunner((await import('./kafka/memory-simulation.ts')).MemoryTopicSimulation) },
   groups: { share: 12, load: async () => seedRunner((await import('./group/group-simulation.ts')).GroupSimulation) },
   external: { share: 12, load: async () => seedRunner((await import('./external/external-simulation.ts')).ExternalSimulation) },
   links: { share: 12, load: async () => seedRunner((await import('./link/link-simulation.ts')).LinkSimulation) },

@@ -3,7 +3,7 @@
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RestoredLogs, RestoredTable } from '#meta'
-import { entriesOfRestore, LEADER_EPOCHS_TABLE, newestEpochOf } from '#protocol'
+import { entriesOfRestore, entryOfEndedEpoch, LEADER_EPOCHS_TABLE, newestEpochOf } from '#protocol'
 import { GROUP } from '../../wiring/group-ids.ts'
 import { PerTenant } from './per-tenant.ts'
 
@@ -25,6 +25,11 @@ export class RestoredEpochs {
   /** What to store after all other pairs. Records before `committedEnds` keep their epochs. */
   pairs(ends: RestoredEnds, nowMs: number): readonly KvPair[] {
     return this.#entries(ends, nowMs).map(({ table, name, entry }) => table.pairWith(name, entry))
+  }
+
+  /** What to store instead of `pairs` in metadata without logs. Memory partitions then wait for the epoch, which gives their offsets. */
+  endedPairs(): readonly KvPair[] {
+    return this.#tables.split(new Map()).map(([, table]) => table.pairWith(...entryOfEndedEpoch(table.names)))
   }
 
   /** The epoch entries that a restored engine writes into the running cluster. */

@@ -64,6 +64,10 @@ export const FEATURES = {
     since: 13,
     text: 'New exclusive and non-durable auto-delete queues are [in memory](../protocols/amqp.md#memory-queues), and others can ask for that',
   },
+  memoryPartitions: {
+    since: 13,
+    text: 'The Kafka topic config `robustmq.storage`, which keeps a topic [in memory](../protocols/kafka-memory-topics.md)',
+  },
   unreadSetting: { since: 13, text: '`unread` in stored topic settings and in runtime overrides' },
 } as const satisfies Readonly<Record<string, Change>>
 

@@ -115,6 +115,13 @@ export interface PackedFormat {
   encodeMarker(marker: TransactionMarker, timeMs: number): Buffer
 }
 
+/** A partition that only this process has, in memory. Its log takes appends, reads and queries, but no list or filter includes it. */
+export interface MemoryPartition {
+  readonly log: LogId
+  /** Drops the log and its records, and notifies the watchers. Resolves with its end once the appends in flight have settled. Call once. */
+  readonly close: () => Promise<Position>
+}
+
 export interface PartitionClient {
   /** The partitions that have no log of their own. The retention lookups and the methods that take any log apply to them too. */
   readonly shared: SharedPartitionClient
@@ -125,13 +132,15 @@ export interface PartitionClient {
    * Rejections are retriable.
    */
   create(partition: PartitionName, replicas: number | undefined): Promise<LogId>
+  /** Opens an empty log that begins at `start`. Retention applies to it, and `engine.memory_bytes` evicts its oldest records. */
+  openInMemory(partition: PartitionName, start: Position): Promise<MemoryPartition>
   /** Deletes the partition's log on all nodes. Idempotent. */
   remove(partition: PartitionName): Promise<void>
   /** Sets a lookup that each retention pass uses, replacing that of the same `owner`. A partition that no lookup knows keeps everything. */
   setRetentionLookup(lookup: RetentionLookup, owner?: string): void
   /** Works for any durable log. */
   replicaSetOf(log: LogId): LogReplicaSet
-  /** Approximate size of a partition on this node's disk. */
+  /** Approximate size of a partition on this node's disk, or in its memory. */
   bytesOf(log: LogId): number
   /** Rejects with notReady if no replica is reachable. */
   producersOf(log: LogId): Promise<readonly LastProduced[]>

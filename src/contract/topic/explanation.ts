@@ -87,11 +87,13 @@ function settingsOf(
   const stored = (key: 'storage' | 'offline' | 'storeQos0', unstored: unknown, forced: unknown): ExplainedSetting =>
     isForcedDurable && settings.value(key) === unstored ? line(key, forced, "a reader of the topic's log") : line(key, settings.value(key))
   const kafka = 'the Kafka topic'
+  const isInMemory = partitions?.isInMemory === true
+  const isExternal = settings.externalArchive !== undefined && !isInMemory
   const placement =
     partitions === undefined
       ? [stored('storage', 'memory', 'segment'), line('model', settings.value('model'))]
       : [
-          settings.externalArchive === undefined ? line('storage', 'partitions', kafka) : line('storage', 'external'),
+          isExternal ? line('storage', 'external') : line('storage', isInMemory ? 'memory' : 'partitions', kafka),
           line('model', partitions.isShared ? 'shared' : 'independent', kafka),
         ]
   const archive = resolver.archiveOf(topic)
@@ -102,12 +104,17 @@ function settingsOf(
   return [
     ...placement,
     isUnarchivable
-      ? line('archive', undefined, 'compacted and shared Kafka topics are not archived')
+      ? line('archive', undefined, 'compacted, shared and memory Kafka topics are not archived')
       : line('archive', archive, archive !== settings.own('archive') && 'a held change'),
     ...(isCluster
-      ? [line('replicas', replicas, partitions?.replicas !== undefined && kafka), line('copies', copies)]
+      ? [
+          line('replicas', replicas, partitions?.replicas !== undefined && kafka),
+          isInMemory ? line('copies', 1, kafka) : line('copies', copies),
+        ]
       : [line('replicas', 1, 'a standalone node'), line('copies', 1, 'a standalone node')]),
-    line('unread', unread.value > 0 ? 'keep' : 'delete', unread.heldBy !== undefined && 'a held change'),
+    isInMemory
+      ? line('unread', 'delete', kafka)
+      : line('unread', unread.value > 0 ? 'keep' : 'delete', unread.heldBy !== undefined && 'a held change'),
     line('schema', schema, schema !== settings.own('schema') && 'system topics are not validated'),
     ...(schema === undefined ? [] : [line('onInvalid', settings.own('onInvalid') ?? 'reject')]),
     ...(partitions ? [] : [stored('offline', false, true), stored('storeQos0', false, true), line('maxQos', settings.own('maxQos') ?? 2)]),
@@ -151,14 +158,17 @@ function storageLimits(resolver: TopicResolver, topic: string, { partitions, isF
   const always = (name: string, value: string, source: string): ExplainedLimit => ({ name, value, source, removes: 'messages' })
   const compaction = partitions?.isCompacted ? [always('compaction', 'a newer value of the key', 'cleanup.policy of the Kafka topic')] : []
   const unlimited = always('age', 'unlimited', 'cleanup.policy of the Kafka topic')
-  if (partitions?.held?.hasPolicy) return [{ ...unlimited, heldBy: partitions.held.id }]
-  if (partitions?.expires === false) return [unlimited, ...compaction]
+  const eviction = partitions?.isInMemory
+    ? [always('memory', "a restart of the partition's broker, or newer messages", 'engine.memory_bytes')]
+    : []
+  if (partitions?.held?.hasPolicy) return [{ ...unlimited, heldBy: partitions.held.id }, ...eviction]
+  if (partitions?.expires === false) return [unlimited, ...compaction, ...eviction]
   const isArchived = canArchive(log) && resolver.archiveOf(topic) !== undefined
   const isExternal = isArchived && settings.externalArchive !== undefined
   const isInMemory = !partitions && !isForcedDurable && (settings.value('storage') === 'memory' || !settings.value('offline'))
   const local = isArchived && !isExternal ? 'local-copies' : 'messages'
   const age = resolver.age(topic, log)
-  const limits = [...sparing('age', 'ms', age, resolver.unreadAge(topic, log)), ...compaction]
+  const limits = [...sparing('age', 'ms', age, resolver.unreadAge(topic, log)), ...compaction, ...eviction]
   if (isInMemory) limits.push(always('memory', 'a restart, or newer messages; the other limits apply only on disk', 'engine.memory_bytes'))
   if (local === 'local-copies') {
     limits.push(...ifLimited('keep_local', local, 'ms', settings.ownLimit('keepLocal')))

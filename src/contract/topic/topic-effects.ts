@@ -263,8 +263,8 @@ function overruledInPartitions(topic: PartitionedTopic, settings: ResolvedTopic,
   const age = settings.age(topic)
   const texts = maxBytes === undefined ? [] : [`${describeSource(maxBytes.source)} does not apply; set retention.bytes`]
   const storage = settings.sourceOf('storage')
-  if (storage.kind === 'row' && edited.has(storage.row) && storage.row.storage === 'memory')
-    texts.push(`${describeSource(storage)} does not apply, because Kafka topics are always stored on disk`)
+  if (storage.kind === 'row' && edited.has(storage.row) && storage.row.storage === 'memory' && !topic.isInMemory)
+    texts.push(`${describeSource(storage)} does not apply, because only robustmq.storage keeps a Kafka topic in memory`)
   if (maxAge !== undefined && !topic.expires) texts.push(`${describeSource(maxAge.source)} does not apply with cleanup.policy=compact`)
   else if (maxAge !== undefined && age.value < maxAge.value) texts.push(actsFirst(age, maxAge, 'ms'))
   return texts.map((text) => ({ kind: 'no-effect', filter: topic.name, subject: 'Kafka topic', text }))

@@ -22,8 +22,9 @@ export const KEY_GROUPS: readonly (readonly SettingKey[])[] = [
 export interface Partitions {
   /** Undefined unless the topic sets `retention.ms`; Infinity for -1. */
   readonly retentionMs?: number | undefined
-  /** Neither shared nor compacted partitions are archived. */
+  /** Shared, compacted and memory partitions are not archived. */
   readonly isShared?: boolean
+  readonly isInMemory?: boolean
   readonly isCompacted?: boolean
   /** Set while the removal of configs is held: the former `retention.ms`, and whether `cleanup.policy` is the former one. */
   readonly held?: { readonly id: string; readonly retentionMs: number | undefined; readonly hasPolicy: boolean } | undefined
@@ -219,7 +220,7 @@ export class ResolvedTopic {
   }
 }
 
-export const canArchive = (log: LogKind): boolean => typeof log !== 'object' || !(log.isShared || log.isCompacted)
+export const canArchive = (log: LogKind): boolean => typeof log !== 'object' || !(log.isShared || log.isCompacted || log.isInMemory)
 
 export const retentionLimitOf = ({ retentionMs }: Partitions): Limit | undefined =>
   retentionMs === undefined ? undefined : { value: retentionMs, source: { kind: 'kafka', key: 'retention.ms' } }

@@ -102,7 +102,7 @@ export class TopicResolver {
   /** The age at which even an unread message is gone for good. No lower than `age`. */
   unreadAge(topic: string, log: LogKind): Limit {
     const age = this.age(topic, log)
-    if (!this.keepsUnread(topic)) return age
+    if (!this.keepsUnread(topic) || (typeof log === 'object' && log.isInMemory)) return age
     const own = this.#limit(topic, (settings) => settings.unreadAge(log))
     return higher(age, canArchive(log) && this.archiveOf(topic) !== undefined ? lower(own, this.archivedAge(topic)) : own)
   }

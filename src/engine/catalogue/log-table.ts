@@ -67,6 +67,8 @@ export class LogTable {
   readonly routes: StripeRoutes
   /** By id. */
   readonly #entries = new Map<LogId, TableEntry>()
+  /** The logs that are found only by their id. */
+  readonly #unlisted = new Map<LogId, TableEntry>()
   readonly #tenants = new Map<TenantId, TenantLogs>()
   readonly #removed = new Map<LogId, { readonly tenant: TenantId; readonly end: Position }>()
   /** Maps provisional ids to final ids. */
@@ -325,6 +327,15 @@ export class LogTable {
     return description
   }
 
+  /** Adds a log that only its owner in this process knows. No list has it. */
+  addUnlisted(description: LogDescription, stripe: Stripe): void {
+    this.#unlisted.set(description.id, { stripe, remote: undefined, description })
+  }
+
+  removeUnlisted(log: LogId): void {
+    this.#unlisted.delete(log)
+  }
+
   /** Maps a provisional id to a log. The alias outlives the log. */
   alias(provisional: LogId, log: LogId): void {
     this.#aliases.set(provisional, log)
@@ -383,7 +394,7 @@ export class LogTable {
   }
 
   #entryOf(log: LogId): TableEntry | undefined {
-    return this.#entries.get(log < PROVISIONAL_LOGS ? log : (this.#aliases.get(log) ?? log))
+    return this.#entries.get(log < PROVISIONAL_LOGS ? log : (this.#aliases.get(log) ?? log)) ?? this.#unlisted.get(log)
   }
 
   #changed(logs: TenantLogs): void {

@@ -64,6 +64,7 @@ import { type LogReport, reportLog } from '../maintenance/storage-report.ts'
 import { Compactor } from '../partition/compactor.ts'
 import { LogGrowth } from '../partition/log-growth.ts'
 import { LocalSearches } from '../partition/log-searches.ts'
+import { MemoryPartitions } from '../partition/memory-partitions.ts'
 import { PartitionRegistry } from '../partition/partition-registry.ts'
 import { Partitions } from '../partition/partitions.ts'
 import { SharedPartitions } from '../partition/shared/shared-partitions.ts'
@@ -108,6 +109,7 @@ export class EngineService implements Component {
   readonly defaultTenant: MessagingEngine
   readonly placement: LogPlacement
   readonly #sharedPartitions: SharedPartitions
+  readonly #memoryPartitions: MemoryPartitions
   readonly queueLogs: QueueLogs
   readonly splits: StripeSplits
   readonly nodeQueues: NodeQueues
@@ -202,6 +204,7 @@ export class EngineService implements Component {
     this.#reader = this.#createReader(logger, queries)
     this.splits = this.#createSplits(logger, queries)
     this.#sharedPartitions = this.#createSharedPartitions(logger, queries, cluster)
+    this.#memoryPartitions = new MemoryPartitions({ ...deps, stripes: shares.memory, policies: this.#partitionRegistry })
     const common = { ...deps, queries, node: options.node, unpacker: this.#unpacker, reader: this.#reader }
     const partitions = new Partitions({ ...common, searches, clock: ports.clock })
     const settings = { retention: this.#retention, policies: this.#partitionRegistry }
@@ -600,6 +603,7 @@ export class EngineService implements Component {
         ...given,
         ports: this.#ports,
         sharedPartitions: this.#sharedPartitions,
+        memoryPartitions: this.#memoryPartitions,
         partitionRegistry: this.#partitionRegistry,
         splits: this.splits,
         payloads: this.payloads,
@@ -863,6 +867,7 @@ export class EngineService implements Component {
     this.#retentionTimer = this.#ports.clock.after(this.#retentionIntervalMs, () => {
       // A trial copy keeps its messages for as long as it takes to copy them out.
       const nowMs = this.#options.external?.restoration.isTrial === true ? 0 : expiryTime(this.#ports.clock)
+      this.#memoryPartitions.retain(nowMs)
       this.#maintenance.retain(nowMs, this.archives).then(
         () => this.#scheduleRetention(),
         (error: Error) => this.#ports.crash(error),

@@ -227,7 +227,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** First position that can be read from the disks, here or on another node. */
   get first(): Position {
-    return this.#storedLog === undefined ? this.tail.first : Math.max(this.#start, Math.min(this.tables.trim.position, this.#end))
+    return Math.max(this.#storedLog === undefined ? this.tail.first : this.#start, Math.min(this.tables.trim.position, this.#end))
   }
 
   /** First position that can be read, archives included. */

@@ -260,6 +260,12 @@ export class Tail {
     while (this.oldestEvictableOrder() !== undefined && this.#rows.get(0, COLUMN.base) < position) this.#budget.release(this.evictOldest())
   }
 
+  /** Evicts the oldest batch of a volatile tail as long as it is due. `laterBytes` is the size of all other batches. */
+  evictWhile(isDue: (oldest: TailEntry, laterBytes: number) => boolean): void {
+    while (this.count > 0 && isDue(this.entry(0) as TailEntry, this.#sizeBytes - this.#rows.get(0, COLUMN.sizeBytes)))
+      this.#budget.release(this.evictOldest())
+  }
+
   /** Frees the batches of a deleted log. */
   abandon(): void {
     this.#clear()

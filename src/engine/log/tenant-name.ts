@@ -4,7 +4,7 @@
 //
 //   qualified := '#t' tenant '/' name
 import { type LogDescription, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
-import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 
 const PREFIX = '#t'
 const QUALIFIED = /^#t([1-9]\d{0,8})\//
@@ -14,6 +14,9 @@ const MEMORY_LOGS: LogId = PROVISIONAL_LOGS / 2
 
 /** An id that no log has. */
 export const NO_LOG: LogId = MEMORY_LOGS + DEFAULT_TENANT
+
+/** Each process numbers its memory partitions from here on. */
+export const FIRST_MEMORY_PARTITION: LogId = MEMORY_LOGS + TENANT_ID_MAX + 1
 
 export const qualified = (tenant: TenantId, name: string): string => (tenant === DEFAULT_TENANT ? name : `${PREFIX}${tenant}/${name}`)
 

@@ -5,6 +5,7 @@ import type { SharedPartitionClient } from '#contract/client/shared-partition-cl
 import type { TenantScope } from '../catalogue/tenant-scope.ts'
 import { NO_LOG } from '../log/tenant-name.ts'
 import type { LogGrowth } from '../partition/log-growth.ts'
+import type { MemoryPartitions } from '../partition/memory-partitions.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import type { SharedPartitions } from '../partition/shared/shared-partitions.ts'
@@ -12,23 +13,25 @@ import type { SharedPartitions } from '../partition/shared/shared-partitions.ts'
 export interface NodePartitions {
   readonly partitions: Partitions
   readonly sharedPartitions: SharedPartitions
+  readonly memoryPartitions: MemoryPartitions
   readonly partitionRegistry: PartitionRegistry
 }
 
 /** `growth` reports the tenant's logs alone. */
 export function tenantPartitions(scope: TenantScope, node: NodePartitions, growth: LogGrowth): PartitionClient {
   const { tenant, own } = scope
-  const { partitions, partitionRegistry } = node
+  const { partitions, memoryPartitions, partitionRegistry } = node
   return {
     shared: tenantSharedPartitions(scope, node.sharedPartitions),
     find: (partition) => partitions.find(tenant, partition),
     create: (partition, replicas) => scope.whileOpen(() => partitions.create(tenant, partition, replicas)),
+    openInMemory: (partition, start) => scope.whileOpen(() => memoryPartitions.open(tenant, partition, start)),
     remove: (partition) => scope.whileOpen(() => partitions.remove(tenant, partition)),
     setRetentionLookup: (lookup, owner = '') => {
       if (!scope.isClosed) partitionRegistry.setRetentionLookup(tenant, lookup, owner)
     },
     replicaSetOf: (log) => partitions.replicaSetOf(own(log)),
-    bytesOf: (log) => partitionRegistry.bytesOf(own(log)),
+    bytesOf: (log) => memoryPartitions.bytesOf(own(log)) ?? partitionRegistry.bytesOf(own(log)),
     producersOf: (log) => partitions.producersOf(own(log)),
     offsetsOf: (log) => partitions.offsetsOf(own(log)),
     beginTransaction: (log, ...owner) => partitions.beginTransaction(own(log), ...owner),
@@ -39,7 +42,7 @@ export function tenantPartitions(scope: TenantScope, node: NodePartitions, growt
     expectGrowth: (log) => partitions.expectGrowth(own(log)),
     startAt: (log, position) => partitions.startAt(own(log), position),
     trim: (log, position) => partitions.trim(own(log), position),
-    packedAt: (log, timeMs, from) => partitions.packedAt(own(log), timeMs, from),
+    packedAt: (log, timeMs, from) => (memoryPartitions.has(own(log)) ? memoryPartitions : partitions).packedAt(own(log), timeMs, from),
     endOfMatching: (log, filter) => partitions.endOfMatching(own(log), filter),
   }
 }

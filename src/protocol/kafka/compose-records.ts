@@ -12,6 +12,7 @@ import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.
 import { FetchService } from './fetch/fetch-service.ts'
 import { FetchSessions } from './fetch/fetch-sessions.ts'
 import { type GeneratedPartition, withGeneratedPartition } from './fetch/generated-partition.ts'
+import { HomeQueries } from './fetch/home-queries.ts'
 import { OffsetService } from './fetch/offset-service.ts'
 import { PartitionEnds } from './fetch/partition-ends.ts'
 import { PartitionLookup } from './fetch/partition-lookup.ts'
@@ -26,20 +27,24 @@ export interface RecordComponents {
   readonly servicesWith: (generated: GeneratedPartition | undefined) => readonly Service[]
   readonly ends: PartitionEnds
   readonly search: TimeSearch
+  readonly homeQueries: HomeQueries
   readonly lookup: PartitionLookup
   readonly reader: PartitionReader
   readonly onSent: FetchService['onSent']
 }
 
-export function composeRecords({ ports, shared, partitions, liveness }: KafkaContext, topics: Topics, brokers: Brokers): RecordComponents {
+export function composeRecords(context: KafkaContext, topics: Topics, brokers: Brokers): RecordComponents {
+  const { ports, shared, partitions, liveness } = context
   const { clock, compression, memory, metrics } = ports
   const { store } = shared.messaging
   const { epochs } = topics
-  const ends = new PartitionEnds(partitions, topics, new ViewScanner(clock, store), store)
   const slicer = new Slicer(clock)
   const lookup = new PartitionLookup(topics, liveness, slicer)
   const reader = new PartitionReader(clock, store, partitions.shared, new ViewBatches(clock), epochs)
   const share = new LoopShare(clock)
+  const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })
+  const homeQueries = new HomeQueries(context, topics, brokers, search)
+  const ends = new PartitionEnds(partitions, topics, new ViewScanner(clock, store), store, homeQueries)
   const waiters = new DelayedFetches(partitions, store)
   topics.watch((removed) => {
     if (removed.length > 0) waiters.wakeAll()
@@ -60,7 +65,6 @@ export function composeRecords({ ports, shared, partitions, liveness }: KafkaCon
     brokers,
     partitions,
   })
-  const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })
   const servicesWith = (generated: GeneratedPartition | undefined): readonly Service[] => {
     const sessions = new FetchSessions(clock, metrics, generated ? withGeneratedPartition({ topics, lookup, fetches, generated }) : fetches)
     if (generated === undefined) return []
@@ -71,5 +75,5 @@ export function composeRecords({ ports, shared, partitions, liveness }: KafkaCon
       serve(OFFSET_FOR_LEADER_EPOCH, (request, { caller }) => offsets.endOfEpoch(request, caller)),
     ]
   }
-  return { servicesWith, ends, search, lookup, reader, onSent: fetches.onSent }
+  return { servicesWith, ends, search, homeQueries, lookup, reader, onSent: fetches.onSent }
 }

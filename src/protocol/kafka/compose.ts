@@ -17,6 +17,7 @@ import { kafkaProduceRoute } from './admin/kafka-messages-admin.ts'
 import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { kafkaTransactionRoutes } from './admin/kafka-transactions-admin.ts'
 import { kafkaViewRoutes } from './admin/kafka-views-admin.ts'
+import { OperatorProducer } from './admin/operator-producer.ts'
 import { summarize } from './admin/request-summary.ts'
 import { LiveBrokers, servesKafka } from './cluster/live-brokers.ts'
 import { TenantBrokers } from './cluster/tenant-brokers.ts'
@@ -81,6 +82,7 @@ const contextOf = ({
   handOvers,
   partitions: engine.partitions,
   rangeQueues: engine.rangeQueues,
+  hasSubscribers: (topic) => engine.hasSubscribers(topic),
   kv: meta.kv,
   kvShards: meta.kvShards,
   tables: meta.tables,
@@ -109,6 +111,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const transactions = composeTransactions(context, topics, groups.deps)
   const collector = groups.deps && new OffsetsCollector(groups.deps, nodes)
   const produce = produceService(context, topics, transactions.cluster)
+  const operatorProducer = new OperatorProducer(topicDeps, produce)
   const sharing = groups.deps === undefined ? [] : shareServices(context, { ...shareDeps, ...groups.deps, shares })
   const reading = records.servicesWith(groups.deps && collector && new OffsetsReader(groups.deps, collector))
   // Built on first use, so whatever registers a query, watch or metric belongs above.
@@ -134,9 +137,9 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
       ...kafkaTopicRoutes(topicDeps),
       ...kafkaViewRoutes(topicDeps),
       () => kafkaAclRoutes(broker),
-      () => kafkaProduceRoute(context, topics, produce),
+      () => kafkaProduceRoute(context, topics, operatorProducer),
       () => kafkaExportRoute(context, topics, records),
-      () => kafkaImportRoute(context, topics, produce, records),
+      () => kafkaImportRoute(context, topics, operatorProducer, records),
       () => kafkaGroupRoutes(groups.directory, ports.clock),
       () => kafkaTransactionRoutes(transactions.cluster),
       ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),
@@ -155,14 +158,16 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     locate: kafkaLocator(topics),
     reportRetentionHolds: (sink) => holds.reportRetentionHolds(sink),
     setTopics: (resolver) => topics.setResolver(resolver),
-    publishAdviceOf: (topic) => {
-      const advice = viewAdviceOf(topics, topic)
-      return advice && `${advice.problem} ${advice.remedy}`
-    },
+    publishAdviceOf: (topic) => publishAdviceOf(topics, topic),
     validateTopic: (table, policy) => topics.conflictWith(table, policy),
     changeHolder: new HeldConfigs(topics),
     partitionedTopics: () => topics.partitioned(),
   }
+}
+
+function publishAdviceOf(topics: Topics, name: string): string | undefined {
+  const advice = viewAdviceOf(topics, name)
+  return advice && `${advice.problem} ${advice.remedy}`
 }
 
 function produceService(context: KafkaContext, topics: Topics, cluster: ClusterTransactions): ProduceService {

@@ -21,6 +21,8 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   readonly config: () => Config
   readonly partitions: PartitionClient
   readonly rangeQueues: RangeQueueClient
+  /** Whether a client of another protocol subscribes to the topic, on any node. */
+  readonly hasSubscribers: (topic: string) => boolean
   readonly kv: KvClient
   readonly kvShards: KvShards
   readonly tables: ClusterTables

@@ -163,6 +163,13 @@ test('Kafka topics', async (context) => {
     await assert.rejects(site.api.ask('GET', '/kafka/topics/stock'))
   })
 
+  await context.test('a topic in memory is refused, because no backup has its records', async () => {
+    await ctl('kafka-topics create ticks robustmq.storage=memory')
+    await kcat('-P -t ticks', 'tick\n')
+    await remove('ticks')
+    await assert.rejects(rescue('ticks'), /'ticks' was in memory/)
+  })
+
   await context.test('an interrupted rescue stays hidden, keeps its name, and resumes after a kill', async () => {
     await ctl('kafka-topics create large --partitions 3')
     await kcat('-P -t large -X batch.num.messages=3 -X sticky.partitioning.linger.ms=0', linesFrom(numbered('x'.repeat(100), 100_000)))

@@ -5,10 +5,13 @@ import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
+import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
 import { connectAmqp, endpointAt, openChannel } from '../amqp/amqp-nodes.ts'
 import { PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
+import { createInMemory } from '../kafka/memory/memory-topic.ts'
+import { TopicClient } from '../kafka/shared/shared-topic.ts'
 import { WireClient } from '../kafka/wire-client.ts'
 import { MetaCluster, type RoleLayout } from '../meta-cluster.ts'
 import { rememberLog } from '../node-logs.ts'
@@ -334,4 +337,18 @@ test('an archive is restored into split roles', TIMEOUT, async (context) => {
   await cluster.untilReady()
   assert.deepEqual(await payloadsAt(cluster.broker), expected)
   await until(() => cluster.node('engine1').stderr.includes('recreated a queue'))
+})
+
+test('a Kafka topic in memory gets no offsets until the restored engine has begun the leader epoch', TIMEOUT, async (context) => {
+  const [old, cluster] = [await startOld(context, undefined, ''), await SplitCluster.plan(context, ['meta1'], '')]
+  const before = await createInMemory(await WireClient.connect(context, old.broker.kafka), 'ticks', 1)
+  await cluster.run(`${old.ctl} backup monday.backup`)
+  assert.equal(await before.produce(0, ['after the backup']), 0)
+  await old.stop()
+  await cluster.run('for node in meta1 engine1; do robustmq restore monday.backup $node.toml; done')
+  await cluster.spawn('meta1', 'broker')
+  const after = new TopicClient(await until(() => WireClient.connect(context, cluster.broker.kafka).catch(() => undefined)), 'ticks')
+  assert.equal(await after.produce(0, ['early']), -KAFKA_ERROR.notLeaderOrFollower)
+  await cluster.spawn('engine1')
+  await until(async () => (await after.produce(0, ['new'])) > 0)
 })

@@ -6,10 +6,18 @@ import { eventually } from '../eventually.ts'
 import { compileJava, JavaProcess, withoutJava } from '../java.ts'
 import { startKafkaCluster } from '../kafka/kafka-nodes.ts'
 import { runKcat } from '../kafka/kcat.ts'
+import { assertOneRecordPerOffset, type Sighting } from '../kafka/memory/memory-topic.ts'
 import { byKey, committedRecords, fromLine, type KeyValue, PARTITIONS, programPath, SteadyInput, toLines, withAdmin } from './workload.ts'
 
 const GROUPS = ['classic', 'consumer']
 const CLIENTS = ['producer', ...GROUPS]
+
+const recordsSeen = ({ stdout }: JavaProcess, client: string): KeyValue[] =>
+  stdout
+    .split('\n')
+    .slice(0, -1)
+    .filter((line) => line.startsWith(`${client}\t`))
+    .map((line) => fromLine(line.slice(client.length + 1)))
 
 test('the Java client stores each record once, and both group protocols consume it once, while each node is killed', {
   skip: withoutJava,
@@ -17,12 +25,7 @@ test('the Java client stores each record once, and both group protocols consume 
   const classPath = await compileJava('kafka', [programPath('DefaultClients.java')])
   const { cluster, bootstrap } = await startKafkaCluster(context)
   const application = JavaProcess.start(context, { classPath, main: 'DefaultClients', args: [bootstrap, String(PARTITIONS)] })
-  const seenBy = (client: string): KeyValue[] =>
-    application.stdout
-      .split('\n')
-      .slice(0, -1)
-      .filter((line) => line.startsWith(`${client}\t`))
-      .map((line) => fromLine(line.slice(client.length + 1)))
+  const seenBy = (client: string): KeyValue[] => recordsSeen(application, client)
   const input = new SteadyInput(context, {
     application,
     write: (records) => application.stdin.write(toLines(records)),
@@ -43,4 +46,35 @@ test('the Java client stores each record once, and both group protocols consume 
         assert.equal(committed, written.length, `the automatic commits of ${groupId}`)
       })
   })
+})
+
+test('the idempotent Java producer and both group protocols continue on a memory topic while each node is killed', {
+  skip: withoutJava,
+}, async (context) => {
+  const classPath = await compileJava('kafka', [programPath('DefaultClients.java')])
+  const { cluster, bootstrap } = await startKafkaCluster(context)
+  const application = JavaProcess.start(context, { classPath, main: 'DefaultClients', args: [bootstrap, String(PARTITIONS), 'memory'] })
+  const seenBy = (client: string): Sighting[] =>
+    recordsSeen(application, client).map(({ value }) => {
+      const [number = 0, partition = 0, offset = 0] = value.split(/[@:]/).map(Number)
+      return { number, partition, offset }
+    })
+  const newestIn = (client: string, partition: number): number => seenBy(client).findLast((one) => one.partition === partition)?.number ?? 0
+  const input = new SteadyInput(context, {
+    application,
+    write: (records) => application.stdin.write(toLines(records)),
+    processed: () => seenBy('producer').length,
+  })
+
+  await input.killEachNode(cluster)
+  // A consumer restarts at the end of a partition that has a new home.
+  const resumed = seenBy('producer').length
+  for (const group of GROUPS)
+    for (const partition of new Set(seenBy('producer').map((one) => one.partition)))
+      await eventually(() => assert.ok(newestIn(group, partition) > resumed, `${group} reads partition ${partition}`))
+  const written = await input.finish()
+
+  const acknowledged = recordsSeen(application, 'producer').map(({ key, value }) => ({ key, value: value.split('@')[0] ?? '' }))
+  assert.deepEqual(byKey(acknowledged), byKey(written))
+  assertOneRecordPerOffset(CLIENTS.flatMap(seenBy))
 })

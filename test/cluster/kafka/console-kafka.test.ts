@@ -59,6 +59,14 @@ test('a topic is created and browsed, and the offsets of its group are reset, in
   await page.getByText('There are no open transactions.').waitFor()
   transactional.wire.socket.destroy()
 
+  await api.ask('POST', '/kafka/topics', { name: 'ticks', settings: { 'robustmq.storage': 'memory' } })
+  await api.ask('POST', '/kafka/topics/ticks/messages', { payload: 'tick' })
+  await page.goto(`http://127.0.0.1:${node.process.httpPort}/#/kafka-topics`)
+  await page.getByRole('row', { name: 'ticks in memory' }).getByRole('link').click()
+  await page.getByText(/1 messages, .*, in memory/).waitFor()
+  await page.getByRole('cell', { name: 'node 1' }).waitFor()
+  assert.equal(await tabs.getByRole('link', { name: 'Messages' }).count(), 0)
+
   const admin = kafka.admin()
   await admin.connect()
   context.after(() => admin.disconnect())

@@ -62,9 +62,10 @@ it('the previous release accepts every type and setting of connectors', async ()
     assert.deepEqual({ [type]: constraintsOf(connectors, type) }, { [type]: constraintsOf(known, type) })
 })
 
-it('the previous release accepts every Kafka topic config', async () => {
+it('the previous release accepts every Kafka topic config that no feature holds back', async () => {
   const known = await released<typeof kafka>('protocol/kafka/topic/setting/topic-settings')
-  assert.deepEqual([...kafka.TOPIC_SETTINGS.keys()], [...known.TOPIC_SETTINGS.keys()])
+  const ungated = [...kafka.TOPIC_SETTINGS.keys()].filter((name) => !kafka.CONFIG_FEATURES.has(name))
+  assert.deepEqual(ungated, [...known.TOPIC_SETTINGS.keys()])
   assert.equal(kafka.SETTINGS_LENGTH_MAX, known.SETTINGS_LENGTH_MAX)
 })
 

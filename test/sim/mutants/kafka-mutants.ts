@@ -72,4 +72,15 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   },
 ]
 
-export const KAFKA_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'kafka', seedsMax: 200 }))
+const HOMES = { rule: 'K7', file: 'src/protocol/kafka/topic/memory/partition-homes.js', expected: ['content', 'offsets'] }
+
+const IN_MEMORY: typeof INJECTED = [
+  { ...HOMES, name: 'kafka-memory-home-appends-beyond-its-reservation', from: 'if (end > limit)', to: 'if (false)' },
+  { ...HOMES, name: 'kafka-memory-restore-skips-no-offsets', from: 'leaderEpoch * OFFSETS_PER_EPOCH', to: '0' },
+  { ...HOMES, name: 'kafka-memory-home-releases-used-offsets', from: '(await memory.close())', to: '(await memory.close()) - 1' },
+]
+
+export const KAFKA_MUTANTS: readonly Mutant[] = [
+  ...INJECTED.map((mutant): Mutant => ({ ...mutant, hunt: 'kafka', seedsMax: 200 })),
+  ...IN_MEMORY.map((mutant): Mutant => ({ ...mutant, hunt: 'memory-topics', seedsMax: 200 })),
+]

@@ -20,7 +20,7 @@ import { EXPLANATION_TAB, TopicExplanationTables } from '../message/topic-explan
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { KafkaGroupList } from './kafka-groups.tsx'
-import { SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn, settingsText } from './settings-text.ts'
+import { isInMemory, SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn, settingsText } from './settings-text.ts'
 
 const POLL_INTERVAL_MS = 5_000
 const TABS = [
@@ -67,7 +67,9 @@ export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonl
   const actions = useActionRunner(() => polled.refresh())
   const topic = polled.value
   const isView = topic?.filter !== undefined
-  const tabs = TABS.filter(([tab]) => !isView || (tab !== 'settings' && tab !== 'retention'))
+  // Searches, downloads and placement concern stored logs.
+  const isStored = !isInMemory(topic?.settings ?? {})
+  const tabs = TABS.filter(([tab]) => (isView ? tab !== 'settings' && tab !== 'retention' : isStored || tab !== 'messages'))
   const tab = tabIn(route.query, tabs)
   return (
     <>
@@ -75,8 +77,8 @@ export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonl
         <a href={linkTo(['kafka-topics'])}>Kafka topics</a>
       </p>
       <Title text={name} note={topic && noteOf(topic)}>
-        {topic && api.tenant === undefined && <PlacementLink protocol="kafka" name={name} />}
-        {topic && <MessagesDownload api={api} actions={actions} of={{ topic: topic.filter ?? name }} />}
+        {topic && isStored && api.tenant === undefined && <PlacementLink protocol="kafka" name={name} />}
+        {topic && isStored && <MessagesDownload api={api} actions={actions} of={{ topic: topic.filter ?? name }} />}
         {topic && !isView && hasRole(role, 'operator') && <Actions api={api} topic={topic} actions={actions} />}
       </Title>
       <Outcome of={actions} />
@@ -96,9 +98,9 @@ export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonl
   )
 }
 
-const noteOf = ({ filter, model, messages = 0, bytes = 0 }: KafkaTopic): string =>
+const noteOf = ({ filter, model, settings, messages = 0, bytes = 0 }: KafkaTopic): string =>
   filter === undefined
-    ? `${formatCount(messages)} messages, ${formatBytes(bytes)}${model === 'shared' ? ', in shared partitions' : ''}`
+    ? `${formatCount(messages)} messages, ${formatBytes(bytes)}${model === 'shared' ? ', in shared partitions' : ''}${isInMemory(settings) ? ', in memory' : ''}`
     : `A view of ${filter}; its offsets have gaps`
 
 interface TopicProps {

@@ -11,7 +11,7 @@ import type { Column } from '../../component/table.tsx'
 import { Title } from '../../component/title.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn } from './settings-text.ts'
+import { isInMemory, SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn } from './settings-text.ts'
 
 const PATH = ['kafka-topics']
 const COLUMNS: readonly Column<KafkaTopic>[] = [
@@ -24,6 +24,7 @@ const COLUMNS: readonly Column<KafkaTopic>[] = [
         <span class="muted">
           {filter !== undefined && `view of ${filter}`}
           {settings['cleanup.policy']?.includes('compact') && 'compacted'}
+          {isInMemory(settings) && 'in memory'}
         </span>
       </>
     ),

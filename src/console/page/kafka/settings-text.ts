@@ -4,6 +4,8 @@
 export const SETTINGS_NOTE = 'Kafka topic configs, one name=value per line'
 export const SETTINGS_EXAMPLE = 'retention.ms=86400000\ncleanup.policy=compact'
 
+export const isInMemory = (settings: Readonly<Record<string, string>>): boolean => settings['robustmq.storage'] === 'memory'
+
 export const settingsText = (settings: Readonly<Record<string, string>>): string =>
   Object.entries(settings)
     .map(([name, value]) => `${name}=${value}`)

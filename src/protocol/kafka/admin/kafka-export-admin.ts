@@ -5,6 +5,7 @@ import { type Sliced, Slicer } from '#base/async/slicer'
 import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import { EXPORT_QUERY, type ExportRange, exportRangeOf } from '#broker'
+import { listNames } from '#contract/change/name-list'
 import { abortedLookup } from '#contract/client/aborted-lookup'
 import type { Position } from '#contract/client/engine-client'
 import {
@@ -92,7 +93,7 @@ export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, rec
       if (cursor === undefined) await topics.upToDate()
       for (const topic of topics.all()) {
         const { name, filter, partitionCount } = topic
-        if (filter !== undefined || name < (cursor?.name ?? '') || !matches(query.topic, name)) continue
+        if (filter !== undefined || topic.isInMemory || name < (cursor?.name ?? '') || !matches(query.topic, name)) continue
         const resumed = name === cursor?.name ? cursor : undefined
         for (let index = resumed?.index ?? 0; index < partitionCount; index++) {
           const span = await reader.fill(page, { topic, index }, index === resumed?.index ? resumed.span : undefined)
@@ -100,10 +101,17 @@ export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, rec
           if (page.bytes > EXPORT_PAGE_BYTES) return { data, meta: { next: encodeCursor({ nowMs, name, ...place }) } }
         }
       }
-      const viewed = topics.byName(query.topic)?.filter
-      return { data, meta: { warning: viewed && `the Kafka topic '${query.topic}' is a view: export its filter, ${viewed}` } }
+      return { data, meta: { warning: omissionOf(topics, query.topic) } }
     },
   )
+}
+
+/** Says which of the requested topics have no records to export. */
+function omissionOf(topics: KafkaTopics, filter: string): string | undefined {
+  const viewed = topics.byName(filter)?.filter
+  if (viewed !== undefined) return `the Kafka topic '${filter}' is a view: export its filter, ${viewed}`
+  const inMemory = topics.all().flatMap(({ name, isInMemory }) => (isInMemory && matches(filter, name) ? name : []))
+  return inMemory.length === 0 ? undefined : `Kafka topics in memory are not exported: ${listNames(inMemory)}`
 }
 
 export class RecordExport {

@@ -11,14 +11,13 @@ import { decodeBytes, decodePayload, PAYLOAD_INPUT } from '#contract/http/payloa
 import { type ApiRoute, RequestProblem, tenantRoute } from '#contract/http/route'
 import type { RecordComponents } from '../compose-records.ts'
 import type { KafkaContext } from '../context.ts'
-import type { ProduceService } from '../produce/produce-service.ts'
 import { encodeHeaders, type Header } from '../record/kafka-batch-writer.ts'
 import { partitionOfKey } from '../record/key-partition.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import { EXPORTED_RECORD, RecordExport } from './kafka-export-admin.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 import { LatestImport, type NewerKeys } from './newer-keys.ts'
-import { type NewRecord, produceBatch, requirePartition, writableTopic } from './operator-producer.ts'
+import { type NewRecord, type OperatorProducer, requirePartition, writableTopic } from './operator-producer.ts'
 
 const BATCH_BYTES = 256 * 1024
 
@@ -32,8 +31,13 @@ interface PlacedRecord extends NewRecord {
   readonly partition: number
 }
 
-export function kafkaImportRoute(context: KafkaContext, topics: KafkaTopics, produce: ProduceService, records: RecordComponents): ApiRoute {
-  const { ports, shared } = context
+export function kafkaImportRoute(
+  context: KafkaContext,
+  topics: KafkaTopics,
+  producer: OperatorProducer,
+  records: RecordComponents,
+): ApiRoute {
+  const { ports } = context
   const { clock } = ports
   const latest = new LatestImport(ports, new RecordExport(context, topics, records))
   const share = new LoopShare(clock)
@@ -63,7 +67,7 @@ export function kafkaImportRoute(context: KafkaContext, topics: KafkaTopics, pro
         for (const record of (await known?.supersededAmong(place, batch)) ?? []) superseded.add(record)
         const current = batch.filter((record) => !superseded.has(record))
         if (current.length === 0) return
-        const produced = await produceBatch(produce, shared.scopes.http, first, current)
+        const produced = await producer.produce(first, current)
         deadLetters += produced.deadLetters.length
         if (produced.offset >= 0) known?.onImported(place, produced.offset, current.length - produced.deadLetters.length)
       }

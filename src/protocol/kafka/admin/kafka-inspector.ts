@@ -103,7 +103,8 @@ export class KafkaInspector implements ClientInspector<Facts> {
     await listen().finally(stop)
     const advice = viewAdviceOf(this.#topics, topic)
     const finding = ends.some(({ first, end }) => end > first) ? hint : cause
-    return advice !== undefined && (isPublished || (await this.#isStored(topic)))
+    // The stored messages of a memory topic may be its relayed records.
+    return advice !== undefined && (isPublished || (!this.#topics.byName(topic)?.isInMemory && (await this.#isStored(topic))))
       ? [finding('needs-view', advice.problem, advice.remedy)]
       : []
   }

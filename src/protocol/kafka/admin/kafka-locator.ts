@@ -11,5 +11,6 @@ export const kafkaLocator =
     if (topics.byName(name) === undefined) await topics.upToDate().catch(ignoreFailure)
     const topic = topics.byName(name)
     if (topic === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no Kafka topic '${name}'`)
-    return { length: topic.partitionCount, at: (partition) => ({ log: topics.logOf(topic, partition), partition, isCurrent: true }) }
+    const logOf = (partition: number) => (topic.isInMemory ? undefined : topics.logOf(topic, partition))
+    return { length: topic.partitionCount, at: (partition) => ({ log: logOf(partition), partition, isCurrent: true }) }
   }

@@ -6,12 +6,11 @@ import { ERROR_CODES } from '#base/error-code'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, tenantRoute } from '#contract/http/route'
 import type { KafkaContext } from '../context.ts'
-import type { ProduceService } from '../produce/produce-service.ts'
 import { encodeHeaders } from '../record/kafka-batch-writer.ts'
 import { partitionOfKey } from '../record/key-partition.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
-import { produceBatch, requirePartition, writableTopic } from './operator-producer.ts'
+import { type OperatorProducer, requirePartition, writableTopic } from './operator-producer.ts'
 
 const RECORD = z
   .strictObject({
@@ -30,7 +29,7 @@ const RECORD = z
   })
   .meta({ examples: [{ partition: 0, key: 'order-1', payload: 'hello' }] })
 
-export function kafkaProduceRoute({ ports: { clock }, shared }: KafkaContext, topics: KafkaTopics, produce: ProduceService): ApiRoute {
+export function kafkaProduceRoute({ ports: { clock } }: KafkaContext, topics: KafkaTopics, producer: OperatorProducer): ApiRoute {
   const share = new LoopShare(clock)
   return tenantRoute(
     {
@@ -61,7 +60,7 @@ export function kafkaProduceRoute({ ports: { clock }, shared }: KafkaContext, to
       const partition = body.partition ?? (key === null ? 0 : partitionOfKey(key, topic.partitionCount))
       requirePartition(topic, partition)
       const record = { timeMs: Math.floor(clock.realtime()), key, value, headers: encodeHeaders(body.headers) }
-      const { offset, deadLetters } = await produceBatch(produce, shared.scopes.http, { name, partition }, [record])
+      const { offset, deadLetters } = await producer.produce({ topic, partition }, [record])
       return { partition, offset, deadLetter: deadLetters[0] }
     },
   )

@@ -48,7 +48,7 @@ const TOPIC = z
     messages: COUNT.optional().describe(
       'End offset minus start offset, summed over all partitions; includes compacted messages. Missing for a view.',
     ),
-    bytes: COUNT.optional().describe('On the disk of one replica. Missing for a view, which takes none.'),
+    bytes: COUNT.optional().describe('On the disk of one replica, or in memory. Missing for a view, which takes none.'),
     settings: z.record(z.string(), z.string()).describe('Topic-level overrides.'),
   })
   .meta({ id: 'KafkaTopic' })
@@ -257,9 +257,13 @@ const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRo
       const topic = await requireTopic(deps, name)
       const found = await stats.of([topic])
       const data = Array.from({ length: topic.partitionCount }, async (_, partition) => {
+        const { firstOffset, endOffset, bytes } = found.of(topic, partition)
+        if (topic.isInMemory) {
+          const home = deps.topics.homes.homeOf(topic, partition)
+          return { partition, leader: home, replicas: home === undefined ? [] : [home], firstOffset, endOffset, bytes }
+        }
         const log = deps.topics.logOf(topic, partition)
         const { leader, replicas = [] } = log === undefined ? {} : partitions.replicaSetOf(log)
-        const { firstOffset, endOffset, bytes } = found.of(topic, partition)
         const placed = { partition, group: log === undefined ? undefined : groupOfLog(log), leader, replicas: [...replicas], firstOffset }
         if (topic.filter === undefined) return { ...placed, endOffset, bytes }
         if (log !== undefined) await shared.messaging.store.confirm([log])

@@ -10,23 +10,24 @@ import type { PartitionStatsCollector } from './partition-stats.ts'
 /** An age takes one search in each partition. */
 const SEARCHES_MAX = 256
 
-/** Ages are judged by the producers' timestamps, and only in independent partitions. Undefined if unknown. */
+/** Ages are judged by the producers' timestamps, and only in independent partitions on disk. Undefined if unknown. */
 export async function estimateLoss(
   { context: { ports, partitions }, topics }: TopicDeps,
   stats: PartitionStatsCollector,
   topic: KafkaTopic,
   { unit, amount }: NonNullable<ConfigEffect['keeps']>,
 ): Promise<Effect['estimate']> {
-  if (unit === 'ms' && (topic.shared !== undefined || topic.partitionCount > SEARCHES_MAX)) return undefined
+  if (unit === 'ms' && (topic.shared !== undefined || topic.isInMemory || topic.partitionCount > SEARCHES_MAX)) return undefined
   const found = await stats.of([topic])
   if (found.missing.length > 0) return undefined
   const total = { messages: 0, bytes: 0 }
   for (let partition = 0; partition < topic.partitionCount; partition++) {
     const { firstOffset, endOffset, bytes } = found.of(topic, partition)
     const [log, count] = [topics.logOf(topic, partition), endOffset - firstOffset]
-    if (log === undefined || count === 0) continue
+    if (count === 0) continue
     let fraction = 1 - amount / Math.max(bytes, 1)
     if (unit === 'ms') {
+      if (log === undefined) continue
       const cutoffMs = Math.max(0, Math.floor(ageCutoff(ports.clock, ports.clock.realtime(), amount)))
       fraction = (((await partitions.packedAt(log, cutoffMs, firstOffset)) ?? endOffset) - firstOffset) / count
     }

@@ -2,6 +2,8 @@
 // The half of a Kafka topic's rescue that reads the restored backup.
 import { must } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RescueSource } from '#contract/client/rescue'
 import type { KafkaContext } from '../context.ts'
@@ -74,6 +76,11 @@ export function restoredTopics({ context, topics, reader }: RestoredTopicDeps): 
     async describe(name) {
       if (described !== undefined) return described
       const topic = topicOf(name)
+      if (topic.isInMemory)
+        throw new PlatformError(
+          ERROR_CODES.conflict,
+          `the Kafka topic '${name}' was in memory, so no backup has its records; create it again`,
+        )
       const logs = logsIn(topic)
       const own = new Set(distinct(logs))
       await partitions.catchUp([...own])

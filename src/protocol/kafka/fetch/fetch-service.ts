@@ -194,7 +194,7 @@ export class FetchService {
       if (hasWaited) await this.#refresh(fetches, caller)
       await this.#readAll(rotated, budget, request.bytesMax, caller, untilMs)
       const isFull = budget.takenBytes > 0 && (budget.takenBytes >= budget.bytesMax || fetches.every((fetch) => fetch.isFull))
-      const isEnough = isFull || budget.takenBytes >= request.bytesMin || fetches.some(({ error }) => error !== KAFKA_ERROR.none)
+      const isEnough = isFull || budget.takenBytes >= request.bytesMin || fetches.some((fetch) => errorOf(fetch) !== KAFKA_ERROR.none)
       if (isEnough || caller.isClosed || this.#deps.clock.monotonic() >= untilMs) break
       if (!fetches.some(({ isBehind }) => isBehind)) await this.#wait(fetches, caller, untilMs)
     }
@@ -262,7 +262,8 @@ export class FetchService {
 
   async #resultOf(fetch: PartitionFetch, { caller, version }: Call): Promise<Result> {
     const { index } = fetch
-    const ends = fetch.error !== KAFKA_ERROR.none ? fetch.error : await fetch.ends().catch((error: unknown) => codeOfFailure(error, caller))
+    const error = errorOf(fetch)
+    const ends = error !== KAFKA_ERROR.none ? error : await fetch.ends().catch((failure: unknown) => codeOfFailure(failure, caller))
     if (typeof ends === 'number') {
       const isUnknownCode = ends === KAFKA_ERROR.storageError && version < STORAGE_ERROR_FROM
       return { index, error: isUnknownCode ? KAFKA_ERROR.notLeaderOrFollower : ends, records: [] }
@@ -281,6 +282,9 @@ export class FetchService {
     }
   }
 }
+
+/** A former home knows nothing about a partition, so its OFFSET_OUT_OF_RANGE would reset a consumer for no reason. */
+const errorOf = (fetch: PartitionFetch): KafkaError => (fetch.hasLostHome ? KAFKA_ERROR.notLeaderOrFollower : fetch.error)
 
 const failed = (error: KafkaError, { index }: { readonly index: number }): Result => ({ index, error, records: [] })
 

@@ -8,7 +8,8 @@ import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Call, Caller } from '../service.ts'
 import type { EpochStarts, LeaderEpochs } from '../topic/leader-epochs.ts'
-import { type KafkaTopic, type KafkaTopics, partitionOf } from '../topic/topic.ts'
+import { firstOffsetOfEpoch } from '../topic/memory/partition-homes.ts'
+import { isHostedElsewhere, type KafkaTopic, type KafkaTopics, partitionOf } from '../topic/topic.ts'
 import { type LIST_OFFSETS, type OFFSET_FOR_LEADER_EPOCH, READ_COMMITTED } from './fetch-api.ts'
 import type { GeneratedPartition } from './generated-partition.ts'
 import type { PartitionEnds } from './partition-ends.ts'
@@ -113,7 +114,8 @@ export class OffsetService {
       for (const one of byTopic[at] ?? []) {
         if (++answered % SLICE_ITEMS === 0) await this.#deps.share.enter()
         // A stopping node still sends the response, which must cover every partition.
-        const error = caller.isClosed ? KAFKA_ERROR.notLeaderOrFollower : undefined
+        const isRefused = caller.isClosed || ('topic' in one && isHostedElsewhere(this.#deps.topics, one.topic, one.index))
+        const error = isRefused ? KAFKA_ERROR.notLeaderOrFollower : undefined
         const found =
           'error' in one
             ? one.error
@@ -127,6 +129,7 @@ export class OffsetService {
 
   #epochStartsOf(topic: KafkaTopic, index: number): EpochStarts | Promise<EpochStarts> {
     const { topics, epochs, shared } = this.#deps
+    if (topic.isInMemory) return epochs.startsBy(firstOffsetOfEpoch)
     const log = topics.logOf(topic, index)
     if (log === undefined || topic.shared === undefined) return log
     return epochs.startsIn(log, (position) => shared.offsetAt(log, partitionOf(topic, index), position))

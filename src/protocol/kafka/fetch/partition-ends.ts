@@ -24,22 +24,32 @@ export interface TopicPartition {
 type Partitions = Pick<PartitionClient, 'catchUp' | 'endOfMatching' | 'offsetsOf' | 'shared'>
 type Store = Pick<ShardStore, 'isUnavailable'>
 
+/** Knows the offsets of the memory partitions of other brokers. */
+interface Homes {
+  endsOf(partition: TopicPartition): Promise<Ends>
+  endsIfUnavailable(partition: TopicPartition): Ends | undefined
+  upToDate(): Promise<void>
+}
+
 export class PartitionEnds {
   readonly #partitions: Partitions
   readonly #topics: Pick<KafkaTopics, 'logOf'>
   readonly #views: ViewScanner
   readonly #store: Store
+  readonly #homes: Homes
 
-  constructor(partitions: Partitions, topics: Pick<KafkaTopics, 'logOf'>, views: ViewScanner, store: Store) {
+  constructor(partitions: Partitions, topics: Pick<KafkaTopics, 'logOf'>, views: ViewScanner, store: Store, homes: Homes) {
+    this.#homes = homes
     this.#store = store
     this.#views = views
     this.#partitions = partitions
     this.#topics = topics
   }
 
-  /** The offsets according to this node. For a view or a shared partition this may read the log, and reject. */
+  /** The offsets according to this node. For a view, a shared or a memory partition this may read the log or ask a node, and reject. */
   async of(topic: KafkaTopic, index: number, budget?: ScanBudget): Promise<Ends> {
     const log = this.#topics.logOf(topic, index)
+    if (topic.isInMemory && log === undefined) return await this.#homes.endsOf({ topic, index })
     if (topic.shared !== undefined) await this.refresh({ topic, index })
     if (log === undefined || topic.filter === undefined) return this.ofLog(topic, index)
     const end = await this.#partitions.endOfMatching(log, topic.filter)
@@ -49,6 +59,7 @@ export class PartitionEnds {
 
   /** The last known bounds of a partition whose only host is down. Undefined for any other. */
   ofUnavailable(topic: KafkaTopic, index: number): Ends | undefined {
+    if (topic.isInMemory) return this.#homes.endsIfUnavailable({ topic, index })
     const log = this.#topics.logOf(topic, index)
     return log !== undefined && this.#store.isUnavailable(log) ? this.ofLog(topic, index) : undefined
   }
@@ -78,6 +89,7 @@ export class PartitionEnds {
 
   /** Resolves when this node has all that was committed to these partitions before the call. Rejects with notReady. */
   async catchUp(partitions: readonly TopicPartition[]): Promise<void> {
+    if (partitions.some(({ topic }) => topic.isInMemory)) await this.#homes.upToDate()
     const known = this.#logsOf(partitions)
     await this.#partitions.catchUp([...known])
     const learned = [...this.#logsOf(partitions)].filter((log) => !known.has(log))

@@ -49,6 +49,8 @@ export class PartitionFetch {
   readonly #bytesMax: number
   readonly #batches: ServedBatch[] = []
   readonly #options: ReadOptions
+  /** The log of a memory partition when the fetch began. */
+  readonly #homeLog: LogId | undefined
   /** May have duplicates, since a transaction can overlap several pages. */
   #aborted: readonly AbortedTransaction[] = []
   /** The next position to scan. */
@@ -66,10 +68,16 @@ export class PartitionFetch {
     this.index = wanted.index
     this.offset = this.#next = wanted.offset
     this.#bytesMax = wanted.bytesMax
+    this.#homeLog = topic.isInMemory ? this.log : undefined
   }
 
   get log(): LogId | undefined {
     return this.#deps.topics.logOf(this.topic, this.index)
+  }
+
+  /** Whether this broker has ceased to be the home of a memory partition since the fetch began. */
+  get hasLostHome(): boolean {
+    return this.#homeLog !== undefined && this.#homeLog !== this.log
   }
 
   /** Whether unread records remain. */

@@ -5,7 +5,8 @@ import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import { NO_UUID } from '../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller, Operation } from '../service.ts'
-import { hasPartition, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
+import type { PartitionHomes } from '../topic/memory/partition-homes.ts'
+import { hasPartition, isHostedElsewhere, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
 import { codeOfFailure } from './read-failure.ts'
 
 /** A topic in a request: by its id, or without one by its name. */
@@ -15,7 +16,7 @@ export interface NamedTopic<Partition extends { readonly index: number } = { rea
   readonly partitions: readonly Partition[]
 }
 
-export type FoundTopics = Pick<KafkaTopics, 'byName' | 'byId' | 'upToDate'>
+export type FoundTopics = Pick<KafkaTopics, 'byName' | 'byId' | 'upToDate' | 'logOf'> & { readonly homes: Pick<PartitionHomes, 'claim'> }
 
 export class PartitionLookup {
   readonly #slicer: Slicer
@@ -48,16 +49,31 @@ export class PartitionLookup {
         () => undefined,
         (error: unknown) => codeOfFailure(error, caller),
       )
+    if (failure === undefined && named.some((one) => this.#topicOf(one)?.isInMemory)) await this.#claim(named, caller, operation)
     return await this.#slicer.run(
       mapPartitions(named, (one) => {
         const topic = this.#topicOf(one)
         const refusal = this.#refusalOf(one, topic, caller, operation, failure)
-        return (partition) =>
-          refusal === undefined && hasPartition(topic, partition.index)
-            ? found(topic, partition)
-            : refused(refusal ?? failure ?? KAFKA_ERROR.unknownTopicOrPartition, partition)
+        return (partition) => {
+          if (refusal !== undefined || !hasPartition(topic, partition.index))
+            return refused(refusal ?? failure ?? KAFKA_ERROR.unknownTopicOrPartition, partition)
+          return isHostedElsewhere(this.#topics, topic, partition.index)
+            ? refused(KAFKA_ERROR.notLeaderOrFollower, partition)
+            : found(topic, partition)
+        }
       }),
     )
+  }
+
+  /** Makes this broker the home of the memory partitions that have none. A failure leaves them without one. */
+  async #claim(named: readonly NamedTopic[], caller: Caller, operation: Operation): Promise<void> {
+    const claims = named.flatMap((one) => {
+      const topic = this.#topicOf(one)
+      if (!topic?.isInMemory || !caller.permissions.can(operation, 'topic', topic.name)) return []
+      const indexes = one.partitions.flatMap(({ index }) => (hasPartition(topic, index) ? index : []))
+      return this.#topics.homes.claim(topic, indexes) ?? []
+    })
+    await Promise.all(claims).catch((error: unknown) => codeOfFailure(error, caller))
   }
 
   /** An unauthorized client does not learn whether a topic exists. */

@@ -79,7 +79,7 @@ export class GroupHolds {
           const reached = new Map(view.hidden)
           for (const [index, log] of view.logs.entries()) if (log !== undefined) reached.set(log, positions[index] ?? 0)
           for (const filter of view.filters) sink.owe(reader, filter, reached)
-        } else if (topic !== undefined && topic.isInternal !== true) {
+        } else if (topic !== undefined && topic.isInternal !== true && topic.isInMemory !== true) {
           const positions = await positionsIn(Array.from({ length: topic.partitionCount }, (_, index) => this.#topics.logOf(topic, index)))
           const known = lowest.get(topic)
           lowest.set(

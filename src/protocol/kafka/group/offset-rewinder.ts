@@ -70,6 +70,8 @@ export class OffsetRewinder {
 
   async #clampOne(topic: KafkaTopic, committed: PartitionOffset, epoch: number): Promise<PartitionOffset> {
     const { topics, epochs, shared } = this.#deps
+    // A memory partition never reuses an offset.
+    if (topic.isInMemory) return committed
     const log = topics.logOf(topic, committed.partition)
     if (log === undefined) return { ...committed, offset: Math.min(committed.offset, 0), log }
     const position = epochs.keptAfter(log, epoch)

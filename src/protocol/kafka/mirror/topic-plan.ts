@@ -5,7 +5,7 @@ import { responseError } from '../client/client-error.ts'
 import type { TopicMetadata } from '../client/kafka-client.ts'
 import { NO_UUID } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import { MODEL, TOPIC_SETTINGS, type TopicOverrides } from '../topic/setting/topic-settings.ts'
+import { FIXED_SETTINGS, TOPIC_SETTINGS, type TopicOverrides } from '../topic/setting/topic-settings.ts'
 import type { KnownTopic } from '../topic/topics.ts'
 import { divergence, type Problem, problemOf } from './problem.ts'
 
@@ -60,7 +60,7 @@ export function copiedConfigs(source: readonly SourceConfig[], { config, setting
   const settings: Record<string, string> = {}
   const omissions: string[] = []
   for (const { name, value, isOverride } of source) {
-    if (name === MODEL) continue
+    if (FIXED_SETTINGS.includes(name)) continue
     const known = TOPIC_SETTINGS.get(name)
     const read = known?.type.read(value)
     const omission = read === undefined ? `${name}=${value} is not supported` : ignoredOf({ [name]: read }).get(name)

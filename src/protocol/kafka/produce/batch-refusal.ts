@@ -4,7 +4,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import type { LogIntake } from '#contract/client/log-intake'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
-import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC_USE, type ProduceRules } from '../topic/topic.ts'
+import { EXTERNAL_NOT_COMPACTED, notForShared, notInMemory, OFFSETS_TOPIC_USE, type ProduceRules } from '../topic/topic.ts'
 
 export class BatchRefusal {
   readonly error: KafkaError
@@ -51,6 +51,9 @@ export const UNFINISHED = new BatchRefusal(
 export const INTERNAL_TOPIC = new BatchRefusal(KAFKA_ERROR.invalidTopic, OFFSETS_TOPIC_USE)
 export const SHARED_TRANSACTION = new BatchRefusal(KAFKA_ERROR.policyViolation, notForShared('transactions'))
 export const SHARED_EXTERNAL = new BatchRefusal(KAFKA_ERROR.policyViolation, notForShared('external storage'))
+export const MEMORY_TRANSACTION = new BatchRefusal(KAFKA_ERROR.policyViolation, notInMemory('transactions'))
+export const NOT_HOME = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'the partition is in memory, and this node is not its leader')
+export const NO_OFFSETS = retriable('the memory partition has yet to reserve more offsets in the metadata')
 export const tooLargeToReplicate = (bytesMax: number): BatchRefusal =>
   new BatchRefusal(
     KAFKA_ERROR.messageTooLarge,
@@ -125,6 +128,7 @@ export const PERMANENT: ReadonlySet<BatchRefusal> = new Set([
   COMPACTED_EXTERNAL,
   SHARED_TRANSACTION,
   SHARED_EXTERNAL,
+  MEMORY_TRANSACTION,
   OUT_OF_ORDER,
   REJECTIONS['producer-epoch'],
 ])

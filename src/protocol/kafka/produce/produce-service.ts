@@ -7,6 +7,7 @@ import { sleep } from '#base/async/sleep'
 import { type Sliced, Slicer } from '#base/async/slicer'
 import { inTurns } from '#base/async/turns'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
@@ -22,6 +23,7 @@ import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { BATCH_AT, NONE } from '../record/kafka-batch.ts'
 import type { Call, Caller } from '../service.ts'
+import type { PartitionHomes } from '../topic/memory/partition-homes.ts'
 import { hasPartition, type KafkaTopic, type KafkaTopics, partitionOf } from '../topic/topic.ts'
 import { noteArrivalRetention } from '../topic/topic-notices.ts'
 import { admitBatch, isTransactional, producerSequenceOf } from './batch-check.ts'
@@ -34,8 +36,11 @@ import {
   INVALID_ACKS,
   INVALID_NAME,
   LOG_BEHIND,
+  MEMORY_TRANSACTION,
   NO_LOG,
+  NO_OFFSETS,
   NOT_ALLOWED,
+  NOT_HOME,
   OUT_OF_ORDER,
   PERMANENT,
   RATE_QUOTA,
@@ -70,7 +75,10 @@ type Result = Response['topics'][number]['partitions'][number]
 export interface ProduceDeps {
   readonly ports: Pick<Ports, 'clock' | 'compression' | 'memory' | 'metrics'>
   readonly store: Pick<EngineClient, 'append' | 'extent'> & LogIntakes
-  readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'> & { isExternal(name: string): boolean }
+  readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'> & {
+    readonly homes: Pick<PartitionHomes, 'admit'>
+    isExternal(name: string): boolean
+  }
   readonly shared: Pick<SharedPartitionClient, 'append' | 'offsetsOf'>
   readonly traffic: Pick<TopicTraffic, 'note'>
   readonly liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined
@@ -204,7 +212,9 @@ export class ProduceService {
     }
     const creations: Promise<unknown>[] = []
     const create = async (topic: KafkaTopic, entry: Entry): Promise<void> => {
-      entry.refusal = await topics.createLog(topic, entry.index).then(() => undefined, transientRefusal)
+      // Only NOT_LEADER_OR_FOLLOWER makes a client look for the home of a memory partition.
+      const refusalFor = (error: unknown): BatchRefusal => (topic.isInMemory ? (ignoreFailure(error) ?? NOT_HOME) : transientRefusal(error))
+      entry.refusal = await topics.createLog(topic, entry.index).then(() => undefined, refusalFor)
     }
     await inTurns(ports.clock, open, (entry) => {
       const topic = this.#topicOf(entry)
@@ -231,7 +241,7 @@ export class ProduceService {
   #notAdded(entries: readonly Entry[], added: AddedPartitions): readonly { entry: Entry; topicId: string; index: number }[] {
     return entries.flatMap((entry) => {
       const topic = entry.refusal === undefined ? this.#topicOf(entry) : undefined
-      if (topic === undefined || (topic.filter ?? topic.shared ?? topic.unfinished) !== undefined) return []
+      if (topic === undefined || (topic.filter ?? topic.shared ?? topic.isInMemory ?? topic.unfinished) !== undefined) return []
       const partition = { entry, topicId: topic.id, index: entry.index }
       return added.has(partition) ? [] : partition
     })
@@ -255,7 +265,8 @@ export class ProduceService {
       }
       const checking = entry.refusal ?? this.#check(entry, call)
       const checked = checking instanceof Promise ? await checking : checking
-      const isInOrder = connection.sequences.admits(entry.name, entry.index, producerSequenceOf(entry.batch))
+      const isInMemory = this.#topicOf(entry)?.isInMemory === true
+      const isInOrder = connection.sequences.admits(entry.name, entry.index, producerSequenceOf(entry.batch), isInMemory)
       const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, checked, call.caller, settle) : EARLIER_BATCH_MISSING)
       if (refusal === undefined) continue
       this.#refuse(entry, refusal, call.caller)
@@ -272,6 +283,7 @@ export class ProduceService {
     if (topic?.unfinished !== undefined) return UNFINISHED
     if (topic?.shared !== undefined && isTransactional(entry.batch)) return SHARED_TRANSACTION
     if (topic?.shared !== undefined && this.#deps.topics.isExternal(topic.name)) return SHARED_EXTERNAL
+    if (topic?.isInMemory && isTransactional(entry.batch)) return MEMORY_TRANSACTION
     if (isBlocked(call.caller)) return RESOURCE_ALARM
     if (scopeOf(call.caller).refusesPartitions(entry.name)) return FILLS_DISK
     if (scopeOf(call.caller).pause === 'quota') return STORAGE_QUOTA
@@ -306,7 +318,8 @@ export class ProduceService {
     const { index, batch } = entry
     const topic = this.#topicOf(entry)
     const log = topic && topics.logOf(topic, index)
-    if (topic === undefined || log === undefined) return NO_LOG
+    if (topic === undefined || log === undefined) return topic?.isInMemory ? NOT_HOME : NO_LOG
+    if (topic.isInMemory && !topics.homes.admit(topic, index, fields.count)) return NO_OFFSETS
     const intake = store.intakeOf?.(log)
     const refusal = intake && refusalOfIntake(intake, topic.rules)
     if (refusal !== undefined) return refusal

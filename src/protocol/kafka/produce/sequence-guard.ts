@@ -36,13 +36,16 @@ export class SequenceGuard {
     return true
   }
 
-  /** False for a batch that has to be refused, because an earlier one is missing. */
-  admits(topic: string, partition: number, batch: ProducerSequence): boolean {
+  /**
+   * False for a batch that has to be refused, because an earlier one is missing. The new home of a memory partition does not know what the
+   * producer has stored elsewhere, so with `isInMemory` the guard lifts only when the producer repeats a refused batch.
+   */
+  admits(topic: string, partition: number, batch: ProducerSequence, isInMemory: boolean): boolean {
     if (this.#gaps.size === 0) return true
     const key = keyOf(topic, partition, batch)
     const gap = this.#gaps.get(key)
     if (gap === undefined) return true
-    if (follows(batch, gap.missing) && gap.followersLeft-- > 0) return false
+    if (follows(batch, gap.missing) && (isInMemory ? this.followsRefusal(topic, partition, batch) : gap.followersLeft-- > 0)) return false
     this.#gaps.delete(key)
     return true
   }

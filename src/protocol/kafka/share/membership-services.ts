@@ -10,7 +10,7 @@ import { asMember, hostOfMember, logRejection, mayDescribeTopics } from '../grou
 import { type Call, type Caller, type Service, serve } from '../service.ts'
 import { excerpt, Refusal } from '../topic/refusal.ts'
 import { groupOperations } from '../topic/request/operations.ts'
-import { notForShared, OFFSETS_TOPIC } from '../topic/topic.ts'
+import { OFFSETS_TOPIC, unsupportedIn } from '../topic/topic.ts'
 import { SHARE_GROUP_DESCRIBE, SHARE_GROUP_HEARTBEAT } from './share-api.ts'
 import { checkIds, invalid, NOT_A_SHARE_GROUP, type ShareDeps } from './share-deps.ts'
 
@@ -46,10 +46,13 @@ function check({ topics }: ShareDeps, { groupId, memberId, epoch, topicNames }: 
   const denied = topicNames?.find((name) => !caller.permissions.may('read', 'topic', name, topics.byName(name)?.filter))
   if (epoch === EPOCH.leaving) return checkIds(groupId, memberId)
   if (topicNames?.some((name) => topics.byName(name)?.isInternal)) return invalid(`A share group cannot read '${OFFSETS_TOPIC.name}'.`)
-  const shared = topicNames?.find((name) => topics.byName(name)?.shared !== undefined)
-  if (denied === undefined && shared !== undefined) return invalid(`Cannot subscribe to '${shared}': ${notForShared('share groups')}.`)
-  if (denied === undefined) return checkIds(groupId, memberId)
-  return new Refusal(KAFKA_ERROR.topicAuthorizationFailed, `The ACL rules do not allow reading '${excerpt(denied)}'.`)
+  if (denied !== undefined)
+    return new Refusal(KAFKA_ERROR.topicAuthorizationFailed, `The ACL rules do not allow reading '${excerpt(denied)}'.`)
+  for (const name of topicNames ?? []) {
+    const unsupported = unsupportedIn(topics.byName(name) ?? {}, 'share groups')
+    if (unsupported !== undefined) return invalid(`Cannot subscribe to '${name}': ${unsupported}.`)
+  }
+  return checkIds(groupId, memberId)
 }
 
 function heartbeat({ settings }: ShareDeps, group: LoadedGroup, request: Heartbeat, { caller, clientId }: Call, nowMs: number): Response {

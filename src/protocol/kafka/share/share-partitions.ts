@@ -19,7 +19,7 @@ import type { TimeSearch } from '../fetch/time-search.ts'
 import { queueIn } from '../group/share-queue.ts'
 import type { ShareState } from '../group/share-state.ts'
 import type { GroupSettings } from '../topic/setting/group-settings.ts'
-import { type KafkaTopic, type KafkaTopics, notForShared, OFFSETS_TOPIC_USE } from '../topic/topic.ts'
+import { type KafkaTopic, type KafkaTopics, OFFSETS_TOPIC_USE, unsupportedIn } from '../topic/topic.ts'
 import { isViewable } from '../topic/view/view-layout.ts'
 
 export interface SharePartitionDeps {
@@ -46,10 +46,10 @@ export class SharePartitions implements ShareState {
     this.#deps = deps
   }
 
-  /** Undefined while the partition has no log, and for a shared partition. */
+  /** Undefined while the partition has no log, and for a shared or memory partition. */
   queueOf(groupId: string, { topic, index }: TopicPartition): RangeQueueId | undefined {
     const log = this.#deps.topics.logOf(topic, index)
-    return log === undefined || topic.shared !== undefined ? undefined : queueIn(log, topic.id, groupId)
+    return log === undefined || topic.shared !== undefined || topic.isInMemory ? undefined : queueIn(log, topic.id, groupId)
   }
 
   async progressOf(groupId: string, partition: TopicPartition): Promise<RangeProgress | undefined> {
@@ -100,7 +100,8 @@ export class SharePartitions implements ShareState {
   async #create(groupId: string, partition: TopicPartition, start: Position, replaces: boolean): Promise<void> {
     const { topic, index } = partition
     if (topic.isInternal) throw new PlatformError(ERROR_CODES.conflict, OFFSETS_TOPIC_USE)
-    if (topic.shared !== undefined) throw new PlatformError(ERROR_CODES.conflict, `'${topic.name}': ${notForShared('share groups')}`)
+    const unsupported = unsupportedIn(topic, 'share groups')
+    if (unsupported !== undefined) throw new PlatformError(ERROR_CODES.conflict, `'${topic.name}': ${unsupported}`)
     if (topic.filter === undefined) await this.#deps.topics.createLog(topic, index)
     const queue = this.queueOf(groupId, partition)
     const outcome = queue && (await this.#deps.queues.create(queue, { filter: topic.filter ?? topic.name, start, replaces }))

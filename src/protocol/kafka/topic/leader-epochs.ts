@@ -7,6 +7,8 @@
 //
 // An epoch starts at 0 in a log that it does not list. `ends` lists the logs that kept records beyond their start, which the old cluster
 // may not have committed. Epoch 0 has no entry.
+//
+// Metadata that is restored without its logs has the empty page 'ended' in its last epoch, because only the engine begins the next one.
 import { groupBy } from '#base/collection/group-by'
 import { slicesOf } from '#base/collection/slices'
 import type { ClusterTable } from '#contract/client/cluster/cluster-table'
@@ -56,12 +58,24 @@ export class LeaderEpochs {
         epoch,
         starts: Object.assign({}, ...entries.map(({ starts }) => starts)),
         ends: Object.assign({}, ...entries.map(({ ends }) => ends)),
-      })).sort((a, b) => b.epoch - a.epoch)
+      }))
+        .filter(({ epoch }) => epoch > 0)
+        .sort((a, b) => b.epoch - a.epoch)
     })
   }
 
   get current(): number {
     return this.#restores[0]?.epoch ?? 0
+  }
+
+  /** Whether the cluster was restored, and its new epoch has yet to begin. */
+  get hasEnded(): boolean {
+    return this.#table.entries.has(endedPageOf(this.current))
+  }
+
+  /** The starts of a partition in which they follow from the epochs. */
+  startsBy(firstOffsetOf: (epoch: number) => Position): EpochStarts {
+    return new Map(this.#restores.map(({ epoch }) => [epoch, firstOffsetOf(epoch)]))
   }
 
   /** Translates the positions at which a shared log was restored to the offsets of one of its partitions. */
@@ -129,6 +143,14 @@ export function entriesOfRestore(
   for (const slice of slicesOf(beyond, LOGS_PER_ENTRY))
     entries.set(`${epoch}/${entries.size}`, { epoch, starts: {}, ends: Object.fromEntries(slice) })
   return entries
+}
+
+const endedPageOf = (epoch: number): string => `${epoch}/ended`
+
+/** The entry that a restore of the metadata alone adds to those with the names `existing`. */
+export function entryOfEndedEpoch(existing: readonly string[]): readonly [name: string, entry: unknown] {
+  const epoch = newestEpochOf(existing)
+  return [endedPageOf(epoch), { epoch, starts: {} }]
 }
 
 const startOf = ({ epoch, starts }: EpochEntry, log: EpochStarts): Position =>

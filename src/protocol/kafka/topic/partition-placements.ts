@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The leader, replicas and ISR advertised for a partition. Any broker can serve any partition, but its log leader saves a hop (D-823).
+// Only its home serves a memory partition.
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { Brokers } from '../cluster/brokers.ts'
 import { nearestOf } from '../cluster/racks.ts'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
+import type { PartitionHomes } from './memory/partition-homes.ts'
 import type { KafkaTopics } from './topic.ts'
 import type { KnownTopic } from './topics.ts'
 
 export interface PartitionPlacement {
-  /** A live broker. */
+  /** Set while a memory partition's home is down. */
+  readonly error?: KafkaError
+  /** A live broker, or -1 with an error. */
   readonly leader: number
   readonly replicas: readonly number[]
   readonly inSync: readonly number[]
@@ -22,15 +27,22 @@ type PlacementContext = Pick<KafkaContext, 'config' | 'roster' | 'placement'> & 
 /** The brokers that may be named as leaders. */
 type Candidates = Pick<Brokers, 'live' | 'pick'>
 
+type PlacedTopics = Pick<KafkaTopics, 'logOf'> & { readonly homes: Pick<PartitionHomes, 'homeOf'> }
+
+const atHome = (home: number, { live }: Candidates): PartitionPlacement =>
+  live.includes(home)
+    ? { leader: home, replicas: [home], inSync: [home], offline: [] }
+    : { error: KAFKA_ERROR.leaderNotAvailable, leader: -1, replicas: [home], inSync: [], offline: [home] }
+
 const inTurn = (brokers: Candidates, topic: KnownTopic, partition: number): number =>
   brokers.live[(brokers.live.indexOf(brokers.pick(topic.id)) + partition) % brokers.live.length] as number
 
 export class PartitionPlacements {
   readonly #context: PlacementContext
-  readonly #topics: Pick<KafkaTopics, 'logOf'>
+  readonly #topics: PlacedTopics
   readonly #brokers: Pick<Brokers, 'live' | 'workers' | 'pick'>
 
-  constructor(context: PlacementContext, topics: Pick<KafkaTopics, 'logOf'>, brokers: Pick<Brokers, 'live' | 'workers' | 'pick'>) {
+  constructor(context: PlacementContext, topics: PlacedTopics, brokers: Pick<Brokers, 'live' | 'workers' | 'pick'>) {
     this.#context = context
     this.#topics = topics
     this.#brokers = brokers
@@ -60,6 +72,7 @@ export class PartitionPlacements {
     const node = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#roundRobin(topic, partition)
     const preferred = this.#workerOf(node, topic, partition) ?? node
     const leader = listed.live.includes(preferred) ? preferred : inTurn(listed, topic, partition)
+    if (topic.isInMemory) return atHome(this.#topics.homes.homeOf(topic, index) ?? leader, listed)
     if (log === undefined || place === undefined || place.replicas.length === 0) return this.#ofUnwritten(topic, leader, node)
     // Tools take the first replica for the preferred leader, and verify a reassignment by the order of the replicas.
     const assignment = this.#context.placement?.().assignmentOf(log)

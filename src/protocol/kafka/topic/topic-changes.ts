@@ -22,12 +22,14 @@ import {
   CONFIG_FEATURES,
   changeSettings,
   hasPolicy,
+  isInMemory,
   MODEL,
   type SettingChange,
+  STORAGE,
   type TopicOverrides,
   withHeld,
 } from './setting/topic-settings.ts'
-import { EXTERNAL_NOT_COMPACTED, notForShared, OFFSETS_TOPIC, OFFSETS_TOPIC_USE, readOnlyCopy } from './topic.ts'
+import { EXTERNAL_NOT_COMPACTED, notForShared, notInMemory, OFFSETS_TOPIC, OFFSETS_TOPIC_USE, readOnlyCopy } from './topic.ts'
 import { modelOf, type TopicEntry, type TopicModel } from './topic-index.ts'
 import type { Decision, TopicTable } from './topic-table.ts'
 
@@ -63,7 +65,7 @@ export interface ChangesHost {
   isView(name: string): boolean
   /** Whether the topic's [[topic]] table has `storage = "external"`. */
   isExternal(name: string): boolean
-  /** The feature of the topic's [[topic]] table that shared partitions lack, if any. */
+  /** The feature of the topic's [[topic]] table that shared and memory partitions lack, if any. */
   unsharedFeatureOf(name: string): string | undefined
   sharedLayoutOf(name: string, replicas: number | undefined): SharedLayout
   effectsOf(name: string, before: TopicEntry | undefined, after: TopicEntry): readonly Effect[]
@@ -124,7 +126,9 @@ export class TopicChanges {
         this.#checkPartitionLimit(model, partitionCount, partitionCount, entries, options)
       const replicas = replicationFactor === undefined ? {} : { replicas: roundedFactor(replicationFactor) }
       const entry = { id, partitionCount, ...replicas, settings, ...topic.copy }
-      return refusal ?? (model === 'shared' ? this.#asShared(name, entry) : entry)
+      if (refusal !== undefined) return refusal
+      if (isInMemory(settings)) return this.#inMemory(name, entry)
+      return model === 'shared' ? this.#asShared(name, entry) : entry
     })
   }
 
@@ -165,11 +169,8 @@ export class TopicChanges {
       if (entry instanceof Refusal) return entry
       const settings = this.#changeSettings(name, options.replacesAll === true ? {} : entry.settings, changes)
       if (settings instanceof Refusal) return settings
-      if ((settings[MODEL] ?? modelOf(entry)) !== modelOf(entry))
-        return new Refusal(KAFKA_ERROR.invalidConfig, `The ${MODEL} of '${name}' is ${modelOf(entry)}, and is fixed at creation.`)
-      if (entry.shared === undefined) return withSettings(entry, settings, this.#clock, this.#config())
-      if (hasPolicy(settings, 'compact', this.#config())) return unsupported(name, 'compaction')
-      return withSettings(entry, { ...settings, [MODEL]: 'shared' }, this.#clock, this.#config())
+      const kept = this.#withFixed(name, entry, settings)
+      return kept instanceof Refusal ? kept : withSettings(entry, kept, this.#clock, this.#config())
     })
   }
 
@@ -249,6 +250,7 @@ export class TopicChanges {
 
   /** Also overrides the factors that reassignments gave single partitions. */
   #withFactor(name: string, entry: TopicEntry, replicas: number): TopicEntry | Refusal {
+    if (isInMemory(entry.settings)) return replicas === 1 ? entry : unreplicated(name)
     if (entry.shared === undefined) return { ...entry, replicas, factorRevision: (entry.factorRevision ?? 0) + 1 }
     if (replicas === entry.replicas) return entry
     const problem = notForShared('that, because other topics use its logs')
@@ -278,10 +280,23 @@ export class TopicChanges {
     return new Refusal(KAFKA_ERROR.invalidConfig, `Invalid cleanup.policy for '${name}': ${EXTERNAL_NOT_COMPACTED}.`)
   }
 
+  /** The new settings of a topic, with the model and the storage of its creation. */
+  #withFixed(name: string, entry: TopicEntry, settings: TopicOverrides): TopicOverrides | Refusal {
+    const fixed = { [MODEL]: modelOf(entry), [STORAGE]: entry.settings[STORAGE] ?? 'disk' }
+    for (const [key, value] of Object.entries(fixed))
+      if ((settings[key] ?? value) !== value)
+        return new Refusal(KAFKA_ERROR.invalidConfig, `The ${key} of '${name}' is ${value}, and is fixed at creation.`)
+    const isCompacted = hasPolicy(settings, 'compact', this.#config())
+    if (isInMemory(entry.settings)) return isCompacted ? unsupported(name, notInMemory('compaction')) : { ...settings, [STORAGE]: 'memory' }
+    if (entry.shared === undefined) return settings
+    return isCompacted ? unsupported(name, notForShared('compaction')) : { ...settings, [MODEL]: 'shared' }
+  }
+
   /** The default yields to a feature that needs independent logs, so that the internal topics of Kafka's tools can be created. */
   #modelFor(name: string, settings: TopicOverrides): TopicModel {
     if (settings[MODEL] !== undefined) return settings[MODEL] as TopicModel
-    return this.#unsharedFeatureOf(name, settings) === undefined ? this.#config().kafka.defaultModel : 'independent'
+    const mayShare = !isInMemory(settings) && this.#unsharedFeatureOf(name, settings) === undefined
+    return mayShare ? this.#config().kafka.defaultModel : 'independent'
   }
 
   #unsharedFeatureOf(name: string, settings: TopicOverrides): string | undefined {
@@ -290,9 +305,15 @@ export class TopicChanges {
 
   #asShared(name: string, entry: TopicEntry): TopicEntry | Refusal {
     const feature = this.#unsharedFeatureOf(name, entry.settings)
-    if (feature !== undefined) return unsupported(name, feature)
+    if (feature !== undefined) return unsupported(name, notForShared(feature))
     const shared = this.#host.sharedLayoutOf(name, entry.replicas)
     return { ...entry, shared, settings: { ...entry.settings, [MODEL]: 'shared' } }
+  }
+
+  #inMemory(name: string, entry: TopicEntry): TopicEntry | Refusal {
+    const feature = entry.settings[MODEL] === 'shared' ? `${MODEL}=shared` : this.#unsharedFeatureOf(name, entry.settings)
+    if (feature !== undefined) return unsupported(name, notInMemory(feature))
+    return (entry.replicas ?? 1) === 1 ? { ...entry, replicas: 1 } : unreplicated(name)
   }
 
   #missing(name: string): Refusal {
@@ -361,8 +382,11 @@ function checkCounts(partitionCount: number, replicationFactor: number | undefin
   return partitionCount < 1 ? new Refusal(KAFKA_ERROR.invalidPartitions, 'Number of partitions must be larger than 0.') : undefined
 }
 
-const unsupported = (name: string, feature: string): Refusal =>
-  new Refusal(KAFKA_ERROR.invalidConfig, `Invalid configuration for '${name}': ${notForShared(feature)}.`)
+const unsupported = (name: string, reason: string): Refusal =>
+  new Refusal(KAFKA_ERROR.invalidConfig, `Invalid configuration for '${name}': ${reason}.`)
+
+const unreplicated = (name: string): Refusal =>
+  new Refusal(KAFKA_ERROR.invalidReplicationFactor, `The replication factor of '${name}' must be 1: ${notInMemory('replicas')}.`)
 
 const checkTopicSize = (partitionCount: number): Refusal | undefined =>
   partitionCount > TOPIC_PARTITIONS_MAX

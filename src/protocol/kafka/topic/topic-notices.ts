@@ -44,7 +44,8 @@ export class StrayPublishes {
 
   #note(name: string): void {
     const topic = this.#topics.byName(name)
-    if (topic === undefined || this.#noted.has(topic)) return
+    // The relay of a memory topic routes its records by this name too.
+    if (topic === undefined || this.#noted.has(topic) || (topic.isInMemory && this.#router.isForcedDurable(name))) return
     this.#noted.add(topic)
     const advice = viewAdviceOf(this.#topics, name)
     if (advice !== undefined) this.#logger.log('warn', 'published messages do not reach the consumers of a Kafka topic', { ...advice })

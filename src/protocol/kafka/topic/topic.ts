@@ -14,6 +14,14 @@ export const OFFSETS_TOPIC_USE = `'${OFFSETS_TOPIC.name}' is generated from the 
 export const notForShared = (feature: string): string =>
   `a topic with robustmq.model=shared does not support ${feature}; create it with robustmq.model=independent`
 
+export const notInMemory = (feature: string): string => `a topic with robustmq.storage=memory does not support ${feature}`
+
+/** The reason for refusing a feature that needs a stored log for each partition. Undefined if the topic has such logs. */
+export function unsupportedIn({ shared, isInMemory }: Pick<KafkaTopic, 'shared' | 'isInMemory'>, feature: string): string | undefined {
+  if (isInMemory) return notInMemory(feature)
+  return shared === undefined ? undefined : notForShared(feature)
+}
+
 /** The topic configs that apply to produced batches. */
 export interface ProduceRules {
   readonly batchBytesMax: number
@@ -57,6 +65,8 @@ export interface KafkaTopic {
   readonly firstAddedPartition?: number
   /** Set if the partitions share their logs. Their offsets then differ from the logs' positions. */
   readonly shared?: SharedLayout | undefined
+  /** Set if each partition is only in the memory of one broker, its home. Other brokers have no log for it. */
+  readonly isInMemory?: boolean
   /** Set for `OFFSETS_TOPIC`. */
   readonly isInternal?: boolean
   readonly unfinished?: Unfinished | undefined
@@ -73,7 +83,10 @@ export interface KafkaTopics {
   upToDate(): Promise<void>
   /** Calls `changed` after topics are created, expanded or deleted. */
   watch(changed: (removed: readonly KafkaTopic[]) => void): void
-  /** Undefined for a partition that nothing was produced to yet, as far as this node knows: it is empty. */
+  /**
+   * Undefined for a partition that nothing was produced to yet, as far as this node knows: it is empty.
+   * A memory partition has a log only at its home, and the id means nothing to other processes.
+   */
   logOf(topic: KafkaTopic, partition: number): LogId | undefined
   /** Gets or creates a partition's log; not for views. Rejects with a retriable code. */
   createLog(topic: KafkaTopic, partition: number): Promise<LogId>
@@ -91,6 +104,10 @@ export function offsetsOf(partitions: OffsetSource, topic: KafkaTopic, index: nu
   if (log === undefined) return EMPTY
   return topic.shared === undefined ? partitions.offsetsOf(log) : partitions.shared.offsetsOf(log, partitionOf(topic, index))
 }
+
+/** Whether the partition is in memory, and this process is not its home. */
+export const isHostedElsewhere = (topics: Pick<KafkaTopics, 'logOf'>, topic: KafkaTopic, index: number): boolean =>
+  topic.isInMemory === true && topics.logOf(topic, index) === undefined
 
 export const hasPartition = (topic: KafkaTopic | undefined, index: number): topic is KafkaTopic =>
   topic !== undefined && index >= 0 && index < topic.partitionCount

@@ -7,19 +7,25 @@ import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
+import { ignoreFailure, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { parseStripeSetKey } from '#contract/client/stripe-set'
 import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import { TopicResolver } from '#contract/topic/topic-resolver'
+import { servesKafka } from '../cluster/live-brokers.ts'
 import type { KafkaContext } from '../context.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
+import { PartitionHomes } from './memory/partition-homes.ts'
+import { RecordRelay } from './memory/record-relay.ts'
 import { OrphanLogs } from './orphan-logs.ts'
 import { type ConfigEffect, ConfigEffects } from './setting/config-effects.ts'
 import { GUARANTEES } from './setting/ignored-configs.ts'
 import {
   type ConfigHold,
   type ConfiguredTopic,
+  isInMemory,
   partitionedTopicOf,
   produceRulesOf,
   retentionOf,
@@ -31,8 +37,10 @@ import {
   type KafkaTopics,
   type MirrorOrigin,
   notForShared,
+  notInMemory,
   OFFSETS_TOPIC,
   partitionOf,
+  unsupportedIn,
 } from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import type { TopicEntry } from './topic-index.ts'
@@ -61,13 +69,14 @@ const INTERNAL: KnownTopic = {
 }
 
 const SWEEP_PAUSE_MS = 60_000
-const NEVER_IN_MEMORY = 'storage = "memory" does not apply to Kafka topics; shorten retention.ms instead'
+const NOT_BY_FILTER = 'storage = "memory" does not apply to Kafka topics; create the topic with robustmq.storage=memory instead'
 const FIXED_REDUNDANCY = 'a topic with robustmq.model=shared keeps those of its creation; move its clients to a new topic'
 
 export class Topics implements KafkaTopics, Component {
   readonly name = 'kafka topics'
   readonly changes: TopicChanges
   readonly epochs: LeaderEpochs
+  readonly homes: PartitionHomes
   readonly views: KafkaViews
   readonly #context: KafkaContext
   readonly #table: TopicTable
@@ -93,10 +102,22 @@ export class Topics implements KafkaTopics, Component {
     this.#table = new TopicTable(tables)
     shared.quota?.countStored('partitions', () => this.#table.partitionCount)
     this.epochs = new LeaderEpochs(context)
+    const relay = new RecordRelay(context)
+    this.homes = new PartitionHomes({
+      ...context,
+      self: context.nodes.self,
+      mayHost: context.liveness === undefined || servesKafka(context),
+      topics: this,
+      epochs: this.epochs,
+      open: (partition, start) => relay.open(partition, start),
+    })
     this.views = new KafkaViews(context, (names) => this.#refresh(names))
     this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.messaging.store.logs(), partitions)
     this.#strays = new StrayPublishes(ports.logger, this, shared.messaging.router)
-    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
+    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, async () => {
+      await this.#orphans.sweep()
+      await this.homes.sweep().catch(ignoreFailure)
+    })
     this.changes = new TopicChanges(ports, config, this.#table, {
       compatibility: context.compatibility,
       quota: shared.quota,
@@ -114,6 +135,7 @@ export class Topics implements KafkaTopics, Component {
   async start(): Promise<void> {
     await this.epochs.load()
     await this.#table.watch((changed) => this.#refresh(changed))
+    await this.homes.start()
     await this.views.start()
     this.#context.partitions.setRetentionLookup(({ topicId }) => this.#retentionOf(topicId))
     this.#sweeps.start()
@@ -122,7 +144,12 @@ export class Topics implements KafkaTopics, Component {
   async stop(): Promise<void> {
     this.#sweeps.stop()
     this.views.stop()
-    await this.#orphans.stop()
+    await Promise.all([this.homes.stop(), this.#orphans.stop()])
+  }
+
+  /** See `TopicTable.isComplete`. */
+  get isComplete(): boolean {
+    return this.#table.isComplete
   }
 
   reload(): void {
@@ -135,15 +162,17 @@ export class Topics implements KafkaTopics, Component {
     this.views.setResolver(resolver)
   }
 
-  /** Refuses run-time settings that would make a compacted topic external, or a shared one external or archived. */
+  /** Refuses run-time settings that would make a compacted topic external, or a shared or memory one external or archived. */
   conflictWith(table: TopicRow, policy: TopicPolicy): string | undefined {
     const feature = unsharedFeatureOf(table)
     if (feature === undefined) return undefined
-    const isAffected = ({ shared, rules }: KafkaTopic): boolean =>
-      shared !== undefined || (rules.isCompacted && table.storage === 'external')
+    const isAffected = (topic: KafkaTopic): boolean =>
+      unsupportedIn(topic, feature) !== undefined || (topic.rules.isCompacted && table.storage === 'external')
     const topic = this.all().find((one) => isAffected(one) && policy.resolve(one.name).deciderOf('archive') === table)
-    if (topic?.shared !== undefined) return `the filter matches the Kafka topic '${topic.name}', and ${notForShared(feature)}`
-    return topic && `the filter matches the compacted Kafka topic '${topic.name}', and ${EXTERNAL_NOT_COMPACTED}`
+    if (topic === undefined) return undefined
+    const reason = unsupportedIn(topic, feature)
+    if (reason !== undefined) return `the filter matches the Kafka topic '${topic.name}', and ${reason}`
+    return `the filter matches the compacted Kafka topic '${topic.name}', and ${EXTERNAL_NOT_COMPACTED}`
   }
 
   /** A configuration file can have such conflicts, because it is read without knowing the topics. */
@@ -152,24 +181,25 @@ export class Topics implements KafkaTopics, Component {
       const problem = summarize(this.all().flatMap((topic) => (isAffected(topic) ? `the Kafka topic '${topic.name}' ${effect}` : [])))
       return problem === undefined ? [] : [`${problem}: ${reason}`]
     }
-    const isGivenMemory = ({ name, filter }: KnownTopic): boolean =>
-      filter === undefined && this.#resolver.resolve(name).own('storage') === 'memory'
+    const isGivenMemory = ({ name, filter, isInMemory }: KnownTopic): boolean =>
+      filter === undefined && !isInMemory && this.#resolver.resolve(name).own('storage') === 'memory'
     const general = [
       ...this.#warnings,
       ...this.#unmetGuarantees(),
       ...warningOf('has fewer replicas or copies than configured', FIXED_REDUNDANCY, (topic) => this.#lacksRedundancy(topic)),
       ...(this.#resolver.rows.some(({ storage }) => storage === 'memory')
-        ? warningOf('is stored on disk', NEVER_IN_MEMORY, isGivenMemory)
+        ? warningOf('is stored on disk', NOT_BY_FILTER, isGivenMemory)
         : []),
     ]
     if (!this.#resolver.rows.some((table) => unsharedFeatureOf(table) !== undefined)) return general
-    const lacks = (feature: string) => (topic: KafkaTopic) =>
-      topic.shared !== undefined && unsharedFeatureOf(this.#resolver.resolve(topic.name).deciderOf('archive')) === feature
+    const featureOf = ({ name }: KafkaTopic): string | undefined => unsharedFeatureOf(this.#resolver.resolve(name).deciderOf('archive'))
+    const lacks = (feature: string) => (topic: KafkaTopic) => topic.shared !== undefined && featureOf(topic) === feature
     return [
       ...general,
       ...warningOf('accepts no messages', EXTERNAL_NOT_COMPACTED, ({ name, rules }) => rules.isCompacted && this.isExternal(name)),
       ...warningOf('accepts no messages', notForShared('external storage'), lacks('external storage')),
       ...warningOf('is not archived', notForShared('archives'), lacks('archives')),
+      ...warningOf('is not archived', notInMemory('archives'), (topic) => topic.isInMemory === true && featureOf(topic) !== undefined),
     ]
   }
 
@@ -241,13 +271,23 @@ export class Topics implements KafkaTopics, Component {
       logs[at] ??= this.#context.partitions.shared.find(topic.shared, partitionOf(topic, partition))
       return logs[at]
     }
+    if (topic.isInMemory) return this.homes.logOf(topic, partition)
     if (topic.filter === undefined) return this.#context.partitions.find(partitionOf(topic, partition))
     return this.views.logOf(topic, partition)
   }
 
   createLog(topic: KafkaTopic, partition: number): Promise<LogId> {
     if (topic.shared !== undefined) return this.#context.partitions.shared.create(topic.shared, partitionOf(topic, partition))
+    if (topic.isInMemory) return this.#claim(topic, partition)
     return this.#context.partitions.create(partitionOf(topic, partition), this.#table.entries.get(topic.name)?.replicas)
+  }
+
+  async #claim(topic: KafkaTopic, partition: number): Promise<LogId> {
+    await this.homes.claim(topic, [partition])
+    const log = this.homes.logOf(topic, partition)
+    if (log === undefined)
+      throw new PlatformError(ERROR_CODES.notLeader, `this node is not the home of partition ${partition} of '${topic.name}'`)
+    return log
   }
 
   /** About how many bytes a partition takes on this node. A view takes none of its own. */
@@ -314,6 +354,7 @@ export class Topics implements KafkaTopics, Component {
     this.#retentions.clear()
     this.#warn()
     if (removed.some(({ shared }) => shared !== undefined)) void this.#orphans.sweep()
+    if (removed.some(({ isInMemory }) => isInMemory)) this.homes.closeLost()
     if (hasChanged) for (const watcher of this.#watchers) watcher(removed)
   }
 
@@ -345,7 +386,8 @@ export class Topics implements KafkaTopics, Component {
 function knownTopicOf(name: string, entry: TopicEntry, config: Config): KnownTopic {
   const { id, partitionCount, shared, replicas, factorRevision, settings, held, unfinished, mirror } = entry
   const rules = produceRulesOf(settings, config)
-  return { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, unfinished, mirror, rules }
+  const topic = { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, unfinished, mirror, rules }
+  return isInMemory(settings) ? { ...topic, isInMemory: true } : topic
 }
 
 function unsharedFeatureOf(table: TopicRow | undefined): string | undefined {

@@ -58,7 +58,7 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     area: 'data',
     request: 'Topic configs',
     kafka: 'Lack the three that Kafka 4 removed',
-    robustmq: 'Include those three, and `robustmq.model`',
+    robustmq: 'Include those three, `robustmq.model` and `robustmq.storage`',
     reason: 'Kafka 3 tools still send them',
   },
   {

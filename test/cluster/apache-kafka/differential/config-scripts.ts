@@ -17,6 +17,7 @@ const DIFFERENT_DEFAULTS: Readonly<Record<string, string>> = {
   'message.format.version': 'further-configs',
   'message.timestamp.difference.max.ms': 'further-configs',
   'robustmq.model': 'further-configs',
+  'robustmq.storage': 'further-configs',
 }
 
 export const CONFIG_SCRIPTS: Scripts = {

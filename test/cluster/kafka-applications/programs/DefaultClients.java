@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Produces the lines of standard input to a topic, and consumes them in one group of each protocol. The clients keep their defaults.
-// Prints `WHO <tab> KEY <tab> VALUE@PARTITION:OFFSET` for each acknowledged or consumed record.
+// Prints `WHO <tab> KEY <tab> VALUE@PARTITION:OFFSET` for each acknowledged or consumed record. Arguments: BOOTSTRAP PARTITIONS [STORAGE].
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
@@ -24,7 +24,8 @@ public class DefaultClients {
     String bootstrap = args[0];
     Map<String, Object> defaults = Map.of("bootstrap.servers", bootstrap);
     try (var admin = Admin.create(defaults)) {
-      admin.createTopics(List.of(new NewTopic(TOPIC, Optional.of(Integer.valueOf(args[1])), Optional.empty()))).all().get();
+      var topic = new NewTopic(TOPIC, Optional.of(Integer.valueOf(args[1])), Optional.empty());
+      admin.createTopics(List.of(args.length > 2 ? topic.configs(Map.of("robustmq.storage", args[2])) : topic)).all().get();
     }
 
     var positioned = new CountDownLatch(2);

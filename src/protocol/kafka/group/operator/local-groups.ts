@@ -6,6 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { ScanBudget } from '#messaging'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import type { HomeQueries } from '../../fetch/home-queries.ts'
 import type { PartitionEnds, TopicPartition } from '../../fetch/partition-ends.ts'
 import type { TimeSearch } from '../../fetch/time-search.ts'
 import { hasPartition } from '../../topic/topic.ts'
@@ -33,6 +34,7 @@ import { type Lag, LagCalculator, sumOf } from './lag.ts'
 export interface OffsetLookups {
   readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp' | 'ofUnavailable' | 'startRound'>
   readonly search: Pick<TimeSearch, 'firstSince'>
+  readonly homeQueries: Pick<HomeQueries, 'firstSince'>
   readonly shares: ShareState
   readonly topics: Pick<Topics, 'stored'>
 }
@@ -272,11 +274,17 @@ export class LocalGroups {
 
   async #locate({ topic, index }: TopicPartition, to: ResetTarget): Promise<{ readonly offset: number; readonly end: number }> {
     const { first, end } = await this.#lookups.ends.of(topic, index)
-    const log = this.#deps.topics.logOf(topic, index)
     if (to === 'earliest') return { offset: first, end }
-    if (to === 'latest' || log === undefined) return { offset: end, end }
-    const wanted = 'offset' in to ? to.offset : ((await this.#lookups.search.firstSince({ topic, index }, log, to.timeMs))?.offset ?? end)
+    if (to === 'latest') return { offset: end, end }
+    const wanted = 'offset' in to ? to.offset : ((await this.#firstSince({ topic, index }, to.timeMs)) ?? end)
     return { offset: Math.min(end, Math.max(first, wanted)), end }
+  }
+
+  async #firstSince(partition: TopicPartition, timeMs: number): Promise<number | undefined> {
+    const { search, homeQueries } = this.#lookups
+    if (partition.topic.isInMemory) return await homeQueries.firstSince(partition, timeMs)
+    const log = this.#deps.topics.logOf(partition.topic, partition.index)
+    return log === undefined ? undefined : (await search.firstSince(partition, log, timeMs))?.offset
   }
 }
 

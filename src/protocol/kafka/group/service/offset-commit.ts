@@ -120,7 +120,8 @@ export async function storeOffsets(
   let freeBytes = deps.coordinator.freeBytes
   let rewound: Set<string> | undefined
   const put = (topic: KafkaTopic, { index, offset, leaderEpoch, metadata }: Commit): KafkaError => {
-    const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs, log: deps.topics.logOf(topic, index) }
+    const log = topic.isInMemory ? undefined : deps.topics.logOf(topic, index)
+    const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs, log }
     if (Buffer.byteLength(committed.metadata) > OFFSET_METADATA_BYTES_MAX) {
       logRejection(caller, group.id, KAFKA_ERROR.offsetMetadataTooLarge)
       return KAFKA_ERROR.offsetMetadataTooLarge

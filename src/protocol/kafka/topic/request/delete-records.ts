@@ -7,7 +7,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { hasPolicy } from '../setting/topic-settings.ts'
-import { offsetsOf, partitionOf } from '../topic.ts'
+import { isHostedElsewhere, offsetsOf, partitionOf } from '../topic.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { authorizeManage } from './outcomes.ts'
 
@@ -50,6 +50,8 @@ async function trim({ topics, context }: TopicDeps, name: string, index: number,
   // The records of a view are MQTT's too.
   if (topic.filter !== undefined || !hasPolicy(topic.settings, 'delete', config())) return failed(KAFKA_ERROR.policyViolation)
   if (topic.unfinished !== undefined) return failed(KAFKA_ERROR.policyViolation)
+  if (topic.isInMemory) await topics.homes.claim(topic, [index])
+  if (isHostedElsewhere(topics, topic, index)) return failed(KAFKA_ERROR.notLeaderOrFollower)
   const log = topics.logOf(topic, index)
   if (log !== undefined) await partitions.catchUp([log])
   if (log !== undefined && topic.shared !== undefined) await partitions.shared.catchUp(log, topic.id)

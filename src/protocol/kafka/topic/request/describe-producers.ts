@@ -8,7 +8,7 @@ import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { excerpt, notAuthorized, orTimeout, Refusal } from '../refusal.ts'
-import { hasPartition, partitionOf } from '../topic.ts'
+import { hasPartition, isHostedElsewhere, partitionOf } from '../topic.ts'
 import { checkName } from '../topic-changes.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { errorOf } from './outcomes.ts'
@@ -43,6 +43,7 @@ type Producers = TopicAnswer['partitions'][number]['producers']
 /** Limit per response. A partition tracks up to 10,000. */
 const PRODUCERS_MAX = 20_000
 const TOO_MANY = new Refusal(KAFKA_ERROR.policyViolation, `The response has ${PRODUCERS_MAX} producers; ask for fewer partitions.`)
+const NOT_HOME = new Refusal(KAFKA_ERROR.notLeaderOrFollower, 'Only the leader of a memory partition knows its producers.')
 
 export function describeProducersService({ context, topics }: TopicDeps): Service {
   const share = new LoopShare(context.ports.clock)
@@ -57,6 +58,7 @@ export function describeProducersService({ context, topics }: TopicDeps): Servic
       if (caughtUp instanceof Refusal) return caughtUp
       if (!hasPartition(topic, index))
         return new Refusal(KAFKA_ERROR.unknownTopicOrPartition, `There is no partition ${index} of '${excerpt(name)}'.`)
+      if (isHostedElsewhere(topics, topic, index) && topics.homes.homeOf(topic, index) !== undefined) return NOT_HOME
       if (count >= PRODUCERS_MAX) return TOO_MANY
       await share.enter()
       const { partitions } = context

@@ -213,8 +213,8 @@ function describe(
     id: topic.id,
     isInternal: topic.isInternal === true,
     partitions: Array.from({ length: topic.partitionCount }, (_, index) => {
-      const { leader, replicas, inSync, offline } = placeOf(index)
-      return { index, leaderEpoch, leader, replicas, inSync, offline }
+      const { error = KAFKA_ERROR.none, leader, replicas, inSync, offline } = placeOf(index)
+      return { error, index, leaderEpoch, leader, replicas, inSync, offline }
     }),
     operations: wantsTopicOperations ? topicOperations(caller.permissions, topic) : OPERATIONS_OMITTED,
   }

@@ -9,7 +9,7 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { authorizeCluster, authorizeDescribeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
 import { ignoredConfigs } from '../setting/ignored-configs.ts'
-import { hasPartition, type KafkaTopic, notForShared, OFFSETS_TOPIC_USE } from '../topic.ts'
+import { hasPartition, type KafkaTopic, OFFSETS_TOPIC_USE, unsupportedIn } from '../topic.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { checkAssignments, invalidAssignment } from './create-topics.ts'
 import { allPartitions, topicWithPartition } from './named-partitions.ts'
@@ -113,7 +113,8 @@ function validate({ context, topics, brokers }: TopicDeps, topic: KafkaTopic, { 
   const isStandalone = context.placement === undefined
   if (topic.isInternal) return invalidAssignment(`${OFFSETS_TOPIC_USE}.`)
   if (topic.filter !== undefined) return invalidAssignment(`'${topic.name}' is a view of shared logs, which cannot be reassigned.`)
-  if (topic.shared !== undefined) return invalidAssignment(`'${topic.name}' cannot be reassigned: ${notForShared('reassignment')}.`)
+  const unsupported = unsupportedIn(topic, 'reassignment')
+  if (unsupported !== undefined) return invalidAssignment(`'${topic.name}' cannot be reassigned: ${unsupported}.`)
   if (replicas === null) return isStandalone || topics.logOf(topic, index) === undefined ? NOT_IN_PROGRESS : undefined
   if (isStandalone && replicas.some((node) => node !== brokers.self)) return invalidAssignment(`Node ${brokers.self} is the only node.`)
   const settings = topics.byId(topic.id)?.settings ?? {}

@@ -8,7 +8,9 @@ import { describeSource, EXCEPT_UNREAD, formatLimit, NO_LIMIT, type Unit } from 
 import { canArchive } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { ignoredConfigs } from './ignored-configs.ts'
-import { COMPACTION_DELAYS, type ConfiguredTopic, hasPolicy, numericValue, partitionedTopicOf } from './topic-settings.ts'
+import { COMPACTION_DELAYS, type ConfiguredTopic, hasPolicy, isInMemory, numericValue, partitionedTopicOf } from './topic-settings.ts'
+
+const VOLATILE = 'each partition loses its messages when its broker stops, and its oldest ones beyond engine.memory_bytes'
 
 export interface ConfigEffect extends Effect {
   /** What each partition keeps, from which the loss can be estimated. */
@@ -38,7 +40,7 @@ export class ConfigEffects {
     const overruled = [...changed.flatMap((name) => this.#overruled(after, name) ?? []), ...ignored].map((text) =>
       about(after, 'no-effect', text),
     )
-    if (before === undefined) return overruled
+    if (before === undefined) return isInMemory(after.settings) ? [about(after, 'notice', VOLATILE), ...overruled] : overruled
     const known = new Set(this.ofHold(before).map(({ message }) => message))
     const held = this.ofHold(after).flatMap((effect) => (known.has(effect.message) ? [] : { ...effect, isHeld: true }))
     return [...held, ...this.#losses(before, after), ...this.#ofFactor(before, after), ...overruled]

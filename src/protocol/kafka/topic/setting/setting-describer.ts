@@ -5,7 +5,7 @@ import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
 import { formatAdvertisedListeners } from '../../cluster/advertised.ts'
 import { INT_MAX, SETTING_TYPE, type SettingType } from './setting-type.ts'
-import { MODEL, TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
+import { FIXED_SETTINGS, TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
 
 /** As DescribeConfigs numbers them. */
 export const SOURCE = Object.freeze({ topic: 1, node: 4, builtIn: 5, group: 8 } as const)
@@ -65,7 +65,7 @@ export class SettingDescriber {
         ...(set[0] ?? inherited),
         name,
         type: type.code,
-        isReadOnly: isReadOnly || name === MODEL,
+        isReadOnly: isReadOnly || FIXED_SETTINGS.includes(name),
         synonyms,
         documentation: effect ?? NO_EFFECT,
       }

@@ -35,6 +35,11 @@ export interface SettingChange {
 export const SETTINGS_LENGTH_MAX = 8192
 
 export const MODEL = 'robustmq.model'
+export const STORAGE = 'robustmq.storage'
+/** The configs that say how a topic's partitions are stored, which are fixed at its creation. */
+export const FIXED_SETTINGS: readonly string[] = [MODEL, STORAGE]
+
+export const isInMemory = (settings: TopicOverrides): boolean => settings[STORAGE] === 'memory'
 
 const DAY_MS = 86_400_000
 /** Kafka's default, the size of the largest Java array. */
@@ -116,6 +121,12 @@ const EFFECTIVE = {
     undefined,
     '"independent": each partition has a log. "shared": the partitions share logs with those of other topics. Fixed at creation.',
   ),
+  [STORAGE]: setting(
+    oneOf('disk', 'memory'),
+    'disk',
+    undefined,
+    '"memory": each partition is only in the memory of one broker, and loses its messages when that stops. Fixed at creation.',
+  ),
   'segment.bytes': setting(
     int(14n),
     2 ** 30,
@@ -163,6 +174,7 @@ export const CONFIG_FEATURES: ReadonlyMap<string, Feature> = new Map<keyof typeo
   ['max.decompressed.message.bytes', 'kafka44TopicConfigs'],
   ['remote.copy.lag.bytes', 'kafka44TopicConfigs'],
   ['remote.copy.lag.ms', 'kafka44TopicConfigs'],
+  [STORAGE, 'memoryPartitions'],
 ])
 
 /** Applies all of `changes` or none. */
@@ -251,6 +263,7 @@ export function partitionedTopicOf(topic: ConfiguredTopic, config: Config): Part
     name,
     replicas,
     isShared: shared !== undefined,
+    isInMemory: isInMemory(settings),
     retentionMs: retentionMsOf(settings),
     retentionBytes: limitOf(effectiveValue(settings, 'retention.bytes', config)),
     expires: hasPolicy(kept, 'delete', config),

@@ -8,7 +8,7 @@ import { refreshTopics } from '../../group/service/named-topics.ts'
 import { INIT_PRODUCER_ID } from '../../produce/produce-api.ts'
 import { type Call, type Caller, type Service, serve } from '../../service.ts'
 import { GROUP_ID_BYTES_MAX } from '../../topic/setting/group-settings.ts'
-import { hasPartition, notForShared } from '../../topic/topic.ts'
+import { hasPartition, unsupportedIn } from '../../topic/topic.ts'
 import { errorOf, type Outcome } from '../coordinator.ts'
 import { ADD_OFFSETS_TO_TXN, ADD_PARTITIONS_TO_TXN, END_TXN } from '../transaction-api.ts'
 import { refusalOfId, report, senderOf, type TransactionDeps } from './transaction-deps.ts'
@@ -87,9 +87,10 @@ async function addPartitions(
     if (!caller.permissions.may('write', 'topic', name)) return KAFKA_ERROR.topicAuthorizationFailed
     if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
     if (topic.filter !== undefined || topic.isInternal || topic.unfinished !== undefined) return KAFKA_ERROR.policyViolation
-    if (topic.shared !== undefined) {
+    const unsupported = unsupportedIn(topic, 'transactions')
+    if (unsupported !== undefined) {
       // The response has no field for the reason.
-      caller.refused(`a partition was not added to a transaction: ${notForShared('transactions')}`, { topic: name })
+      caller.refused(`a partition was not added to a transaction: ${unsupported}`, { topic: name })
       return KAFKA_ERROR.policyViolation
     }
     added.add(partitionKey(topic.id, index))

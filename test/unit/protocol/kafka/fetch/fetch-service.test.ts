@@ -25,7 +25,7 @@ import { emptiedBatch } from '../../../../../src/protocol/kafka/record/compact-b
 import { ViewBatches } from '../../../../../src/protocol/kafka/record/view-batches.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { HandClock } from '../../../hand-clock.ts'
-import { FakeCaller, FakeLogs, NO_SHARED_PARTITIONS, RULES, settled, storedBatch } from '../record/fake-logs.ts'
+import { FakeCaller, FakeLogs, NO_HOMES, NO_SHARED_PARTITIONS, RULES, settled, storedBatch } from '../record/fake-logs.ts'
 import { batchesIn, messagesIn, sentBatch } from '../record/sent-batch.ts'
 
 const WAIT_MS = 500
@@ -43,7 +43,7 @@ function rig(filter?: string) {
   const waiters = new DelayedFetches({ ...logs, shared: NO_SHARED_PARTITIONS }, logs)
   const brokers = { live: [1, 2], changed: (): void => {}, watch: (changed: () => void) => void Object.assign(brokers, { changed }) }
   const service = new FetchService({
-    ...{ clock, metrics, memory: {}, topics, waiters, epochs },
+    ...{ clock, metrics, memory: {}, topics, waiters, epochs, share: new LoopShare(clock) },
     ends: new PartitionEnds(
       {
         offsetsOf: (log) => ({ ...logs.extent(log), stableEnd: logs.extent(log).end }),
@@ -54,11 +54,11 @@ function rig(filter?: string) {
       topics,
       new ViewScanner(clock, logs),
       { isUnavailable: () => false },
+      NO_HOMES,
     ),
     reader: new PartitionReader(clock, logs, NO_SHARED_PARTITIONS, new ViewBatches(clock), epochs),
     brokers: { withListener: () => ({ self: 1, live: [1, 2], rackOf: (broker) => `zone-${broker}` }) },
     partitions: { replicaSetOf: () => ({ leader: 1, replicas: [1, 2] }) },
-    share: new LoopShare(clock),
     losses: new BrokerLossNotifier(clock, brokers, waiters),
     lookup: new PartitionLookup(topics, node, new Slicer(clock)),
   })
@@ -415,6 +415,7 @@ test('a gap in a shared partition hides nothing in the other partitions of its l
     topics,
     new ViewScanner(clock, logs),
     { isUnavailable: () => false },
+    NO_HOMES,
   )
   const reader = new PartitionReader(clock, logs, shared, new ViewBatches(clock), epochs)
   const deps = { clock, topics, ends, reader, share: new LoopShare(clock) }

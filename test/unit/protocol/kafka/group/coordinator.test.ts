@@ -29,6 +29,7 @@ import { LagCalculator } from '../../../../../src/protocol/kafka/group/operator/
 import { LocalGroups } from '../../../../../src/protocol/kafka/group/operator/local-groups.ts'
 import { claimKey, GROUP_KEYS, spanOf } from '../../../../../src/protocol/kafka/group/store/group-keys.ts'
 import { CLUSTER_NAME } from '../../../../../src/protocol/kafka/service.ts'
+import { NO_HOMES } from '../record/fake-logs.ts'
 import { type GroupNode, GroupWorld, NO_SHARES, type Tap } from './group-nodes.ts'
 
 const DAY_MS = 86_400_000
@@ -501,6 +502,7 @@ describe('an operator', () => {
       shares: NO_SHARES,
       topics: { stored: () => undefined },
       search: { firstSince: async () => undefined },
+      homeQueries: NO_HOMES,
     })
     const sender = await member(one)
     await commit(one, 40, sender)
@@ -532,7 +534,13 @@ describe('an operator', () => {
     const topic = { ...(one.side.topics.byName('t') ?? assert.fail()), replicas: undefined, settings: {} }
     const copy = (offset: number, unfinished: typeof topic.unfinished, isShare = false): Promise<void> => {
       const topics = { stored: () => ({ ...topic, unfinished }) }
-      const groups = new LocalGroups(one.side, { ends, shares: NO_SHARES, topics, search: { firstSince: async () => undefined } })
+      const groups = new LocalGroups(one.side, {
+        ends,
+        shares: NO_SHARES,
+        topics,
+        search: { firstSince: async () => undefined },
+        homeQueries: NO_HOMES,
+      })
       return world.settle(groups.copyOffsets('g', { topic, isShare, offsets: [{ partition: 0, offset, metadata: '' }] }))
     }
     await copy(2, 'read-only')

@@ -170,6 +170,20 @@ test('a producer that continued on another node or restarted is not rejected for
   assert.deepEqual(appended, ['0', '100', '200'])
 })
 
+test('no batch overtakes a refused one at the home of a memory partition, however many are in flight', async () => {
+  const { logs, send, appended, answerAll } = rig()
+  logs.topic = logs.topic && { ...logs.topic, isInMemory: true }
+  void send(numbered(0))
+  await answerAll({ kind: 'unknown' })
+  const sequences = [100, 101, 102, 103, 104]
+  for (const expected of [notEnoughReplicas, none]) {
+    const inFlight = sequences.map((sequence) => send(numbered(sequence)))
+    await answerAll()
+    assert.deepEqual(await Promise.all(inFlight), new Array(sequences.length).fill(expected))
+  }
+  assert.deepEqual(appended, ['0', ...sequences.map(String)])
+})
+
 test('while an alarm is raised batches wait, until it is lifted or their time is up', async () => {
   const { clock, alarm, caller, send, appended, answerAll } = rig()
   alarm.raise()

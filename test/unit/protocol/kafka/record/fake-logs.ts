@@ -38,6 +38,14 @@ export const NO_SHARED_PARTITIONS: SharedPartitionClient = {
   localTopics: () => [],
 }
 
+const notInMemory = (): never => assert.fail('the topic is not in memory')
+
+/** For tests whose partitions are on disk. */
+export const NO_HOMES = {
+  ...{ homeOf: notInMemory, claim: notInMemory },
+  ...{ endsOf: notInMemory, endsIfUnavailable: notInMemory, firstSince: notInMemory, upToDate: notInMemory },
+}
+
 export class FakeCaller implements Caller {
   readonly address = '127.0.0.1'
   readonly localHost = '127.0.0.1'
@@ -80,6 +88,7 @@ export class FakeLogs {
   topic: KafkaTopic | undefined
   readonly logs = new Map<LogId, { first: number; end: number; batches: RecordBatch[] }>()
   readonly reads: ReadRequest[] = []
+  readonly homes = { ...NO_HOMES, admit: () => true }
   readonly confirm = async () => new Map()
   readonly expected: LogId[] = []
   /** Reported with every page. */

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
 import type { LogReplicaSet } from '#contract/client/partition-client'
 import { PartitionPlacements } from '../../../../../src/protocol/kafka/topic/partition-placements.ts'
+import { NO_HOMES } from '../record/fake-logs.ts'
 import { configOf } from './topic-nodes.ts'
 
 const CONFIG = configOf()
@@ -22,7 +23,7 @@ const TOPIC = {
 const placeOf = (live: readonly number[], log: LogReplicaSet | undefined, roster?: ClusterRoster) =>
   new PartitionPlacements(
     { config: () => CONFIG, roster, placement: undefined, partitions: { replicaSetOf: () => log as LogReplicaSet } },
-    { logOf: () => (log === undefined ? undefined : 20) },
+    { logOf: () => (log === undefined ? undefined : 20), homes: NO_HOMES },
     { live, workers: new Map(), pick: () => live.at(-1) ?? 0 },
   ).of(TOPIC, 0)
 
@@ -50,7 +51,7 @@ describe('partition metadata', () => {
     for (const isWritten of [true, false]) {
       const places = new PartitionPlacements(
         { config: () => CONFIG, roster: undefined, placement: undefined, partitions },
-        { logOf: (_, index) => (isWritten ? index : undefined) },
+        { logOf: (_, index) => (isWritten ? index : undefined), homes: NO_HOMES },
         brokers,
       )
       assert.deepEqual(
