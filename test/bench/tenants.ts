@@ -3,9 +3,11 @@
 //
 //   noisy        on three brokers, a tenant offers ten times its message rate over four protocols, while a neighbour measures its latency
 //   throughput   the server's CPU time per MQTT message: without tenants, for `default` beside one, and for a tenant with and without quotas
+//   archives     messages per second until they are packed, for archived and external topics: a tenant with a quota beside `default`
 //   idle         the heap of tenants that were never used, and the heap and CPU time of those in use without clients
 //
-//   node dist/test/bench/tenants.js [--seconds 20] [--rate 1000] [--rounds 15] [--unused 10000] [--used 200] [noisy] [throughput] [idle]
+//   node dist/test/bench/tenants.js [--seconds 20] [--rate 1000] [--rounds 15] [--unused 10000] [--used 200] [noisy] [throughput] [archives] [idle]
+import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { slicesOf } from '#base/collection/slices'
@@ -14,7 +16,7 @@ import { eventually } from '../cluster/eventually.ts'
 import { GarbageCollection, metric, processorUs } from '../cluster/process-figures.ts'
 import { AMQP, KAFKA, MQTT, ROCKETMQ } from '../cluster/rules/drivers.ts'
 import type { Login } from '../cluster/rules/matrix-node.ts'
-import type { TestScope } from '../cluster/server-process.ts'
+import { type TestScope, temporaryDirectory } from '../cluster/server-process.ts'
 import { TenantFixture } from '../cluster/tenants/tenant-fixture.ts'
 import { sentBatch } from '../unit/protocol/kafka/record/sent-batch.ts'
 import { LoadClient } from './load-client.ts'
@@ -152,6 +154,49 @@ async function throughput(scope: TestScope): Promise<void> {
   console.log('throughput: the targets are under 2 % for default, and under 5 % for a tenant')
 }
 
+async function archives(scope: TestScope): Promise<void> {
+  const archive = [{ name: 'lake', type: 'directory', path: temporaryDirectory(scope) }]
+  const fixture = await TenantFixture.start(scope, { config: { archive } })
+  const { process: server, api } = fixture.at()
+  const topics = { archived: { archive: 'lake' }, external: { archive: 'lake', storage: 'external' } }
+  const publishers: LoadClient[] = []
+  for (const tenant of ['default', 'acme']) {
+    const login = await loginOf(fixture, tenant, { archives: ['lake'], archived_bytes: '1TiB' })
+    for (const [filter, settings] of Object.entries(topics))
+      await fixture.at(1, tenant).api.ask('PUT', `/topic-settings/${filter}`, { settings: { filter, ...settings } })
+    publishers.push(await LoadClient.connect(server.port, 'publisher', { clean: true, login }))
+  }
+  const [burst, bursts, payload] = [1000, 60, randomBytes(1024)]
+  const measure = async (publisher: LoadClient, topic: string) => {
+    const packets = publisher.prepare({ topic, payload }, 1, burst)
+    const [startMs, startUs] = [performance.now(), processorUs(server)]
+    for (let sent = 0; sent < bursts; sent++) {
+      const acknowledged = publisher.acknowledged + burst
+      publisher.write(packets)
+      await publisher.until(() => publisher.acknowledged >= acknowledged)
+    }
+    await api.ask('POST', '/archives/snapshot')
+    return { rate: (1000 * burst * bursts) / (performance.now() - startMs), us: (processorUs(server) - startUs) / (burst * bursts) }
+  }
+  for (const topic of Object.keys(topics)) {
+    const results = publishers.map((): { rate: number; us: number }[] => [])
+    for (let round = 0; round <= Number(options.rounds); round++)
+      for (const at of round % 2 === 0 ? [0, 1] : [1, 0]) results[at]?.push(await measure(publishers[at] as LoadClient, topic))
+    const mediansOf = (key: 'rate' | 'us') =>
+      results.map((rounds) =>
+        percentile(
+          rounds.slice(1).map((round) => round[key]),
+          0.5,
+        ),
+      )
+    const [[ofDefault = 0, ofTenant = 0], costs] = [mediansOf('rate'), mediansOf('us').map((us) => us.toFixed(1))]
+    const ratio = `${((100 * ofTenant) / ofDefault).toFixed(0)} % (target: 90 %)`
+    console.log(
+      `archives, ${topic}: default ${ofDefault.toFixed(0)}/s at ${costs[0]} µs, a tenant ${ofTenant.toFixed(0)}/s at ${costs[1]} µs: ${ratio}`,
+    )
+  }
+}
+
 async function idle(scope: TestScope): Promise<void> {
   const garbage = new GarbageCollection(scope)
   const fixture = await TenantFixture.start(scope, { environment: garbage.environment })
@@ -182,7 +227,7 @@ async function idle(scope: TestScope): Promise<void> {
   )
 }
 
-for (const [name, run] of Object.entries({ noisy, throughput, idle })) {
+for (const [name, run] of Object.entries({ noisy, throughput, archives, idle })) {
   if (positionals.length > 0 && !positionals.includes(name)) continue
   const cleanups: (() => Promise<void> | void)[] = []
   try {

@@ -60,6 +60,7 @@ export const SIMULATIONS = {
   'kafka-operations': { share: 12, load: async () => seedRunner((await operated()).KafkaOperationSimulation) },
   'group-operations': { share: 12, load: async () => seedRunner((await operated()).GroupOperationSimulation) },
   'external-operations': { share: 12, load: async () => seedRunner((await operated()).ExternalOperationSimulation) },
+  'tenant-archives': { share: 12, load: async () => seedRunner((await operated()).TenantArchiveSimulation) },
   points: { share: 5, load: async () => seedRunner((await import('./points/point-simulation.ts')).PointSimulation) },
 } satisfies Record<string, Entry>
 

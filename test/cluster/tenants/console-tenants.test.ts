@@ -4,11 +4,12 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PASSWORD } from '../connector-api.ts'
 import { acceptEffects, launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
-import { freePort } from '../server-process.ts'
+import { freePort, temporaryDirectory } from '../server-process.ts'
 import { TenantFixture } from './tenant-fixture.ts'
 
 it("a tenant is created, selected, suspended and deleted, and its operator's pages all work", async (context) => {
-  const fixture = await TenantFixture.start(context, { settings: [`mqtt.ws_port=${await freePort()}`] })
+  const archive = ['cold', 'lake'].map((name) => ({ name, type: 'directory', path: temporaryDirectory(context) }))
+  const fixture = await TenantFixture.start(context, { settings: [`mqtt.ws_port=${await freePort()}`], config: { archive } })
   const address = `http://127.0.0.1:${fixture.at().process.httpPort}/`
   const browser = await launchChromium()
   const admin = await openPage(context, browser, `${address}#/tenants`)
@@ -21,11 +22,13 @@ it("a tenant is created, selected, suspended and deleted, and its operator's pag
   await admin.getByLabel('Name', { exact: true }).fill('acme')
   await admin
     .getByRole('textbox', { name: 'Settings' })
-    .fill('connections=5000\nstored_bytes=50GiB\nconnector_hosts=db.acme.example, 10.1.0.0/16')
+    .fill('connections=5000\nstored_bytes=50GiB\narchives=cold, lake\narchived_bytes=1GiB\nconnector_hosts=db.acme.example, 10.1.0.0/16')
   await press('Create')
   await acceptEffects(admin, 'may reach db.acme.example')
   await admin.getByRole('link', { name: 'acme' }).click()
   await admin.getByRole('row', { name: /^connections 0 5,000/ }).waitFor()
+  await admin.getByRole('row', { name: /^archived_bytes 0 .* 1(\.0+)? GiB/ }).waitFor()
+  await admin.getByText('cold, lake', { exact: true }).waitFor()
   await screenshot(admin, 'tenant')
   const ann = await fixture.createUser('acme', 'ann')
   await fixture.at(1, 'acme').api.ask('POST', '/operators', { username: 'bo', password: PASSWORD, role: 'admin' })

@@ -37,7 +37,7 @@ export async function publishAll(port: number, inputs: readonly Input[]): Promis
   await client.endAsync()
 }
 
-export async function readStored(api: ConnectorApi, filter: string, query = ''): Promise<readonly Stored[]> {
+export async function readStored(api: Pick<ConnectorApi, 'ask'>, filter: string, query = ''): Promise<readonly Stored[]> {
   const found: Stored[] = []
   for (let after = ''; ; ) {
     const path = `/messages?limit=1000&order=oldest&topic=${encodeURIComponent(filter)}${query}${after}`

@@ -28,6 +28,7 @@ export class PackChecker {
   readonly #listings = new Map<LogId, Listing>()
   /** Topics whose deletion has started. A per-topic log is deleted with all its packs. */
   readonly #pendingDeletion = new Set<string>()
+  readonly #removed = new Set<LogId>()
   /** The topic of each per-topic log. */
   readonly #topics = new Map<LogId, string>()
   /** Ranges at which more than one object starts. */
@@ -48,6 +49,11 @@ export class PackChecker {
     this.#pendingDeletion.add(topic)
   }
 
+  /** The logs are about to be removed with their tenant. */
+  markRemoved(logs: readonly LogId[]): void {
+    for (const log of logs) this.#removed.add(log)
+  }
+
   /** The restored logs list what the backup did. The original cluster's other packs stay, and those of a topic that it has deleted do not. */
   onRestore(isInherited: (name: string) => boolean): void {
     this.#listings.clear()
@@ -57,7 +63,7 @@ export class PackChecker {
   /** A node is about to put a pack of one of its logs. */
   noteLogs(): void {
     for (const { program } of this.#nodes())
-      for (const { id, topic } of program?.hasLogs ? program.engine.defaultTenant.logs() : [])
+      for (const { id, topic } of program?.hasLogs ? program.engine.measuredLogs.logs() : [])
         if (topic !== undefined) this.#topics.set(id, topic)
   }
 
@@ -92,7 +98,7 @@ export class PackChecker {
   }
 
   #isPendingDeletion(log: LogId): boolean {
-    return this.#pendingDeletion.has(this.#topics.get(log) ?? '')
+    return this.#removed.has(log) || this.#pendingDeletion.has(this.#topics.get(log) ?? '')
   }
 
   #objects(): readonly { readonly name: string; readonly log: LogId; readonly place: string }[] {

@@ -79,7 +79,8 @@ export class LocalClient {
 
   /** Whether the stores are down, and the effects of all other faults have passed. */
   get #isOnlyStoreDown(): boolean {
-    const { world, nodes, backends } = this.#cluster
+    const { world, nodes, backends, network } = this.#cluster
+    if (network.login?.mayBeRefused === true) return false
     return nodes.deaths + HALF_OPEN_US < world.nowUs && nodes.isServing && [...backends.values()].every(({ isInOutage }) => isInOutage)
   }
 

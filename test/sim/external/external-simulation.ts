@@ -2,7 +2,9 @@
 // One run of nodes with external topics. MQTT or Kafka clients work under faults, with the checkers that they have in any other run.
 // Then all intake objects and orphan packs must disappear, and the packs alone must hold the whole history.
 
+import { must } from '#base/assert'
 import { matches } from '#base/topic-filter'
+import type { LogDescription } from '#contract/client/engine-client'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { ArchiveCluster } from '../archive/archive-cluster.ts'
 import { ARCHIVE_NAMES } from '../archive/topics.ts'
@@ -32,6 +34,7 @@ import { drawExternalConfiguration, type ExternalConfiguration, withExternalPlan
 import { ExternalFaults } from './external-faults.ts'
 import { EXTERNAL_SCENARIOS, type ExternalScenario } from './external-scenarios.ts'
 import { IntakeChecker } from './intake-checker.ts'
+import { TenantRun } from './tenant-run.ts'
 
 /** Longer than a stall of the network or a read from a healthy store. */
 const QUIET_MS = 2_500
@@ -104,26 +107,43 @@ export class ExternalSimulation {
     const end = new FinalChecks(world, network, oracle, clientPool, QUIET_MS)
     probe.reached('run.mqtt')
     await this.#run.start()
+    const topics = Array.from({ length: workload.topics }, (_, at) => topicOf(at, workload))
+    const clients: MqttClient[] = []
+    const operator = this.#plan && this.#operate(this.#plan, { topics }, oracle, clients)
+    const tenant = operator?.admin.tenant === undefined ? undefined : await this.#prepareTenant(operator, topics)
     clientPool.createClients(world.random.stream('clients'))
     clientPool.createWorkers(world.random.stream('workers'), false)
     const offline = createOfflineSubscriber(cluster, oracle, clientPool.filter, world.nowMs + 2 * workload.durationMs * random.fraction())
     const local = new LocalClient(cluster, oracle, random.pick([LOCAL_TOPIC, '#']))
-    const topics = Array.from({ length: workload.topics }, (_, at) => topicOf(at, workload))
-    const operator = this.#plan && this.#operate(this.#plan, { topics }, oracle, [...clientPool.clients, offline, local.client])
+    clients.push(...clientPool.clients, offline, local.client)
     const disturb = (): void => {
       const logs = this.#logs()
       if (logs.length > 0 && random.chance(0.3)) this.#run.disturbGroup(GROUP.log + random.pick(logs))
     }
     await world.runFor(WARM_UP_MS)
+    tenant?.start(workload.durationMs, this.#plan?.operations ?? [])
     await this.#run.underFaults({ run: async () => {}, stop: () => clientPool.settle() }, workload.durationMs, disturb, operator)
     local.stop()
+    if (tenant !== undefined) await this.#run.finish('the grant is back', tenant.settled())
     await cluster.allServe()
     await cluster.until('the local topic is acknowledged', () => (local.backlog === 0 ? [] : [`${local.backlog} are not`]))
     await end.awaitDeliveries()
     await this.#awaitSweep()
     await end.checkHistory(portOf(random.pick(cluster.serving()).id))
-    const replicas = cluster.serving().flatMap(({ id, program }) => (program ? [{ node: id, engine: program.engine.defaultTenant }] : []))
+    const replicas = cluster.serving().map(({ id, program }) => ({ node: id, engine: must(nodes.viewOf(program), 'the tenant runs') }))
     await this.#run.finish('the replicas are compared', compareReplicas(replicas))
+    await tenant?.finish(
+      this.#run,
+      this.#logs(({ tenant: owner }) => owner !== undefined),
+    )
+  }
+
+  async #prepareTenant(operator: Operator, topics: readonly string[]): Promise<TenantRun> {
+    const topic = must(topics.find(externalTopicsOf(this.#cluster)), 'the first table matches a topic')
+    const tenant = new TenantRun(this.#cluster, operator.admin, topic)
+    await operator.prepare()
+    await this.#run.finish("the tenant's topics are external", tenant.prepare())
+    return tenant
   }
 
   async #runKafka(configuration: KafkaConfiguration): Promise<void> {
@@ -191,11 +211,10 @@ export class ExternalSimulation {
     for (const log of this.#logs()) packs.checkListed(log)
   }
 
-  #logs(): readonly number[] {
+  #logs(isWanted = (_: LogDescription) => true): readonly number[] {
     const engines = this.#cluster.nodes.withRole('engine').flatMap(({ program }) => program?.engine ?? [])
-    return [
-      ...new Set(engines.flatMap((engine) => engine.defaultTenant.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : [id])))),
-    ]
+    const logs = engines.flatMap((engine) => engine.measuredLogs.logs()).filter((log) => log.storage !== 'memory' && isWanted(log))
+    return [...new Set(logs.map(({ id }) => id))]
   }
 }
 

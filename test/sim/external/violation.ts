@@ -10,6 +10,8 @@ export type ExternalGuarantee =
   | 'disk'
   /** A local topic waits for the store. */
   | 'isolation'
+  /** A tenant's messages are in another tenant's folder or topic, or are deleted with another tenant. */
+  | 'tenant'
 
 export class ExternalViolation extends Error {
   override readonly name = 'ExternalViolation'

@@ -124,9 +124,24 @@ const INJECTED: readonly ExternalMutant[] = [
   },
 ]
 
-export const EXTERNAL_MUTANTS: readonly Mutant[] = INJECTED.map((injected) => ({
-  ...injected,
-  rule: 'external',
-  hunt: 'external',
-  seedsMax: SEEDS_MAX,
-}))
+const IN_TENANTS: readonly ExternalMutant[] = [
+  {
+    name: 'tenants-share-an-intake-writer',
+    file: INTAKE,
+    from: 'const tenant = tenantOf(description);',
+    to: 'const tenant = DEFAULT_TENANT;',
+    expected: ['tenant'],
+  },
+  {
+    name: 'tenants-packs-outlive-their-logs',
+    file: 'src/engine/archive/write/sweeper.js',
+    from: 'if (isGone(log))',
+    to: 'if (isGone(log) && parsed.tenant === DEFAULT_TENANT)',
+    expected: ['liveness'],
+  },
+]
+
+const huntedIn = (hunt: Mutant['hunt'], mutants: readonly ExternalMutant[]): readonly Mutant[] =>
+  mutants.map((injected) => ({ ...injected, rule: 'external', hunt, seedsMax: SEEDS_MAX }))
+
+export const EXTERNAL_MUTANTS: readonly Mutant[] = [...huntedIn('external', INJECTED), ...huntedIn('tenant-archives', IN_TENANTS)]

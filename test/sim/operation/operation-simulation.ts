@@ -56,7 +56,7 @@ export const WORKLOADS: readonly Workload[] = [
 const workloadOf = (seed: number): Workload => must(WORKLOADS[seed % WORKLOADS.length], 'the index is in range')
 
 /** A replica is dropped when it has moved to another node. */
-const REPORTED_PROBES = /^(aged|backup|operation|points|upgrade)\.|handover\.|^(stripe-split\.completed|replica\.dropped)$/
+const REPORTED_PROBES = /^(aged|backup|operation|points|tenant|upgrade)\.|handover\.|^(stripe-split\.completed|replica\.dropped)$/
 
 export class OperationSimulation implements InspectableRun {
   readonly world: InspectableRun['world']
@@ -150,11 +150,19 @@ export class GroupOperationSimulation extends OperationSimulation {
   }
 }
 
-/** A tenant has no external topics, so its operations give way to the deletion of a topic. */
+/** In `default`, so the operations of a tenant give way to the deletion of a topic. */
 export class ExternalOperationSimulation extends OperationSimulation {
   constructor(options: OperatedOptions) {
     const drawn = drawMixedPlan(options.seed)
     const operations = [...new Set(drawn.operations.map((name) => (OPERATIONS[name].needsTenant ? 'deleteTopic' : name)))]
     super({ ...options, plan: { ...drawn, operations, tenant: undefined } }, ['external', (planned) => new ExternalSimulation(planned)])
+  }
+}
+
+/** A tenant's MQTT clients on external topics. The installation is new, because a grant needs a finalized upgrade. */
+export class TenantArchiveSimulation extends OperationSimulation {
+  constructor(options: OperatedOptions) {
+    const plan = { ...drawMixedPlan(options.seed), tenant: 'acme' }
+    super({ ...options, plan, drawsInstallation: false }, ['external', (planned) => new ExternalSimulation(planned, (drawn) => drawn)])
   }
 }

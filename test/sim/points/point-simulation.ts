@@ -36,7 +36,7 @@ export class PointSimulation extends OperationSimulation {
     const drawn = drawPointConfiguration(random.stream('backup'), backup !== undefined)
     const points = new Vault(scenario?.configure(drawn) ?? drawn)
     const others = scenario?.others ?? OTHER_OPERATIONS.filter((name) => random.chance(0.35) && (name !== 'drain' || backup !== 'image'))
-    // A tenant has no external topics.
+    // The external workload grants archives only on a new installation: see `TenantArchiveSimulation`.
     const tenant = random.chance(0.3) && workload[0] !== 'external' ? 'acme' : undefined
     const plan: OperationPlan = {
       tenant,
