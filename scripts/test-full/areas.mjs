@@ -112,7 +112,11 @@ export const FULL_AREAS = {
     units: files('helm'),
   },
   tenants: { debian: [...CLIENTS, 'chromium', 'openssl'], npm: ROCKETMQ_CLIENT, units: files('tenants') },
-  archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs', minio: 'minio-server' }, units: files('archives') },
+  archives: {
+    debian: [...CLIENTS, ...DATABASES, 'chromium'],
+    conda: { weed: 'seaweedfs', minio: 'minio-server' },
+    units: files('archives'),
+  },
   backups: { debian: [...CLIENTS, 'amqp-tools', 'iproute2'], conda: { weed: 'seaweedfs' }, units: files('backups') },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, units: files('operation') },
   guide: { debian: [...CLIENTS, ...GUIDE_TOOLS, ...EXAMPLE_CLIENTS], npm: ROCKETMQ_CLIENT, units: files('guide') },

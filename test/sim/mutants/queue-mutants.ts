@@ -126,6 +126,24 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     to: 'return false && attempt === 0',
     expected: ['expired'],
   },
+  {
+    name: 'queue-reads-pass-evicted-messages',
+    scenario: 'backlogs move to archives',
+    rule: 'U1',
+    file: 'src/engine/archive/queue/queue-reads.js',
+    from: 'evicted === undefined || evicted.from >= local.next',
+    to: 'true',
+    expected: ['lost', 'liveness'],
+  },
+  {
+    name: 'queue-drops-packs-of-unsettled-messages',
+    scenario: 'backlogs move to archives',
+    rule: 'U1',
+    file: 'src/engine/archive/queue/queue-packing.js',
+    from: 'machine.tables.queues.needs(topic, pack.from, pack.to)',
+    to: 'pack.to > head',
+    expected: ['lost', 'liveness'],
+  },
 ]
 
 const IN_MEMORY: typeof INJECTED = [

@@ -6,6 +6,7 @@ import { ExternalSimulation } from '../external/external-simulation.ts'
 import { KafkaSimulation } from '../kafka/kafka-simulation.ts'
 import type { Workload } from '../operation/operation-simulation.ts'
 import type { OperationName } from '../operation/operations.ts'
+import { withArchives } from '../queue/queue-scenarios.ts'
 import { QueueSimulation } from '../queue/queue-simulation.ts'
 import type { PointConfiguration } from './point-configuration.ts'
 
@@ -48,6 +49,12 @@ export const POINT_SCENARIOS = {
       faults: { ...drawn.faults, shortagePeriodMs: 0, damagePeriodMs: 2_000 },
       restoresLate: true,
     }),
+  },
+  'queues are consumed while points refer to their packs': {
+    workload: ['queues', (options) => new QueueSimulation(options, withArchives)],
+    backup: 'image',
+    others: [],
+    configure: (drawn) => ({ ...keeping(drawn, 12_000), restoresLate: true }),
   },
   'points expire within seconds': {
     workload: ['queues', (options) => new QueueSimulation(options)],

@@ -67,7 +67,8 @@ export class QueueClients {
 
   /** Resolves when all clients have finished after `stop`. */
   async run(): Promise<void> {
-    const { consumed, hasWatcher } = this.#configuration
+    const { consumed, hasWatcher, consumersFromMs = 0 } = this.#configuration
+    const startMs = this.#world.nowMs + consumersFromMs
     const publish: Work<void> = (client, name) => this.#publish(client, name, [...TARGETS, 'topic'])
     const actors = [
       () => this.#connect('publisher', publish),
@@ -76,7 +77,10 @@ export class QueueClients {
       ...(hasWatcher ? [() => this.#connect('watcher', (client, name) => this.#watch(client, name))] : []),
       ...consumed
         .filter((queue) => !hasWatcher || queue !== 'expiring')
-        .map((queue) => () => this.#connect(queue, (client, name) => this.#consume(client, name, queue))),
+        .map(
+          (queue) => () =>
+            this.#world.nowMs < startMs ? Promise.resolve() : this.#connect(queue, (client, name) => this.#consume(client, name, queue)),
+        ),
       () => this.#publishByMqtt(),
     ]
     const repeat = async (act: () => Promise<unknown>): Promise<void> => {

@@ -2,6 +2,7 @@
 // The seeded configuration of a run with queues: a cluster as for MQTT clients, with small files, and the arguments of the queues.
 import type { Config } from '#base/config/schema'
 import type { FieldTable, FieldValue } from '../../../src/protocol/amqp/codec/field-table.ts'
+import type { ArchiveSetup } from '../archive/archive-configuration.ts'
 import { type BrokerConfiguration, DISK_FREE_MIN_BYTES, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS } from '../cluster/broker/workload-run.ts'
 import type { SimRandom } from '../world/random.ts'
@@ -40,6 +41,10 @@ export interface QueueConfiguration {
   readonly hasWatcher: boolean
   /** At the end, a consumer must get its messages while all disks have only this much free space. Undefined if they do not fill up then. */
   readonly drainsAtFreeBytes: number | undefined
+  /** The consumers start after this time, so that backlogs build up. */
+  readonly consumersFromMs?: number
+  /** Set if a policy gives the queues an archive. */
+  readonly archives?: Omit<ArchiveSetup, 'cluster'>
 }
 
 export function drawQueueConfiguration(random: SimRandom, fixedDisks?: QueueConfiguration['disks']): QueueConfiguration {

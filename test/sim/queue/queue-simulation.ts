@@ -9,7 +9,7 @@ import { RecordCursor } from '#contract/record/record-batch'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { FilterSet } from '../../../src/engine/log/read/filter-set.ts'
 import type { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
-import { machinesOf } from '../archive/archive-cluster.ts'
+import { ArchiveCluster, machinesOf } from '../archive/archive-cluster.ts'
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { DISK_FREE_MIN_BYTES } from '../cluster/broker/broker-configuration.ts'
 import { WorkloadRun } from '../cluster/broker/workload-run.ts'
@@ -21,6 +21,7 @@ import { scenarioIn } from '../scenario.ts'
 import { withInstallation } from '../upgrade/installation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { World } from '../world/world.ts'
+import { QueueArchives } from './queue-archives.ts'
 import { DEVICE_TOPIC, QueueClients } from './queue-clients.ts'
 import { drawQueueConfiguration, type QueueConfiguration } from './queue-configuration.ts'
 import { QUEUES, QueueLedger, QueueViolation } from './queue-ledger.ts'
@@ -44,6 +45,7 @@ export class QueueSimulation {
   readonly #ledger: QueueLedger
   readonly #clients: QueueClients
   readonly #operator: Operator | undefined
+  readonly #archives: QueueArchives | undefined
 
   constructor(
     { seed, scenario, recording = false, plan, ...options }: OperatedOptions,
@@ -51,16 +53,18 @@ export class QueueSimulation {
   ) {
     const world = new World({ seed, recording })
     this.world = world
-    this.log = new LogCollector(world)
     const plain = drawQueueConfiguration(world.random.stream('queue configuration'), fix && 'alarm')
-    const drawn = fix?.(plain) ?? plain
+    const drawn = fix?.(plain, world.random.stream('queue scenario')) ?? plain
     this.configuration = { ...drawn, cluster: withPlan(withInstallation(drawn.cluster, world.random, options), plan) }
-    const { cluster, deliveryLimit } = this.configuration
-    const network = new SimNetwork(world, world.random.stream('network'), cluster.network)
+    const { cluster, deliveryLimit, archives } = this.configuration
+    const archived = archives && new ArchiveCluster(world, { ...archives, cluster })
+    const network = archived?.network ?? new SimNetwork(world, world.random.stream('network'), cluster.network)
+    this.log = archived?.log ?? new LogCollector(world)
     this.#random = world.random.stream('queue faults')
-    this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
-    this.#cluster = new BrokerCluster(world, cluster, network, this.log, this.#probe)
-    this.#run = new WorkloadRun(this.#cluster, this.#random, () => this.#describe())
+    this.#probe = archived?.probe ?? new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
+    this.#cluster = archived?.nodes ?? new BrokerCluster(world, cluster, network, this.log, this.#probe)
+    this.#archives = archived && new QueueArchives(archived, plan?.tenant)
+    this.#run = new WorkloadRun(this.#cluster, this.#random, () => this.#describe(), this.#archives)
     this.#ledger = new QueueLedger(deliveryLimit, () => world.nowMs)
     this.#probe.watch((name) => {
       if (name === 'engine.queue.grant-revoked' && !this.configuration.hasSingleActiveConsumer) this.#ledger.onGrantRevoked()
@@ -70,8 +74,10 @@ export class QueueSimulation {
       plan &&
       new Operator(this.#cluster, plan, {
         topics: [DEVICE_TOPIC],
+        ...(this.#archives && { archived: this.#archives.objects }),
         onDeletion: (deletion) => this.#ledger.onDeletion(deletion),
         onRestore: (point) => {
+          archived?.onRestore()
           this.#clients.onRestore()
           this.#ledger.onRestore(point)
         },
@@ -106,6 +112,7 @@ export class QueueSimulation {
       await this.world.runFor(ROUND_MS)
       if (this.#total('ready') > 0) await this.#drain()
     }
+    if (this.#archives !== undefined) await this.#untilPacksAreGone(this.#archives)
     return new Map([...this.#probe.counts(), ['queue.confirmed', this.#ledger.confirmed]])
   }
 
@@ -167,6 +174,14 @@ export class QueueSimulation {
     this.#probe.reached('queue.recounted')
   }
 
+  /** Recovery points may keep the objects. */
+  #untilPacksAreGone({ cluster }: QueueArchives): Promise<void> {
+    return cluster.until('the packs of the drained queues are gone', () => [
+      ...this.#replicas().flatMap(({ log, archive }) => archive.series.map(({ queueTopic }) => `log ${log} has a series of ${queueTopic}`)),
+      ...(this.#operator === undefined ? cluster.packs.orphans([]) : []),
+    ])
+  }
+
   #untilIdle(): Promise<void> {
     return this.#run.until('leases, consumers, dead letters and exclusive queues are gone', () => {
       const stats = this.#stats()
@@ -207,7 +222,7 @@ export class QueueSimulation {
   }
 }
 
-/** The log, and the position and checksum of each record that its table needs. */
+/** The log, and the position and checksum of each record that its table needs and that is not packed. */
 async function unsettledRecordsOf({ log, catchUp, tables }: StripeMachine): Promise<string> {
   const cursor = new RecordCursor()
   let text = `log ${log}:`
@@ -216,7 +231,9 @@ async function unsettledRecordsOf({ log, catchUp, tables }: StripeMachine): Prom
     for (const batch of page.batches)
       for (cursor.reset(batch); cursor.next(); ) {
         const { topic, position, headersStart, end } = cursor
-        if (tables.queues.needs(batch.topics[topic] ?? '', position, position + 1))
+        const name = batch.topics[topic] ?? ''
+        const isPacked = tables.archive.ofQueue(name).some((series) => series.from <= position && position < series.progress.end)
+        if (tables.queues.needs(name, position, position + 1) && !isPacked)
           text += ` ${position}=${crc32c(batch.bytes, 0, headersStart, end)}`
       }
     from = page.next
