@@ -479,6 +479,8 @@ export const keyOfPair = (key: Buffer): Buffer => key.subarray(PREFIX_BYTES)
 
 export const isPairKey = (key: Buffer): boolean => key[0] === LAYER && key[PREFIX_BYTES - 1] === TABLE.kvPair
 
+export const isEventsKey = (key: Buffer): boolean => key[0] === LAYER && key[PREFIX_BYTES - 1] === TABLE.kvEvents
+
 export const revisionOfEvents = (key: Buffer): number => readUint64(key, PREFIX_BYTES)
 
 export const activityOf = (key: Buffer): { readonly lastUseMs: number; readonly id: number } => ({

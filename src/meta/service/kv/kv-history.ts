@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Serves the local change history of the key-value table to watchers. Recent revisions are read once and cached; a lagging watcher
-// reads pages from the store. Nothing is queued per watcher, and a slow one blocks nobody.
+// Serves the change history of the key-value table to watchers. Applied changes are cached, and wake only the watchers whose span they
+// touch (D-2393). A lagging watcher reads pages from the store. Nothing is queued per watcher, and a slow one blocks nobody.
 import { must } from '#base/assert'
 import { unpinned } from '#base/binary/unpinned'
-import type { KvEvent, KvRevision } from '#contract/client/kv-client'
+import type { KvOperation, KvPair } from '#base/port/kv'
+import type { KvEvent, KvRevision, KvSpan } from '#contract/client/kv-client'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { AppliedSignal } from '../../applied-signal.ts'
-import { type GroupKeys, revisionOfEvents } from '../../codec/key.ts'
+import { type GroupKeys, isEventsKey, revisionOfEvents } from '../../codec/key.ts'
 import { decodeEvents, decodeKvHead, firstRevisionOf } from '../../codec/kv-codec.ts'
+import { tenantOfKey } from '../../codec/tenant-codec.ts'
 import type { StateReads } from '../replica-reads.ts'
 
 /** Cache and page limits. One revision has at most about 2 MiB of events. */
@@ -26,43 +29,44 @@ export type KvHistoryPage =
   | { readonly kind: 'changes'; readonly changes: readonly KvChange[] }
   | { readonly kind: 'compacted'; readonly firstRevision: KvRevision }
 
-interface Waiter {
-  readonly revision: KvRevision
-  readonly resolve: () => void
-  readonly reject: (error: unknown) => void
+/** A watcher that has examined all applied revisions. */
+export interface IdleWatcher {
+  /** Lies within one tenant, unless it begins in `default`. */
+  readonly span: KvSpan
+  readonly seen: KvRevision
+  /** Wakes a watcher of `default` even if its span is unchanged. */
+  readonly progressAt: KvRevision
+  /** The span has not changed from `seen` up to and including `unchangedTo`. */
+  wake(unchangedTo: KvRevision): void
 }
+
+export const isInSpan = (key: Buffer, { gte, lt }: KvSpan): boolean => key.compare(gte) >= 0 && (lt === undefined || key.compare(lt) < 0)
 
 export class KvHistory {
   readonly #kv: StateReads
   readonly #keys: GroupKeys
-  readonly #signal: AppliedSignal
+  readonly #stopListening: readonly (() => void)[]
+  readonly #idle = new Map<TenantId, Set<IdleWatcher>>()
   /** Consecutive, the oldest first. */
   #recent: KvChange[] = []
   #recentBytes = 0
-  readonly #waiters = new Set<Waiter>()
-  #watches = 0
-  #stopListening: (() => void) | undefined
-  #refreshing = false
-  #isDirty = false
+  /** Every later revision will be observed. Undefined at first and after a snapshot. */
+  #head: KvRevision | undefined
 
   constructor(kv: StateReads, keys: GroupKeys, signal: AppliedSignal) {
     this.#kv = kv
     this.#keys = keys
-    this.#signal = signal
+    let { replacements } = signal
+    const afterSnapshot = (): void => {
+      if (signal.isReplacing || signal.replacements === replacements) return
+      replacements = signal.replacements
+      this.#restart()
+    }
+    this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(afterSnapshot)]
   }
 
-  /** Registers a watch. The cache is maintained while any watch is attached. */
-  attach(): void {
-    this.#watches++
-    this.#stopListening ??= this.#signal.listen(() => this.#refresh())
-  }
-
-  detach(): void {
-    this.#watches--
-    if (this.#watches > 0) return
-    this.#stopListening?.()
-    this.#stopListening = undefined
-    this.#clearCache()
+  stop(): void {
+    for (const stopListening of this.#stopListening) stopListening()
   }
 
   /** The last revision applied on this node. */
@@ -73,90 +77,82 @@ export class KvHistory {
   /** Resolves with the first changes from `revision` on. */
   async read(revision: KvRevision): Promise<KvHistoryPage> {
     for (;;) {
+      if (this.#head !== undefined && revision > this.#head) return { kind: 'changes', changes: [] }
       const first = this.#recent[0]
-      if (first !== undefined && first.revision <= revision && revision - first.revision < this.#recent.length)
+      if (first !== undefined && first.revision <= revision)
         return { kind: 'changes', changes: this.#recent.slice(revision - first.revision) }
       const head = decodeKvHead(await this.#kv.get(this.#keys.kvHead))
-      if (revision > head.revision) return { kind: 'changes', changes: [] }
+      this.#head ??= head.revision
+      if (revision > head.revision) continue
       if (revision < firstRevisionOf(head)) return { kind: 'compacted', firstRevision: firstRevisionOf(head) }
-      const changes = await this.#load(revision, PAGE_REVISIONS)
+      const changes = await this.#load(revision)
       if (changes.length > 0) return { kind: 'changes', changes }
       // The revision was compacted between the two reads, which the next iteration reports.
     }
   }
 
-  /** Resolves when `revision` is applied here. `cancel` makes it resolve at once. */
-  applied(revision: KvRevision): { readonly promise: Promise<void>; readonly cancel: () => void } {
-    let waiter: Waiter | undefined
-    const promise = new Promise<void>((resolve, reject) => {
-      waiter = { revision, resolve, reject }
-      this.#waiters.add(waiter)
-    })
-    this.#refresh()
-    const cancel = (): void => {
-      const own = must(waiter, 'a promise runs its executor at once')
-      if (this.#waiters.delete(own)) own.resolve()
+  /** Wakes the watcher once, as soon as its span may have changed. */
+  park(watcher: IdleWatcher): void {
+    if (this.#head === undefined || watcher.seen < this.#head) watcher.wake(watcher.seen)
+    else {
+      const tenant = tenantOfKey(watcher.span.gte)
+      this.#idle.set(tenant, (this.#idle.get(tenant) ?? new Set()).add(watcher))
     }
-    return { promise, cancel }
   }
 
-  /** Runs one refresh at a time. Entries applied meanwhile trigger another. */
-  #refresh(): void {
-    this.#isDirty = true
-    if (this.#refreshing) return
-    this.#refreshing = true
-    this.#refreshLoop().catch((error: unknown) => {
-      for (const waiter of this.#waiters) waiter.reject(error)
-      this.#waiters.clear()
-      this.#refreshing = false
-    })
+  /** Wakes the watcher now, if it is parked. */
+  unpark(watcher: IdleWatcher, unchangedTo = watcher.seen): void {
+    const tenant = tenantOfKey(watcher.span.gte)
+    const watchers = this.#idle.get(tenant)
+    if (watchers?.delete(watcher) !== true) return
+    if (watchers.size === 0) this.#idle.delete(tenant)
+    watcher.wake(Math.max(watcher.seen, unchangedTo))
   }
 
-  async #refreshLoop(): Promise<void> {
-    while (this.#isDirty && this.#waiters.size > 0) {
-      this.#isDirty = false
-      const { revision } = decodeKvHead(await this.#kv.get(this.#keys.kvHead))
-      await this.#fillCache(revision)
-      for (const waiter of this.#waiters) {
-        if (waiter.revision > revision) continue
-        this.#waiters.delete(waiter)
-        waiter.resolve()
-      }
-    }
-    // No await since the loop condition, so any later change starts a new refresh.
-    this.#refreshing = false
-  }
-
-  /** Caches revisions up to `head`. If the gap is too large, the cache restarts at `head`. */
-  async #fillCache(head: KvRevision): Promise<void> {
-    const last = this.#recent.at(-1)?.revision
-    if (last === head) return
-    if (last === undefined || head - last > RECENT_MAX || head < last) this.#clearCache()
-    const from = this.#recent.length > 0 ? must(last, 'what is kept has a last revision') + 1 : head
-    const changes = head === 0 ? [] : await this.#load(from, head + 1 - from)
-    if (changes.length === 0) this.#clearCache()
-    for (const change of changes) {
-      this.#recent.push(change)
-      this.#recentBytes += change.bytes
-    }
-    while (this.#recent.length > RECENT_MAX || (this.#recent.length > 1 && this.#recentBytes > RECENT_BYTES_MAX))
-      this.#recentBytes -= must(this.#recent.shift(), 'there is one too many').bytes
-  }
-
-  /** The changes from `revision` on, up to the first gap. */
-  async #load(revision: KvRevision, count: number): Promise<readonly KvChange[]> {
-    const range = { gte: this.#keys.kvEvents(revision), lt: this.#keys.kvEvents(revision + count), limit: count }
+  #onWrites(writes: readonly KvOperation[]): void {
     const changes: KvChange[] = []
-    for (const { key, value } of await this.#kv.scan(range)) {
-      const found = revisionOfEvents(key)
-      if (found !== revision + changes.length) break
-      changes.push({ revision: found, events: decodeEvents(found, unpinned(value)), bytes: value.length })
+    for (const { key, value } of writes) if (value !== undefined && isEventsKey(key)) changes.push(changeOf({ key, value }))
+    for (const change of changes.sort((a, b) => a.revision - b.revision)) {
+      // The batch has also compacted some of its own revisions.
+      if (this.#head !== undefined && change.revision > this.#head + 1) this.#restart()
+      this.#head = change.revision
+      this.#cache(change)
+      this.#wakeConcerned(change)
     }
-    return changes
   }
 
-  #clearCache(): void {
+  #wakeConcerned({ revision, events }: KvChange): void {
+    const tenants = new Set([DEFAULT_TENANT, ...events.map(({ item }) => tenantOfKey(item.key))])
+    for (const tenant of tenants)
+      for (const watcher of this.#idle.get(tenant) ?? []) {
+        const isDue = tenant === DEFAULT_TENANT && revision >= watcher.progressAt
+        if (isDue || events.some(({ item }) => isInSpan(item.key, watcher.span))) this.unpark(watcher, revision - 1)
+      }
+  }
+
+  /** After revisions that were not observed, every watcher continues from the store. */
+  #restart(): void {
+    for (const watchers of this.#idle.values()) for (const watcher of watchers) this.unpark(watcher, this.#head)
+    this.#head = undefined
     this.#recent = []
     this.#recentBytes = 0
   }
+
+  #cache(change: KvChange): void {
+    this.#recent.push(change)
+    this.#recentBytes += change.bytes
+    while (this.#recent.length > RECENT_MAX || (this.#recent.length > 1 && this.#recentBytes > RECENT_BYTES_MAX))
+      this.#recentBytes -= must(this.#recent.shift(), 'the cache has more than one change').bytes
+  }
+
+  /** A page of changes from `revision` on, up to the first gap. */
+  async #load(revision: KvRevision): Promise<readonly KvChange[]> {
+    const range = { gte: this.#keys.kvEvents(revision), lt: this.#keys.kvEvents(revision + PAGE_REVISIONS), limit: PAGE_REVISIONS }
+    return (await this.#kv.scan(range)).filter(({ key }, at) => revisionOfEvents(key) === revision + at).map(changeOf)
+  }
+}
+
+function changeOf({ key, value }: KvPair): KvChange {
+  const revision = revisionOfEvents(key)
+  return { revision, events: decodeEvents(revision, unpinned(value)), bytes: value.length }
 }

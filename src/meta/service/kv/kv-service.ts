@@ -15,7 +15,6 @@ import type { ReplicaReads } from '../replica-reads.ts'
 import { GroupKv, PairPage } from './group-kv.ts'
 import { KvHistory } from './kv-history.ts'
 import { KvWatcher } from './kv-watch.ts'
-import { SpanChanges, TenantChanges } from './tenant-changes.ts'
 
 const RANGE_PAGE_PAIRS = 64
 /** Per node, across all clients. The watches of tenants do not count: only the node opens them, and idle ones cost no CPU time. */
@@ -27,7 +26,6 @@ export class KvService extends GroupKv implements KvClient {
   readonly #history: KvHistory
   readonly #watches = new Set<KvWatcher>()
   readonly #tenantWatches = new Set<KvWatcher>()
-  readonly #tenantChanges: TenantChanges
   #stopping: PlatformError | undefined
 
   constructor(group: GroupClient, replica: ReplicaReads, clock: Clock) {
@@ -35,13 +33,12 @@ export class KvService extends GroupKv implements KvClient {
     this.#group = group
     this.#replica = replica
     this.#history = new KvHistory(replica, group.keys, group.signal)
-    this.#tenantChanges = new TenantChanges(group.keys, group.signal)
   }
 
   /** Ends all watches, so that their readers fail over. */
   stop(): void {
     this.#stopping = new PlatformError(ERROR_CODES.stopping, 'this node is stopping; resume the watch on another node')
-    this.#tenantChanges.stop()
+    this.#history.stop()
     for (const watch of [...this.#watches, ...this.#tenantWatches]) watch.interrupt()
   }
 
@@ -50,9 +47,8 @@ export class KvService extends GroupKv implements KvClient {
     const { fromRevision } = request
     if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && fromRevision >= 1))
       throw new PlatformError(ERROR_CODES.invalid, 'a watch must start at revision 1 or later')
-    const changes = tenantOfKey(request.gte) === DEFAULT_TENANT ? undefined : new SpanChanges(request)
-    const watches = changes === undefined ? this.#watches : this.#tenantWatches
-    if (changes === undefined && watches.size >= WATCHES_MAX)
+    const watches = tenantOfKey(request.gte) === DEFAULT_TENANT ? this.#watches : this.#tenantWatches
+    if (watches === this.#watches && watches.size >= WATCHES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `this node has ${WATCHES_MAX} watches; try another`)
     const watch = new KvWatcher(this.#history, request, {
       start: async () => {
@@ -61,16 +57,9 @@ export class KvService extends GroupKv implements KvClient {
         return this.#history.revision()
       },
       failure: () => this.#stopping,
-      onClose: (closed) => {
-        watches.delete(closed)
-        if (changes !== undefined) this.#tenantChanges.remove(changes)
-        this.#history.detach()
-      },
-      ...(changes && { changes }),
+      onClose: (closed) => watches.delete(closed),
     })
     watches.add(watch)
-    if (changes !== undefined) this.#tenantChanges.add(changes)
-    this.#history.attach()
     return watch
   }
 

@@ -3,8 +3,7 @@
 
 import { assert } from '#base/assert'
 import type { KvEvent, KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
-import type { KvChange, KvHistory } from './kv-history.ts'
-import { isInSpan, type SpanChanges } from './tenant-changes.ts'
+import { type IdleWatcher, isInSpan, type KvChange, type KvHistory } from './kv-history.ts'
 
 /** Unrelated revisions after which a progress message is sent. Far fewer than the history retains, so that a reader can resume. */
 const PROGRESS_REVISIONS = 32
@@ -15,8 +14,6 @@ export interface KvWatchOptions {
   /** Returns the error to throw to the reader if the watch must end. */
   readonly failure: () => Error | undefined
   readonly onClose: (watch: KvWatcher) => void
-  /** Lets the watch sleep through revisions that do not change its span. It reports no progress meanwhile. */
-  readonly changes?: SpanChanges
 }
 
 export class KvWatcher implements KvWatch {
@@ -27,13 +24,11 @@ export class KvWatcher implements KvWatch {
   #seen: KvRevision | undefined
   /** The last revision reported to the reader. */
   #reported = 0
-  /** With `changes`: the revision up to which history must be read. */
-  #readTo: KvRevision = 0
   #page: readonly KvChange[] = []
   #at = 0
   #state: 'open' | 'closed' = 'open'
   #reading = false
-  #wake: (() => void) | undefined
+  #idle: IdleWatcher | undefined
 
   constructor(history: KvHistory, request: KvWatchRequest, options: KvWatchOptions) {
     this.#history = history
@@ -54,13 +49,13 @@ export class KvWatcher implements KvWatch {
   close(): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
-    this.#wake?.()
+    this.interrupt()
     this.#options.onClose(this)
   }
 
   /** Wakes a waiting reader so that it checks `failure`. */
   interrupt(): void {
-    this.#wake?.()
+    if (this.#idle !== undefined) this.#history.unpark(this.#idle)
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<KvWatchMessage> {
@@ -81,50 +76,26 @@ export class KvWatcher implements KvWatch {
       if (failure !== undefined) throw failure
       if (this.#state === 'closed') return undefined
       const change = this.#page[this.#at++]
-      const message = change === undefined ? await this.#nextPage() : this.#messageOf(change)
+      const message = change === undefined ? await this.#nextPage(this.#seen ?? 0) : this.#messageOf(change)
       if (message !== undefined) return message
     }
   }
 
-  /** Loads the next page, or waits for the next revision. */
-  #nextPage(): Promise<KvWatchMessage | undefined> {
-    const wanted = (this.#seen ?? 0) + 1
-    const { changes } = this.#options
-    if (changes === undefined || wanted <= this.#readTo) return this.#readPage(wanted)
-    const unchangedTo = changes.take()
-    if (unchangedTo !== undefined) return this.#skipTo(unchangedTo)
-    this.#page = []
-    return new Promise((resolve) => {
-      this.#wake = () => resolve(undefined)
-      changes.onChange = this.#wake
-    })
-  }
-
-  async #readPage(wanted: KvRevision): Promise<KvWatchMessage | undefined> {
-    const page = await this.#history.read(wanted)
+  /** Loads the next page, or waits until the span may have changed. */
+  async #nextPage(seen: KvRevision): Promise<KvWatchMessage | undefined> {
+    const page = await this.#history.read(seen + 1)
     if (page.kind === 'compacted') {
       this.close()
       return page
     }
     this.#page = page.changes
     this.#at = 0
-    if (page.changes.length > 0 || this.#state === 'closed') return undefined
-    const { promise, cancel } = this.#history.applied(wanted)
-    this.#wake = cancel
-    if (this.#options.failure() !== undefined) cancel()
-    try {
-      await promise
-    } finally {
-      this.#wake = undefined
-    }
+    if (page.changes.length > 0 || this.#state === 'closed' || this.#options.failure() !== undefined) return undefined
+    this.#seen = await new Promise<KvRevision>((wake) => {
+      this.#idle = { span: this.#request, seen, progressAt: this.#reported + PROGRESS_REVISIONS, wake }
+      this.#history.park(this.#idle)
+    })
     return undefined
-  }
-
-  async #skipTo(unchangedTo: KvRevision): Promise<undefined> {
-    this.#seen = Math.max(this.#seen ?? 0, unchangedTo)
-    // If the read fails, the watch examines every revision from here on.
-    this.#readTo = Number.POSITIVE_INFINITY
-    this.#readTo = await this.#history.revision()
   }
 
   #messageOf({ revision, events }: KvChange): KvWatchMessage | undefined {

@@ -11,6 +11,10 @@ import { MemoryKv } from '../../memory-kv.ts'
 
 const KEYS = new GroupKeys(1)
 const events = encodeEvents([{ key: Buffer.from('k'), pair: undefined, previous: undefined }])
+const changeOf = (revision: number, key: string) => ({
+  key: KEYS.kvEvents(revision),
+  value: encodeEvents([{ key: Buffer.from(key), pair: undefined, previous: undefined }]),
+})
 
 /** A store with the history from `first` to `revision`, which the test can change just before the first scan. */
 class HistoryKv extends MemoryKv {
@@ -44,16 +48,50 @@ describe('the history of the key-value table', () => {
     const kv = new HistoryKv()
     const signal = new AppliedSignal()
     const history = new KvHistory(kv, KEYS, signal)
-    history.attach()
     await kv.keep(1, 5)
-    await history.applied(5).promise
-    const waiting = history.applied(6)
+    await history.read(6)
+    const waiting = new Promise((wake) => history.park({ span: { gte: Buffer.from('k'), lt: undefined }, seen: 5, progressAt: 37, wake }))
+    signal.beginReplacement()
     await kv.keep(40, 50)
-    signal.raise()
-    await waiting.promise
+    signal.endReplacement()
+    assert.equal(await waiting, 5)
     assert.deepEqual(await history.read(6), { kind: 'compacted', firstRevision: 40 })
     const page = await history.read(45)
     assert.deepEqual(page.kind === 'changes' && page.changes.map(({ revision }) => revision), [45, 46, 47, 48, 49, 50])
-    history.detach()
+  })
+
+  it('wakes only the watchers that a change concerns, and serves them without reading the store', async (context) => {
+    const kv = new HistoryKv()
+    const signal = new AppliedSignal()
+    const history = new KvHistory(kv, KEYS, signal)
+    await history.read(1)
+    const woken: string[] = []
+    for (const name of ['a', 'b', 'c']) {
+      const span = { gte: Buffer.from(name), lt: Buffer.from(`${name}~`) }
+      history.park({ span, seen: 0, progressAt: 4, wake: (unchangedTo) => woken.push(`${name} ${unchangedTo}`) })
+    }
+    const reads = [context.mock.method(kv, 'get'), context.mock.method(kv, 'scan')]
+
+    signal.raise([changeOf(2, 'b'), changeOf(1, 'x'), changeOf(3, 'b')])
+
+    assert.deepEqual(woken, ['b 1'])
+    const page = await history.read(2)
+    assert.deepEqual(page.kind === 'changes' && page.changes.map(({ revision }) => revision), [2, 3])
+    signal.raise([changeOf(4, 'x')])
+    assert.deepEqual(woken, ['b 1', 'a 3', 'c 3'])
+    assert.ok(reads.every(({ mock }) => mock.callCount() === 0))
+  })
+
+  it('wakes every watcher if a batch compacts its own revisions', async () => {
+    const signal = new AppliedSignal()
+    const history = new KvHistory(new HistoryKv(), KEYS, signal)
+    signal.raise([changeOf(1, 'x')])
+    const waiting = new Promise((wake) =>
+      history.park({ span: { gte: Buffer.from('a'), lt: Buffer.from('b') }, seen: 1, progressAt: 33, wake }),
+    )
+
+    signal.raise([{ key: KEYS.kvEvents(2), value: undefined }, changeOf(3, 'x')])
+
+    assert.equal(await waiting, 1)
   })
 })
