@@ -9,22 +9,26 @@ export class SortedKeys {
   /** Ascending. A chunk is empty only if the set is. */
   readonly #chunks: string[][] = [[]]
 
-  add(key: string): void {
+  /** Returns whether the key is new. */
+  add(key: string): boolean {
     const at = this.#chunkOf(key)
     const chunk = this.#chunks[at] as string[]
     const index = lowerBound(chunk, key)
-    if (chunk[index] === key) return
+    if (chunk[index] === key) return false
     chunk.splice(index, 0, key)
     if (chunk.length > CHUNK_MAX) this.#chunks.splice(at + 1, 0, chunk.splice(CHUNK_MAX / 2))
+    return true
   }
 
-  delete(key: string): void {
+  /** Returns whether the set had the key. */
+  delete(key: string): boolean {
     const at = this.#chunkOf(key)
     const chunk = this.#chunks[at] as string[]
     const index = lowerBound(chunk, key)
-    if (chunk[index] !== key) return
+    if (chunk[index] !== key) return false
     chunk.splice(index, 1)
     if (chunk.length === 0 && this.#chunks.length > 1) this.#chunks.splice(at, 1)
+    return true
   }
 
   /** The keys greater than `key`, or all if undefined. The set must not change during iteration. */

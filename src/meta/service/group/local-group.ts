@@ -7,7 +7,7 @@ import { decodeCount } from '../../codec/count-codec.ts'
 import { GroupKeys } from '../../codec/key.ts'
 import type { ProposalWaiter, Proposer } from '../proposer.ts'
 import { ReplicaReads } from '../replica-reads.ts'
-import { searchRetained } from '../retained/retained-scan.ts'
+import { RetainedSearcher } from '../retained/retained-searcher.ts'
 import { type GroupAccess, type Page, type RetainedSearch, type StateCounters, ZERO_COUNTERS } from './group-access.ts'
 
 export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess {
@@ -18,6 +18,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
   readonly keys: GroupKeys
   readonly kv: ReplicaReads
   readonly #counterKeys: readonly (readonly [keyof StateCounters, Buffer])[]
+  readonly #retained: RetainedSearcher
   readonly #stopListening: readonly (() => void)[]
   #counters = ZERO_COUNTERS
   /** Counters written since the last snapshot installation. They are at least as new as a concurrent load. */
@@ -30,6 +31,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
     this.signal = signal
     this.keys = new GroupKeys(raft.id)
     this.kv = new ReplicaReads(kv, signal)
+    this.#retained = new RetainedSearcher(this.keys)
     this.#counterKeys = [
       ['epoch', this.keys.sessionCounter],
       ['retainedCount', this.keys.retainedCount],
@@ -40,6 +42,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
       if (signal.isReplacing || signal.replacements === replacements) return
       replacements = signal.replacements
       this.#written = {}
+      this.#retained.clear()
       this.loadCounters().catch(crash)
     }
     this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(reloadAfterSnapshot), this.kv.close]
@@ -62,7 +65,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
   }
 
   searchRetained(search: RetainedSearch): Promise<Page> {
-    return this.kv.stableRead((kv) => searchRetained(kv, this.keys, search))
+    return this.kv.stableRead((kv) => this.#retained.search(kv, search))
   }
 
   async loadCounters(): Promise<void> {
@@ -77,6 +80,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
   }
 
   #onWrites(writes: readonly KvOperation[]): void {
+    this.#retained.onWrites(writes)
     const keyBytes = this.keys.sessionCounter.length
     for (const { key, value } of writes) {
       if (key.length !== keyBytes) continue

@@ -6,11 +6,7 @@ import { keyAfter } from '#base/binary/bytes'
 import type { Kv, KvPair } from '#base/port/kv'
 import { matches } from '#base/topic-filter'
 import { type GroupKeys, topicOfKey } from '../../codec/key.ts'
-import { decodeHead } from '../../codec/retained-codec.ts'
-import { retainedNameOf } from '../../codec/tenant-codec.ts'
-import type { Page, RetainedSearch } from '../group/group-access.ts'
 import type { StateReads } from '../replica-reads.ts'
-import { READ_BYTES } from './retained-lookups.ts'
 
 /** Pages grow while topics match. They shrink after a page without a match, because another seek is likely. */
 const PAGE_PAIRS_MIN = 32
@@ -25,26 +21,11 @@ const AFTER_SERVER_TOPICS = '%'
 /** Whether every topic in the filter's key range matches, except those starting with '$' [MQTT-4.7.2-1]. */
 export const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1 && filter.endsWith('#')
 
-const isExpired = (expiryMs: number, nowMs: number): boolean => expiryMs !== 0 && expiryMs <= nowMs
-
-export async function searchRetained(kv: Kv, keys: GroupKeys, search: RetainedSearch): Promise<Page> {
-  const { filter, after, count, nowMs, readsBodies } = search
-  const tenant = retainedNameOf(search.tenant)
-  const pairs: KvPair[] = []
-  if (readsBodies) {
-    const limit = { count, bytes: READ_BYTES }
-    return { pairs, isLast: await scanSubtree(kv, keys, tenant, filter, after, limit, (_topic, pair) => pairs.push(pair)) }
-  }
-  await scanRetained(kv, keys, tenant, filter, after, count, (_topic, pair) => {
-    const head = decodeHead(pair.value)
-    if (!head.removed && !isExpired(head.dueMs, nowMs)) pairs.push(pair)
-    return pairs.length < count
-  })
-  return { pairs, isLast: pairs.length < count }
-}
-
-/** Visits each match after the topic `after` until `visit` returns false. `count` is a page size hint. Writes may occur between pages. */
-async function scanRetained(
+/**
+ * Visits each match after the topic `after` until `visit` returns false, and resolves with the number of other rows that it has read.
+ * `count` is a page size hint. Writes may occur between pages.
+ */
+export async function scanRetained(
   kv: StateReads,
   keys: GroupKeys,
   tenant: string,
@@ -52,37 +33,41 @@ async function scanRetained(
   after: string | undefined,
   count: number,
   visit: (topic: string, pair: KvPair) => boolean,
-): Promise<void> {
+): Promise<number> {
   const { gte, lt } = keys.retainedHeads(tenant, filter)
   const resumed = after === undefined ? gte : keyAfter(keys.retainedHead(tenant, after))
   const tenantBytes = Buffer.byteLength(tenant)
   const levels = filter.split('/')
   let from = Buffer.compare(resumed, gte) > 0 ? resumed : gte
   let limit = Math.min(Math.max(count, PAGE_PAIRS_MIN), PAGE_PAIRS_MAX)
+  let skipped = 0
   while (Buffer.compare(from, lt) < 0) {
     const page = await kv.scan({ gte: from, lt, limit })
     let seekKey: Buffer | undefined
     let matched = false
     for (const pair of page) {
+      skipped++
       if (seekKey !== undefined && Buffer.compare(pair.key, seekKey) < 0) continue
       const topic = topicOfKey(pair.key, tenantBytes)
       if (matches(filter, topic)) {
         matched = true
-        if (!visit(topic, pair)) return
+        skipped--
+        if (!visit(topic, pair)) return skipped
       } else {
         const next = nextCandidate(levels, topic.split('/'))
-        if (next === undefined) return
+        if (next === undefined) return skipped
         const key = keys.retainedHead(tenant, next.levels.join('/'))
         seekKey = next.pastChildren ? Buffer.concat([key, AFTER_CHILDREN]) : key
       }
     }
     const last = page.at(-1)
-    if (last === undefined || page.length < limit) return
+    if (last === undefined || page.length < limit) break
     const following = keyAfter(last.key)
     const didSeek = seekKey !== undefined && Buffer.compare(seekKey, following) > 0
     from = didSeek && seekKey !== undefined ? seekKey : following
     limit = didSeek && !matched ? PAGE_PAIRS_MIN : Math.min(limit * 2, PAGE_PAIRS_MAX)
   }
+  return skipped
 }
 
 /** Bodies fetched per iterator step. The step starts at one and adapts to their size, to avoid reading far beyond the byte limit. */
