@@ -4,8 +4,6 @@
 import { LoopShare } from '#base/async/loop-share'
 import { Slicer } from '#base/async/slicer'
 import { ViewScanner } from '#messaging'
-import type { Brokers } from './cluster/brokers.ts'
-import type { KafkaContext } from './context.ts'
 import { BrokerLossNotifier } from './fetch/broker-loss-notifier.ts'
 import { DelayedFetches } from './fetch/delayed-fetches.ts'
 import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.ts'
@@ -20,7 +18,7 @@ import { PartitionReader } from './fetch/partition-reader.ts'
 import { TimeSearch } from './fetch/time-search.ts'
 import { ViewBatches } from './record/view-batches.ts'
 import { type Service, serve } from './service.ts'
-import type { Topics } from './topic/topics.ts'
+import type { TopicDeps } from './topic/topic-deps.ts'
 
 export interface RecordComponents {
   /** Takes the partition of __consumer_offsets, which is built on the other components. Undefined if the node serves no Kafka clients. */
@@ -33,13 +31,16 @@ export interface RecordComponents {
   readonly onSent: FetchService['onSent']
 }
 
-export function composeRecords(context: KafkaContext, topics: Topics, brokers: Brokers): RecordComponents {
+export function composeRecords({ context, topics, brokers, places }: TopicDeps): RecordComponents {
   const { ports, shared, partitions, liveness } = context
   const { clock, compression, memory, metrics } = ports
   const { store } = shared.messaging
   const { epochs } = topics
   const slicer = new Slicer(clock)
-  const lookup = new PartitionLookup(topics, liveness, slicer)
+  const lookup = new PartitionLookup(topics, liveness, slicer, ({ id }, index) => {
+    const topic = topics.byId(id)
+    return topic !== undefined && places.of(topic, index).leader === brokers.self
+  })
   const reader = new PartitionReader(clock, store, partitions.shared, new ViewBatches(clock), epochs)
   const share = new LoopShare(clock)
   const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })

@@ -103,7 +103,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const quotas = new ClientQuotas(ports.clock, meta.tables)
   const topics = new Topics(context)
   const topicDeps = topicDepsOf(context, topics, brokers)
-  const records = composeRecords(context, topics, brokers)
+  const records = composeRecords(topicDeps)
   const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
   const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store, announceReader: shared.messaging.announceReader })
   const groups = composeGroups(context, topicDeps, { ...records, shares, topics })

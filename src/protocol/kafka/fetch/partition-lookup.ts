@@ -18,12 +18,20 @@ export interface NamedTopic<Partition extends { readonly index: number } = { rea
 
 export type FoundTopics = Pick<KafkaTopics, 'byName' | 'byId' | 'upToDate' | 'logOf'> & { readonly homes: Pick<PartitionHomes, 'claim'> }
 
+/** Whether Metadata names this broker as the partition's leader. */
+type Leads = (topic: KafkaTopic, index: number) => boolean
+
+/** librdkafka asks for the offsets of one partition at a time, and would time out if each of thousands took a commit of its own. */
+const CLAIM_BLOCK = 256
+
 export class PartitionLookup {
   readonly #slicer: Slicer
   readonly #topics: FoundTopics
   readonly #liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined
+  readonly #leads: Leads
 
-  constructor(topics: FoundTopics, liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined, slicer: Slicer) {
+  constructor(topics: FoundTopics, liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined, slicer: Slicer, leads: Leads) {
+    this.#leads = leads
     this.#slicer = slicer
     this.#topics = topics
     this.#liveness = liveness
@@ -71,9 +79,18 @@ export class PartitionLookup {
       const topic = this.#topicOf(one)
       if (!topic?.isInMemory || !caller.permissions.can(operation, 'topic', topic.name)) return []
       const indexes = one.partitions.flatMap(({ index }) => (hasPartition(topic, index) ? index : []))
-      return this.#topics.homes.claim(topic, indexes) ?? []
+      return this.#topics.homes.claim(topic, [...indexes, ...this.#neighboursOf(topic, indexes)]) ?? []
     })
     await Promise.all(claims).catch((error: unknown) => codeOfFailure(error, caller))
+  }
+
+  /** In a wide topic, the partitions that clients will ask this broker for, in the blocks of those that it has yet to claim. */
+  #neighboursOf(topic: KafkaTopic, indexes: readonly number[]): readonly number[] {
+    if (topic.partitionCount <= CLAIM_BLOCK) return []
+    const unclaimed = indexes.filter((index) => this.#topics.logOf(topic, index) === undefined && this.#leads(topic, index))
+    return [...new Set(unclaimed.map((index) => index - (index % CLAIM_BLOCK)))]
+      .flatMap((first) => Array.from({ length: Math.min(CLAIM_BLOCK, topic.partitionCount - first) }, (_, at) => first + at))
+      .filter((index) => this.#leads(topic, index))
   }
 
   /** An unauthorized client does not learn whether a topic exists. */

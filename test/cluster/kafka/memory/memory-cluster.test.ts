@@ -72,6 +72,14 @@ describe('memory topics on three nodes', () => {
     assert.deepEqual([(await other.fetch(0, 0)).error, -(await other.deleteBefore(0, 0))], [notLeaderOrFollower, notLeaderOrFollower])
   })
 
+  test('in a wide topic, a broker also claims the nearby partitions that Metadata gives it, and no others', async (context) => {
+    const { wire } = await createInMemory(await wireAt(context, 1), 'wide', 300)
+    const [first, second] = [await homeOf(wire, 'wide', 0), await homeOf(wire, 'wide', 1)]
+    await (await topicAt(context, first, 'wide')).offsetAt(0, EARLIEST)
+    const other = await topicAt(context, second, 'wide')
+    assert.deepEqual([await other.produce(NODES.length, ['a']), await other.produce(1, ['a'])], [-notLeaderOrFollower, 0])
+  })
+
   test('operators produce, count the lag and reset offsets through any node', async (context) => {
     const home = await hostedAt(context, 3, 'operated')
     await home.produce(0, [{ value: 'old', timeMs: 1000 }])

@@ -60,7 +60,7 @@ function rig(filter?: string) {
     brokers: { withListener: () => ({ self: 1, live: [1, 2], rackOf: (broker) => `zone-${broker}` }) },
     partitions: { replicaSetOf: () => ({ leader: 1, replicas: [1, 2] }) },
     losses: new BrokerLossNotifier(clock, brokers, waiters),
-    lookup: new PartitionLookup(topics, node, new Slicer(clock)),
+    lookup: new PartitionLookup(topics, node, new Slicer(clock), () => true),
   })
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
   const begin = (

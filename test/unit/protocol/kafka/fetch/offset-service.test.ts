@@ -17,7 +17,12 @@ test('a broker that stops during a ListOffsets request answers every partition w
     return new Map()
   }
   const service = new OffsetService({
-    lookup: new PartitionLookup({ ...new FakeLogs(undefined), upToDate: async () => {} }, { hasMetadata: true }, new Slicer(clock)),
+    lookup: new PartitionLookup(
+      { ...new FakeLogs(undefined), upToDate: async () => {} },
+      { hasMetadata: true },
+      new Slicer(clock),
+      () => true,
+    ),
     share: new LoopShare(clock),
     epochs: { check: () => undefined },
     ends: { catchUpEach: stopWhileCatchingUp },
@@ -33,7 +38,12 @@ test('a broker that stops during a ListOffsets request answers every partition w
 test('a sentinel timestamp that the version of the request lacks is unsupported', async () => {
   const clock = new HandClock()
   const service = new OffsetService({
-    lookup: new PartitionLookup({ ...new FakeLogs(undefined), upToDate: async () => {} }, { hasMetadata: true }, new Slicer(clock)),
+    lookup: new PartitionLookup(
+      { ...new FakeLogs(undefined), upToDate: async () => {} },
+      { hasMetadata: true },
+      new Slicer(clock),
+      () => true,
+    ),
     epochs: { check: () => KAFKA_ERROR.fencedLeaderEpoch },
     ends: { catchUpEach: async () => new Map() },
   } as unknown as OffsetDeps)
