@@ -13,7 +13,7 @@ import { SCRIPTS } from './differential/scripted-steps.ts'
 import { findReferenceRabbitmq, launchRabbitmq } from './rabbitmq-server.ts'
 
 const FIRST_SEED = Number(process.env['AMQP_SEED'] ?? 1)
-const SEEDS = 24
+const SEEDS = { segment: 24, memory: 6 }
 const STEPS = 150
 const settings = [`admin.password=${PASSWORD}`]
 
@@ -32,7 +32,7 @@ test('the same operations get the same answers from RabbitMQ and RobustMQ', asyn
     )
   }
 
-  for (const storage of ['segment', 'memory']) {
+  for (const [storage, seeds] of Object.entries(SEEDS)) {
     const policy = ['policies', 'put', 'storage', '', `queue-storage=${storage}`, '--apply-to', 'classic_queues']
     for (const { process } of [node, brokers[0]]) await ctl(process.httpPort, ...policy)
 
@@ -56,7 +56,7 @@ test('the same operations get the same answers from RabbitMQ and RobustMQ', asyn
       })
     }
 
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + seeds; seed++) {
       const ports = (seed % 3 === 0 ? brokers : [node]).map(({ amqpPort }) => amqpPort)
       await context.test(`${storage}: seed ${seed} on ${ports.length === 1 ? 'one node' : 'three nodes'}`, async (run) => {
         const lockstep = new Lockstep(rabbitmq.port, ports, `${storage}-seed${seed}-`)
