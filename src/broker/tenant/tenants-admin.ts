@@ -152,7 +152,12 @@ function suspendRoutes({ table }: TenantsAdminDeps): readonly ApiRoute[] {
   const common = { ...ONE, path: '/tenants/{name}/suspend', reply: TENANT }
   return [
     route(
-      { ...common, method: 'put', summary: 'Suspend a tenant: disconnect its clients, and pause its connectors and timers', risk: 'none' },
+      {
+        ...common,
+        method: 'put',
+        summary: 'Suspend a tenant: disconnect its clients, drop its messages in memory, and pause its connectors and timers',
+        risk: 'none',
+      },
       async ({ params: { name } }) => toReply(await table.setSuspended(name, true)),
     ),
     route(

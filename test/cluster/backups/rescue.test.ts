@@ -93,9 +93,9 @@ test('queues and streams', async (context) => {
     assert.match(await rescue('--queue brief --as brief-2 --dry-run'), /would rescue 1 messages/)
   })
 
-  await context.test('an exclusive queue comes back as an ordinary one', async () => {
+  await context.test('a replicated exclusive queue comes back as an ordinary one', async () => {
     const owner = await channelAt(site.ports.amqp)
-    await owner.assertQueue('private', { exclusive: true })
+    await owner.assertQueue('private', { exclusive: true, arguments: { 'x-queue-storage': 'segment' } })
     await enqueue(owner, 'private', ['kept'])
     await site.writePoint()
     await owner.deleteQueue('private')

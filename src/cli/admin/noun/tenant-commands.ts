@@ -37,10 +37,15 @@ export const TENANT_COMMANDS: readonly Command[] = [
     item: ITEM,
     operands: [NAME, SETTINGS],
   }),
-  command('tenants suspend', 'PUT /tenants/{name}/suspend', "Disconnect a tenant's clients and pause its connectors; its data is kept", {
-    operands: [NAME],
-    done: 'tenant {name} is suspended',
-  }),
+  command(
+    'tenants suspend',
+    'PUT /tenants/{name}/suspend',
+    "Disconnect a tenant's clients and pause its connectors; its data on disk is kept",
+    {
+      operands: [NAME],
+      done: 'tenant {name} is suspended',
+    },
+  ),
   riskyCommand('tenants resume', 'DELETE /tenants/{name}/suspend', 'Resume a suspended tenant', {
     operands: [NAME],
     done: 'tenant {name} is resumed',
