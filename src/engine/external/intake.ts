@@ -140,7 +140,7 @@ export class Intake {
     return this.#writersOf().flatMap(({ slowness }) => slowness ?? [])
   }
 
-  /** Without `tenant`, those of all tenants. */
+  /** Covers all tenants if `tenant` is undefined. */
   #writersOf(tenant?: TenantId): readonly IntakeWriter[] {
     const tenants = tenant === undefined ? [...this.#writers.values()] : [this.#writers.get(tenant)]
     return tenants.flatMap((writers) => [...(writers?.values() ?? [])])

@@ -33,7 +33,7 @@ interface Shown {
 const archiveAt = (name: string, path: string) => ({ ...directoryArchive(name, path), pack_bytes: PACK_BYTES })
 const packsIn = (directory: string): readonly string[] => pathsIn(directory).filter((path) => path.endsWith('.pack'))
 
-/** `login` is that of a tenant's user. */
+/** `login` names a tenant's user. */
 async function channelOf({ ports, login }: Client): Promise<ConfirmChannel> {
   return await openChannel(await connectAmqp({ url: `amqp://${login === undefined ? '' : `${login}@`}127.0.0.1:${ports.amqp}` }))
 }

@@ -149,7 +149,7 @@ export class MemoryBudget implements MemoryAccount {
     for (const log of this.#logs) this.memoryBytes += log.clean()
   }
 
-  /** Chunks that take at least `bytes` of memory. Those of a topic are its newest, which are read last. */
+  /** Chunks that take at least `bytes` of memory. A topic's newest go first, because they are read last. */
   #largestBacklogs(bytes: number): readonly Chunk[] {
     const topics = [...this.#logs].flatMap((log) =>
       Array.from(log.topics, (all) => {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Offsets that transactions have sent to a group. They become committed offsets when their transaction commits.
 //
-// Of two offsets for a partition, the one that was sent later wins, whichever commits last. So a committed offset also replaces the
+// The offset that was sent last for a partition wins, whichever commits last. So a committed offset also replaces the
 // staged offsets that are older, and their transactions then commit it again (D-4300).
 import { type CommittedOffset, type OffsetBlock, OffsetTable } from './offset-table.ts'
 import { type PartitionSet, partitionSetOf } from './partition-set.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Of the offsets that commits and transactions send for a partition, the last one sent wins.
+// The last offset sent for a partition wins, whether a commit or a transaction sends it.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { OffsetTable } from '../../../../../../src/protocol/kafka/group/core/offset-table.ts'
