@@ -158,7 +158,8 @@ describe('scrubber of segment logs', () => {
     }
     // The first entry is that of the election.
     scrubbed.found = { damaged: [], verified: new Map([[SEGMENT_LOG, 4]]) }
-    node.engine.reload({ engine: { scrubRate: RATE, retention: { maxAge: 0, maxBytes: 0, checkInterval: ROUND_MS } } } as never)
+    const engine = { scrubRate: RATE, retention: { maxAge: 0, maxBytes: 0, checkInterval: ROUND_MS } }
+    node.engine.reload({ engine, limits: { diskFreeMin: 0, diskQueueMax: 0 } } as never)
     await rounds(node, 1)
     assert.deepEqual([...asked], [4])
     corruptEntry(node, SEGMENT_LOG, 2)
