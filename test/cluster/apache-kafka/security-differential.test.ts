@@ -17,6 +17,8 @@ const settings = {
   'super.users': 'User:admin;User:root;User:ANONYMOUS',
   'group.consumer.assignment.interval.ms': 0,
   'group.share.assignment.interval.ms': 0,
+  // Kafka's first retention pass would delete the test's records, whose timestamps are old.
+  'log.initial.task.delay.ms': 3_600_000,
 }
 
 const config = `

@@ -2,6 +2,8 @@
 // Follows docs/cluster/placement.md and membership.md: finds topics, watches and limits moves, and removes a node by the admin API.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { GroupReplicas, ReplicaMove } from '#contract/client/cluster/replica-directory'
 import { ADMIN_PASSWORD_SETTING, adminCall } from '../admin-call.ts'
 import { eventually, until } from '../eventually.ts'
@@ -137,7 +139,14 @@ test('an operator finds topics, watches and limits moves, and drains and removes
     await cluster.mustCtl('add', '4', cluster.addressOf(4))
     await cluster.process(4).untilReady()
     await ctlAt(api, 'nodes drain 3')
-    await cluster.admin((await picture(cluster)).groups[0]?.leader ?? 1).changeMembers(1, 'promote', [4])
+    // The drain moves the leadership, if node 3 has it.
+    await eventually(async () => {
+      const leader = cluster.admin((await picture(cluster)).groups[0]?.leader ?? 1)
+      await leader.changeMembers(1, 'promote', [4]).catch((error: unknown) => {
+        assert.ok(!isPlatformError(error, ERROR_CODES.notLeader), 'the leader has changed')
+        throw error
+      })
+    })
     await steady.connect(api.port)
     const [first, rate] = await measureMoves(api, 4)
     step.diagnostic(
