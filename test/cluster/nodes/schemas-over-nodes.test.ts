@@ -10,6 +10,7 @@ import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 
 const PASSWORD = 'password-of-the-operator'
+const MOSQUITTO_CONNECTION_LOST = 7
 const withoutMosquitto = spawnSync('mosquitto_pub', ['--version']).error !== undefined && 'there is no mosquitto_pub command here'
 
 const AVRO = { type: 'record', name: 'Reading', fields: [{ name: 'temp', type: 'double' }] }
@@ -70,8 +71,9 @@ test('a schema is enforced on every node, for MQTT.js and mosquitto_pub', { skip
       assert.equal(await isTaken(client, `${type}/${node}`, payload), true, `${type} on node ${node}`)
       expected.push(`${type}/${node} ${payload.toString('hex')}`)
     }
-    for (const text of ['{"temp": 1}', '{"temp": "warm"}'])
-      assert.equal(spawnSync('mosquitto_pub', ['-p', String(port), '-t', `json/m${node}`, '-q', '1', '-m', text]).status, 0)
+    const publish = (text: string) => spawnSync('mosquitto_pub', ['-p', String(port), '-t', `json/m${node}`, '-q', '1', '-m', text]).status
+    // MQTT 3 can refuse a message only by closing the connection.
+    assert.deepEqual([publish('{"temp": 1}'), publish('{"temp": "warm"}')], [0, MOSQUITTO_CONNECTION_LOST])
     expected.push(`json/m${node} ${Buffer.from('{"temp": 1}').toString('hex')}`)
   }
   await watcher.publishAsync('end', 'end', { qos: 1 })
