@@ -143,7 +143,7 @@ async function exercise(context: TestContext, layout: Layout): Promise<void> {
 
   const original = await Deployment.start(context, layout, tablesOf('1h'))
   for (const tenant of [acme, beta]) await tenant.create(original)
-  for (const reader of ['before', 'after']) await inBoth((tenant) => tenant.subscribe(original, reader))
+  for (const reader of ['before', 'after', 'last']) await inBoth((tenant) => tenant.subscribe(original, reader))
   await inBoth((tenant) => tenant.write(original))
   for (let round = 0; round < KILLS; round++) {
     const node = original.nodes.at(-1 - (round % original.nodes.length)) ?? 1
@@ -186,8 +186,11 @@ async function exercise(context: TestContext, layout: Layout): Promise<void> {
     await restored.reload(tablesOf('1s'))
     await eventually(() => restored.ask('POST', '/changes/backup-keep/confirm'))
     const own = async () => (await objects()).filter((name) => !inherited.has(name))
-    await eventually(async () => assert.deepEqual(await own(), ofBeta), { timeoutMs: 180_000, intervalMs: 500 })
-    assert.equal((await objects()).length, inherited.size + ofBeta.length)
+    // Some of beta's packs may go too: a leader change leaves uploads that were never committed.
+    const others = async () => (await own()).filter((name) => !ofBeta.includes(name))
+    await eventually(async () => assert.deepEqual(await others(), []), { timeoutMs: 180_000, intervalMs: 500 })
+    assert.equal((await objects()).filter((name) => inherited.has(name)).length, inherited.size)
+    await beta.verify(restored, 'last')
   })
 }
 
