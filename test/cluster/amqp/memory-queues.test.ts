@@ -201,27 +201,27 @@ test('three nodes', OPTIONS, async (context) => {
 
   for (const isRestarted of [true, false])
     await context.test(`the home is killed ${isRestarted ? 'and restarted' : 'for good'}`, async () => {
-      const [temporary, lasting, dead] = ['temporary', 'lasting', 'dead'].map((name) => `${name}-${isRestarted}`) as [
+      const [temporary, durable, dead] = ['temporary', 'durable', 'dead'].map((name) => `${name}-${isRestarted}`) as [
         string,
         string,
         string,
       ]
       const declarer = await channelAt(home)
       await declarer.assertQueue(temporary, { durable: false, autoDelete: true })
-      await declarer.assertQueue(lasting, { ...IN_MEMORY, deadLetterExchange: '', deadLetterRoutingKey: dead })
+      await declarer.assertQueue(durable, { ...IN_MEMORY, deadLetterExchange: '', deadLetterRoutingKey: dead })
       await declarer.assertQueue(dead)
-      await declarer.bindQueue(lasting, 'amq.direct', lasting)
+      await declarer.bindQueue(durable, 'amq.direct', durable)
       const channel = await channelAt(other)
       const rejectNew = async (id: number): Promise<void> => {
-        channel.publish('amq.direct', lasting, Buffer.from(`${id}`))
+        channel.publish('amq.direct', durable, Buffer.from(`${id}`))
         await channel.waitForConfirms()
-        channel.reject((await channel.get(lasting)) as Message, false)
+        channel.reject((await channel.get(durable)) as Message, false)
         await until(async () => (await depthOf(channel, dead)) === id)
       }
       await rejectNew(1)
-      await publishNumbers(channel, lasting, range(10, 20))
+      await publishNumbers(channel, durable, range(10, 20))
       const cancelled = new Set<string>()
-      for (const queue of [temporary, lasting]) await channel.consume(queue, (message) => message === null && cancelled.add(queue))
+      for (const queue of [temporary, durable]) await channel.consume(queue, (message) => message === null && cancelled.add(queue))
       const unconfirmed = await (await connectAmqp(third)).createChannel()
 
       await home.process.kill()
@@ -231,7 +231,7 @@ test('three nodes', OPTIONS, async (context) => {
       await pending
       await until(() => cancelled.size === 2)
       await assert.rejects((await channelAt(third)).checkQueue(temporary), /404/)
-      assert.equal(await depthOf(channel, lasting), 0)
+      assert.equal(await depthOf(channel, durable), 0)
       await rejectNew(2)
       assert.deepEqual(await takeNumbers(channel, dead), [1, 2])
       assert.equal((await unconfirmed.assertQueue(temporary, { durable: false, autoDelete: true })).messageCount, 0)
