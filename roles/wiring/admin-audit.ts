@@ -19,7 +19,6 @@ const REPAIRS: ReadonlySet<string> = new Set([
   'POST /connectors/{name}/pause',
   'POST /connectors/{name}/resume',
   'POST /archives/snapshot',
-  'POST /bans',
   'POST /logout',
   'PUT /tenants/{name}/suspend',
 ])
@@ -82,7 +81,6 @@ const BEFORE: ReadonlyMap<string, Before> = new Map([
   listed('/operators/{username}'),
   listed('/api-keys/{name}'),
   listed('/users/{username}', 'username'),
-  listed('/rules/{name}'),
   listed('/kafka/views/{name}'),
   listed('/rocketmq/topics/{name}'),
   listed('/topic-settings/{name}'),
@@ -95,6 +93,7 @@ export function auditPolicyOf(route: ApiRoute): RoutePolicy {
   const action = actionOf(route)
   // Logins are recorded by the code that checks them.
   if (role === 'anyone') return { kind: 'none' }
+  if (route.audit !== undefined) return { kind: route.audit }
   if (EVENTS.has(action)) return { kind: 'event' }
   if (method !== 'get') return { kind: method === 'delete' || REPAIRS.has(action) ? 'repair' : 'change', before: BEFORE.get(path) }
   const showsPayloads = returnsMessages || query?.shape['payload'] !== undefined || (form !== 'json' && role !== 'viewer')

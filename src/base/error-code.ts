@@ -52,4 +52,5 @@ export const ERROR_CODES = Object.freeze({
   notPermitted: code('not-permitted', 48, 403, 'never', 'The caller may not do this.'),
   methodNotAllowed: code('method-not-allowed', 49, 405, 'never', 'The route does not support this method.'),
   offsetOutOfRange: code('offset-out-of-range', 50, 416, 'never', 'The position is outside the retained range of the log.'),
+  preconditionFailed: code('precondition-failed', 51, 412, 'never', 'The item is not the one that If-Match or If-None-Match expects.'),
 } satisfies Record<string, ErrorCode>)

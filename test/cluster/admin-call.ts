@@ -15,13 +15,24 @@ async function logIn(base: string): Promise<string> {
   return ((await response.json()) as { readonly token: string }).token
 }
 
-/** `body` is that of the response, parsed; undefined if it has none. */
-export async function adminCall<Body>(server: ServerProcess, method: string, path: string, request?: unknown) {
+/** Like `adminCall`, with more request headers. */
+export async function adminFetch(
+  server: ServerProcess,
+  method: string,
+  path: string,
+  request?: unknown,
+  more: object = {},
+): Promise<Response> {
   const base = `http://127.0.0.1:${server.httpPort}/api/v1`
   const token = tokens.get(server) ?? logIn(base)
   tokens.set(server, token)
-  const headers = { authorization: `Bearer ${await token}`, 'content-type': 'application/json', connection: 'close' }
-  const response = await fetch(base + path, { method, headers, ...(request !== undefined && { body: JSON.stringify(request) }) })
+  const headers = { authorization: `Bearer ${await token}`, 'content-type': 'application/json', connection: 'close', ...more }
+  return await fetch(base + path, { method, headers, ...(request !== undefined && { body: JSON.stringify(request) }) })
+}
+
+/** `body` is that of the response, parsed; undefined if it has none. */
+export async function adminCall<Body>(server: ServerProcess, method: string, path: string, request?: unknown) {
+  const response = await adminFetch(server, method, path, request)
   const text = await response.text()
   return { status: response.status, body: (text === '' ? undefined : JSON.parse(text)) as Body }
 }

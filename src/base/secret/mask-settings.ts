@@ -28,8 +28,8 @@ const OMITTED = '(omitted)'
 
 type Visibility = 'public' | 'unlisted' | 'secret'
 
-/** Returns plain JSON without secrets. The rest of a large value is replaced by '(omitted)'. */
-export function maskSettings(settings: unknown): unknown {
+/** Returns plain JSON without secrets. The rest of a large value is replaced by '(omitted)'. `publicFields` are top-level names. */
+export function maskSettings(settings: unknown, publicFields: readonly string[] = []): unknown {
   let room = SIZE_MAX
   const mask = (value: unknown, visibility: Visibility, depth: number): unknown => {
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) {
@@ -47,7 +47,8 @@ export function maskSettings(settings: unknown): unknown {
       }
       const shown = name.slice(0, TEXT_LENGTH_MAX)
       room -= isList ? 2 : shown.length + 4
-      const inner = isList || visibility === 'secret' ? visibility : visibilityOf(shown)
+      const inner =
+        isList || visibility === 'secret' ? visibility : depth === 0 && publicFields.includes(name) ? 'public' : visibilityOf(shown)
       members.push([shown, mask(Reflect.get(value, name), inner, depth + 1)])
     }
     return isList ? members.map(([, member]) => member) : Object.fromEntries(members)

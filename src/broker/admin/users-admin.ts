@@ -1,28 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes for users and ACL rules. A change is answered once it applies to the clients of all brokers.
+// Admin routes for users. A change is answered once it applies to the clients of all brokers.
 
 import * as z from 'zod'
-import { readRule } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, route, tenantRoute } from '#contract/http/route'
+import { SOURCE } from '#contract/resource/fields'
 import type { AccessPreviews } from '../security/access-previews.ts'
-import {
-  byEvaluationOrder,
-  type ManagedSecurity,
-  requireAllowable,
-  type StoredRule,
-  type StoredTable,
-} from '../security/managed-security.ts'
-import type { Security } from '../security/security.ts'
+import { type ManagedSecurity, requireAllowable } from '../security/managed-security.ts'
 import { splitTags, type User, type UserService } from '../security/user-service.ts'
 
-/** The ACL rules of the configuration file, which are read-only here. */
-export interface FileSecurity {
-  readonly acl: readonly object[]
-}
-
-const SOURCE = z.enum(['cluster', 'file']).describe('"file": of the configuration file, and only changed there.')
 const NAME = z.string().min(1).max(1024)
 const TAGS = z.array(z.string()).describe("RabbitMQ's tags: management, policymaker, monitoring or administrator.")
 const NEW_TAGS = z
@@ -45,33 +32,6 @@ const USER = z
     source: SOURCE,
   })
   .meta({ id: 'User' })
-
-const RULE_BODY = z.strictObject({
-  order: z.number().int().default(0).describe('Rules are evaluated in ascending order, then by name; the first that matches decides.'),
-  permission: z.enum(['allow', 'deny']),
-  action: z.enum(['publish', 'subscribe', 'all']),
-  topics: z.array(z.string()).min(1).optional().describe('Topic filters; %u is the user name, %c the client id. All topics when left out.'),
-  users: z.array(NAME).min(1).optional(),
-  groups: z.array(NAME).min(1).optional().describe("Groups in the groups_claim of the client's token."),
-  clientIds: z.array(NAME).min(1).optional(),
-  ip: z.array(z.string()).min(1).optional().describe('Addresses, or networks in CIDR notation.'),
-  qos: z.array(z.number().int().min(0).max(2)).min(1).optional(),
-  retain: z.boolean().optional(),
-})
-const RULE_EXAMPLE = { order: 1, permission: 'deny', action: 'publish', users: ['meter-7'], topics: ['commands/#'] }
-const RULE = z
-  .object({
-    name: z.string().optional(),
-    source: SOURCE,
-    ...RULE_BODY.partial().shape,
-    anonymous: z.boolean().optional().describe('Only in rules of the configuration file.'),
-    listeners: z.array(z.string()).optional().describe('Only in rules of the configuration file.'),
-    userRegex: z.string().optional().describe('Only in rules of the configuration file.'),
-    clientIdRegex: z.string().optional().describe('Only in rules of the configuration file.'),
-    exactFilters: z.array(z.string()).optional().describe('Only in rules of the configuration file.'),
-    multiLevelPlaceholders: z.boolean().optional().describe('Only in rules of the configuration file.'),
-  })
-  .meta({ id: 'Rule' })
 
 const PASSWORD = z.string().min(1).max(1024)
 
@@ -192,87 +152,6 @@ export const anonymousRoutes = (managed: ManagedSecurity, previews: AccessPrevie
       },
     ),
   )
-
-export function ruleRoutes(
-  managed: ManagedSecurity,
-  security: Pick<Security, 'unmatchableUser'>,
-  file: () => FileSecurity,
-  previews: AccessPreviews,
-): readonly ApiRoute[] {
-  const common = { tag: 'Rules', role: 'admin', params: z.object({ name: z.string().regex(/^[\w.-]{1,128}$/) }) } as const
-  return [
-    tenantRoute(
-      {
-        method: 'get',
-        path: '/rules',
-        tag: 'Rules',
-        summary: 'List ACL rules in evaluation order',
-        role: 'viewer',
-        query: z.object(LIMIT_QUERY),
-        reply: listOf(RULE),
-      },
-      async ({ query: { limit } }) => {
-        const own = [...managed.rules.entries]
-          .sort(byEvaluationOrder)
-          .map(([name, rule]) => ({ name, source: 'cluster' as const, order: rule.order, ...rule.table }))
-        const others = file().acl.map((rule) => ({ source: 'file' as const, ...rule }))
-        return firstOf([...own, ...others], limit, (rule) => rule)
-      },
-    ),
-    tenantRoute(
-      {
-        ...common,
-        method: 'put',
-        path: '/rules/{name}',
-        summary: 'Set or change an ACL rule',
-        body: RULE_BODY.meta({ examples: [RULE_EXAMPLE] }),
-        failures: [ERROR_CODES.conflict],
-        risk: 'access',
-        preview: async ({ params: { name }, body }) => previews.setRule(name, checkedRule(body, security)),
-      },
-      async ({ params: { name }, body }) => {
-        const rule = checkedRule(body, security)
-        previews.requireAclDefault(name, rule)
-        await managed.rules.put(name, rule)
-        await managed.applyEverywhere()
-      },
-    ),
-    tenantRoute(
-      {
-        ...common,
-        method: 'delete',
-        path: '/rules/{name}',
-        summary: 'Delete an ACL rule',
-        failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
-        risk: 'access',
-        preview: async ({ params: { name } }) => {
-          await managed.rules.refresh(name)
-          if (!managed.rules.entries.has(name)) throw noRule(name)
-          return previews.setRule(name, undefined)
-        },
-      },
-      async ({ params: { name } }) => {
-        previews.requireAclDefault(name, undefined)
-        if (!(await managed.rules.remove(name))) throw noRule(name)
-        await managed.applyEverywhere()
-      },
-    ),
-  ]
-}
-
-/** Throws RequestProblem. */
-function checkedRule({ order, ...table }: z.output<typeof RULE_BODY>, security: Pick<Security, 'unmatchableUser'>): StoredRule {
-  const rule: StoredRule = { order, table: table as StoredTable }
-  const reading = readRule(rule.table)
-  if (reading.kind === 'refused')
-    throw new RequestProblem(reading.problems.map(({ key, text }) => ({ field: key === '' ? 'body' : `body.${key}`, message: text })))
-  const problem = table.users?.map((user) => security.unmatchableUser(user)).find(Boolean)
-  if (problem !== undefined) throw new RequestProblem([{ field: 'body.users', message: problem }])
-  return rule
-}
-
-const noRule = (name: string): PlatformError =>
-  new PlatformError(ERROR_CODES.notFound, `there is no rule '${name}' that can be deleted here`)
 
 const shownUser = ({ name, superuser, link, tags, isRestricted, hasSigningKey, source }: User) => ({
   username: name,

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Temporary and permanent bans by client id, user name, address or network.
 import { type IpNetwork, isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
+import { BAN_KINDS } from '#contract/resource/bans'
 import type { Principal } from './access-rule.ts'
-
-export const BAN_KINDS = ['client-id', 'username', 'address'] as const
 
 export interface Ban {
   readonly kind: (typeof BAN_KINDS)[number]

@@ -15,6 +15,7 @@ import { messageStatusRoute } from '../admin/message-status-admin.ts'
 import { messageRoutes } from '../admin/messages-admin.ts'
 import { retainedRoutes } from '../admin/retained-admin.ts'
 import { seriesRoute } from '../admin/search-admin.ts'
+import { ruleRoutes } from '../admin/rules-admin.ts'
 import { sessionRoutes } from '../admin/sessions-admin.ts'
 import { deleteSharedGroupRoute, sharedGroupRoute } from '../admin/shared-groups-admin.ts'
 import { slowSubscriptionRoute } from '../admin/slow-subscriptions-admin.ts'
@@ -24,7 +25,7 @@ import { topicMetricsRoute } from '../admin/topic-metrics-admin.ts'
 import { topicTreeRoute } from '../admin/topic-tree-admin.ts'
 import { traceRoute } from '../admin/trace-admin.ts'
 import { transferRoutes } from '../admin/transfer-admin.ts'
-import { anonymousRoutes, ruleRoutes, userRoutes } from '../admin/users-admin.ts'
+import { anonymousRoutes, userRoutes } from '../admin/users-admin.ts'
 import { backlogHistoryRoute, largestBacklogsRoute } from '../backlog/backlogs-admin.ts'
 import type { SchemaServices } from '../compose.ts'
 import type { ConnectionDirectory } from '../connection/connection-directory.ts'
@@ -88,7 +89,7 @@ export function brokerRoutes(
     () => moveRoutes(shared.moves),
     () => schemaRoutes(schemas, guards, new LoopShare(clock)),
     () => userRoutes(services.users, previews, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
-    () => ruleRoutes(managed, shared.scopes.security, () => config().security, previews),
+    () => ruleRoutes(managed, shared.scopes.security, () => config().security.acl, previews),
     () => accessRoutes({ security: shared.scopes.security, managed, config, checkers, hasAuthorizer: ports.authorizer !== undefined }),
     () => anonymousRoutes(managed, previews),
     () => banRoutes(managed, shared.scopes.security, clock),

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The table of all `robustmq ctl` commands that use the admin API.
 
+import { operationsOf } from '#contract/resource/operation-fields'
+import { RESOURCES } from '#contract/resource/resources'
 import { type Command, command, operand, option } from './command.ts'
 import { ACCESS_COMMANDS } from './noun/access-commands.ts'
 import { AMQP_COMMANDS } from './noun/amqp-commands.ts'
@@ -26,6 +28,7 @@ import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
 import { SPLIT_COMMANDS } from './noun/split-commands.ts'
 import { TENANT_COMMANDS } from './noun/tenant-commands.ts'
 import { UPGRADE_COMMANDS } from './noun/upgrade-commands.ts'
+import { resourceCommand } from './resource-commands.ts'
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 
@@ -41,7 +44,7 @@ const LOGIN_COMMANDS: readonly Command[] = [
   }),
 ]
 
-export const COMMANDS: readonly Command[] = [
+const WRITTEN_COMMANDS: readonly Command[] = [
   ...CLIENT_COMMANDS,
   ...DIAGNOSIS_COMMANDS,
   ...SUBSCRIPTION_COMMANDS,
@@ -68,6 +71,16 @@ export const COMMANDS: readonly Command[] = [
   ...LOGIN_COMMANDS,
   ...CONTEXT_COMMANDS,
 ]
+
+/** A written command takes the place of the derived one for the same route. */
+const RESOURCE_COMMANDS = RESOURCES.flatMap((resource) =>
+  operationsOf(resource).map(([operation]) => {
+    const derived = resourceCommand(resource, operation)
+    return WRITTEN_COMMANDS.find(({ call }) => call === derived.call) ?? derived
+  }),
+)
+
+export const COMMANDS: readonly Command[] = [...new Set([...RESOURCE_COMMANDS, ...WRITTEN_COMMANDS])]
 
 export const findCommand = (words: string): Command | undefined => COMMANDS.find((command) => command.words === words)
 

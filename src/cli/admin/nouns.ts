@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups the nouns of `robustmq ctl` by task, for the help and the reference page.
+// Groups the nouns of `robustmq ctl` by task, for the help and the reference page. A resource that is not listed joins the task that it names.
+import { RESOURCES } from '#contract/resource/resources'
 
 export const NOUNS_BY_TASK: ReadonlyMap<string, readonly string[]> = new Map(
   Object.entries({
@@ -14,7 +15,10 @@ export const NOUNS_BY_TASK: ReadonlyMap<string, readonly string[]> = new Map(
     Access: 'access users acl-rules anonymous bans tenants operators api-keys sso-sessions audit',
     Storage: 'topic-settings changes unread message-logs archive backup backups trial',
     Cluster: 'nodes config cluster locate raft-groups replica-moves',
-  }).map(([task, nouns]) => [task, nouns.split(' ')]),
+  }).map(([task, nouns]) => [
+    task,
+    [...new Set([...nouns.split(' '), ...RESOURCES.filter(({ ctl }) => ctl.task === task).map(({ name }) => name)])],
+  ]),
 )
 
 export const NOUNS: readonly string[] = [...NOUNS_BY_TASK.values()].flat()

@@ -33,6 +33,8 @@ export interface AuditInput extends AuditActor {
   readonly parameters?: unknown
   readonly before?: unknown
   readonly after?: unknown
+  /** Members of `before` and `after` that hold no secret. */
+  readonly publicFields?: readonly string[] | undefined
   /** The change repairs the cluster or frees space, so it proceeds even if its entry cannot be stored. */
   readonly isRepair?: boolean
 }

@@ -10,6 +10,8 @@ import { fromPathSegment } from '#base/text/path-segment'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { parseTime } from '#base/text/time-text'
 import type { Effect } from '../change/effect.ts'
+import type { BoundResource } from '../resource/binding.ts'
+import type { OperationName } from '../resource/resource.ts'
 import { issueMessage, PLAIN_MESSAGES } from './issue-message.ts'
 import { effectsOfChange, effectsOfDryRun, type PreviewContext } from './preview.ts'
 
@@ -53,6 +55,12 @@ export interface CredentialUse {
   readonly worksWhileSuspended?: boolean | undefined
 }
 
+/** The headers of a conditional request. */
+export interface Condition {
+  readonly ifMatch?: string | undefined
+  readonly ifNoneMatch?: string | undefined
+}
+
 export interface RouteRequest<P, Q, B> {
   readonly params: P
   readonly query: Q
@@ -60,6 +68,8 @@ export interface RouteRequest<P, Q, B> {
   readonly caller: Caller
   /** Whether the caller has disconnected. Long-running handlers should poll it. */
   readonly isAbandoned: () => boolean
+  readonly condition: Condition | undefined
+  readonly setEtag: (etag: string) => void
 }
 
 /** A request before validation. */
@@ -72,12 +82,34 @@ export interface RawRequest {
   readonly isAbandoned?: () => boolean
   /** Limits the time that a preview may take. */
   readonly clock?: Clock
+  readonly condition?: Condition
+  readonly setEtag?: (etag: string) => void
 }
 
 export type Method = 'get' | 'post' | 'put' | 'patch' | 'delete'
 
 /** What a request can do at worst. 'data-loss' includes lost backlogs, fewer copies, and archiving or validation that ends. */
 export type Risk = 'none' | 'data-loss' | 'access' | 'both'
+
+/** A 'repair' is a change that proceeds even if its entry cannot be stored. An 'event' is recorded afterwards, and its repeats are counted. */
+export type AuditKind = 'change' | 'repair' | 'event' | 'none'
+
+/** A request before validation, with its path parameters decoded. */
+type AuditedRequest = { readonly params: Readonly<Record<string, string>>; readonly body: unknown }
+
+export interface AuditDetails {
+  /** By default the request's path. */
+  readonly target?: (request: AuditedRequest) => string
+  /** The settings that the change replaces. `read` runs a GET route as the caller, with the parameters of the change that it takes. */
+  readonly before?: (
+    read: (path: string, query?: Readonly<Record<string, string>>) => Promise<unknown>,
+    request: AuditedRequest,
+  ) => Promise<unknown>
+  /** The path parameters for `read`, if the request has them elsewhere. */
+  readonly params?: (request: AuditedRequest) => Readonly<Record<string, unknown>>
+  /** Members of the body whose text the entry may show, besides the names that `maskSettings` knows. */
+  readonly publicFields?: readonly string[]
+}
 
 interface Description {
   readonly method: Method
@@ -111,6 +143,9 @@ interface Description {
   readonly worksWhileStarting?: boolean
   /** The route also accepts the login tokens of a suspended tenant's operators. */
   readonly worksWhileSuspended?: boolean
+  /** By default, a DELETE is a repair, any other change a change, and a read that can expose payloads an event. */
+  readonly audit?: AuditKind
+  readonly auditDetails?: AuditDetails
   /** Route-specific errors, such as not-found or conflict. */
   readonly failures?: readonly (typeof ERROR_CODES)[keyof typeof ERROR_CODES][]
 }
@@ -127,6 +162,8 @@ export interface ApiRoute extends Description {
   readonly reply: z.ZodType | undefined
   /** 'events' streams server-sent events of type `reply`; 'file' returns a `FileReply`. */
   readonly form: 'json' | 'events' | 'file'
+  /** Set if the route is derived from a resource. */
+  readonly resource?: BoundResource & { readonly operation: OperationName }
   /** Validates and executes the request. Rejects with RequestProblem if it is invalid. */
   handle(request: RawRequest): Promise<unknown>
 }
@@ -158,6 +195,8 @@ export class RequestProblem extends PlatformError {
     this.fields = fields
   }
 }
+
+export const invalidField = (field: string, message: string): RequestProblem => new RequestProblem([{ field, message }])
 
 /** Runs `part` and attributes any validation error to `field`. */
 export async function withField<T>(field: string, part: () => Promise<T>): Promise<T> {
@@ -216,21 +255,41 @@ export function route<
   handle: Handler<P, Q, B, z.input<R>>,
 ): ApiRoute {
   if (typeof preview !== 'function') return { ...complete(options), risk, form: 'json', handle: async (raw) => handle(check(options, raw)) }
+  return plannedRoute({ ...options, risk }, async (request) => ({
+    effects: (context) => preview({ ...request, ...context }),
+    commit: () => handle(request),
+  }))
+}
+
+/** A validated change that has not been made yet. */
+export interface Plan<Reply> {
+  effects(context: PreviewContext): Promise<readonly Effect[]>
+  commit(): Promise<Reply>
+}
+
+/** A change whose preview and execution share one validation. */
+export function plannedRoute<
+  P extends z.ZodObject = Nothing,
+  Q extends z.ZodObject = Nothing,
+  B extends z.ZodType = z.ZodUndefined,
+  R extends z.ZodType = z.ZodVoid,
+>({ risk, ...options }: RouteOptions<P, Q, B, R> & { readonly risk: Risk }, planOf: Handler<P, Q, B, Plan<z.input<R>>>): ApiRoute {
+  if (risk === 'none') return { ...complete(options), form: 'json', handle: async (raw) => (await planOf(check(options, raw))).commit() }
   const dryRun = hasMember(options.query, 'dryRun') ? 'reply' : 'effects'
   const extended =
     dryRun === 'reply' ? options : { ...options, query: (options.query ?? NOTHING).safeExtend(DRY_RUN_QUERY) as z.ZodObject as Q }
-  const handleWithEffects = async (raw: RawRequest): Promise<unknown> => {
-    const request = check(extended, raw)
-    const describe = async (context: PreviewContext) => await preview({ ...request, ...context })
+  const handle = async (raw: RawRequest): Promise<unknown> => {
+    const plan = await planOf(check(extended, raw))
+    const describe = async (context: PreviewContext) => await plan.effects(context)
     if (isDryRun(raw.query)) {
       const effects = await effectsOfDryRun(raw.clock, describe)
-      return { ...(dryRun === 'reply' ? ((await handle(request)) as object) : { dryRun: true }), effects }
+      return { ...(dryRun === 'reply' ? ((await plan.commit()) as object) : { dryRun: true }), effects }
     }
-    if (options.reply === undefined || hasMember(options.reply, 'effects')) return await handle(request)
+    if (options.reply === undefined || hasMember(options.reply, 'effects')) return await plan.commit()
     const effects = await effectsOfChange(raw.clock, describe)
-    return { ...((await handle(request)) as object), ...(effects !== undefined && { effects }) }
+    return { ...((await plan.commit()) as object), ...(effects !== undefined && { effects }) }
   }
-  return { ...complete(extended), risk, dryRun, form: 'json', handle: handleWithEffects }
+  return { ...complete(extended), risk, dryRun, form: 'json', handle }
 }
 
 export const hasMember = (schema: z.ZodType | undefined, name: string): boolean => schema instanceof z.ZodObject && name in schema.shape
@@ -301,6 +360,8 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
     body: read('body', body, request.body),
     caller: request.caller,
     isAbandoned: request.isAbandoned ?? (() => false),
+    condition: request.condition,
+    setEtag: request.setEtag ?? (() => {}),
   }
   if (problems.length > 0) throw new RequestProblem(problems)
   return checked
@@ -380,7 +441,7 @@ export const LIMIT_QUERY = {
 
 /** Response schema of an unpaged list. */
 export const listOf = <T extends z.ZodType>(entry: T) =>
-  z.object({ data: z.array(entry), meta: z.object({ total: z.number().int().describe('Total number of entries.') }) })
+  z.object({ data: z.array(entry), meta: z.object({ total: z.number().int().describe('Total number of entries.'), ...MISSING_NODES }) })
 
 /** Builds an unpaged list response, mapping only the returned entries. */
 export const firstOf = <T, S>(entries: readonly T[], limit: number | undefined, show: (entry: T) => S) => ({

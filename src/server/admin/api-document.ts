@@ -7,6 +7,7 @@ import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { VERSION } from '#base/version'
 import { DRY_RUN_REPLY, EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, hasMember } from '#contract/http/route'
+import { keyFieldsOf } from '#contract/resource/item'
 import { PROBLEM_TYPE } from './problem.ts'
 
 const DESCRIPTION =
@@ -21,6 +22,11 @@ const PROBLEM = z
     errors: z.array(z.object({ field: z.string(), message: z.string() })).optional(),
   })
   .meta({ id: 'Problem' })
+
+const CONDITION = z.object({
+  'if-match': z.string().optional().describe('The ETag of the item as it was read. A changed item gets 412.'),
+  'if-none-match': z.string().optional().describe('With "*", an existing item gets 412.'),
+})
 
 const FILE = z.string().meta({ format: 'binary' })
 
@@ -128,7 +134,9 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     description: role === 'anyone' ? 'Needs no login.' : `Role: ${role}.`,
     ...(role !== 'anyone' && { security: [{ token: [] }, { apiKey: [] }] }),
     ...(method !== 'get' && { 'x-risk': risk }),
+    ...(route.resource && { 'x-resource': resourceOf(route.resource) }),
     request: {
+      ...(failures.includes(ERROR_CODES.preconditionFailed) && { headers: CONDITION }),
       ...(params && { params }),
       ...(query && { query }),
       ...(body && { body: { required: true, content: { 'application/json': { schema: body } } } }),
@@ -140,6 +148,16 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     },
   }
 }
+
+/** Lets the console build a form for the operation. */
+const resourceOf = ({ resource, operation }: NonNullable<ApiRoute['resource']>) => ({
+  name: resource.name,
+  noun: resource.noun,
+  operation,
+  key: keyFieldsOf(resource),
+  settings: Object.keys(resource.settings),
+  secrets: resource.secrets ?? [],
+})
 
 function replySchemaOf({ reply, risk, dryRun }: ApiRoute): z.ZodType | undefined {
   if (risk === 'none') return reply

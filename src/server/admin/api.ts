@@ -11,7 +11,7 @@ import type { Logger } from '#base/port/logger'
 import type { AuditRecorder } from '#contract/client/audit'
 import { BODY_BYTES_MAX, readJson, writeJson } from '#contract/http/json-body'
 import { RequestBodies } from '#contract/http/request-bodies'
-import { type ApiRoute, type Caller, type CredentialUse, type FileReply, hasRole, isDryRun } from '#contract/http/route'
+import { type ApiRoute, type Caller, type Condition, type CredentialUse, type FileReply, hasRole, isDryRun } from '#contract/http/route'
 import { requestEntry } from '../audit/audited-routes.ts'
 import { apiDocument } from './api-document.ts'
 import { eventStream } from './event-stream.ts'
@@ -116,6 +116,9 @@ class ApiRoutes {
       const { req } = context
       const { clock } = this.#options
       const isAbandoned = (): boolean => req.raw.signal.aborted
+      const condition = conditionOf(route, req)
+      const headers: Record<string, string> = { 'content-type': 'application/json' }
+      const setEtag = (etag: string): void => void Object.assign(headers, { etag })
       const reply = await this.#bodies.use(req.raw, route.bodyBytesMax ?? BODY_BYTES_MAX, async (bytes) => {
         const body =
           route.body === undefined
@@ -127,7 +130,8 @@ class ApiRoutes {
         if (caller.tenant !== undefined && !(await this.#isStillAuthorized(route, context, caller)))
           throw new PlatformError(ERROR_CODES.notAuthenticated, 'the credentials were revoked during the request')
         const lists = Object.fromEntries((route.listParams ?? []).map((name) => [name, req.queries(name) ?? []]))
-        return await route.handle({ params: req.param(), query: { ...req.query(), ...lists }, body, caller, isAbandoned, clock })
+        const query = { ...req.query(), ...lists }
+        return await route.handle({ params: req.param(), query, body, caller, isAbandoned, clock, condition, setEtag })
       })
       this.#logAudit(route, context, caller, 'done')
       if (route.form === 'events') {
@@ -136,7 +140,7 @@ class ApiRoutes {
       }
       if (route.form === 'file') return fileResponse(reply as FileReply, () => this.#isStillAuthorized(route, context, caller))
       if (route.reply === undefined && !isDryRun(req.query())) return new Response(null, { status: 204 })
-      return new Response(writeJson(reply, this.#share), { headers: { 'content-type': 'application/json', ...missingHeader(reply) } })
+      return new Response(writeJson(reply, this.#share), { headers: { ...headers, ...missingHeader(reply) } })
     } catch (thrown) {
       const problem = thrownProblem(thrown)
       this.#logAudit(route, context, caller, problem.code)
@@ -185,6 +189,14 @@ class ApiRoutes {
     const query = new URL(url).search.slice(1)
     this.#audit.log('info', 'request', { operator: name, address, method, path, ...(query !== '' && { query }), outcome })
   }
+}
+
+/** A change that ignored its condition would overwrite what the caller wanted to protect. */
+function conditionOf({ method, failures }: ApiRoute, request: Context['req']): Condition {
+  const condition = { ifMatch: request.header('if-match'), ifNoneMatch: request.header('if-none-match') }
+  if (method !== 'get' && (condition.ifMatch ?? condition.ifNoneMatch) !== undefined && !failures?.includes(ERROR_CODES.preconditionFailed))
+    throw new PlatformError(ERROR_CODES.invalid, 'this route takes neither If-Match nor If-None-Match')
+  return condition
 }
 
 /** Repeats `meta.missingNodes` in a header, for clients that do not inspect the body. */

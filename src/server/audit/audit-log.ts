@@ -144,8 +144,8 @@ export class AuditLog implements AuditRecorder, Component {
       action,
       target: clip(target, TARGET_LENGTH_MAX.change),
       ...(parameters !== undefined && { parameters: maskSettings(parameters) }),
-      ...(before !== undefined && { before: maskSettings(before) }),
-      ...(after !== undefined && { after: maskSettings(after) }),
+      ...(before !== undefined && { before: maskSettings(before, event.publicFields) }),
+      ...(after !== undefined && { after: maskSettings(after, event.publicFields) }),
       outcome: OUTCOME.unknown,
     }
   }

@@ -6,9 +6,9 @@ import { withTimeout } from '#base/async/deadline'
 import type { Clock } from '#base/port/clock'
 import { TENANT_NAME } from '#base/tenant-name'
 import { isJsonObject } from '#base/text/json'
-import { fromPathSegment } from '#base/text/path-segment'
+import { fromPathSegment, toPathSegment } from '#base/text/path-segment'
 import { type AuditInput, type AuditRecorder, actorOf, OUTCOME, outcomeOfError, settingsIn, withAuditEntry } from '#contract/client/audit'
-import { type ApiRoute, type Caller, isDryRun, type RawRequest } from '#contract/http/route'
+import { type ApiRoute, type AuditDetails, type Caller, isDryRun, type RawRequest } from '#contract/http/route'
 
 /** The previous settings are worth only a short delay. */
 const BEFORE_MS_MAX = 500
@@ -43,17 +43,23 @@ export const requestEntry = (route: ApiRoute, params: Texts, caller: Caller): Au
 
 export function withAudit(routes: readonly ApiRoute[], { clock, audit, policyOf }: AuditedRoutesOptions): readonly ApiRoute[] {
   const readers = new Map(routes.filter(({ method }) => method === 'get').map((route) => [route.path, route]))
-  const readBefore = async ({ before }: RoutePolicy, request: RawRequest): Promise<unknown> => {
+  const readBefore = async ({ before, params: paramsOf }: AuditDetails, request: RawRequest): Promise<unknown> => {
     if (before === undefined) return undefined
+    const given = decoded(request)
+    const params = mapTexts(paramsOf?.(given) ?? given.params, toPathSegment)
     const read: ReadRoute = async (path, more = {}) => {
       const reader = readers.get(path)
       const shared = Object.entries(request.query as Texts).filter(([name]) => reader?.query?.shape[name] !== undefined)
-      return await reader?.handle({ ...request, query: { ...Object.fromEntries(shared), ...more }, body: undefined })
+      return await reader?.handle({
+        params,
+        query: { ...Object.fromEntries(shared), ...more },
+        body: undefined,
+        caller: request.caller,
+        clock,
+      })
     }
-    const params = Object.fromEntries(Object.entries(request.params as Texts).map(([name, value]) => [name, fromPathSegment(value)]))
-    const reading = before(read, { params, body: request.body })
     // A new object has no previous settings, and the change itself reports what is wrong with the request.
-    return await withTimeout(clock, BEFORE_MS_MAX, reading, () => new Error('timed out')).catch(() => undefined)
+    return await withTimeout(clock, BEFORE_MS_MAX, before(read, given), () => new Error('timed out')).catch(() => undefined)
   }
   return routes.map((route): ApiRoute => {
     const policy = policyOf(route)
@@ -61,7 +67,11 @@ export function withAudit(routes: readonly ApiRoute[], { clock, audit, policyOf 
     const handle = async (request: RawRequest): Promise<unknown> => {
       if (isDryRun(request.query)) return await route.handle(request)
       if (policy.kind === 'event') return await handleEvent(audit, route, request)
-      const input = { ...changeEntry(route, request), before: await readBefore(policy, request), isRepair: policy.kind === 'repair' }
+      const input = {
+        ...changeEntry(route, request),
+        before: await readBefore(route.auditDetails ?? { ...(policy.before && { before: policy.before }) }, request),
+        isRepair: policy.kind === 'repair',
+      }
       return await withAuditEntry(audit, input, () => route.handle(request))
     }
     return { ...route, handle }
@@ -86,10 +96,13 @@ async function handleEvent(audit: AuditRecorder, route: ApiRoute, request: RawRe
 function changeEntry(route: ApiRoute, request: RawRequest): AuditInput {
   const entry = entryOf(route, request)
   const { body } = request
+  const details = route.auditDetails
   const name = route.method === 'post' && route.params === undefined ? (textIn(body, 'name') ?? textIn(body, 'username')) : undefined
   return {
     ...entry,
     ...(name !== undefined && { target: `${entry.target}/${name}` }),
+    ...(details?.target && { target: details.target(decoded(request)) }),
+    publicFields: details?.publicFields,
     after: Buffer.isBuffer(body) ? settingsIn(body) : body,
   }
 }
@@ -102,6 +115,11 @@ function entryOf(route: ApiRoute, { params, query, body, caller }: RawRequest): 
   const tenant = caller.tenant ?? (TENANT_NAME.test(selected ?? '') ? selected : undefined)
   return { ...requestEntry(route, params as Texts, caller), tenant, ...(hasQuery && { parameters: query }) }
 }
+
+const decoded = ({ params, body }: RawRequest) => ({ params: mapTexts(params as Texts, fromPathSegment), body })
+
+const mapTexts = (values: Readonly<Record<string, unknown>>, map: (text: string) => string): Texts =>
+  Object.fromEntries(Object.entries(values).map(([name, value]) => [name, map(String(value))]))
 
 const textIn = (value: unknown, name: string): string | undefined =>
   isJsonObject(value) && typeof value[name] === 'string' ? value[name] : undefined

@@ -32,7 +32,7 @@ const PUBLIC_FIELDS =
   `address applyTo by clientId clientIds compatibility configure consumeTimeout decode defaultQueueType description destination
   destinationType expiresAt filter from groups id ip kind level listener name pattern permission action protocol read reason retryDelay retryDelayMax role routingKey
   source tags tenant to toVhost topic topics type until username users vhost write after
-  host operation patternType principal queue resourceType as at kafkaTopic point offset`.split(/\s+/)
+  host operation patternType principal queue resourceType as at kafkaTopic point offset value`.split(/\s+/)
 
 /** Kafka's requests that only read, or that move messages and offsets as part of ordinary traffic. Delegation tokens are always refused. */
 const KAFKA_TRAFFIC =

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands for users, RabbitMQ permissions, ACL rules and bans.
+// Commands for users and RabbitMQ permissions.
 import { type Command, columns, command, itemForm, operand, option, riskyCommand } from '../command.ts'
 
 const USER = operand('USERNAME', 'path.username', 'Name of the user')
@@ -16,7 +16,6 @@ const PERMISSION_FILTERS = [
   option('username TEXT', 'query.contains', 'Only users whose name contains TEXT'),
 ]
 const LINK = option('link', 'body.link', 'Let the user link an edge to this cluster')
-const KIND = ['client-id', 'username', 'address']
 const BY_USER = { identity: ['username'] }
 
 export const ACCESS_COMMANDS: readonly Command[] = [
@@ -155,75 +154,5 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     operands: [USER, EXCHANGE],
     options: [VHOST],
     done: 'the topic permission of {username} on {exchange} is deleted',
-  }),
-  command('acl-rules list', 'GET /rules', 'List ACL rules in evaluation order; the first match decides', {
-    columns: columns(
-      'NAME name',
-      'ORDER order number',
-      'DOES permission',
-      'ACTION action',
-      'TOPICS topics',
-      'USERS users',
-      'CLIENTS clientIds',
-      'ADDRESSES ip',
-      'QOS qos',
-      'RETAIN retain',
-      'SOURCE source',
-      'GROUPS groups',
-      'USER-REGEX userRegex',
-      'CLIENT-REGEX clientIdRegex',
-      'EXACT-FILTERS exactFilters',
-    ),
-  }),
-  riskyCommand('acl-rules put', 'PUT /rules/{name}', 'Create or replace an ACL rule: acl-rules put r1 deny publish "plant/#" --user ann', {
-    item: itemForm('source'),
-    operands: [
-      operand('NAME', 'path.name', 'Name of the rule: letters, digits, ".", "_" and "-"'),
-      operand('allow|deny', 'body.permission', 'Permission', ['allow', 'deny']),
-      operand('ACTION', 'body.action', 'publish, subscribe or all', ['publish', 'subscribe', 'all']),
-      {
-        ...operand('TOPIC...', 'body.topics', 'Topic filters; %u is the user name, %c the client id. All topics when left out', 'list'),
-        isOptional: true,
-      },
-    ],
-    options: [
-      option('order NUMBER', 'body.order', 'Lower numbers are evaluated first (default 0)', {
-        from: Number.MIN_SAFE_INTEGER,
-        to: Number.MAX_SAFE_INTEGER,
-      }),
-      option('user NAME', 'body.users', 'Only for this user; may be repeated', 'list'),
-      option('group NAME', 'body.groups', 'Only for clients whose token lists this group; may be repeated', 'list'),
-      option('client-id ID', 'body.clientIds', 'Only for this client; may be repeated', 'list'),
-      option('ip NETWORK', 'body.ip', 'Only from this address or network; may be repeated', 'list'),
-      option('qos QOS', 'body.qos', 'Only with this QoS; may be repeated', 'numbers'),
-      option('retain', 'body.retain', 'Only retained messages'),
-      option('no-retain', 'body.retain', 'Only messages that are not retained', 'no'),
-    ],
-    done: 'rule {name} is in effect',
-  }),
-  riskyCommand('acl-rules delete', 'DELETE /rules/{name}', 'Delete an ACL rule', {
-    operands: [operand('NAME', 'path.name', 'Name of the rule')],
-    done: 'rule {name} is deleted',
-  }),
-  command('bans list', 'GET /bans', 'List bans', {
-    columns: columns('KIND kind', 'VALUE value', 'UNTIL until time', 'REASON reason', 'BY by', 'CREATED createdAt time'),
-  }),
-  riskyCommand('bans create', 'POST /bans', 'Ban clients and disconnect them', {
-    item: itemForm('by createdAt', { identity: ['kind', 'value'] }),
-    operands: [
-      operand('KIND', 'body.kind', 'client-id, username or address', KIND),
-      operand('VALUE', 'body.value', 'Client id, user name, address, or network as 192.0.2.0/24'),
-    ],
-    options: [
-      option('reason TEXT', 'body.reason', 'Reason for the ban'),
-      option('until TIME', 'body.until', 'Expiry, such as 2026-12-31 or now+7d (default never)'),
-    ],
-  }),
-  riskyCommand('bans delete', 'DELETE /bans/{kind}/{value}', 'Lift a ban', {
-    operands: [
-      operand('KIND', 'path.kind', 'client-id, username or address', KIND),
-      operand('VALUE', 'path.value', 'As `bans list` shows it'),
-    ],
-    done: 'the ban of {kind} {value} is ended',
   }),
 ]

@@ -11,6 +11,10 @@ export interface ClusterTable<Entry> {
   add(name: string, entry: Entry): Promise<boolean>
   /** Returns false if the name does not exist. */
   remove(name: string): Promise<boolean>
+  /** The entry that the cluster has now, which `entries` may not show yet. */
+  read(name: string): Promise<Entry | undefined>
+  /** Replaces an entry by compare-and-set, and calls `edit` again after a conflict. Undefined is a missing entry. */
+  update(name: string, edit: (current: Entry | undefined) => Entry | undefined): Promise<void>
   /** Resolves when `entries` has the entry of this name, if the cluster had it when this was called. */
   refresh(name: string): Promise<void>
   /** Reports the changed names after each update of `entries`. Resolves after the first call, which lists all names. */

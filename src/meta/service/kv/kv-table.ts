@@ -145,6 +145,30 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
     return reply.kind === 'done'
   }
 
+  async read(name: string): Promise<Entry | undefined> {
+    return this.#entryOf(name, (await this.#kv.get(this.#keyOf(name))).item)
+  }
+
+  async update(name: string, edit: (current: Entry | undefined) => Entry | undefined): Promise<void> {
+    const key = this.#keyOf(name)
+    for (let { item } = await this.#kv.get(key); ; ) {
+      const entry = edit(this.#entryOf(name, item))
+      if (entry === undefined && item === undefined) return
+      const stored = entry !== undefined && this.#cipher?.mustEncrypt(entry) ? await this.#cipher.encrypt(name, entry) : entry
+      const reply = await this.#kv.compareAndSet(key, item?.modRevision ?? 0, stored === undefined ? undefined : encodeEntry(stored))
+      if (reply.kind === 'conflict') item = reply.item
+      else {
+        await this.#wrote(reply.revision)
+        return entry !== undefined && stored === entry ? await this.#encryptLate(name, entry) : undefined
+      }
+    }
+  }
+
+  #entryOf(name: string, item: KvItem | undefined): Entry | undefined {
+    const entry = item && this.#decode(item.value)
+    return entry === undefined ? undefined : (this.#cipher?.decrypt(name, entry) ?? entry)
+  }
+
   /** Encryption may have begun while `written` was on its way in clear text, and the pass over all entries may have missed it. */
   async #encryptLate(name: string, written: Entry): Promise<void> {
     const [entry, revision] = [this.entries.get(name), this.revisionOf(name)]

@@ -34,6 +34,7 @@ const STATUS: Readonly<Record<keyof typeof ERROR_CODES, GRPC>> = Object.freeze({
   notPermitted: GRPC.PERMISSION_DENIED,
   methodNotAllowed: GRPC.UNIMPLEMENTED,
   offsetOutOfRange: GRPC.OUT_OF_RANGE,
+  preconditionFailed: GRPC.FAILED_PRECONDITION,
 })
 
 const STATUS_OF: ReadonlyMap<ErrorCode, GRPC> = new Map(

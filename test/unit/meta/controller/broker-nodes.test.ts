@@ -28,6 +28,8 @@ class Stored {
       },
       put: async (name, entry) => void entries.set(name, entry),
       remove: async (name) => entries.delete(name),
+      read: () => assert.fail(),
+      update: () => assert.fail(),
       refresh: async () => undefined,
       watch: async (follower) => {
         await null

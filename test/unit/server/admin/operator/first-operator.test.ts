@@ -32,6 +32,8 @@ test('nodes that start together with the same password make one operator: a logi
         return true
       },
       remove: async () => false,
+      read: () => assert.fail(),
+      update: () => assert.fail(),
       refresh: async () => undefined,
       watch: async () => undefined,
     },

@@ -50,6 +50,11 @@ function laggingTable<Entry>(stored: Map<string, Entry>, state: { readonly hasQu
       if (!state.hasQuorum) throw new Error('no quorum')
       return entries.delete(name) && stored.delete(name)
     },
+    read: async (name) => stored.get(name),
+    update: async (name, edit) => {
+      const entry = edit(stored.get(name))
+      for (const map of [stored, entries]) entry === undefined ? map.delete(name) : map.set(name, entry)
+    },
     refresh: async (name) => void (stored.has(name) && entries.set(name, stored.get(name) as Entry)),
     watch: async () => {},
   }

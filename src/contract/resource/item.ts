@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Identifies and compares the items of a resource. The order of nested members counts, because it can matter, as in a transform's fields.
+import { seededHash } from '#base/binary/seeded-hash'
+import { stringifyValue } from '#base/value/json'
+import type { Value } from '#base/value/value'
+import type { Fields, Resource } from './resource.ts'
+
+export const keyFieldsOf = ({ scope, key }: Resource): readonly string[] => Object.keys({ ...scope, ...key })
+
+export const itemFieldsOf = ({ scope, key, settings }: Resource): readonly string[] => Object.keys({ ...scope, ...key, ...settings })
+
+/** The defined members among `names`, in that order. */
+export const pick = (fields: Fields, names: readonly string[]): Fields =>
+  Object.fromEntries(names.flatMap((name) => (fields[name] === undefined ? [] : [[name, fields[name]]])))
+
+export const withoutSecrets = (resource: Resource, item: Fields): Fields =>
+  pick(
+    item,
+    itemFieldsOf(resource).filter((name) => !resource.secrets?.includes(name)),
+  )
+
+const textOf = (fields: Fields): string => stringifyValue(fields as Value)
+
+/** Equal for two items of a resource exactly if their keys are. */
+export const identityOf = (resource: Resource, key: Fields): string => textOf(pick(key, keyFieldsOf(resource)))
+
+export function areEqual(resource: Resource, a: Fields | undefined, b: Fields | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b
+  const names = itemFieldsOf(resource)
+  return textOf(pick(a, names)) === textOf(pick(b, names))
+}
+
+/** An entity tag that depends only on the item, so every node computes the same, whatever stores the item. */
+export function etagOf(resource: Resource, item: Fields): string {
+  const bytes = Buffer.from(textOf(withoutSecrets(resource, item)))
+  const hash = new Uint32Array(4)
+  seededHash(bytes, 0, bytes.length, 0, hash)
+  return `"${Buffer.from(hash.buffer).toString('base64url')}"`
+}
+
+/** For messages: "policy 'limits' in vhost '/'". */
+export function describeItem({ noun, scope = {}, key }: Resource, item: Fields): string {
+  const quoted = (value: unknown): string => `'${typeof value === 'string' ? value : stringifyValue(value as Value)}'`
+  const within = Object.entries(pick(item, Object.keys(scope))).flatMap(([name, value]) =>
+    typeof value !== 'boolean' ? `in ${name} ${quoted(value)}` : value ? `(${name})` : [],
+  )
+  return [noun, ...Object.values(pick(item, Object.keys(key))).map(quoted), ...within].join(' ')
+}

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+// Derives the admin routes of a resource from its declaration and its binding.
+import * as z from 'zod'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { isJsonObject } from '#base/text/json'
+import { EFFECTS } from '../http/preview.ts'
+import {
+  type ApiRoute,
+  type AuditDetails,
+  type Caller,
+  type Condition,
+  listOf,
+  type Plan,
+  pageOf,
+  plannedRoute,
+  type RouteRequest,
+  route,
+} from '../http/route.ts'
+import { type Binding, type BoundResource, guardOf, StaleItem } from './binding.ts'
+import { describeItem, etagOf, itemFieldsOf, keyFieldsOf, pick, withoutSecrets } from './item.ts'
+import { asQuery, fieldsOf, innerOf, itemPathOf, mapShape, operationsOf, select, withoutDefault } from './operation-fields.ts'
+import type { Fields, Operation, OperationName, Resource } from './resource.ts'
+
+/** Each failed attempt means that another writer succeeded. */
+const ATTEMPTS_MAX = 32
+
+type Request = RouteRequest<Fields | undefined, Fields | undefined, Fields | undefined>
+
+export function resourceRoutes<R extends Resource, Stored>(resource: R, binding: Binding<R, Stored>): readonly ApiRoute[] {
+  const bound = { resource, binding } as BoundResource
+  return operationsOf(resource).map(([name, operation]) => ({
+    ...routeOf(bound, name, operation),
+    resource: { ...bound, operation: name },
+  }))
+}
+
+/** One change of an item, whichever API asked for it. */
+export interface ItemChange {
+  readonly operation: Exclude<OperationName, 'list' | 'show'>
+  /** The key, settings and options. */
+  readonly fields: Fields
+  readonly caller: Caller
+  readonly isUpsert?: boolean | undefined
+  readonly condition?: Condition | undefined
+}
+
+/** Plans a change. If another writer changes the item first, `commit` plans again, which checks the condition again too. */
+export async function planChange<R extends Resource, Stored>(
+  resource: R,
+  binding: Binding<R, Stored>,
+  change: ItemChange,
+): Promise<Plan<unknown>> {
+  const bound = { resource, binding } as BoundResource
+  const first = await planAttempt(bound, change)
+  const commit = async (): Promise<unknown> => {
+    for (let attempt = 1; ; attempt++) {
+      const plan = attempt === 1 ? first : await planAttempt(bound, change)
+      try {
+        return await plan.commit()
+      } catch (error) {
+        if (!(error instanceof StaleItem) || attempt === ATTEMPTS_MAX) throw error
+      }
+    }
+  }
+  return {
+    ...first,
+    commit: async () => {
+      const result = await commit()
+      await binding.afterWrite?.()
+      return result
+    },
+  }
+}
+
+async function planAttempt(bound: BoundResource, { operation, fields, caller, isUpsert, condition }: ItemChange): Promise<Plan<unknown>> {
+  const { resource, binding } = bound
+  const key = pick(fields, keyFieldsOf(resource))
+  const current = await binding.find(key, caller)
+  const before = current === undefined ? undefined : binding.itemOf(current)
+  requireCondition(resource, key, before, condition)
+  if (before === undefined && (operation === 'delete' || (operation === 'update' && !isUpsert))) throw notFound(resource, key)
+  if (before !== undefined && operation === 'create' && !isUpsert) throw exists(ERROR_CODES.conflict, resource, key)
+  const request = { caller, options: pick(fields, Object.keys(resource.options ?? {})) }
+  const checkedItem = async (): Promise<Fields> => {
+    const given = pick(fields, itemFieldsOf(resource))
+    const item = operation === 'update' ? await (binding.merge?.(given, current) ?? mergeUpdate(resource, given, before)) : given
+    return (await binding.check?.(item, { current, tenant: undefined })) ?? item
+  }
+  const plan = await (operation === 'delete' ? binding.planDeletion(current, request) : binding.plan(await checkedItem(), current, request))
+  return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit(guardOf(bound, key, current)) }
+}
+
+/** Replaces the given settings. One that is a table of keys is merged, and null removes a key. A new item gets the defaults. */
+export function mergeUpdate({ settings }: Resource, update: Fields, current: Fields | undefined): Fields {
+  const base = current ?? Object.fromEntries(Object.entries(settings).map(([name, schema]) => [name, schema.safeParse(undefined).data]))
+  const merged = Object.entries(update).map(([name, value]) => {
+    const schema = settings[name]
+    if (schema === undefined || !(innerOf(schema) instanceof z.ZodRecord) || !isJsonObject(value)) return [name, value]
+    return [name, Object.fromEntries(Object.entries({ ...(base[name] as Fields), ...value }).filter(([, member]) => member !== null))]
+  })
+  return { ...base, ...Object.fromEntries(merged) }
+}
+
+function requireCondition(resource: Resource, key: Fields, item: Fields | undefined, { ifMatch, ifNoneMatch }: Condition = {}): void {
+  // A proxy that compresses replies marks their tags as weak.
+  const matches = (header: string): boolean =>
+    item !== undefined && header.split(',').some((tag) => ['*', etagOf(resource, item)].includes(tag.trim().replace(/^W\//, '')))
+  if (ifMatch !== undefined && !matches(ifMatch)) throw new StaleItem(resource, key)
+  if (ifNoneMatch !== undefined && matches(ifNoneMatch)) throw exists(ERROR_CODES.preconditionFailed, resource, key)
+}
+
+function routeOf(bound: BoundResource, name: OperationName, operation: Operation): ApiRoute {
+  const { resource, binding } = bound
+  const { method, path, ...shapes } = fieldsOf(resource, name, operation)
+  const { tag, tenancy, allowsNul, failures = [] } = resource
+  const { summary, example, isUpsert, hasNoReply = name === 'delete', hasCommitEffects } = operation
+  const has = (part: keyof typeof shapes): boolean => Object.keys(shapes[part]).length > 0
+  const common = {
+    path,
+    tag,
+    summary,
+    ...(tenancy && { tenancy }),
+    ...(allowsNul && { allowsNul }),
+    ...(has('params') && { params: z.object(shapes.params) }),
+    ...(has('query') && { query: z.object(asQuery(shapes.query)) }),
+  }
+  const shown = shownSchemaOf(resource)
+  const fieldsIn = ({ params, query, body }: Request): Fields => ({ ...params, ...query, ...body })
+  const show = async (request: Request): Promise<Fields> => {
+    const key = pick(fieldsIn(request), keyFieldsOf(resource))
+    const stored = await binding.find(key, request.caller)
+    if (stored === undefined) throw notFound(resource, key)
+    const item = binding.itemOf(stored)
+    request.setEtag(etagOf(resource, item))
+    return (await binding.show?.(stored, request.caller)) ?? withoutSecrets(resource, item)
+  }
+  const read = { ...common, method: 'get', role: operation.role ?? 'viewer' } as const
+  if (name === 'show') return route({ ...read, reply: shown, failures: [ERROR_CODES.notFound] }, show)
+  if (name === 'list') {
+    const reply: z.ZodType = operation.isPaged ? pageOf(shown) : listOf(shown)
+    return route({ ...read, reply }, async ({ query, caller }) => await binding.list(query, caller))
+  }
+  const options = {
+    ...common,
+    method,
+    role: operation.role ?? resource.role,
+    risk: operation.risk ?? resource.risk,
+    ...(operation.audit && { audit: operation.audit }),
+    auditDetails: auditDetailsOf(resource),
+    ...(has('body') && { body: z.strictObject(shapes.body).meta(example === undefined ? {} : { examples: [example] }) }),
+    ...(!hasNoReply && { reply: hasCommitEffects ? shown.extend({ effects: EFFECTS }) : shown }),
+    failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.preconditionFailed, ...failures],
+  }
+  return plannedRoute(options, async (request) => {
+    const { caller, condition } = request
+    const plan = await planChange(resource, binding, { operation: name, fields: fieldsIn(request), caller, isUpsert, condition })
+    const commit = async (): Promise<Fields> => {
+      const effects = (await plan.commit()) ?? []
+      return hasNoReply ? {} : { ...(await show(request)), ...(hasCommitEffects && { effects }) }
+    }
+    return { ...plan, commit }
+  })
+}
+
+const shownSchemas = new WeakMap<Resource, z.ZodObject>()
+
+/** One instance per resource, because zod registers it under its id. */
+export function shownSchemaOf(resource: Resource): z.ZodObject {
+  const { id, scope, key, settings, secrets = [], state } = resource
+  const visible = select({ ...scope, ...key, ...settings }, (name) => !secrets.includes(name))
+  const schema = shownSchemas.get(resource) ?? z.object({ ...mapShape(visible, withoutDefault), ...state }).meta({ id })
+  shownSchemas.set(resource, schema)
+  return schema
+}
+
+/** The audit target of an item is its path. */
+export const targetOf = ({ path, key }: Resource, fields: Fields): string =>
+  [path, ...Object.values(pick(fields, Object.keys(key))).filter((value) => typeof value === 'string')].join('/')
+
+export const publicFieldsOf = (resource: Resource): readonly string[] =>
+  itemFieldsOf(resource).filter((name) => !resource.secrets?.includes(name))
+
+function auditDetailsOf(resource: Resource): AuditDetails {
+  const { key, settings, operations } = resource
+  const keyIn: AuditDetails['params'] = ({ params, body }) => pick({ ...(isJsonObject(body) && body), ...params }, Object.keys(key))
+  return {
+    publicFields: publicFieldsOf(resource),
+    params: keyIn,
+    target: (request) => targetOf(resource, keyIn(request)),
+    before: async (read) => {
+      if (operations.show === undefined) return undefined
+      return pick((await read(operations.show.path ?? itemPathOf(resource))) as Fields, Object.keys(settings))
+    },
+  }
+}
+
+export const notFound = (resource: Resource, key: Fields): PlatformError =>
+  new PlatformError(ERROR_CODES.notFound, `there is no ${describeItem(resource, key)}`)
+
+const exists = (code: PlatformError['code'], resource: Resource, key: Fields): PlatformError =>
+  new PlatformError(code, `the ${describeItem(resource, key)} exists already`)
