@@ -27,6 +27,7 @@ import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientInspector } from './connection/client-inspector.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
 import type { HandOvers } from './connection/hand-over.ts'
+import type { SessionAccesses } from './diagnosis/delivery-check.ts'
 import type { LinkServer } from './link/link-client.ts'
 import type { ListenerTraffic } from './listener/listener-traffic.ts'
 import type { Limit } from './metric/operation-metrics.ts'
@@ -116,7 +117,7 @@ export interface Protocol {
 
 /** What the session routes need from the protocol that owns the sessions. */
 export interface SessionAdmin {
-  readonly sessions: SampledSessions
+  readonly sessions: SampledSessions & SessionAccesses
   readonly expiry: SessionExpiry
   /** Reads sessions like the meta service, but includes the state of memory sessions. */
   readonly reader: Pick<MetaClient, 'findSession' | 'subscribers'>

@@ -209,7 +209,8 @@ export class ClientScope implements Expiring {
 
   /** Applies the ACL, the size limit, the schema and the quotas. `delayedName` is the '$delayed/…' name of a delayed publish. */
   admit(target: Shard, draft: Draft, delayedName?: string): Verdict {
-    if (this.#access?.mayPublish(target.topic, draft.qos, draft.retain, delayedName) === false) return this.#deny(target, draft)
+    if (this.#access?.mayPublish(target.topic, draft.qos, draft.retain, delayedName) === false)
+      return this.#deny(this.#access, target, draft, delayedName)
     if (this.#refused?.hasAny === true && this.#isRefused(target, draft)) return 'unavailable'
     const isPlain = !draft.retain && delayedName === undefined && this.#quota?.storage.isFull !== true
     return isPlain ? this.validate(target, draft) : this.#admitWithQuotas(target, draft, delayedName)
@@ -486,10 +487,12 @@ export class ClientScope implements Expiring {
     return 'full'
   }
 
-  #deny({ topic }: Shard, draft: Draft): Verdict {
+  #deny(access: Access, { topic }: Shard, draft: Draft, delayedName: string | undefined): Verdict {
+    const { qos, retain } = draft
     draft.problem = 'the ACL rules do not let the client publish to its topic'
     this.countDenial('publish')
-    this.logRefusal(`a message is refused: ${draft.problem}`, topic)
+    const client = this.#deps.security.refusedBy(access, (current) => current.mayPublish(topic, qos, retain, delayedName))
+    this.#deps.refusals.refused(client, `a message is refused: ${draft.problem}`, { user: access.principal.userName, topic })
     return 'denied'
   }
 

@@ -8,9 +8,10 @@ import { RequestProblem } from '#contract/http/route'
 import type { ClientInspector, Finding } from '../connection/client-inspector.ts'
 import type { ConnectionDirectory, ConnectionRow } from '../connection/connection-directory.ts'
 import type { RefusalEntry } from '../metric/client-history.ts'
-import type { ClientPast, DeliveryCheck, Diagnosis } from './delivery-check.ts'
+import { type DeliveryCheck, type Diagnosis, RECENT_MS } from './delivery-check.ts'
+import type { ClientPast } from './delivery-facts.ts'
 import { counted, FINDING, listed } from './finding-text.ts'
-import { causesFirst, sentence } from './findings.ts'
+import { banned, causesFirst, sentence } from './findings.ts'
 
 export interface DiagnosisRequest {
   /** Or the id of a connection. */
@@ -32,7 +33,6 @@ export interface ClientDiagnosisDeps {
 }
 
 const { cause, hint, good } = FINDING
-const RECENT_MS = 10 * 60_000
 const REFUSALS_MAX = 3
 
 export class ClientDiagnosis {
@@ -71,7 +71,7 @@ export class ClientDiagnosis {
     { rows, isById, isMore, missing }: Awaited<ReturnType<ConnectionDirectory['find']>>,
     past: ClientPast,
   ): Promise<readonly Finding[]> {
-    const { clock, connections } = this.#deps
+    const { clock, connections, sessionCheck } = this.#deps
     const recent = past.refusals.filter(({ timeMs }) => clock.realtime() - timeMs < RECENT_MS)
     const refusals = recent.filter((refusal) => refusal.clientId === clientId)
     const nodes = [...new Set(rows.map(({ node }) => node))]
@@ -82,7 +82,9 @@ export class ClientDiagnosis {
     const isConnected = rows.length > 0
     const isComplete = facts.length > 0 && !isMore && silent.length + missing.length === 0
     const question = { clientId, topic, vhost, isConnected, facts, isComplete, listen: () => sleep(clock, listenMs) }
+    const ban = isConnected ? undefined : sessionCheck.banOf(clientId, past)
     const findings = [
+      ...(ban === undefined ? [] : [banned(ban)]),
       isConnected
         ? connected(clientId, rows, isById, isMore)
         : notConnected(clientId, past.end?.protocol === protocol ? past.end : undefined, missing),

@@ -1,25 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 // Collects the facts about one MQTT client and topic from all nodes, and derives a diagnosis.
-import { hostOf } from '#base/address'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import type { ClientDirectory } from '#contract/client/directory/client-directory'
-import type { SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
+import type { LogBacklog, SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
+import type { SharedGroup } from '#contract/client/directory/shared-group-directory'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
-import { parseShared, type ShardStore } from '#messaging'
+import { isShared, type ShardStore } from '#messaging'
 import type { Finding } from '../connection/client-inspector.ts'
-import type { ClientHistory, DisconnectEntry, RefusalEntry } from '../metric/client-history.ts'
+import type { ClientHistory, DisconnectEntry } from '../metric/client-history.ts'
 import type { ConnectedClients } from '../network/connected-clients.ts'
-import { decideAccess, describeDecider } from '../security/access-decision.ts'
-import type { Principal } from '../security/access-rule.ts'
-import { type ManagedSecurity, ruleNamesOf } from '../security/managed-security.ts'
+import { type Access, innerFilter } from '../security/access.ts'
+import type { Ban } from '../security/ban-list.ts'
 import type { Security } from '../security/security.ts'
-import type { DeliveryFacts, NearName, NodeFacts, PublishedFacts, SubscribePermission, TopicSubscriptions } from './delivery-facts.ts'
+import type {
+  Backlog,
+  ClientPast,
+  DeliveryFacts,
+  NearName,
+  PublishedFacts,
+  SubscriptionRequest,
+  TopicSubscriptions,
+} from './delivery-facts.ts'
 import { findingsOf } from './findings.ts'
+import { denialOf, type SubscriptionCheckDeps } from './subscription-check.ts'
 import { differenceOf } from './topic-difference.ts'
 
 export interface Diagnosis {
@@ -28,19 +35,22 @@ export interface Diagnosis {
   readonly missing: readonly number[]
 }
 
-export type ClientPast = Pick<NodeFacts, 'end' | 'refusals'>
+export interface SessionAccesses {
+  /** Undefined unless the client is connected to this broker. */
+  accessOf(clientId: string): Access | undefined
+}
 
-export interface DiagnosisDeps {
+export interface DiagnosisDeps extends SubscriptionCheckDeps {
   readonly clock: Clock
   readonly clients: ConnectedClients
+  readonly accesses: SessionAccesses
+  readonly sharedGroups: { named(names: readonly string[]): Promise<readonly SharedGroup[]> }
   readonly past: ClientHistory
-  readonly allClients: Pick<ClientDirectory, 'find'>
   readonly sessions: Pick<SessionDirectory, 'find'>
   readonly topics: Pick<TopicDirectory, 'topicPage'>
   readonly traffic: Traffic
   readonly store: Pick<ShardStore, 'read' | 'confirm'>
-  readonly security: Pick<Security, 'policy'>
-  readonly managed: Pick<ManagedSecurity, 'stored'>
+  readonly security: Pick<Security, 'policy' | 'accessOf' | 'banOf' | 'changedAtMs'>
 }
 
 interface Traffic {
@@ -57,6 +67,11 @@ const MATCHING_MAX = 10
 /** Maximum subscriptions and topics to search for near matches. */
 const COMPARED_MAX = 20_000
 const TOPICS_PAGE = 5_000
+const ALL_QOS = [0, 1, 2]
+/** Includes the time to count the backlogs of shared subscriptions. */
+const STATE_TIMEOUT_MS = 3_000
+/** Limits, throttling and outages pass, so older refusals say little about the present. */
+export const RECENT_MS = 10 * 60_000
 
 export class DeliveryCheck {
   readonly #deps: DiagnosisDeps
@@ -69,59 +84,74 @@ export class DeliveryCheck {
 
   /** The recorded disconnect and refusals of a client of any protocol. */
   async pastOf(clientId: string, topic: string): Promise<ClientPast> {
-    const { answers } = await this.#nodes.all('clues', [clientId, topic])
-    return mergedPast(answers.map(({ value }) => value))
+    return (await this.#gatherPast(clientId, topic)).past
+  }
+
+  /** The ban that would refuse the client now, if it came with the user and address of its last refusal. */
+  banOf(clientId: string, { refusals }: ClientPast, userName?: string): Ban | undefined {
+    const last = refusals.find((refusal) => refusal.clientId === clientId)
+    return this.#deps.security.banOf({ clientId, userName: last?.userName ?? userName, address: last?.address ?? '' })
   }
 
   /** Samples traffic on the topic, and on similarly named ones, for `listenMs`. */
   async explain(clientId: string, topic: string, listenMs: number): Promise<Diagnosis> {
-    const { allClients, sessions } = this.#deps
-    const [{ answers, missing }, client, detail, published] = await Promise.all([
-      this.#nodes.all('clues', [clientId, topic]),
-      allClients.find(clientId).catch(ignoreUnavailable),
-      sessions.find(clientId),
-      this.#published(topic, listenMs),
-    ])
-    const clues = answers.map(({ value }) => value)
-    const connection = clues.find((clue) => clue.connection !== undefined)?.connection
-    const { end, refusals } = mergedPast(clues)
-    const isTokenUnseen = connection === undefined && detail?.session.user?.source === 'outside'
-    const principal: Principal = {
-      clientId,
-      userName: client?.userName ?? detail?.session.user?.userName,
-      address: client === undefined ? '' : hostOf(client.remote),
-      groups: isTokenUnseen ? 'unknown' : connection?.groups,
-    }
-    const facts: DeliveryFacts = {
+    const [{ missing, ...facts }, published] = await Promise.all([this.#clientFacts(clientId, topic), this.#published(topic, listenMs)])
+    return { findings: findingsOf({ ...facts, published }), missing }
+  }
+
+  async #clientFacts(clientId: string, topic: string): Promise<Omit<DeliveryFacts, 'published'> & Pick<Diagnosis, 'missing'>> {
+    const { sessions, security, clock } = this.#deps
+    const [{ past, silent }, detail] = await Promise.all([this.#gatherPast(clientId, topic), sessions.find(clientId)])
+    const session = detail?.session
+    const refused = past.refusals.find((one) => one.clientId === clientId && one.filter !== undefined && concerns(one.filter, topic))
+    const request =
+      refused?.filter === undefined || refused.options === undefined ? undefined : { filter: refused.filter, ...refused.options }
+    const filters = session?.owner === undefined ? (detail?.subscriptions.map(({ filter }) => filter) ?? []) : []
+    const shared = filters.filter(isShared).slice(0, MATCHING_MAX)
+    const options = { except: silent, withinMs: STATE_TIMEOUT_MS }
+    const { answers, missing: late } = await this.#nodes.all('state', [clientId, topic, request, shared], options)
+    const missing = [...silent, ...late]
+    const connection = answers.find(({ value }) => value.connection !== undefined)?.value.connection
+    const groups = answers.flatMap(({ value }) => value.groups)
+    const hasConnectionRules = security.policy.settings.acl.some(({ ip, listeners }) => (ip ?? listeners) !== undefined)
+    return {
       clientId,
       topic,
-      session: detail?.session,
-      waiting: waitingOf(detail),
-      claims: connection?.claims ?? claimsOn(topic, detail?.subscriptions ?? []),
+      session,
+      waiting: totalOf(detail?.backlog ?? []),
+      sharedWaiting: shared.map((name) => {
+        const group = groups.find((one) => one.name === name)
+        return { name, ...(group === undefined ? { messages: 0, isMore: missing.length > 0 } : totalOf(group.backlog, group.inFlight)) }
+      }),
+      subscriptions: connection?.subscriptions ?? this.#checkStored(detail, topic, request),
+      isLoginUnknown: connection === undefined && (session?.user?.source === 'outside' || hasConnectionRules),
       window: connection?.window,
-      isSilent: missing.includes(detail?.session.owner?.node ?? 0),
-      end: end?.protocol === 'mqtt' ? end : undefined,
-      refusals,
-      right: this.#rightOf(principal, topic),
-      refused: this.#refusedOf(principal, refusals, topic),
-      published,
+      isSilent: missing.includes(session?.owner?.node ?? 0),
+      end: past.end?.protocol === 'mqtt' ? past.end : undefined,
+      refusals: past.refusals,
+      ban: this.banOf(clientId, past, session?.user?.userName),
+      refused,
+      outdatedBeforeMs: Math.max(security.changedAtMs, clock.realtime() - RECENT_MS),
+      missing,
     }
-    return { findings: findingsOf(facts), missing }
   }
 
-  #refusedOf(principal: Principal, refusals: readonly RefusalEntry[], topic: string): DeliveryFacts['refused'] {
-    for (const { clientId, filter, timeMs } of refusals)
-      if (clientId === principal.clientId && filter !== undefined && concerns(filter, topic))
-        return { filter, timeMs, right: this.#rightOf(principal, filter) }
-    return undefined
+  async #gatherPast(clientId: string, topic: string): Promise<{ readonly past: ClientPast; readonly silent: readonly number[] }> {
+    const { answers, missing } = await this.#nodes.all('past', [clientId, topic])
+    const end = lastOf(answers.flatMap(({ value }) => value.end ?? []))
+    return { past: { end, refusals: answers.flatMap(({ value }) => value.refusals).sort((a, b) => b.timeMs - a.timeMs) }, silent: missing }
   }
 
-  #rightOf(principal: Principal, filter: string): SubscribePermission {
-    const { policy } = this.#deps.security
-    const inner = parseShared(filter)?.filter ?? filter
-    const { allows, decider } = decideAccess(policy, principal, (_, access) => access.maySubscribe(inner, 0))
-    const reason = decider.kind === 'permissions' ? policy.accessOf(principal).grants?.explainSubscribe(inner, 0) : undefined
-    return { allows, by: describeDecider(decider, principal, ruleNamesOf(this.#deps.managed.stored)), reason }
+  #checkStored(detail: SessionDetail | undefined, topic: string, refused: SubscriptionRequest | undefined): TopicSubscriptions {
+    if (detail === undefined) return { count: 0, matching: [], near: [], candidates: [] }
+    const { clientId, user } = detail.session
+    const principal = {
+      clientId,
+      userName: user?.userName,
+      address: '',
+      groups: user?.source === 'outside' ? ('unknown' as const) : undefined,
+    }
+    return checkSubscriptions(this.#deps, this.#deps.security.policy.accessOf(principal), detail.subscriptions, topic, refused)
   }
 
   async #published(topic: string, listenMs: number): Promise<PublishedFacts> {
@@ -168,35 +198,44 @@ export class DeliveryCheck {
   }
 }
 
-const queriesOf = ({ clients, past }: Pick<DiagnosisDeps, 'clients' | 'past'>) => ({
-  clues: async (clientId: string, topic: string): Promise<NodeFacts> => {
-    const window = clients.windowOf(clientId)
-    return {
-      connection: window && { window, claims: claimsOn(topic, clients.subscriberOf(clientId) ?? []), groups: clients.groupsOf(clientId) },
-      end: past.endOf(clientId),
-      refusals: past.refusalsAbout(clientId, topic),
-    }
+const queriesOf = (deps: DiagnosisDeps) => ({
+  past: async (clientId: string, topic: string): Promise<ClientPast> => ({
+    end: deps.past.endOf(clientId),
+    refusals: deps.past.refusalsAbout(clientId, topic),
+  }),
+  /** Only the client's node knows its login, and only a group's dispatcher its backlog. */
+  state: async (clientId: string, topic: string, refused: SubscriptionRequest | undefined, shared: readonly string[]) => {
+    const { clients, accesses, sharedGroups } = deps
+    const [window, access] = [clients.windowOf(clientId), accesses.accessOf(clientId)]
+    const connection = window &&
+      access && { window, subscriptions: checkSubscriptions(deps, access, clients.subscriberOf(clientId) ?? [], topic, refused) }
+    return { connection, groups: shared.length === 0 ? [] : await sharedGroups.named(shared) }
   },
 })
 
-const innerOf = (filter: string): string => parseShared(filter)?.filter ?? filter
-
-function claimsOn(topic: string, subscriptions: readonly Subscription[]): TopicSubscriptions {
-  const matching = subscriptions.filter(({ filter }) => matches(innerOf(filter), topic)).slice(0, MATCHING_MAX)
-  const near =
-    matching.length > 0
-      ? []
-      : nearNames(
-          topic,
-          subscriptions.map(({ filter }) => filter),
-        )
-  return { count: subscriptions.length, matching, near }
+function checkSubscriptions(
+  deps: SubscriptionCheckDeps,
+  access: Access,
+  subscriptions: readonly Subscription[],
+  topic: string,
+  refused: SubscriptionRequest | undefined,
+): TopicSubscriptions {
+  const count = subscriptions.length
+  const matching = subscriptions.filter(({ filter }) => matches(innerFilter(filter), topic)).slice(0, MATCHING_MAX)
+  const check = <Request extends SubscriptionRequest>(request: Request) => ({
+    request,
+    denial: denialOf(deps, access, request, topic, matching),
+  })
+  if (matching.length > 0) return { count, matching: matching.map(check), near: [], candidates: [] }
+  const filters = subscriptions.map(({ filter }) => filter)
+  const candidates = refused === undefined ? ALL_QOS.map((qos) => ({ filter: topic, qos })) : [refused]
+  return { count, matching: [], near: nearNames(topic, filters), candidates: candidates.map(check) }
 }
 
 function nearNames(topic: string, names: readonly string[]): readonly NearName[] {
   const near: NearName[] = []
   for (const name of names.slice(0, COMPARED_MAX)) {
-    const difference = differenceOf(innerOf(name), topic)
+    const difference = differenceOf(innerFilter(name), topic)
     if (difference !== undefined) near.push({ name, difference })
     if (near.length === NEAR_MAX) break
   }
@@ -204,16 +243,11 @@ function nearNames(topic: string, names: readonly string[]): readonly NearName[]
 }
 
 const concerns = (filter: string, topic: string): boolean =>
-  matches(innerOf(filter), topic) || differenceOf(innerOf(filter), topic) !== undefined
+  matches(innerFilter(filter), topic) || differenceOf(innerFilter(filter), topic) !== undefined
 
-const waitingOf = (detail: SessionDetail | undefined): DeliveryFacts['waiting'] => ({
-  messages: detail?.backlog.reduce((sum, { messages }) => sum + messages, 0) ?? 0,
-  isMore: detail?.backlog.some(({ isMore }) => isMore) ?? false,
-})
-
-const mergedPast = (clues: readonly NodeFacts[]): ClientPast => ({
-  end: lastOf(clues.flatMap(({ end }) => end ?? [])),
-  refusals: clues.flatMap(({ refusals }) => refusals).sort((a, b) => b.timeMs - a.timeMs),
+const totalOf = (backlog: readonly LogBacklog[], inFlight = 0): Backlog => ({
+  messages: backlog.reduce((sum, { messages }) => sum + messages, inFlight),
+  isMore: backlog.some(({ isMore }) => isMore),
 })
 
 /** The latest event. If a session expired on disconnect, the expiry wins. */

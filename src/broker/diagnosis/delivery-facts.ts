@@ -3,15 +3,42 @@
 import type { Session, Subscription } from '#contract/record/session'
 import type { DisconnectEntry, RefusalEntry } from '../metric/client-history.ts'
 import type { ClientWindow } from '../network/connected-clients.ts'
+import type { Ban } from '../security/ban-list.ts'
 
-/** A client's subscriptions in relation to the topic. */ import type { Principal } from '../security/access-rule.ts'
+export type SubscriptionRequest = Pick<Subscription, 'filter' | 'qos' | 'exclusive' | 'replay'>
 
+/** What keeps the topic from a subscription. */
+export interface Denial {
+  /** The subscription is accepted, and delivery withholds the topic's messages. */
+  readonly isAdmitted: boolean
+  /** The source of the decision, such as "rule 'plant'". */
+  readonly by: string
+  /** Set if the user's RabbitMQ permissions decide. */
+  readonly reason?: string | undefined
+}
+
+/** `denial` is undefined if the current ACL lets the subscription get the topic. */
+export interface CheckedRequest<Request = SubscriptionRequest> {
+  readonly request: Request
+  readonly denial: Denial | undefined
+}
+
+/** A client's subscriptions and permissions in relation to the topic. */
 export interface TopicSubscriptions {
   /** The client's total number of subscriptions. */
   readonly count: number
   /** The first few that match the topic. */
-  readonly matching: readonly Subscription[]
+  readonly matching: readonly CheckedRequest<Subscription>[]
   readonly near: readonly NearName[]
+  /** Without a match: the last refused subscription that concerns the topic, or else a subscription to the topic at each QoS. */
+  readonly candidates: readonly CheckedRequest[]
+}
+
+/** What the nodes remember of a client of any protocol. */
+export interface ClientPast {
+  readonly end: DisconnectEntry | undefined
+  /** The newest first. */
+  readonly refusals: readonly RefusalEntry[]
 }
 
 /** A filter or topic that almost matches. */
@@ -21,44 +48,35 @@ export interface NearName {
   readonly difference: string
 }
 
-/** The facts that one node contributes. */
-export interface NodeFacts {
-  /** Undefined where the client is not connected. */
-  readonly connection:
-    | { readonly window: ClientWindow; readonly claims: TopicSubscriptions; readonly groups?: Principal['groups'] }
-    | undefined
-  readonly end: DisconnectEntry | undefined
-  readonly refusals: readonly RefusalEntry[]
+export interface Backlog {
+  readonly messages: number
+  /** `messages` is a lower bound. */
+  readonly isMore: boolean
 }
 
-export interface DeliveryFacts {
+export interface DeliveryFacts extends ClientPast {
   readonly clientId: string
   readonly topic: string
   /** Undefined if the client has no session. */
   readonly session: Session | undefined
-  /** The session's backlog. */
-  readonly waiting: { readonly messages: number; readonly isMore: boolean }
-  readonly claims: TopicSubscriptions
+  /** The session's own backlog. */
+  readonly waiting: Backlog
+  /** The backlogs of the shared subscriptions of an offline session. */
+  readonly sharedWaiting: readonly (Backlog & { readonly name: string })[]
+  readonly subscriptions: TopicSubscriptions
+  /** The ACL was checked without the client's address, listener or source, on which it may depend. */
+  readonly isLoginUnknown: boolean
   /** Undefined if the client is offline or its node does not respond. */
   readonly window: ClientWindow | undefined
   /** The node that serves the client does not answer. */
   readonly isSilent: boolean
-  readonly end: DisconnectEntry | undefined
-  /** The newest first. */
-  readonly refusals: readonly RefusalEntry[]
-  /** Whether the client may subscribe to the topic. */
-  readonly right: SubscribePermission
-  /** A recently refused subscription that would match the topic, and the current ACL's verdict on it. */
-  readonly refused: { readonly filter: string; readonly timeMs: number; readonly right: SubscribePermission } | undefined
+  /** The ban that would refuse the client now. */
+  readonly ban: Ban | undefined
+  /** The last refused subscription that concerns the topic. */
+  readonly refused: RefusalEntry | undefined
+  /** Refusals before this time may have lost their reason. */
+  readonly outdatedBeforeMs: number
   readonly published: PublishedFacts
-}
-
-export interface SubscribePermission {
-  readonly allows: boolean
-  /** The source of the decision, such as "rule 'plant'". */
-  readonly by: string
-  /** Set if the user's RabbitMQ permissions deny the subscription. */
-  readonly reason?: string | undefined
 }
 
 export interface PublishedFacts {

@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns delivery facts into findings: why a client receives no messages on a topic, and what to do about it.
 
+import { formatRfc3339 } from '#base/text/rfc3339'
+import { shellWords } from '#base/text/shell-word'
 import { EXPIRY_NEVER, type Subscription } from '#contract/record/session'
 import { parseShared } from '#messaging'
 import { FINDING_KINDS, type Finding } from '../connection/client-inspector.ts'
-import type { RefusalEntry } from '../metric/client-history.ts'
-import type { DeliveryFacts, NearName } from './delivery-facts.ts'
+import type { DisconnectEntry, RefusalEntry, SessionEndReason } from '../metric/client-history.ts'
+import type { Ban } from '../security/ban-list.ts'
+import type { Backlog, CheckedRequest, DeliveryFacts, Denial, NearName, SubscriptionRequest } from './delivery-facts.ts'
+import { FINDING, listed } from './finding-text.ts'
+
+const { cause, hint } = FINDING
 
 export const causesFirst = (findings: readonly Finding[]): readonly Finding[] =>
   findings.toSorted((a, b) => FINDING_KINDS.indexOf(a.kind) - FINDING_KINDS.indexOf(b.kind))
@@ -17,15 +23,12 @@ export const findingsOf = (facts: DeliveryFacts): readonly Finding[] =>
 function clientFindings(facts: DeliveryFacts): readonly Finding[] {
   const { session, window, waiting, end, clientId } = facts
   if (session === undefined) return [...noSession(facts), ...refusedConnections(facts)]
-  const count = `${waiting.isMore ? 'more than ' : ''}${waiting.messages}`
-  const none = waiting.isMore ? 'messages may be queued' : 'nothing is queued'
-  const amount = waiting.messages === 0 ? none : `${count} ${waiting.messages === 1 ? 'message is queued' : 'messages are queued'}`
   if (session.owner === undefined) {
     const ends = session.expirySeconds === EXPIRY_NEVER ? 'never expires' : `is kept for ${durationText(session.expirySeconds)}`
     const offline: Finding = {
       kind: 'cause',
       code: 'away',
-      text: `The client is not connected. Its session ${ends}, and ${amount} for it.`,
+      text: `The client is not connected. Its session ${ends}, and ${offlineBacklog(facts)}.`,
       advice: 'It gets the backlog when it connects again with the same client id, and without a clean start.',
       sinceMs: session.disconnectedAtMs,
     }
@@ -42,7 +45,7 @@ function clientFindings(facts: DeliveryFacts): readonly Finding[] {
       {
         kind: 'cause',
         code: 'window-full',
-        text: `The client does not acknowledge: its in-flight window is full with ${window.inFlight} messages of QoS 1 and 2, so delivery is paused.${waiting.messages === 0 ? '' : ` Behind them ${amount}.`}`,
+        text: `The client does not acknowledge: its in-flight window is full with ${window.inFlight} messages of QoS 1 and 2, so delivery is paused.${waiting.messages === 0 ? '' : ` Behind them ${queued(waiting)}.`}`,
         advice: `Check the client application: it must acknowledge each message (PUBACK, PUBCOMP), and may be stuck. Unacknowledged messages are redelivered when it reconnects.`,
         sinceMs: window.waitsSinceMs,
       },
@@ -58,11 +61,26 @@ function clientFindings(facts: DeliveryFacts): readonly Finding[] {
       },
     ]
   }
-  const expired = end?.isOfSession === true && facts.claims.count === 0 ? [sessionLost(end.timeMs)] : []
+  const expired = end?.isOfSession === true && facts.subscriptions.count === 0 ? [sessionLost(end)] : []
   return [{ kind: 'good', code: 'connected', text: `'${clientId}' is connected and accepting messages.` }, ...expired]
 }
 
-function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
+function queued({ messages, isMore }: Backlog): string {
+  if (messages === 0) return isMore ? 'messages may be queued' : 'nothing is queued'
+  return `${isMore ? 'more than ' : ''}${messages} ${messages === 1 ? 'message is' : 'messages are'} queued`
+}
+
+function offlineBacklog({ waiting, sharedWaiting }: DeliveryFacts): string {
+  const backlogs = [
+    { ...waiting, owner: 'it' },
+    ...sharedWaiting.map((shared) => ({ ...shared, owner: `its shared subscription '${shared.name}'` })),
+  ].filter(({ messages, isMore }) => messages > 0 || isMore)
+  return backlogs.map((backlog) => `${queued(backlog)} for ${backlog.owner}`).join(', and ') || 'nothing is queued for it'
+}
+
+function noSession({ clientId, end, refusals }: DeliveryFacts): readonly Finding[] {
+  if (end === undefined && refusals.some((refusal) => refusal.clientId === clientId))
+    return [cause('unknown-client', `'${clientId}' is not connected, and has no session.`, 'It must connect and subscribe again.')]
   if (end === undefined) {
     const text = `No client '${clientId}' is connected, and it has no session: it never connected, or its session ended long ago.`
     return [
@@ -74,7 +92,7 @@ function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
       },
     ]
   }
-  if (end.isOfSession) return [sessionLost(end.timeMs)]
+  if (end.isOfSession) return [sessionLost(end)]
   return [
     {
       kind: 'cause',
@@ -87,52 +105,91 @@ function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
   ]
 }
 
-const sessionLost = (timeMs: number): Finding => ({
-  kind: 'cause',
-  code: 'session-expired',
-  text: 'The session of the client has expired while it was offline, along with its subscriptions and backlog.',
-  advice:
-    'The client must subscribe again whenever CONNACK says that no session is present. To stay offline longer, it must ask for a longer Session Expiry; mqtt.session_expiry_max is the limit.',
-  sinceMs: timeMs,
-})
+const RESUBSCRIBE = 'The client must subscribe again whenever CONNACK says that no session is present.'
 
-/** Connection attempts refused since the client's last disconnect. A client of any protocol that never got in has only these. */
-const refusedConnections = ({ refusals, clientId, end, session }: DeliveryFacts): readonly Finding[] =>
-  refusals
+/** The event, and what to do about it. */
+const SESSION_ENDS: ReadonlyMap<string | undefined, readonly [code: string, event: string, advice: string]> = new Map(
+  Object.entries({
+    deleted: ['session-deleted', "An operator deleted the client's session", 'robustmq ctl audit shows who did.'],
+    evicted: ['session-evicted', "The client's memory session was evicted", 'Raise mqtt.memory_sessions_bytes, or keep it on disk.'],
+    lost: ['session-lost', "The client's memory session was lost with its broker", 'A session on disk survives a restart.'],
+    user_removed: ['session-deleted', "The client's session ended after its user was deleted", 'It needs another user.'],
+  } as const satisfies Record<SessionEndReason, unknown>),
+)
+const EXPIRED = [
+  'session-expired',
+  'The session of the client has expired while it was offline',
+  'To stay offline longer, it must ask for a longer Session Expiry; mqtt.session_expiry_max is the limit.',
+] as const
+
+function sessionLost({ reason, timeMs }: DisconnectEntry): Finding {
+  const [code, event, advice] = SESSION_ENDS.get(reason) ?? EXPIRED
+  return cause(code, `${event}, along with its subscriptions and backlog.`, `${RESUBSCRIBE} ${advice}`, timeMs)
+}
+
+export function banned({ kind, value, reason, createdMs, untilMs }: Ban): Finding {
+  const until = untilMs === 0 ? '' : ` until ${formatRfc3339(untilMs)}`
+  const text = `An operator has banned the ${kind.replace('-', ' ')} '${value}'${until}.${reason === '' ? '' : ` Reason: ${reason}`}`
+  return cause('banned', text, 'Lift the ban if the client should connect; see robustmq ctl bans.', createdMs)
+}
+
+/** The last connection attempt refused since the client's disconnect. A client of any protocol that never got in has only this. */
+function refusedConnections({ refusals, clientId, end, session, ban, outdatedBeforeMs }: DeliveryFacts): readonly Finding[] {
+  if (ban !== undefined) return [banned(ban)]
+  const refusal = refusals
     .filter(({ timeMs }) => timeMs >= Math.max(session?.disconnectedAtMs ?? 0, end?.timeMs ?? 0) - SAME_MOMENT_MS)
-    .filter((refusal) => refusal.clientId === clientId && (refusal.what.startsWith('a client ') || (session ?? end) === undefined))
-    .slice(0, 1)
-    .map((refusal) => ({
-      kind: 'cause',
-      code: 'refused',
-      text: sentence(refusal),
-      sinceMs: refusal.timeMs,
-      advice: 'Check the users, ACL rules and bans.',
-    }))
+    .find((one) => one.clientId === clientId && (one.what.startsWith('a client ') || (session ?? end) === undefined))
+  if (refusal === undefined) return []
+  const { timeMs, isStillRefused = timeMs >= outdatedBeforeMs } = refusal
+  if (isStillRefused) return [cause('refused', sentence(refusal), 'Check the users and ACL rules.', timeMs)]
+  return [hint('was-refused', sentence({ ...refusal, isStillRefused }), 'The client has not tried again since.', timeMs)]
+}
 
 /** A refusal this close to a disconnect belongs to the same event. */
 const SAME_MOMENT_MS = 5_000
 
 /** Checks that the client has a matching, permitted subscription. */
 function subscriptionFindings(facts: DeliveryFacts): readonly Finding[] {
-  const { claims, session, topic, right, refused } = facts
-  if (claims.matching.length > 0) return claims.matching.slice(0, SHOWN_MAX).map(ofSubscription)
+  const { subscriptions, session, topic, refused } = facts
+  const { matching, candidates } = subscriptions
+  if (matching.length > 0) return matchingFindings(facts)
   if (session === undefined) return []
-  if (refused !== undefined || !right.allows) return [denied(facts)]
-  const [near] = claims.near
+  const denials = candidates.flatMap(({ request, denial }) => (denial === undefined ? [] : { request, denial }))
+  const [first] = denials
+  if (first !== undefined && denials.length === candidates.length) return [denied(facts, first.request, first.denial, refused?.timeMs)]
+  if (refused !== undefined) {
+    const text = `The client was refused its subscription to '${refused.filter}'. The current ACL allows it.`
+    return [cause('denied', text, 'The client must subscribe again. Most clients do so after you disconnect them.', refused.timeMs)]
+  }
+  const [near] = subscriptions.near
   if (near !== undefined) {
     const text = `The client is subscribed to '${near.name}', which does not match the topic: it differs ${near.difference}.`
     return [{ kind: 'cause', code: 'filter-differs', text, advice: 'Correct the filter in the client, or the topic in the publisher.' }]
   }
+  const limit = first && ` It may not use QoS ${listed(denials.map(({ request }) => request.qos))}, because of ${first.denial.by}.`
   return [
-    {
-      kind: 'cause',
-      code: 'no-subscription',
-      text: noneOf(claims.count),
-      advice: `It must subscribe to '${topic}', or to a filter that matches it.`,
-    },
+    cause('no-subscription', noneOf(subscriptions.count), `It must subscribe to '${topic}', or to a filter that matches it.${limit ?? ''}`),
   ]
 }
+
+/** A denied subscription blocks nothing while another one gets the topic. */
+function matchingFindings(facts: DeliveryFacts): readonly Finding[] {
+  const { matching } = facts.subscriptions
+  const isServed = ({ request, denial }: CheckedRequest<Subscription>): boolean => denial === undefined && request.isSuspended !== true
+  const served = matching.filter(isServed)
+  const blocked = matching
+    .filter((one) => !isServed(one))
+    .map(({ request, denial }) => (denial === undefined ? suspended(request) : denied(facts, request, denial)))
+    .map((finding): Finding => (served.length > 0 ? { ...finding, kind: 'hint' } : finding))
+  return [...served.map(({ request }) => ofSubscription(request)), ...blocked].slice(0, SHOWN_MAX)
+}
+
+const suspended = ({ filter }: Subscription): Finding =>
+  hint(
+    'suspended',
+    `The subscription to '${filter}' was suspended, because the ACL denied it.`,
+    'It resumes with its backlog when the client connects, if the ACL allows it then.',
+  )
 
 function noneOf(count: number): string {
   if (count === 0) return 'The client has no subscriptions.'
@@ -141,22 +198,20 @@ function noneOf(count: number): string {
     : `None of the ${count} subscriptions of the client matches the topic.`
 }
 
-function denied({ clientId, topic, refused, right }: DeliveryFacts): Finding {
-  const [filter, by] = refused === undefined ? [topic, right] : [refused.filter, refused.right]
-  const common = { kind: 'cause', code: 'denied', sinceMs: refused?.timeMs } as const
-  if (by.allows) {
-    const text = `The client was refused its subscription to '${filter}'. The current ACL allows it.`
-    return { ...common, text, advice: 'The client must subscribe again. Most clients do so after you disconnect them.' }
-  }
-  if (by.reason !== undefined) {
-    const text = `The client may not subscribe to '${filter}': ${by.by} do not grant it, because ${by.reason}.`
-    return { ...common, text, advice: 'Change them with robustmq ctl permissions put, or topic-permissions put.' }
-  }
-  return {
-    ...common,
-    text: `The client may not subscribe to '${filter}': ${by.by} denies it.`,
-    advice: `Change that rule, or allow the subscription before it: robustmq ctl acl-rules put NAME allow subscribe '${filter}' --client-id '${clientId}' --order -1`,
-  }
+function denied(facts: DeliveryFacts, request: SubscriptionRequest, { isAdmitted, by, reason }: Denial, sinceMs?: number): Finding {
+  const { clientId, topic, isLoginUnknown } = facts
+  const { filter, qos } = request
+  const what = isAdmitted
+    ? `The client's subscription to '${filter}' at QoS ${qos} does not get this topic`
+    : `The client may not subscribe at QoS ${qos} to '${filter}'`
+  const text = `${what}: ${by} ${reason === undefined ? 'denies it' : `do not grant it, because ${reason}`}.`
+  const allow = shellWords(['allow', 'subscribe', isAdmitted ? topic : filter, '--client-id', clientId])
+  const advice =
+    reason === undefined
+      ? `Change that rule, or allow the subscription before it: robustmq ctl acl-rules put NAME ${allow} --order -1`
+      : 'Change them with robustmq ctl permissions put, or topic-permissions put.'
+  if (!isLoginUnknown) return cause('denied', text, advice, sinceMs)
+  return hint('denied', `${text} Its address, listener or authentication source may change that when it connects.`, advice, sinceMs)
 }
 
 const SHOWN_MAX = 3
@@ -183,7 +238,9 @@ function topicFindings({ topic, published: { rate, last, near }, refusals }: Del
         text: `Messages are being published to '${topic}': ${rate < 10 ? rate.toFixed(1) : Math.round(rate)} per second.`,
       },
     ]
-  const refused = refusals.find((refusal) => refusal.topic === topic && refusal.what.startsWith('a message '))
+  const refused = refusals.find(
+    (refusal) => refusal.topic === topic && refusal.what.startsWith('a message ') && refusal.isStillRefused !== false,
+  )
   const denied: readonly Finding[] =
     refused === undefined || refused.timeMs < (last?.timeMs ?? 0)
       ? []
@@ -212,10 +269,11 @@ function publishedElsewhere(topic: string, [first, ...others]: readonly NearName
   return { kind: 'cause', code: 'topic-differs', text, advice: 'Correct the topic in the publisher, or the filter in the client.' }
 }
 
-export const sentence = ({ what, filter, topic, group, reason, count }: RefusalEntry): string => {
+export const sentence = ({ what, filter, topic, group, reason, count, isStillRefused }: RefusalEntry): string => {
   const name = filter ?? topic ?? group
   const times = count === 1 ? '' : `, ${count} times`
-  return `${what.charAt(0).toUpperCase()}${what.slice(1)}${name === undefined ? '' : ` ('${name}')`}${times}.${reason === undefined ? '' : ` Reason: ${reason}`}`
+  const tense = isStillRefused === false ? 'Past event: ' : ''
+  return `${tense}${what.charAt(0).toUpperCase()}${what.slice(1)}${name === undefined ? '' : ` ('${name}')`}${times}.${reason === undefined ? '' : ` Reason: ${reason}`}`
 }
 
 const UNITS: readonly (readonly [name: string, seconds: number])[] = [

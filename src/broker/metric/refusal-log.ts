@@ -8,6 +8,8 @@ export interface RefusedClient {
   readonly clientId: string | undefined
   /** Host without port. */
   readonly address: string
+  /** Repeats the check that refused the client, and returns whether it still does. For diagnosis. */
+  readonly isStillRefused?: (() => boolean) | undefined
 }
 
 /** Receives every refusal, including those suppressed in the log. */
@@ -37,9 +39,9 @@ export class RefusalLog {
    * `what` is a constant message naming the refusal and its reason; variable details go in `fields`. Lines are deduplicated per
    * `subject`, which is the client unless the cause lies elsewhere.
    */
-  refused({ clientId, address }: RefusedClient, what: string, fields: LogFields = {}, subject = clientId ?? address): void {
-    this.listener?.refused({ clientId, address }, what, fields)
-    this.log({ clientId, address }, what, fields, subject)
+  refused(client: RefusedClient, what: string, fields: LogFields = {}, subject = client.clientId ?? client.address): void {
+    this.listener?.refused(client, what, fields)
+    this.log(client, what, fields, subject)
   }
 
   /** Like `refused`, without the listener, for a limit that acts but refuses no request. */

@@ -8,9 +8,6 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 
-/** The groups in a client's token, as in its principal. */
-type Groups = readonly string[] | 'unknown' | undefined
-
 /** A client's flow-control state. */
 export interface ClientWindow {
   /** Unacknowledged QoS 1 and 2 messages. */
@@ -25,7 +22,6 @@ export interface ClientWindow {
 /** A connection with a session. */
 export interface SessionClient {
   readonly clientId: string
-  readonly principal: { readonly clientId: string; readonly groups?: Groups }
   /** Snapshots the traffic totals for rate calculation. Called about every 10 seconds. */
   noteTraffic(): void
   describe(): ConnectedClient
@@ -101,11 +97,6 @@ export class ConnectedClients implements ClientDirectory {
   /** Undefined when the client is not connected. */
   windowOf(clientId: string): ClientWindow | undefined {
     return this.#connections.get(clientId)?.window()
-  }
-
-  /** The groups in the token of a connected client. */
-  groupsOf(clientId: string): Groups {
-    return this.#connections.get(clientId)?.principal.groups
   }
 
   async page(after: string | undefined, limit: number, filter: ClientFilter): Promise<ClientPage> {

@@ -16,6 +16,7 @@ import type { Ports } from '#base/port/ports'
 import { userNameOf } from '#base/text/saslprep'
 import { looksLikeToken, TOKEN_QUEUE_MAX } from '#base/token/token'
 import type { SessionUser, WillAuthor } from '#contract/record/session'
+import type { RefusedClient } from '../metric/refusal-log.ts'
 import type { SecurityMetrics } from '../metric/security-metrics.ts'
 import { Access } from './access.ts'
 import { AccessList, RuleSet } from './access-list.ts'
@@ -87,6 +88,7 @@ export class Security {
   #settings: SecuritySettings
   #users: UserTable
   #bans = new BanList([])
+  #changedAtMs = 0
 
   constructor(ports: SecurityPorts, metrics: SecurityMetrics, settings: SecuritySettings, claims: TenantClaims, logins: LoginQueue) {
     this.#logins = logins
@@ -120,6 +122,7 @@ export class Security {
     this.#list.replace(rules)
     this.#sources.reload(settings.authentication)
     this.#settings = settings
+    this.#changedAtMs = this.#ports.clock.realtime()
     this.#throttle.settings = throttleOf(settings)
     this.#warn()
     return true
@@ -165,6 +168,11 @@ export class Security {
   /** Incremented by each reload that changes something. */
   get version(): number {
     return this.#list.version
+  }
+
+  /** When `version` was last incremented, in Unix ms. */
+  get changedAtMs(): number {
+    return this.#changedAtMs
   }
 
   allowsAnonymous(admission: ListenerAdmission): boolean {
@@ -370,6 +378,18 @@ export class Security {
     const { authorizer, clock } = this.#ports
     if (authorizer !== undefined) return new CallbackAccess(authorizer, clock, this.#list, principal, account, admission)
     return new Access(this.#list, principal, account, admission)
+  }
+
+  /**
+   * A refused client for the refusal log, whose check can be repeated after the connection has ended. It retains the login, but not
+   * the decisions that `access` has cached.
+   */
+  refusedBy({ principal, account, admission }: Access, allows: (access: Access, status: AccountStatus) => boolean): RefusedClient {
+    const isStillRefused = (): boolean => {
+      const access = this.accessOf(principal, account, admission)
+      return !allows(access, this.review(access))
+    }
+    return { clientId: principal.clientId, address: principal.address, isStillRefused }
   }
 
   /** The active users and rules. An application's `authorizer` is not part of them. */

@@ -109,7 +109,7 @@ interface AllProtocols extends Pick<ClientDiagnosisDeps, 'connections' | 'inspec
 function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: AllProtocols): readonly RouteSource[] {
   const { nodes, topics, meta, shared, managedSecurity: managed } = services
   const { clock } = services.ports
-  const { store } = shared.messaging
+  const { store, shares } = shared.messaging
   const { clients, allClients } = shared.network
   const { security } = shared.scopes
   const { events, allTraffic: traffic } = shared.observers
@@ -117,7 +117,8 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
   const check = new DeliveryCheck(nodes, {
     clock,
     clients,
-    allClients,
+    accesses: deps.sessions,
+    sharedGroups: new SharedGroupList(shares, store, clock),
     sessions,
     topics,
     traffic,

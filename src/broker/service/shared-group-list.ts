@@ -12,12 +12,12 @@ import { countBacklogs } from './log-backlog.ts'
 const COUNTED_MAX = 1_000
 
 export class SharedGroupList implements SharedGroupDirectory {
-  readonly #shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>
+  readonly #shares: Pick<ShareRegistry, 'size' | 'page' | 'owned' | 'recount'>
   readonly #store: Pick<ShardStore, 'confirm' | 'extent' | 'heldBack' | 'read'>
   readonly #clock: Clock
 
   constructor(
-    shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>,
+    shares: Pick<ShareRegistry, 'size' | 'page' | 'owned' | 'recount'>,
     store: Pick<ShardStore, 'confirm' | 'extent' | 'heldBack' | 'read'>,
     clock: Clock,
   ) {
@@ -29,6 +29,16 @@ export class SharedGroupList implements SharedGroupDirectory {
   async page(after: string | undefined, limit: number): Promise<SharedGroupPage> {
     const found = this.#shares.page(after, limit + 1)
     const shown = found.slice(0, limit)
+    const groups = await this.#describeAll(shown)
+    return { groups, next: found.length > limit ? shown.at(-1)?.shared.name : undefined, total: this.#shares.size }
+  }
+
+  /** Leaves out the groups that this node does not dispatch. */
+  named(names: readonly string[]): Promise<readonly SharedGroup[]> {
+    return this.#describeAll(names.flatMap((name) => this.#shares.owned(name) ?? []))
+  }
+
+  async #describeAll(shown: readonly ShareGroup[]): Promise<readonly SharedGroup[]> {
     // Without a metadata quorum, the last known counts are shown.
     await this.#shares.recount(shown).catch(ignoreFailure)
     const extents = await this.#store.confirm([...new Set(shown.flatMap((group) => group.progress().map(({ log }) => log)))])
@@ -36,7 +46,7 @@ export class SharedGroupList implements SharedGroupDirectory {
     const groups: SharedGroup[] = []
     const budget = new ScanBudget(this.#clock)
     for (const group of shown) groups.push(await this.#describe(group, budget, isUnknown))
-    return { groups, next: found.length > limit ? shown.at(-1)?.shared.name : undefined, total: this.#shares.size }
+    return groups
   }
 
   /** An unknown log makes the backlog a lower bound. */

@@ -15,6 +15,7 @@ import type {
 } from '#contract/client/directory/session-directory'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Session, SessionKey, Subscription } from '#contract/record/session'
+import type { SessionEndReason } from '../metric/client-history.ts'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import type { SessionBacklogs } from './session-backlogs.ts'
 
@@ -24,7 +25,7 @@ const SESSIONS_READ = 1_000
 
 /** `expire` ends an offline session, and returns false if there is none. */
 export interface SessionExpiry {
-  expire(key: SessionKey): Promise<boolean>
+  expire(key: SessionKey, reason: SessionEndReason): Promise<boolean>
 }
 
 type Clients = Pick<ConnectedClients, 'deleteSession' | 'subscriberOf'>
@@ -32,7 +33,7 @@ type Clients = Pick<ConnectedClients, 'deleteSession' | 'subscriberOf'>
 /** Queries for the broker that owns a session. */
 const queriesOf = (tenant: string, clients: Clients, away: SessionExpiry) => ({
   subscriptions: async (clientId: string) => clients.subscriberOf(clientId),
-  end: async (clientId: string) => (await clients.deleteSession(clientId)) || (await away.expire({ tenant, clientId })),
+  end: async (clientId: string) => (await clients.deleteSession(clientId)) || (await away.expire({ tenant, clientId }, 'deleted')),
 })
 
 /** Includes the time to save the session and publish its will message. */

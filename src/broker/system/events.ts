@@ -97,8 +97,9 @@ export class BrokerEvents implements RefusalListener {
     this.#watchers.delete(watcher)
   }
 
-  refused({ clientId = '', address }: RefusedClient, what: string, fields: LogFields): void {
-    if (clientId !== '') this.history.refused(this.#clock.realtime(), clientId, what, fields)
+  refused(client: RefusedClient, what: string, fields: LogFields): void {
+    const { clientId = '', address } = client
+    this.history.refused(this.#clock.realtime(), client, what, fields)
     if (this.#watchers.size > 0) this.#notifyWatchers('refused', clientId, { reason: what, address, ...fields })
   }
 

@@ -4,6 +4,7 @@ import * as z from 'zod'
 import { type Alarms, summarize } from '#base/alarms'
 import type { Component } from '#base/component'
 import { formatSize } from '#base/config/text/size'
+import { shellWords } from '#base/text/shell-word'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ReaderBacklog } from '#contract/client/cluster/disk-pressure'
 import { READER_KINDS } from '#contract/client/retention-holds'
@@ -92,6 +93,5 @@ function describeReader(reader: ReaderBacklog, tenant: string | undefined): stri
 
 function commandOf({ name, release }: Pick<ReaderBacklog, 'name' | 'release'>, tenant: string | undefined): string {
   const words = release.flatMap((word) => (word === name && name.startsWith('-') ? ['--', word] : word))
-  const quoted = (word: string): string => (/^[\w/.:=+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)
-  return ['robustmq', 'ctl', ...words.toSpliced(2, 0, ...(tenant === undefined ? [] : [`--tenant=${tenant}`]))].map(quoted).join(' ')
+  return shellWords(['robustmq', 'ctl', ...words.toSpliced(2, 0, ...(tenant === undefined ? [] : [`--tenant=${tenant}`]))])
 }

@@ -135,6 +135,10 @@ export class ShareGroups implements ShareRegistry {
     return lowest(following, count, ({ group }) => group.shared.name).map(({ group }) => group)
   }
 
+  owned(name: string): ShareGroup | undefined {
+    return this.#byName.get(name)?.group
+  }
+
   recount(groups: readonly ShareGroup[]): Promise<void> {
     return this.#parking.recount(groups)
   }

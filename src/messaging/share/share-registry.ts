@@ -24,6 +24,8 @@ export interface ShareRegistry {
   readonly memberCount: number
   /** Up to `count` owned groups after a name, sorted by name. */
   page(after: string | undefined, count: number): readonly ShareGroup[]
+  /** The owned group with this name, if any. */
+  owned(name: string): ShareGroup | undefined
   /** Brings the `offlineCount` of owned groups up to date. */
   recount(groups: readonly ShareGroup[]): Promise<void>
   /** Call before any session is opened or ended. */

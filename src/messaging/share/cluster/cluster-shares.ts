@@ -124,6 +124,10 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
     return this.#shares.page(after, count)
   }
 
+  owned(name: string): ShareGroup | undefined {
+    return this.#shares.owned(name)
+  }
+
   recount(groups: readonly ShareGroup[]): Promise<void> {
     return this.#shares.recount(groups)
   }

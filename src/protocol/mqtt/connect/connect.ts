@@ -106,7 +106,8 @@ export function openScope(
   if (opened.kind === 'flapping') return refuseFlapping(context, principal.address, packet)
   if (opened.kind === 'banned') {
     const { kind, reason } = opened.ban
-    context.refusals.refused(principal, 'a client is refused: an operator has banned it', { user: principal.userName, kind, reason })
+    const client = context.security.refusedBy(access, (_, status) => status !== 'banned')
+    context.refusals.refused(client, 'a client is refused: an operator has banned it', { user: principal.userName, kind, reason })
     return REASON.banned
   }
   const refusal = checkWill(context, packet, opened.scope)

@@ -38,10 +38,6 @@ export class ListedClient implements SessionClient {
     return this.#session.clientId
   }
 
-  get principal(): SessionClient['principal'] {
-    return this.#session.access.principal
-  }
-
   noteTraffic(): void {
     this.#rate.snapshot(this.#now(), this.#sent.total, this.#received)
   }

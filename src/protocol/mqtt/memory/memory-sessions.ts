@@ -145,7 +145,7 @@ export class MemorySessions {
   trim(newest?: string): void {
     for (const { clientId, epoch } of this.held.trim(this.#deps.bytesMax(), newest)) {
       this.#reportEnded.evicted({ client: clientId })
-      this.#inBackground(this.#deps.offlineSessions.expire(keyOf(clientId), epoch))
+      this.#inBackground(this.#deps.offlineSessions.expire(keyOf(clientId), 'evicted', epoch))
     }
   }
 
@@ -214,7 +214,7 @@ export class MemorySessions {
   async #sweep(): Promise<void> {
     const { meta, offlineSessions } = this.#deps
     const end = async (session: Session): Promise<void> => {
-      if (await offlineSessions.expire(session, session.epoch)) this.reportLost(session)
+      if (await offlineSessions.expire(session, 'lost', session.epoch)) this.reportLost(session)
     }
     let failure: PromiseRejectedResult | undefined
     for (let after = keyOf(''); !this.#isStopped; ) {

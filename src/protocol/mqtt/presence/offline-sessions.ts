@@ -13,7 +13,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { BrokerEvents } from '#broker'
+import type { BrokerEvents, SessionEndReason } from '#broker'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { SessionRef } from '#contract/client/duty-client'
 import type { LogId } from '#contract/client/engine-client'
@@ -216,15 +216,15 @@ export class OfflineSessions {
   }
 
   /** Expires an offline session now. Returns false if there is none, or if it is no longer in the given epoch. */
-  async expire(key: SessionKey, epoch?: number): Promise<boolean> {
+  async expire(key: SessionKey, reason: SessionEndReason, epoch?: number): Promise<boolean> {
     const session = await this.#meta.sessionRecord(key)
     if (session === undefined || !this.#isOffline(session) || (epoch !== undefined && epoch !== session.epoch)) return false
-    await this.#runDue(session, Number.POSITIVE_INFINITY)
+    await this.#runDue(session, Number.POSITIVE_INFINITY, reason)
     return true
   }
 
-  reportExpired(clientId: string): void {
-    this.#events.emit('sessionExpired', clientId, {})
+  reportExpired(clientId: string, reason?: SessionEndReason): void {
+    this.#events.emit('sessionExpired', clientId, { reason })
   }
 
   /** Whether this is a memory session whose holder has died. */
@@ -259,10 +259,10 @@ export class OfflineSessions {
     await this.#runImmediate(closed)
   }
 
-  async #runDue(session: Session, nowMs: number): Promise<void> {
+  async #runDue(session: Session, nowMs: number, reason?: SessionEndReason): Promise<void> {
     await this.publishPendingWill(session)
     if (session.will !== undefined && willDueMs(session) <= nowMs) await this.#publishWill(session, session.will)
-    if (expiryDueMs(session) <= nowMs) await this.#end(session)
+    if (expiryDueMs(session) <= nowMs) await this.#end(session, reason)
   }
 
   /** `session` carries the uid and epoch of the connection that set the will message. */
@@ -279,13 +279,13 @@ export class OfflineSessions {
     if (this.#stalledLogs.size > 0) this.#stalledLogs.delete(this.#wills.logOf(will))
   }
 
-  async #end(session: Session): Promise<void> {
+  async #end(session: Session, reason: SessionEndReason | undefined): Promise<void> {
     // With an expiry of 0, the meta service ended the session when it was closed or its will message was taken.
     const isPersistent = session.expirySeconds > 0
     await this.#shares.ending(session.clientId)
     const ended = isPersistent ? await this.#meta.endSession(session, session.uid, session.epoch) : DONE
     if (ended.kind === 'fenced') return
-    if (isPersistent) this.reportExpired(session.clientId)
+    if (isPersistent) this.reportExpired(session.clientId, reason)
     if (session.holder !== undefined) this.onMemorySessionEnded(session)
     this.#shares.ended([session.uid])
     await this.#store.forget([session.uid])

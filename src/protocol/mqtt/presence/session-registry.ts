@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sessions connected to this node, by client id. Serializes concurrent connections with the same id.
 
-import type { DeliverySample, Dropped } from '#broker'
+import type { Access, DeliverySample, Dropped } from '#broker'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { SessionUser } from '#contract/record/session'
 
@@ -17,6 +17,7 @@ export interface RegisteredSession {
   readonly epoch: number
   /** Reports the log positions that the session still needs, unless the metadata has them. */
   reportRetentionHolds(sink: RetentionHoldSink): void
+  readonly access?: Access
   /** The user that the session is bound to, if any. */
   readonly user?: SessionUser | undefined
   /** Its subscriptions, unless the metadata has them. */
@@ -79,6 +80,10 @@ export class SessionRegistry {
   /** The clients that are connected or connecting. */
   clientIds(): readonly string[] {
     return [...this.#slots.keys()]
+  }
+
+  accessOf(clientId: string): Access | undefined {
+    return this.#slots.get(clientId)?.session?.access
   }
 
   /** By client id. */

@@ -546,7 +546,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.setExpiry(0)
     await this.close(true)
     this.link.refuse(REASON.administrativeAction)
-    if (wasPersistent) this.context.offlineSessions.reportExpired(this.clientId)
+    if (wasPersistent) this.context.offlineSessions.reportExpired(this.clientId, 'deleted')
   }
 
   /** Stops delivery, saves the cursors and marks the session offline. Resolves when that is committed. */

@@ -2,63 +2,70 @@
 // Applies changes of users and ACL rules to connected clients. A client that loses a permission is disconnected, which stops delivery
 // at once. So is one that regains a suspended subscription. On reconnect, `reviewSubscriptions` brings its session up to date.
 
+import type { AccountStatus } from '#broker'
+import type { Subscription } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
+type SubscriptionCheck = Pick<Subscription, 'filter' | 'qos' | 'exclusive' | 'replay'>
+
+const REVOCATIONS: Readonly<Record<Exclude<AccountStatus, 'good'>, readonly [reasonCode: number, why: string]>> = {
+  // The old password may have been compromised.
+  changed: [REASON.administrativeAction, 'the password of its user was changed, or the source that knows it'],
+  expired: [REASON.maximumConnectTime, 'its token has expired'],
+  banned: [REASON.administrativeAction, 'an operator has banned it'],
+  removed: [REASON.notAuthorized, 'its user may not connect any more'],
+}
+
 /** Disconnects the session unless the current users and ACL rules allow it. */
 export function reauthorizeSession(session: SessionCore): void {
+  const { context, access, link } = session
   const status = session.scope.review()
-  // The old password may have been compromised.
-  if (status === 'changed')
-    disconnect(
-      session,
-      REASON.administrativeAction,
-      'a client is disconnected: the password of its user was changed, or the source that knows it',
-    )
-  else if (status === 'expired') disconnect(session, REASON.maximumConnectTime, 'a client is disconnected: its token has expired')
-  else if (status === 'banned') disconnect(session, REASON.administrativeAction, 'a client is disconnected: an operator has banned it')
-  else if (status === 'removed') disconnect(session, REASON.notAuthorized, 'a client is disconnected: its user may not connect any more')
-  else reauthorizeSubscriptions(session)
+  if (status === 'good') {
+    reauthorizeSubscriptions(session)
+    return
+  }
+  const [reasonCode, why] = REVOCATIONS[status]
+  const client = context.security.refusedBy(access, (_, current) => current !== status)
+  context.refusals.refused(client, `a client is disconnected: ${why}`, { user: access.principal.userName })
+  link.refuse(reasonCode)
 }
 
 function reauthorizeSubscriptions(session: SessionCore): void {
-  const lost = deniedFilter(session)
+  const lost = deniedSubscription(session)
   if (lost !== undefined) {
     session.scope.countDenial('session')
-    disconnect(session, REASON.notAuthorized, 'a client is disconnected: the ACL rules do not allow one of its subscriptions', lost)
+    logSubscription(session, 'a client is disconnected: the ACL rules do not allow one of its subscriptions', lost)
+    session.link.refuse(REASON.notAuthorized)
     return
   }
-  const regained = regainedFilter(session)
-  if (regained !== undefined)
-    disconnect(
-      session,
-      REASON.administrativeAction,
-      'a client is disconnected, to resume a subscription that the ACL allows again',
-      regained,
-    )
+  const regained = regainedSubscription(session)
+  if (regained === undefined) return
+  logSubscription(session, 'a client is disconnected, to resume a subscription that the ACL allows again', regained)
+  session.link.refuse(REASON.administrativeAction)
 }
 
-function regainedFilter({ access, suspended }: SessionCore): string | undefined {
-  for (const { filter, qos, replay } of suspended.values()) if (access.admitSubscription(filter, qos, false, replay)) return filter
+function regainedSubscription({ access, suspended }: SessionCore): Subscription | undefined {
+  for (const one of suspended.values()) if (access.admitSubscription(one.filter, one.qos, false, one.replay)) return one
   return undefined
 }
 
 /** The first subscription that is not allowed any more. */
-function deniedFilter({ access, subscriptions, shared, replays }: SessionCore): string | undefined {
+function deniedSubscription({ access, subscriptions, shared, replays }: SessionCore): Subscription | undefined {
   for (const all of [subscriptions.values(), shared.subscriptions(), replays.subscriptions()])
-    for (const { filter, qos, exclusive, replay } of all) if (!access.admitSubscription(filter, qos, exclusive, replay)) return filter
+    for (const one of all) if (!access.admitSubscription(one.filter, one.qos, one.exclusive, one.replay)) return one
   return undefined
 }
 
-function disconnect({ context, access, link }: SessionCore, reasonCode: number, what: string, filter?: string): void {
-  const { clientId, userName, address } = access.principal
-  context.refusals.refused({ clientId, address }, what, { user: userName, filter })
-  link.refuse(reasonCode)
+/** Logs a subscription that the ACL denied. */
+export function logDeniedSubscription(session: SessionCore, denied: SubscriptionCheck): void {
+  const isForReplay = denied.replay === true && !session.access.mayReplay(denied.filter, denied.qos)
+  const why = isForReplay ? 'security.allow_replay or an ACL rule on $replay forbids its replay' : 'the ACL rules do not allow the filter'
+  logSubscription(session, `a subscription is refused: ${why}`, denied)
 }
 
-/** Logs a subscription that the ACL denied. */
-export function logDeniedSubscription({ context, access }: SessionCore, filter: string, isReplay = false): void {
-  const { clientId, userName, address } = access.principal
-  const why = isReplay ? 'security.allow_replay or an ACL rule on $replay forbids its replay' : 'the ACL rules do not allow the filter'
-  context.refusals.refused({ clientId, address }, `a subscription is refused: ${why}`, { user: userName, filter })
+function logSubscription({ context, access }: SessionCore, what: string, { filter, qos, exclusive, replay }: SubscriptionCheck): void {
+  const client = context.security.refusedBy(access, (current) => current.admitSubscription(filter, qos, exclusive, replay))
+  const options = { qos, ...(exclusive && { exclusive }), ...(replay && { replay }) }
+  context.refusals.refused(client, what, { user: access.principal.userName, filter, ...options })
 }

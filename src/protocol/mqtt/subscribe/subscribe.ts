@@ -245,7 +245,7 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedR
   const { qos } = request
   if (!access.admitSubscription(request.filter, qos, exclusive, isReplay)) {
     context.security.metrics.denied.subscribe.add(1)
-    logDeniedSubscription(session, request.filter, isReplay && !access.mayReplay(request.filter, qos))
+    logDeniedSubscription(session, { filter: request.filter, qos, exclusive, replay: isReplay })
     return REASON.notAuthorized
   }
   return count >= context.config.subscriptionsMax ? REASON.quotaExceeded : REASON.success
@@ -375,7 +375,8 @@ async function takeFromRemoved({ context, record }: SessionCore, filter: string)
   const { session } = found
   if (!offlineSessions.isLost(session) && (session.user === undefined || security.isUser(session.user))) return false
   // The subscriptions of a memory session cannot be changed from here.
-  if (session.holder !== undefined) return offlineSessions.expire(session, session.epoch)
+  if (session.holder !== undefined)
+    return offlineSessions.expire(session, offlineSessions.isLost(session) ? 'lost' : 'user_removed', session.epoch)
   const ended = await meta.unsubscribe(session, session.epoch, [filter])
   if (ended.kind === 'fenced') return false
   await meta.exclusive.release([filter], session)

@@ -10,7 +10,6 @@ const SECOND = 1000
 
 /** A client that sends steadily. */
 class SteadyClient implements SessionClient {
-  readonly principal = { clientId: '', userName: undefined, address: '' }
   readonly clientId: string
   readonly #clock: HandClock
   readonly #rate: TrafficRate
