@@ -56,6 +56,7 @@ import { type ArchiveDeps, archiveOptions } from './archives.ts'
 import { composeAudit } from './audit.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine, type LogReplication } from './engine.ts'
+import { composeMemorySurvey, type MemorySurvey } from './memory-survey.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
 import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
 import { composePlacement, composeRoutes, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
@@ -154,8 +155,10 @@ export function composeMember(
   const audit = composeAudit(ports, config, view, service, tenants)
   const voters = (): readonly number[] => metadata.group.status().conf.voters
   const { secrets, components: keys } = composeSecrets(ports, config, { meta: service, tenants, host, nodes, leads, voters })
+  const memory = composeMemorySurvey(nodes, engine, cluster.worker?.parent)
   const services = {
     meta: service,
+    memory,
     secrets,
     tenants,
     archives: stores.archives,
@@ -178,7 +181,7 @@ export function composeMember(
   const time = [restored, ...composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))]
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
   const upgrade = composeUpgrade(ports, config, view, service, nodes, leads)
-  const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, { audit, upgrade })
+  const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, { audit, upgrade, memory })
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
   const adminView = {
@@ -394,7 +397,7 @@ function serveMembership(
   service: MetaService,
   { meta, logs, votesMax, replicaModes }: PlacedGroups,
   { nodes, profiles, admin, view: placement }: Placement,
-  { audit, upgrade }: { readonly audit: AuditRecorder; readonly upgrade: UpgradeFinalizer },
+  { audit, upgrade, memory }: { readonly audit: AuditRecorder; readonly upgrade: UpgradeFinalizer; readonly memory: MemorySurvey },
 ): PlacementView {
   const votesOf = (group: number): number => {
     const assignment = admin.assignmentOf(group - GROUP.log)
@@ -416,7 +419,7 @@ function serveMembership(
     commit: view.process?.commit ?? '',
     build: BUILD,
   })
-  const cluster = { ...nodes, upgrade: () => upgrade.status() }
+  const cluster = { ...nodes, upgrade: () => upgrade.status(), memoryContents: memory.ofNode }
   const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, cluster, health)
   server.register(KV_SERVICE, kvRpcService(service.kvOfAllTenants))
   server.register(ADMIN_SERVICE, membership.rpcService({ logger: logger.scope('audit'), recorder: audit }))

@@ -28,6 +28,7 @@ import { PendingRemovals } from '../restore/pending-removals.ts'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
+import type { MemorySurvey } from './memory-survey.ts'
 import { composeStack, type Stack } from './stack.ts'
 import type { RunningTenant } from './tenant.ts'
 import { barrierOfAll, type ComposedTenants, composeTenants } from './tenants.ts'
@@ -58,6 +59,7 @@ export interface NodeServices {
   readonly facts: ConfigFacts
   readonly backupState: ChangeHolder
   readonly migration: Component
+  readonly memory: MemorySurvey
   readonly copyProcesses: NodeView['copyProcesses']
 }
 
@@ -86,6 +88,7 @@ export function composeMessaging(
     facts,
     backupState,
     migration,
+    memory,
     copyProcesses,
   }: NodeServices,
   cluster: ClusterDeps | undefined,
@@ -108,7 +111,7 @@ export function composeMessaging(
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat(engine.placement))
   const archiveNames = (): readonly string[] => stack.topics.resolver.policy.inputs.archives.map(({ name }) => name)
-  const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker, archives, archiveNames })
+  const others: ComposedTenants = composeTenants(config, { ...common, tenants, broker, archives, archiveNames, memory })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   const unread = unreadAlarm(
     () => engine.unreadMonitor?.alarmingReaders,

@@ -22,6 +22,7 @@ import { composeAudit } from './audit.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { type ClusterLinks, composeMember } from './member.ts'
+import { composeMemorySurvey } from './memory-survey.ts'
 import { composeMessaging, PROTOCOLS, viewOf } from './messaging.ts'
 import { composeMeta } from './meta.ts'
 import { standalonePlacement } from './replicas.ts'
@@ -138,7 +139,8 @@ export function composeData(
   })
   const barrier = new NodeAccessBarrier(clock, nodes)
   const services = { meta, secrets, tenants, archives, nodes, barrier, alarms, audit, protocols, backupState, facts, migration }
-  const messaging = composeMessaging(ports, config, engine, { ...services, copyProcesses: view.copyProcesses }, undefined)
+  const memory = composeMemorySurvey(services.nodes, engine, undefined)
+  const messaging = composeMessaging(ports, config, engine, { ...services, memory, copyProcesses: view.copyProcesses }, undefined)
   return { ...services, ports, restored, time, keys, engine, messaging }
 }
 

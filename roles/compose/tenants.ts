@@ -29,6 +29,7 @@ import type { ApiRoute } from '#contract/http/route'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { TenantRpc } from '#server'
 import { tenantTimers } from '../wiring/tenant-ports.ts'
+import type { MemorySurvey } from './memory-survey.ts'
 import { composeQuotas } from './quotas.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
 
@@ -41,6 +42,7 @@ export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'n
   readonly archiveNames: () => readonly string[]
   readonly tenants: TenantTable
   readonly nodes: ClusterQueries
+  readonly memory: MemorySurvey
   readonly cluster: ClusterDeps | undefined
 }
 
@@ -56,7 +58,7 @@ export interface ComposedTenants {
   readonly previewAccess: ConfigPreview
 }
 
-export function composeTenants(config: Config, { nodes, cluster, broker, archiveNames, ...deps }: TenantsDeps): ComposedTenants {
+export function composeTenants(config: Config, { nodes, cluster, broker, archiveNames, memory, ...deps }: TenantsDeps): ComposedTenants {
   const { ports, meta, engine, tenants } = deps
   const watchers: TenantHost['watchers'] = new Map()
   tenants.watch((id) => watchers.get(id)?.())
@@ -95,6 +97,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, archive
     checkSettings,
     isInFile: (name) => file.has(name),
     storedBytes: usage.storedBytes,
+    memoryContents: memory.ofTenant,
     creationNotices: notices.effects,
   })
   const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances]

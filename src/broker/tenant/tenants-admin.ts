@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '#contract/change/effect'
+import { type MemoryContents, memoryLossEffects, UNKNOWN_MEMORY_CONTENTS } from '#contract/change/memory-contents'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, type PreviewContext, widening } from '#contract/http/preview'
 import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
@@ -24,6 +25,7 @@ export interface TenantsAdminDeps {
   readonly checkSettings: SettingsCheck
   readonly creationNotices: readonly Effect[]
   readonly storedBytes: (id: Tenant['id']) => Promise<number>
+  readonly memoryContents: (id: Tenant['id']) => Promise<MemoryContents>
 }
 
 const SETTINGS = z
@@ -148,7 +150,7 @@ const setRoute = (deps: TenantsAdminDeps, method: 'put' | 'patch', summary: stri
     ({ params, body }) => storeSettings(deps, { method, ...params, ...body }),
   )
 
-function suspendRoutes({ table }: TenantsAdminDeps): readonly ApiRoute[] {
+function suspendRoutes({ table, memoryContents }: TenantsAdminDeps): readonly ApiRoute[] {
   const common = { ...ONE, path: '/tenants/{name}/suspend', reply: TENANT }
   return [
     route(
@@ -156,7 +158,12 @@ function suspendRoutes({ table }: TenantsAdminDeps): readonly ApiRoute[] {
         ...common,
         method: 'put',
         summary: 'Suspend a tenant: disconnect its clients, drop its messages in memory, and pause its connectors and timers',
-        risk: 'none',
+        risk: 'data-loss',
+        preview: async ({ params: { name }, estimate }) => {
+          const { id, state, isUsed } = tenantNamed(table, name)
+          if (state !== 'active' || !isUsed) return []
+          return memoryLossEffects(`tenant '${name}'`, (await estimate(memoryContents(id))) ?? UNKNOWN_MEMORY_CONTENTS)
+        },
       },
       async ({ params: { name } }) => toReply(await table.setSuspended(name, true)),
     ),

@@ -7,12 +7,13 @@
 
 import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
-import { isPlatformError, PlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasAssignedId, isAssignedEngine, isBrokerNode } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Effect } from '#contract/change/effect'
+import { type MemoryContents, memoryLossEffects, UNKNOWN_MEMORY_CONTENTS } from '#contract/change/memory-contents'
 import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
 import {
@@ -157,9 +158,8 @@ export class ClusterChange {
   async remove(node: NodeId, losesMessages: boolean, onEffect?: (effect: Effect) => void): Promise<string> {
     const before = await this.#untilRemovable(node, losesMessages, RETURN_MS)
     if (before === undefined) return `node ${node} is not a member: there is nothing to do`
-    const lost = lostLogs(node, before)
-    for (const effect of removalEffects(node, before, lost)) onEffect?.(effect)
-    await this.#dropLogs(node, lost)
+    for (const effect of await this.#removalEffects(node, before)) onEffect?.(effect)
+    await this.#dropLogs(node, lostLogs(node, before))
     await this.#handOverVotes(node, await this.#demote(node))
     await this.#leaveGroups(node)
     await this.#untilRemoved(node)
@@ -172,7 +172,7 @@ export class ClusterChange {
   /** Changes nothing, and refuses what `remove` would. It waits for slow nodes, but not for those that are down. */
   async previewRemoval(node: NodeId, losesMessages: boolean): Promise<readonly Effect[]> {
     const status = await this.#untilRemovable(node, losesMessages, 0)
-    return status === undefined ? [] : removalEffects(node, status, lostLogs(node, status))
+    return status === undefined ? [] : await this.#removalEffects(node, status)
   }
 
   /** Readmits a member that lost its data: removes it from all groups, retires its disk, adds it as a learner, and restores its votes (D-051). */
@@ -214,14 +214,13 @@ export class ClusterChange {
 
   /** Resolves once the cluster has stored the drain. */
   async startDrain(node: NodeId): Promise<string> {
-    await this.#requireMember(node)
-    await this.#onAnyNode((admin) => admin.drain(node, true))
-    return `node ${node} is being drained: its replicas and leaderships move to other nodes, as far as those can take them`
+    const status = await this.#storeDrain(node)
+    return `node ${node} is being drained: its replicas and leaderships move to other nodes, as far as those can take them${await this.#memoryWarning(node, status)}`
   }
 
   /** Resolves once the node's leaderships and log replicas have moved, as far as other nodes can take them. */
   async drain(node: NodeId): Promise<string> {
-    await this.startDrain(node)
+    await this.#storeDrain(node)
     const status = await this.#converge(
       (now) => now.groups.filter((group) => (group.leader === node && group.voters.length > 1) || isReplaceable(node, group, now)),
       async ({ leader }) => ({
@@ -234,7 +233,7 @@ export class ClusterChange {
       ? 'since there is no other node to take it, or none with the disk space'
       : 'which cannot move until it runs again'
     const staying = left === 0 ? '' : `. It keeps its vote in ${left} logs, ${why}`
-    return `node ${node} is drained, and leads nothing${staying}. To take it out of the cluster: robustmq ctl cluster remove ${node}; to use it again: robustmq ctl cluster drain ${node} --undo`
+    return `node ${node} is drained, and leads nothing${staying}${await this.#memoryWarning(node, status)}. To take it out of the cluster: robustmq ctl cluster remove ${node}; to use it again: robustmq ctl cluster drain ${node} --undo`
   }
 
   async undrain(node: NodeId): Promise<string> {
@@ -287,9 +286,38 @@ export class ClusterChange {
   }
 
   /** Only a refusal waits for the leaders, since a slow one may be the reason for a drain. */
-  async #requireMember(node: NodeId): Promise<void> {
+  async #requireMember(node: NodeId): Promise<ClusterStatus> {
     const isListed = ({ groups }: ClusterStatus): boolean => groups.some((group) => isMember(group, node))
-    if (!isListed(await this.#poll()) && !isListed(await this.#pollLeaders())) throw refused(`node ${node} is not a member`)
+    const status = await this.#poll()
+    if (!isListed(status) && !isListed(await this.#pollLeaders())) throw refused(`node ${node} is not a member`)
+    return status
+  }
+
+  async #storeDrain(node: NodeId): Promise<ClusterStatus> {
+    const status = await this.#requireMember(node)
+    await this.#onAnyNode((admin) => admin.drain(node, true))
+    return status
+  }
+
+  async #removalEffects(node: NodeId, status: ClusterStatus): Promise<readonly Effect[]> {
+    const memory = await this.#memoryContents(node, status)
+    return [...removalEffects(node, status, lostLogs(node, status)), ...(memory ? memoryLossEffects(`node ${node}`, memory) : [])]
+  }
+
+  /** A drain loses nothing, but an operator who stops the node afterwards may expect that everything has moved. */
+  async #memoryWarning(node: NodeId, status: ClusterStatus): Promise<string> {
+    const { queueMessages = 0, partitionRecords = 0 } = (await this.#memoryContents(node, status)) ?? {}
+    const count = queueMessages + partitionRecords
+    return count === 0
+      ? ''
+      : `. Its memory queues and Kafka memory partitions do not move, and lose their messages (now ${count}) when it stops`
+  }
+
+  /** Undefined for a node that is down, which has lost its memory already. */
+  async #memoryContents(node: NodeId, status: ClusterStatus): Promise<MemoryContents | undefined> {
+    if (isDown(node, status)) return undefined
+    if (!isRunning(node, status)) return UNKNOWN_MEMORY_CONTENTS
+    return (await this.#admin(node).memoryContents(node).catch(ignoreFailure)) ?? UNKNOWN_MEMORY_CONTENTS
   }
 
   /** Reasons to wait for replicas that may stay on a drained node only because some node is silent. */

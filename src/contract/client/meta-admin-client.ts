@@ -2,6 +2,7 @@
 // Inspects and changes the membership and leadership of Raft groups through one node.
 
 import type { NodeId } from '#base/port/peer-transport'
+import type { MemoryContents } from '../change/memory-contents.ts'
 import type { ReplicaMove } from './cluster/replica-directory.ts'
 
 export interface MetaGroupStatus {
@@ -106,6 +107,8 @@ export interface MetaAdminClient {
   /** The moves in progress, sorted by group. */
   moves(): Promise<readonly ReplicaMove[]>
   upgrade(): Promise<UpgradeSummary>
+  /** What any node and its workers hold only in memory. Earlier releases reject the call. */
+  memoryContents(node: NodeId): Promise<MemoryContents>
   /** Applies one change to all `nodes` at once. Leader only. Resolves when committed and in effect. */
   changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void>
   /** Leader only. Resolves once this node has stepped down. */

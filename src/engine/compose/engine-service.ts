@@ -10,6 +10,7 @@ import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { isString } from '#base/text/json-shape'
+import type { MemoryCounts } from '#contract/change/memory-contents'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { AppendOutcome, EngineClient, LogDescription, LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { PackedFormat } from '#contract/client/partition-client'
@@ -463,6 +464,14 @@ export class EngineService implements Component {
   /** The uncompressed size of the records in the local replica; 0 if there is none. */
   storedBytesOf(log: LogId): number {
     return this.#table.get(log)?.machine.stored?.writer.totalBytes ?? 0
+  }
+
+  /** Counts what the memory queues and memory partitions of the selected tenants hold in this process. */
+  countInMemory(isSelected: (tenant: TenantId) => boolean): MemoryCounts {
+    return {
+      queueMessages: this.nodeQueues.memory.countMessages(isSelected),
+      partitionRecords: this.#memoryPartitions.countRecords(isSelected),
+    }
   }
 
   /** The topic logs of all tenants, for measuring their load. */

@@ -26,6 +26,7 @@ export interface MemoryPartitionsDeps {
 }
 
 interface OpenLog {
+  readonly tenant: TenantId
   readonly machine: StripeMachine
   readonly policy: () => PartitionRetentionPolicy | undefined
 }
@@ -57,12 +58,19 @@ export class MemoryPartitions {
     await stripe.startAt(start)
     const owner = tenant === DEFAULT_TENANT ? {} : { tenant }
     table.addUnlisted({ id: log, storage: 'memory', model: 'independent', topic: partition.topic, partition, ...owner }, stripe)
-    this.#logs.set(log, { machine: stripe.machine, policy: () => policies.policyFor(tenant, partition) })
+    this.#logs.set(log, { tenant, machine: stripe.machine, policy: () => policies.policyFor(tenant, partition) })
     return { log, close: () => this.#close(stripe) }
   }
 
   bytesOf(log: LogId): number | undefined {
     return this.#logs.get(log)?.machine.tail.sizeBytes
+  }
+
+  /** The number of records in the partitions of the selected tenants. */
+  countRecords(isSelected: (tenant: TenantId) => boolean): number {
+    let count = 0
+    for (const { tenant, machine } of this.#logs.values()) if (isSelected(tenant)) count += machine.end - machine.first
+    return count
   }
 
   /** Frees the batches that are trimmed, or beyond the age or size limit of their partition. */

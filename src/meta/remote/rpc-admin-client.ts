@@ -2,6 +2,7 @@
 // RPC client for another node's MetaAdmin service.
 
 import type { NodeId } from '#base/port/peer-transport'
+import type { MemoryContents } from '#contract/change/memory-contents'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type {
@@ -44,6 +45,12 @@ export class RpcAdminClient implements MetaAdminClient {
 
   async upgrade(): Promise<UpgradeSummary> {
     return proto.UpgradeReply.decode(await this.#call(wire.ADMIN_METHOD.upgrade, Buffer.alloc(0)))
+  }
+
+  async memoryContents(node: NodeId): Promise<MemoryContents> {
+    return proto.MemoryContentsReply.decode(
+      await this.#call(wire.ADMIN_METHOD.memoryContents, proto.MemoryContentsRequest.encode({ node })),
+    )
   }
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {

@@ -12,6 +12,7 @@ export const ADMIN_METHOD = Object.freeze({
   assignments: 'assignments',
   moves: 'moves',
   upgrade: 'upgrade',
+  memoryContents: 'memoryContents',
   changeMembers: 'changeMembers',
   transferLeadership: 'transferLeadership',
   members: 'members',

@@ -40,6 +40,14 @@ export interface Change {
   readonly tenant?: string | undefined
   /** Keys that are set back before the backlogs are read, since they may refuse or delay the reader. */
   readonly temporaryKeys?: readonly string[]
+  /** Applied before the backlogs are read, since the change itself refuses the readers. */
+  readonly undo?: Change
+}
+
+export const BRIEF_SUSPENSION: Change = {
+  route: 'PUT /tenants/{name}/suspend',
+  request: { params: { name: TENANT } },
+  undo: { route: 'DELETE /tenants/{name}/suspend', request: { params: { name: TENANT } } },
 }
 
 interface Observation {
@@ -85,9 +93,10 @@ export class PreviewRun {
       for (const path of change.temporaryKeys ?? []) this.#temporaryKeys.add(path)
       // A rollback can bring back the temporary keys of any earlier step.
       const temporaryKeys = change.route === 'POST /config/rollback' ? [...this.#temporaryKeys] : (change.temporaryKeys ?? [])
-      if (temporaryKeys.length > 0) {
-        const values = Object.fromEntries(temporaryKeys.map((path) => [path, null]))
-        effects.push(...(await this.#apply({ route: 'PATCH /config', request: { body: { values } } })))
+      const values = Object.fromEntries(temporaryKeys.map((path) => [path, null]))
+      const undo = temporaryKeys.length > 0 ? { route: 'PATCH /config', request: { body: { values } } } : change.undo
+      if (undo !== undefined) {
+        effects.push(...(await this.#apply(undo)))
         await sleep(this.#installation, SETTLE_MS / 4)
         access = await this.#each((state) => state.probeAccess())
       }
@@ -135,6 +144,7 @@ export class PreviewRun {
       'harmless',
     ] as const)
     if (kind === 'frequent') return ofRoutes({ ...TENANT_ROUTES, ...CLUSTER_ROUTES }, random.pick(FREQUENT_ROUTES))
+    if (kind === 'cluster' && random.chance(0.2)) return BRIEF_SUSPENSION
     if (kind === 'tenant' || kind === 'cluster') return ofRoutes(kind === 'tenant' ? TENANT_ROUTES : CLUSTER_ROUTES)
     const pool = KEY_GENERATORS.filter(
       ({ isHarmless, isCompared }) => kind === (isHarmless ? 'harmless' : isCompared ? 'compared' : 'hazard'),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Changes whose dry run is easy to get wrong, and which a run rarely draws.
-import type { Change } from './preview-run.ts'
+import { BRIEF_SUSPENSION, type Change } from './preview-run.ts'
 
 const put = (route: string, name: string, body: object): Change => ({ route: `PUT ${route}`, request: { params: { name }, body } })
 
@@ -14,6 +14,7 @@ export const PREVIEW_SCENARIOS = {
     { route: 'PATCH /config', request: { body: { values: { 'mqtt.session_expiry_max': '2s' } } } },
     { route: 'PUT /log-level', request: { body: { level: 'info' } } },
   ],
+  'a tenant with messages in memory is suspended': [BRIEF_SUSPENSION],
   'an alternate exchange is deleted': [{ route: 'DELETE /amqp/exchanges/{name}', request: { params: { name: 'fallback' } } }],
   'a policy shortens a queue and misspells its dead letter exchange': [
     put('/amqp/policies/{name}', 'letters', { pattern: '^(work|jobs)$', definition: { 'dead-letter-exchange': 'daed', 'max-length': 3 } }),

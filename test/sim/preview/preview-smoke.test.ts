@@ -8,7 +8,7 @@ import { PreviewSimulation } from './preview-simulation.ts'
 const seeds = new FreshSeeds(import.meta.url)
 
 /** The kinds of backlog and of access that a run can observe. */
-const KINDS = { 'backlog.': 15, 'access.': 7 }
+const KINDS = { 'backlog.': 17, 'access.': 7 }
 
 it('no change loses messages or widens access unless its preview says so, and every route and key is drawn or has a reason', () => {
   const reached = new Set<string>()

@@ -18,9 +18,9 @@ const withBody =
 const bare: Draw = () => ({})
 
 const ENTRIES = ['a', 'b']
-const QUEUES = ['work', 'graveyard', 'unrouted']
+const QUEUES = ['work', 'graveyard', 'unrouted', 'cache']
 const POLICIES = ['letters', 'alternate', 'extra']
-const KAFKA_TOPICS = ['orders', 'ledger']
+const KAFKA_TOPICS = ['orders', 'ledger', 'ticks']
 const PATTERNS = ['.*', '.*', '', '^probe$']
 const BINDINGS = [
   { source: 'dead', destination: 'graveyard' },

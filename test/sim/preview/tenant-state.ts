@@ -48,6 +48,9 @@ export class TenantState {
     await this.#declareAmqp()
     for (const name of ['orders', 'probe']) await this.#request('POST /kafka/topics', { body: { name, partitions: 1 } })
     await this.#request('POST /kafka/topics', { body: { name: 'ledger', partitions: 1, settings: { 'retention.ms': -1 } } })
+    await this.#request('POST /kafka/topics', {
+      body: { name: 'ticks', partitions: 1, settings: { 'robustmq.storage': 'memory', 'retention.ms': -1 } },
+    })
     await this.#request('POST /kafka/views', { body: { name: 'telemetry', filter: 'plant/+' } })
     await this.#request('POST /rocketmq/topics', { body: { name: 'readings', filter: 'plant/+' } })
     await this.#request('POST /kafka/groups/{name}/reset', { params: { name: 'audit' }, body: { to: 'earliest', topic: 'orders' } })
@@ -60,9 +63,10 @@ export class TenantState {
     member?.close()
     for (let count = 0; count < BATCH; count++) {
       for (const topic of TOPICS.slice(0, -1)) await this.#request('POST /publish', { body: { topic, payload: this.#payload(), qos: 1 } })
-      for (const name of ['orders', 'ledger'])
+      for (const name of ['orders', 'ledger', 'ticks'])
         await this.#request('POST /kafka/topics/{name}/messages', { params: { name }, body: { payload: this.#payload() } })
-      await this.#request('POST /amqp/queues/{name}/messages', { params: { name: 'work' }, body: { payload: this.#payload() } })
+      for (const name of ['work', 'cache'])
+        await this.#request('POST /amqp/queues/{name}/messages', { params: { name }, body: { payload: this.#payload() } })
     }
     for (const topic of ['state/1', ...PROBED])
       await this.#request('POST /publish', { body: { topic, payload: this.#payload(), qos: 1, retain: true } })
@@ -79,6 +83,7 @@ export class TenantState {
     add('session erp', ['erp', 'session', 'plant/', '+/1'], await this.#readMqtt('ann', 'erp'))
     add('shared subscription pool', ['pool', 'session', 'shared subscription', 'plant/', '+/1'], await this.#readMqtt('ann', 'worker'))
     for (const name of ['orders', 'ledger']) add(`Kafka topic ${name}`, [name], await kafka.read(name, 0))
+    add('Kafka topic ticks', ['ticks', 'Kafka memory'], await kafka.read('ticks', 0))
     add('view telemetry', ['telemetry', 'plant/', '+/1'], await kafka.read('telemetry', 0))
     add('Kafka group audit', ['audit', 'orders'], await kafka.readAsGroup('audit', 'orders'))
     kafka.close()
@@ -89,6 +94,7 @@ export class TenantState {
       ['work', 'jobs', 'graveyard'],
       queued.includes(undefined) ? undefined : queued.flatMap((items = []) => items.flatMap(markersIn)),
     )
+    add('queue cache', ['cache', 'memory queues'], await this.#readQueue('cache'))
     add('dead letters of jobs', ['work', 'jobs', 'graveyard'], await this.#followRoute('', 'jobs', 'graveyard'))
     add('alternate exchange of events', ['events', 'unrouted'], await this.#followRoute('events', 'unbound', 'unrouted'))
     return holders
@@ -121,6 +127,9 @@ export class TenantState {
 
   async #declareAmqp(): Promise<void> {
     for (const name of ['work', 'jobs', 'graveyard', 'unrouted', 'probe']) await this.#request('POST /amqp/queues', { body: { name } })
+    await this.#request('POST /amqp/queues', {
+      body: { name: 'cache', arguments: { 'x-queue-type': 'classic', 'x-queue-storage': 'memory' } },
+    })
     await this.#request('POST /amqp/exchanges', { body: { name: 'events', type: 'direct' } })
     for (const [source, destination] of [
       ['dead', 'graveyard'],

@@ -111,6 +111,7 @@ export class FakeCluster implements ClusterAccess {
         ),
       assignments: () => this.#answer(node, () => this.assignments()),
       upgrade: () => Promise.reject(new PlatformError(ERROR_CODES.notFound, 'no such method')),
+      memoryContents: () => this.#answer(node, () => ({ queueMessages: 0, partitionRecords: 0, isComplete: true })),
       moves: () => this.#answer(node, () => this.moves),
       members: () => this.#answer(node, () => this.#members(node)),
       changeMembers: (group, change, nodes) => this.#led(node, group, (of) => this.#change(of, change, nodes)),

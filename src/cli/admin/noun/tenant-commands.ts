@@ -37,7 +37,7 @@ export const TENANT_COMMANDS: readonly Command[] = [
     item: ITEM,
     operands: [NAME, SETTINGS],
   }),
-  command(
+  riskyCommand(
     'tenants suspend',
     'PUT /tenants/{name}/suspend',
     "Disconnect a tenant's clients and pause its connectors; its data on disk is kept",

@@ -38,7 +38,10 @@ export function NodeActions({ api, node: { nodeId, state, drained }, actions }: 
       )}
       {(drained !== undefined || state === 'down') && (
         <DialogForm text="Remove" submitLabel={`Remove node ${nodeId}`} onSend={remove}>
-          <p>The node leaves the cluster for good, and exits if it is running. This is refused if a group would lose its quorum.</p>
+          <p>
+            The node leaves the cluster for good, and exits if it is running. Its memory queues and Kafka memory partitions are emptied.
+            This is refused if a group would lose its quorum.
+          </p>
           {state === 'down' && <CheckField name="lose" label="Discard the messages that only this node had" />}
         </DialogForm>
       )}

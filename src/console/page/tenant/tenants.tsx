@@ -121,7 +121,7 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
               <ConfirmedButton
                 text="Suspend"
                 question={`Suspend the tenant ${name}?`}
-                explanation="Its clients and operators are disconnected, and its connectors pause. Its data is kept."
+                explanation="Its clients and operators are disconnected, and its connectors pause. Its data on disk is kept."
                 api={api}
                 actions={actions}
                 change={['PUT', `${path}/suspend`]}

@@ -16,6 +16,7 @@ export const QUERY_SERVICES = Object.freeze([
   'connections',
   'sessions',
   'memorySessions',
+  'memoryContents',
   'subscriptions',
   'sharedGroups',
   'sharedGroupDeletion',

@@ -45,6 +45,10 @@ export interface ReplicaMove { readonly group: number; readonly content: string;
 export const ReplicaMove = file.define<ReplicaMove>('ReplicaMove', { group: {"id":1,"type":"uint64"}, content: {"id":2,"type":"string"}, source: {"id":3,"type":"uint64","options":{"has_presence":true}}, target: {"id":4,"type":"uint64","options":{"has_presence":true}}, leader: {"id":5,"type":"uint64","options":{"has_presence":true}}, phase: {"id":6,"type":"uint32"}, totalBytes: {"id":7,"type":"uint64","options":{"has_presence":true}}, copiedBytes: {"id":8,"type":"uint64"}, bytesPerSecond: {"id":9,"type":"uint64"}, secondsLeft: {"id":10,"type":"uint64","options":{"has_presence":true}} })
 export interface UpgradeReply { readonly message: string; readonly rollbackRisks: readonly string[] }
 export const UpgradeReply = file.define<UpgradeReply>('UpgradeReply', { message: {"id":1,"type":"string"}, rollbackRisks: {"id":2,"type":"string","rule":"repeated"} })
+export interface MemoryContentsRequest { readonly node: number }
+export const MemoryContentsRequest = file.define<MemoryContentsRequest>('MemoryContentsRequest', { node: {"id":1,"type":"uint64"} })
+export interface MemoryContentsReply { readonly queueMessages: number; readonly partitionRecords: number; readonly isComplete: boolean }
+export const MemoryContentsReply = file.define<MemoryContentsReply>('MemoryContentsReply', { queueMessages: {"id":1,"type":"uint64"}, partitionRecords: {"id":2,"type":"uint64"}, isComplete: {"id":3,"type":"bool"} })
 export interface MovesReply { readonly moves: readonly ReplicaMove[] }
 export const MovesReply = file.define<MovesReply>('MovesReply', { moves: {"id":1,"type":"ReplicaMove","rule":"repeated"} })
 export interface ChangeMembersRequest { readonly group: number; readonly kind: number; readonly nodes: readonly number[] }

@@ -112,6 +112,16 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
     return false
   }
 
+  /** The number of unsettled messages in all queues, without range queues. */
+  countMessages(): number {
+    let count = 0
+    for (const { progress, pages } of this.queues.values()) {
+      for (const backlog of progress?.backlogs ?? []) count += backlog.count
+      for (const { messages } of pages?.values() ?? []) count += messages.size
+    }
+    return count
+  }
+
   decodeRow({ value }: KvPair): Change {
     return decode(CHANGE, value, (reason) => corruptLog(`a row of its queue table ${reason}`))
   }

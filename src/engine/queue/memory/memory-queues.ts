@@ -64,6 +64,13 @@ export class MemoryQueues {
     await this.#deps.budget.stop()
   }
 
+  /** The number of unsettled messages in the logs of the selected tenants. */
+  countMessages(isSelected: (tenant: TenantId) => boolean): number {
+    let count = 0
+    for (const [tenant, { log }] of this.#logs) if (isSelected(tenant)) count += log.table.countMessages()
+    return count
+  }
+
   /** The tenant's log and the disk space that its messages take, if they take any. */
   spilledOf(tenant: TenantId): readonly [LogId, number] | undefined {
     const { log } = this.#logs.get(tenant) ?? {}

@@ -5,6 +5,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogFields, Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
+import { type MemoryContents, UNKNOWN_MEMORY_CONTENTS } from '#contract/change/memory-contents'
 import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
@@ -49,11 +50,12 @@ const NO_LOGS: AdministeredLogs = {
 
 export type AdministeredMembers = Pick<MetaAdminClient, 'members' | 'setAddress' | 'removeAddress'>
 
-export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain' | 'assignments' | 'moves' | 'upgrade'>
+export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain' | 'assignments' | 'moves' | 'upgrade' | 'memoryContents'>
 
 const NO_NODES: AdministeredNodes = {
   assignments: async () => [],
   moves: async () => [],
+  memoryContents: async () => UNKNOWN_MEMORY_CONTENTS,
   upgrade: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot describe the upgrade; try another node')),
   admitBroker: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot admit brokers; try another node')),
   drain: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot drain nodes; try another node')),
@@ -98,6 +100,10 @@ export class AdminService implements MetaAdminClient {
 
   upgrade(): Promise<UpgradeSummary> {
     return this.#nodes.upgrade()
+  }
+
+  memoryContents(node: NodeId): Promise<MemoryContents> {
+    return this.#nodes.memoryContents(node)
   }
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {
@@ -161,6 +167,10 @@ export class AdminService implements MetaAdminClient {
         [method.assignments, async () => proto.AssignmentsReply.encode({ groups: await this.assignments() })],
         [method.moves, async () => wire.encodeMovesReply(await this.moves())],
         [method.upgrade, async () => proto.UpgradeReply.encode(await this.upgrade())],
+        [
+          method.memoryContents,
+          async (message) => proto.MemoryContentsReply.encode(await this.memoryContents(proto.MemoryContentsRequest.decode(message).node)),
+        ],
         [method.standing, async (message) => wire.encodeMembershipReply(await this.standing(proto.StandingRequest.decode(message).node))],
         [method.numbers, async () => wire.encodeNumbersReply(await this.numbers())],
         [method.members, async () => wire.encodeMembersReply(await this.members())],

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
 import { connectAsync } from 'mqtt'
+import type { Effect } from '#contract/change/effect'
 import { KAFKA_ERROR } from '../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { PRODUCE } from '../../../../src/protocol/kafka/produce/produce-api.ts'
 import { sentBatch } from '../../../unit/protocol/kafka/record/sent-batch.ts'
@@ -153,6 +154,31 @@ describe('memory topics on three nodes', () => {
     assert.deepEqual([await own.produce(0, ['acme']), await other.produce(0, ['default'])], [0, 0])
     assert.deepEqual([await own.readAll(0), await other.readAll(0)], [['0:acme'], ['0:default']])
     await eventually(() => assert.deepEqual([ofTenant, ofDefault], [['0@0:acme'], ['0@0:default']]))
+  })
+
+  test("the previews of a suspension and of a node's removal count the messages in memory, and a drain says that they stay", async () => {
+    await started().setTenant('volatile')
+    const { wire } = await eventually(async () => await started().connect(KAFKA, await started().createUser('volatile', 'ann'), 2))
+    const suspension = async () => ((await ask(1, 'PUT', '/tenants/volatile/suspend?dryRun=true')) as { effects: Effect[] }).effects
+    const removalLosses = async () => {
+      const { effects } = (await ask(1, 'DELETE', '/nodes/3?dryRun=true')) as { effects: Effect[] }
+      return effects.filter(({ message }) => message.includes('memory queues'))
+    }
+    assert.deepEqual([await suspension(), await removalLosses()], [[], []])
+
+    await (await createInMemory(wire, 'ticks', 1)).produce(0, ['a', 'b'])
+    const queue = { name: 'cache', arguments: { 'x-queue-type': 'classic', 'x-queue-storage': 'memory' } }
+    await ask(3, 'POST', '/amqp/queues?tenant=volatile', queue)
+    await ask(3, 'POST', '/amqp/queues/cache/messages?tenant=volatile', { payload: 'c' })
+
+    const loss = (what: string, messages: number) => ({ kind: 'data-loss', message: `the ${what} are emptied`, estimate: { messages } })
+    assert.deepEqual(await suspension(), [
+      loss("memory queues of tenant 'volatile'", 1),
+      loss("Kafka memory partitions of tenant 'volatile'", 2),
+    ])
+    assert.deepEqual(await removalLosses(), [loss('memory queues of node 3', 1)])
+    assert.match(JSON.stringify(await ask(1, 'PUT', '/nodes/3/drain')), /memory partitions do not move/)
+    await ask(1, 'DELETE', '/nodes/3/drain')
   })
 
   test('a paused home has no leader until it is fenced, and stops serving when it resumes', async (context) => {
