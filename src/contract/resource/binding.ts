@@ -7,7 +7,7 @@ import type { ClusterTable } from '../client/cluster/cluster-table.ts'
 import type { PreviewContext } from '../http/preview.ts'
 import type { Caller } from '../http/route.ts'
 import { areEqual, describeItem } from './item.ts'
-import type { Fields, FiltersOf, ItemOf, KeyOf, OptionsOf, Resource, ShownOf } from './resource.ts'
+import type { Fields, FiltersOf, ItemOf, KeyOf, OperationName, OptionsOf, Resource, ShownOf } from './resource.ts'
 
 type Awaitable<T> = T | Promise<T>
 
@@ -24,6 +24,8 @@ export interface ItemPlan<Stored> {
 
 export interface ChangeRequest<R extends Resource> {
   readonly caller: Caller
+  /** Undefined for a resource file. */
+  readonly operation?: OperationName
   /** Empty for a resource file. */
   readonly options: OptionsOf<R>
 }

@@ -81,7 +81,7 @@ async function planAttempt(bound: BoundResource, { operation, fields, caller, is
   requireCondition(resource, key, before, condition)
   if (before === undefined && (operation === 'delete' || (operation === 'update' && !isUpsert))) throw notFound(resource, key)
   if (before !== undefined && operation === 'create' && !isUpsert) throw exists(ERROR_CODES.conflict, resource, key)
-  const request = { caller, options: pick(fields, Object.keys(resource.options ?? {})) }
+  const request = { caller, operation, options: pick(fields, Object.keys(resource.options ?? {})) }
   const checkedItem = async (): Promise<Fields> => {
     const given = pick(fields, itemFieldsOf(resource))
     const item = operation === 'update' ? await (binding.merge?.(given, current) ?? mergeUpdate(resource, given, before)) : given
@@ -113,8 +113,8 @@ function requireCondition(resource: Resource, key: Fields, item: Fields | undefi
 function routeOf(bound: BoundResource, name: OperationName, operation: Operation): ApiRoute {
   const { resource, binding } = bound
   const { method, path, ...shapes } = fieldsOf(resource, name, operation)
-  const { tag, tenancy, allowsNul, failures = [] } = resource
-  const { summary, example, isUpsert, hasNoReply = name === 'delete', hasCommitEffects } = operation
+  const { tag, allowsNul, failures = [] } = resource
+  const { summary, example, tenancy = resource.tenancy, isUpsert, hasNoReply = name === 'delete', hasCommitEffects } = operation
   const has = (part: keyof typeof shapes): boolean => Object.keys(shapes[part]).length > 0
   const common = {
     path,

@@ -19,6 +19,7 @@ export interface Operation {
   readonly role?: Role
   readonly risk?: Risk
   readonly audit?: AuditKind
+  readonly tenancy?: ApiRoute['tenancy']
   /** The resource's `options` that the operation takes, in its query and in its body. */
   readonly query?: readonly string[]
   readonly body?: readonly string[]
