@@ -26,6 +26,8 @@ export interface ChangeRequest<R extends Resource> {
   readonly caller: Caller
   /** Undefined for a resource file. */
   readonly operation?: OperationName
+  /** The fields that the request itself has, before `merge`. Undefined for a resource file. */
+  readonly given?: Partial<ItemOf<R>>
   /** Empty for a resource file. */
   readonly options: OptionsOf<R>
 }

@@ -81,9 +81,9 @@ async function planAttempt(bound: BoundResource, { operation, fields, caller, is
   requireCondition(resource, key, before, condition)
   if (before === undefined && (operation === 'delete' || (operation === 'update' && !isUpsert))) throw notFound(resource, key)
   if (before !== undefined && operation === 'create' && !isUpsert) throw exists(ERROR_CODES.conflict, resource, key)
-  const request = { caller, operation, options: pick(fields, Object.keys(resource.options ?? {})) }
+  const given = pick(fields, itemFieldsOf(resource))
+  const request = { caller, operation, given, options: pick(fields, Object.keys(resource.options ?? {})) }
   const checkedItem = async (): Promise<Fields> => {
-    const given = pick(fields, itemFieldsOf(resource))
     const item = operation === 'update' ? await (binding.merge?.(given, current) ?? mergeUpdate(resource, given, before)) : given
     return (await binding.check?.(item, { current, tenant: undefined })) ?? item
   }
@@ -138,26 +138,29 @@ function routeOf(bound: BoundResource, name: OperationName, operation: Operation
   const read = { ...common, method: 'get', role: operation.role ?? 'viewer' } as const
   if (name === 'show') return route({ ...read, reply: shown, failures: [ERROR_CODES.notFound] }, show)
   if (name === 'list') {
-    const reply: z.ZodType = operation.isPaged ? pageOf(shown) : listOf(shown)
+    const entry = operation.omit ? z.object(select(shown.shape, (field) => !operation.omit?.includes(field))) : shown
+    const reply: z.ZodType = operation.isPaged ? pageOf(entry) : listOf(entry)
     return route({ ...read, reply }, async ({ query, caller }) => await binding.list(query, caller))
   }
+  const risk = operation.risk ?? resource.risk
   const options = {
     ...common,
     method,
     role: operation.role ?? resource.role,
-    risk: operation.risk ?? resource.risk,
+    risk,
     ...(operation.audit && { audit: operation.audit }),
     auditDetails: auditDetailsOf(resource),
     ...(has('body') && { body: z.strictObject(shapes.body).meta(example === undefined ? {} : { examples: [example] }) }),
-    ...(!hasNoReply && { reply: hasCommitEffects ? shown.extend({ effects: EFFECTS }) : shown }),
+    ...(!hasNoReply && { reply: hasCommitEffects ? shown.extend({ effects: risk === 'none' ? EFFECTS.optional() : EFFECTS }) : shown }),
     failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.preconditionFailed, ...failures],
   }
   return plannedRoute(options, async (request) => {
     const { caller, condition } = request
     const plan = await planChange(resource, binding, { operation: name, fields: fieldsIn(request), caller, isUpsert, condition })
     const commit = async (): Promise<Fields> => {
-      const effects = (await plan.commit()) ?? []
-      return hasNoReply ? {} : { ...(await show(request)), ...(hasCommitEffects && { effects }) }
+      const effects = ((await plan.commit()) ?? []) as readonly unknown[]
+      const hasEffects = hasCommitEffects && (risk !== 'none' || effects.length > 0)
+      return hasNoReply ? {} : { ...(await show(request)), ...(hasEffects && { effects }) }
     }
     return { ...plan, commit }
   })

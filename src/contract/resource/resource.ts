@@ -25,7 +25,7 @@ export interface Operation {
   readonly body?: readonly string[]
   /** Replaces the schemas of these settings. */
   readonly settings?: Shape
-  /** Settings that the operation does not take. */
+  /** Settings that the operation does not take. For 'list', the members that its entries lack. */
   readonly omit?: readonly string[]
   /** A request body. Required if one cannot be guessed from the schemas. */
   readonly example?: Fields
@@ -35,7 +35,7 @@ export interface Operation {
   readonly isUpsert?: boolean
   /** Responds with 204 in place of the item. */
   readonly hasNoReply?: boolean
-  /** The reply's effects come from `commit`, and only a dry run calls `effects`. */
+  /** The reply's effects come from `commit`, and only a dry run calls `effects`. Without a risk, the reply omits an empty list. */
   readonly hasCommitEffects?: boolean
   readonly ctl?: {
     /** The settings that follow the key as arguments, separated by spaces. The others are options. */
