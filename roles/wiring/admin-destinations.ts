@@ -52,7 +52,7 @@ export function destinationOf(roles: readonly string[], method: string, { pathna
   if (resource === 'backup' || pathname.startsWith('/api/v1/backups/rescues'))
     return roles.includes('engine') ? undefined : { roles: ['engine'], hasLocalFallback: false }
   if (roles.includes('broker')) return undefined
-  if (resource === 'ingest') return { roles: ['broker'], hasLocalFallback: false }
+  if (resource === 'ingest' || resource === 'resources') return { roles: ['broker'], hasLocalFallback: false }
   if (hasLogs(roles)) return BROKER_RESOURCES.has(resource) ? { roles: ['broker'], hasLocalFallback: true } : undefined
   if (BROKER_RESOURCES.has(resource)) return { roles: ['broker', 'engine'], hasLocalFallback: false }
   // A meta-only node has both, but cannot validate the schema or archive of a topic, nor describe the routes it lacks.

@@ -51,12 +51,14 @@ import {
   type NodeInfo,
   nodeRoutes,
   OperatorAccess,
+  Ownership,
   operatorRoutes,
   type ProcessView,
   type RaftGroupReport,
   RuntimeConfig,
   relayedAddressOf,
   replicaRoutes,
+  resourceFileRoutes,
   SingleSignOn,
   ssoRoutes,
   TenantAccounts,
@@ -175,7 +177,18 @@ export function composeAdmin(
     nodes,
     ports.clock,
   )
-  const allRoutes = withTenantSelector(ownRoutes, openTenant)
+  const ownership = new Ownership(tables)
+  eraseWith?.((id) => ownership.erase(id))
+  const fileRoutes = resourceFileRoutes({
+    clock: ports.clock,
+    routes: ownRoutes,
+    tenants,
+    openTenant,
+    audit,
+    ownership,
+    compatibility: meta.compatibility,
+  })
+  const allRoutes = [...withTenantSelector(ownRoutes, openTenant), ...fileRoutes]
   view.onRoutes?.(allRoutes)
   if (config.httpPort === 0 && management === undefined) return { server: [], access: [ofTenants, ...watchers], management: [] }
   const { clock, logger } = ports

@@ -120,29 +120,36 @@ export class AccessPreviews {
       : [noEffect(`the listener ${listNames(open.map(({ listener }) => listener.name))} still accepts anonymous clients`)]
   }
 
-  /** Throws conflict if the change would leave only allow rules, without an explicit security.acl_default. */
-  requireAclDefault(name: string, rule: StoredRule | undefined): void {
+  /**
+   * Throws conflict if the changes would leave only allow rules, without an explicit security.acl_default, and otherwise returns their
+   * preview. Undefined deletes a rule.
+   */
+  planRules(changes: ReadonlyMap<string, StoredRule | undefined>): () => Promise<readonly Effect[]> {
     const { file, stored } = this.state
-    if (file.isAclDefaultSet || !lacksAclDefault(mergeSecurity(file, { ...stored, rules: withEntry(stored.rules, name, rule) }))) return
+    const rules = new Map(stored.rules)
+    for (const [name, rule] of changes) rule === undefined ? rules.delete(name) : rules.set(name, rule)
+    const onlyDeletes = [...changes.values()].every((rule) => rule === undefined)
     // An ACL that is in this state already can still be reduced.
-    if (rule === undefined && lacksAclDefault(mergeSecurity(file, stored))) return
-    throw new PlatformError(
-      ERROR_CODES.conflict,
-      `this would leave only allow rules, which restrict nobody; ${rule ? 'add a deny rule' : 'delete them'} first, or ${SET_ACL_DEFAULT}`,
-    )
+    const isTolerated = (): boolean => onlyDeletes && lacksAclDefault(mergeSecurity(file, stored))
+    if (!file.isAclDefaultSet && lacksAclDefault(mergeSecurity(file, { ...stored, rules })) && !isTolerated())
+      throw new PlatformError(
+        ERROR_CODES.conflict,
+        `this would leave only allow rules, which restrict nobody; ${onlyDeletes ? 'delete them' : 'add a deny rule'} first, or ${SET_ACL_DEFAULT}`,
+      )
+    return async () => [
+      ...(await this.#ofStored({ rules })),
+      ...[...changes].flatMap(([name, rule]) => (rule === undefined ? [] : this.#idleRuleEffects(name, rule))),
+    ]
   }
 
-  /** `rule` is undefined for a deletion. */
-  async setRule(name: string, rule: StoredRule | undefined): Promise<readonly Effect[]> {
-    const { managed, users, security } = this.#deps
-    this.requireAclDefault(name, rule)
-    const reading = rule && readRule(rule.table)
-    const row = reading?.kind === 'read' ? reading.row : undefined
-    const misspelled = row === undefined ? [] : spellingProblems(row)
-    const isChecked = row?.permission === 'deny' && misspelled.length === 0 && !security.hasOtherLogins
-    const unknown = isChecked ? (row.users ?? []).filter((user) => users.get(user) === undefined) : []
+  #idleRuleEffects(name: string, { table }: StoredRule): readonly Effect[] {
+    const { users, security } = this.#deps
+    const reading = readRule(table)
+    if (reading.kind !== 'read') return []
+    const misspelled = spellingProblems(reading.row)
+    const isChecked = reading.row.permission === 'deny' && misspelled.length === 0 && !security.hasOtherLogins
+    const unknown = isChecked ? (reading.row.users ?? []).filter((user) => users.get(user) === undefined) : []
     return [
-      ...(await this.#ofStored({ rules: withEntry(managed.rules.entries, name, rule) })),
       ...misspelled.map((problem) => noEffect(`rule '${name}' ${problem}`)),
       ...(unknown.length === 0
         ? []

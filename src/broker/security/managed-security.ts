@@ -48,7 +48,7 @@ export class ManagedSecurity {
   readonly users: ClusterTable<UserEntry>
   readonly permissions: VersionedTable<PermissionRecord>
   readonly bindings: SerialTable<AclBinding>
-  readonly rules: ClusterTable<StoredRule>
+  readonly rules: ClusterTable<StoredRule> & VersionedTable<StoredRule>
   readonly bans: ClusterTable<Ban>
   /** See `ANONYMOUS_KEY` and `PERMANENT_KEY`. */
   readonly #anonymousSetting: ClusterTable<boolean>
@@ -71,7 +71,7 @@ export class ManagedSecurity {
     this.users = secrets.open(tables, USER_SECRETS)
     this.permissions = tables.versionedTable('rabbitmq-permissions', readPermissionRecord)
     this.bindings = tables.serialTable('kafka-acls', readBinding)
-    this.rules = tables.table(RULES_TABLE, readStoredRule)
+    this.rules = tables.versionedTable(RULES_TABLE, readStoredRule)
     this.bans = tables.table('mqtt-bans', readBan)
     this.#anonymousSetting = tables.table('mqtt-anonymous', readFlag)
     this.#signatureLogins = tables.table('signature-logins', readFlag)

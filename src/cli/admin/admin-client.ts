@@ -48,6 +48,7 @@ export interface Call {
   readonly query: Readonly<Record<string, unknown>>
   /** A string or buffer is sent as it is. */
   readonly body: Readonly<Record<string, unknown>> | string | Buffer | undefined
+  readonly headers?: Readonly<Record<string, string>>
   readonly file?: InputFile | undefined
   readonly idleTimeoutMs?: number
   /** Receives each event of a streaming response. */
@@ -73,6 +74,7 @@ export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, comm
     url: `${target.url}/api/v1${call.path}${query.length === 0 ? '' : `?${query.join('&')}`}`,
     headers: {
       accept: 'application/json',
+      ...call.headers,
       ...(call.body !== undefined && { 'content-type': Buffer.isBuffer(call.body) ? 'application/octet-stream' : 'application/json' }),
       ...(target.token !== undefined && { authorization: `Bearer ${target.token}` }),
     },

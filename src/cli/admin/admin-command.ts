@@ -27,6 +27,7 @@ import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
 import { CONTEXT_COMMANDS } from './noun/context-commands.ts'
 import { callWithEffects, withoutEffects } from './preview.ts'
 import { type RescueReply, rescueFailure, rescueText, runRescue } from './rescue-progress.ts'
+import { runResourceFileCommand } from './resources/resource-files.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import { type ChangeReply, changeText, type ExplanationReply, explanationText } from './settings-text.ts'
 import type { Shell } from './shell.ts'
@@ -38,8 +39,8 @@ import { isCut, warnOfCutMessages } from './transfer/cut-payloads.ts'
 import { exportMessages } from './transfer/export-messages.ts'
 import { importMessages } from './transfer/import-messages.ts'
 
-/** 0 success, 1 failure, 2 invalid usage or configuration. */
-export type ExitCode = 0 | 1 | 2
+/** 0 success, 1 failure, 2 invalid usage or configuration, 3 differences. */
+export type ExitCode = 0 | 1 | 2 | 3
 
 type Invocation = Extract<CommandLine, { kind: 'command' }>
 
@@ -120,6 +121,10 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
     const transfer = { shell, target, command, values }
     const result = await (command.shows === 'export' ? exportMessages(transfer) : importMessages(transfer, common.isJson))
     return result.kind === 'failed' ? fail(shell, result) : 0
+  }
+  if (command.shows === 'resources') {
+    const result = await runResourceFileCommand(shell, target, command, values, common)
+    return typeof result === 'number' ? result : fail(shell, result)
   }
   if (command.shows === 'cluster') return showCluster(shell, target, command, common)
   const isStream = command.shows === 'events'

@@ -81,7 +81,7 @@ export function optionsOf(command: Command): readonly Option[] {
   const hasFileOption = command.options.some(({ names }) => names.includes('--file'))
   const options = item === undefined || hasFileOption ? command.options : [...command.options, FILE_OPTION]
   if (CONTEXT_COMMANDS.includes(command)) return [...options, ...COMMON_OPTIONS.filter(({ key }) => key === 'output' || key === 'help')]
-  const isRepeatable = call.startsWith('GET') && shows !== 'events' && shows !== 'export'
+  const isRepeatable = call.startsWith('GET') && !['events', 'export', 'resources'].includes(shows)
   const hasOwnDryRun = options.some(({ names }) => names.includes('--dry-run'))
   return [
     ...options,

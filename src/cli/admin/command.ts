@@ -75,6 +75,7 @@ export interface Command {
    * - 'nothing': the `done` message
    * - 'backup': a summary, after saving the body to `local.file`
    * - 'export', 'import': messages as NDJSON, or the count of those that were read from it, with progress
+   * - 'resources': a resource file, or the changes that it makes
    */
   readonly shows:
     | 'pages'
@@ -100,6 +101,7 @@ export interface Command {
     | 'backup'
     | 'export'
     | 'import'
+    | 'resources'
   readonly columns: readonly Column[]
   /** The success message. A placeholder such as {clientId} is replaced with that operand. */
   readonly done: string

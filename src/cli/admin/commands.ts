@@ -29,6 +29,7 @@ import { SPLIT_COMMANDS } from './noun/split-commands.ts'
 import { TENANT_COMMANDS } from './noun/tenant-commands.ts'
 import { UPGRADE_COMMANDS } from './noun/upgrade-commands.ts'
 import { resourceCommand } from './resource-commands.ts'
+import { RESOURCE_FILE_COMMANDS } from './resources/resource-files.ts'
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 
@@ -68,6 +69,7 @@ const WRITTEN_COMMANDS: readonly Command[] = [
   ...OPERATOR_COMMANDS,
   ...AUDIT_COMMANDS,
   ...BACKLOG_COMMANDS,
+  ...RESOURCE_FILE_COMMANDS,
   ...LOGIN_COMMANDS,
   ...CONTEXT_COMMANDS,
 ]

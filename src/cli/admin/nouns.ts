@@ -4,7 +4,7 @@ import { RESOURCES } from '#contract/resource/resources'
 
 export const NOUNS_BY_TASK: ReadonlyMap<string, readonly string[]> = new Map(
   Object.entries({
-    Setup: 'login logout contexts me completion',
+    Setup: 'login logout contexts me completion export diff apply',
     Debug: 'alarms backlogs connections diagnose events trace log-level support-bundle',
     Messages: 'publish publish-many messages message-moves topics topic-metrics',
     MQTT: 'clients sessions subscriptions shared-subscriptions slow-subscriptions retained delayed',

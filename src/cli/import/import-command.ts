@@ -8,8 +8,8 @@ import { EMQX_OPTIONS, importEmqx } from './emqx/import-emqx.ts'
 import type { ImportShell } from './import-shell.ts'
 import { importMosquitto } from './mosquitto/import-mosquitto.ts'
 import { SourceFiles } from './mosquitto/source-files.ts'
+import type { Translation } from './report.ts'
 import { plural, Report } from './report.ts'
-import type { Translation } from './toml.ts'
 
 interface Importer {
   readonly name: string

@@ -68,3 +68,10 @@ export function readText(files: ImportFiles, path: string, report: Report, encod
 
 /** gzip, ZIP (also xlsx and ods) and xls. */
 const ARCHIVE_MAGIC = /^(1f8b|504b0304|d0cf11e0)/
+
+/** The result of an import. */
+export interface Translation {
+  readonly toml: string
+  /** What it contains, such as '3 users'. */
+  readonly summary: string
+}

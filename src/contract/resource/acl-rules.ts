@@ -49,6 +49,7 @@ export const ACL_RULES = resource({
   role: 'admin',
   risk: 'access',
   tenancy: 'per-tenant',
+  isInterdependent: true,
   operations: {
     list: { summary: 'List ACL rules in evaluation order; the first match decides' },
     show: { summary: 'Show an ACL rule' },

@@ -32,6 +32,13 @@ export interface ChangeRequest<R extends Resource> {
   readonly options: OptionsOf<R>
 }
 
+export interface Edit<R extends Resource, Stored> {
+  /** Undefined deletes `current`. */
+  readonly item: ItemOf<R> | undefined
+  readonly current: Stored | undefined
+  readonly guard: Guard<Stored>
+}
+
 export interface ListReply<Shown> {
   readonly data: readonly Shown[]
   readonly meta: { readonly next?: string | undefined; readonly total?: number | undefined; readonly missingNodes?: number[] | undefined }
@@ -58,6 +65,11 @@ export interface Binding<R extends Resource, Stored> {
   /** Creates or replaces an item that passed `check`. Changes nothing before `commit`, and refuses a change of an immutable field. */
   plan(item: ItemOf<R>, current: Stored | undefined, request: ChangeRequest<R>): Awaitable<ItemPlan<Stored>>
   planDeletion(current: Stored, request: ChangeRequest<R>): Awaitable<ItemPlan<Stored>>
+  /** Plans all of a file's changes of an interdependent resource. */
+  planAll?(
+    edits: readonly Edit<R, Stored>[],
+    request: ChangeRequest<R>,
+  ): Awaitable<Pick<ItemPlan<Stored>, 'effects'> & { commit(): Promise<void> }>
   /** Resolves when the committed changes are in effect. A resource file calls it once for many changes. */
   afterWrite?(): Promise<void>
   /** Whether the item has ended by itself. A resource file may still have it. */

@@ -2,7 +2,6 @@
 // Identifies and compares the items of a resource. The order of nested members counts, because it can matter, as in a transform's fields.
 import { seededHash } from '#base/binary/seeded-hash'
 import { stringifyValue } from '#base/value/json'
-import type { Value } from '#base/value/value'
 import type { Fields, Resource } from './resource.ts'
 
 export const keyFieldsOf = ({ scope, key }: Resource): readonly string[] => Object.keys({ ...scope, ...key })
@@ -19,28 +18,29 @@ export const withoutSecrets = (resource: Resource, item: Fields): Fields =>
     itemFieldsOf(resource).filter((name) => !resource.secrets?.includes(name)),
   )
 
-const textOf = (fields: Fields): string => stringifyValue(fields as Value)
-
 /** Equal for two items of a resource exactly if their keys are. */
-export const identityOf = (resource: Resource, key: Fields): string => textOf(pick(key, keyFieldsOf(resource)))
+export const identityOf = (resource: Resource, key: Fields): string => stringifyValue(pick(key, keyFieldsOf(resource)))
 
 export function areEqual(resource: Resource, a: Fields | undefined, b: Fields | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   const names = itemFieldsOf(resource)
-  return textOf(pick(a, names)) === textOf(pick(b, names))
+  return stringifyValue(pick(a, names)) === stringifyValue(pick(b, names))
+}
+
+/** Tells texts apart, but does not resist an attacker. */
+export function digestOf(text: string): string {
+  const bytes = Buffer.from(text)
+  const hash = new Uint32Array(4)
+  seededHash(bytes, 0, bytes.length, 0, hash)
+  return Buffer.from(hash.buffer).toString('hex')
 }
 
 /** An entity tag that depends only on the item, so every node computes the same, whatever stores the item. */
-export function etagOf(resource: Resource, item: Fields): string {
-  const bytes = Buffer.from(textOf(withoutSecrets(resource, item)))
-  const hash = new Uint32Array(4)
-  seededHash(bytes, 0, bytes.length, 0, hash)
-  return `"${Buffer.from(hash.buffer).toString('base64url')}"`
-}
+export const etagOf = (resource: Resource, item: Fields): string => `"${digestOf(stringifyValue(withoutSecrets(resource, item)))}"`
 
 /** For messages: "policy 'limits' in vhost '/'". */
 export function describeItem({ noun, scope = {}, key }: Resource, item: Fields): string {
-  const quoted = (value: unknown): string => `'${typeof value === 'string' ? value : stringifyValue(value as Value)}'`
+  const quoted = (value: unknown): string => `'${typeof value === 'string' ? value : stringifyValue(value)}'`
   const within = Object.entries(pick(item, Object.keys(scope))).flatMap(([name, value]) =>
     typeof value !== 'boolean' ? `in ${name} ${quoted(value)}` : value ? `(${name})` : [],
   )

@@ -101,6 +101,11 @@ export interface Resource<
   readonly operations: { readonly [Name in OperationName]?: Operation }
   /** The items that must exist before this one. Leave out built-in ones, such as the virtual host '/'. */
   references?(item: Output<Scope & Key & Settings>): readonly Reference[]
+  /** Resources whose items decide what this one accepts, without being referred to. */
+  readonly dependsOn?: readonly string[]
+  /** The items have a meaning only together, so a resource file changes them in one step. The binding has `planAll`. */
+  readonly isInterdependent?: boolean
+  readonly isNeverPruned?: boolean
   readonly ctl: {
     /** The group in `ctl --help`. */
     readonly task: string

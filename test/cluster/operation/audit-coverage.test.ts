@@ -4,6 +4,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { keysOf, SCHEMA, tablesOf } from '#base/config/schema'
 import { registryRoutes } from '#broker'
+import { publicFieldsOf } from '#contract/resource/resource-routes'
+import { RESOURCES } from '#contract/resource/resources'
 import { ROUTES as MANAGEMENT_ROUTES } from '../../../src/protocol/amqp/management/app.ts'
 import { CHANGE_APIS } from '../../../src/protocol/kafka/security/audited-services.ts'
 import { ADMIN_PASSWORD_SETTING, adminCall } from '../admin-call.ts'
@@ -27,12 +29,14 @@ const SECRETS = {
 }
 const LEAK = /Hunter2|73519246/
 
-/** The request fields whose text an entry may show. Adding one is a decision that it never holds a secret. */
+/** The request fields whose text an entry may show. Adding one, or declaring it outside `secrets`, is a decision that it never holds a secret. */
 const PUBLIC_FIELDS =
   `address applyTo by clientId clientIds compatibility configure consumeTimeout decode defaultQueueType description destination
   destinationType expiresAt filter from groups id ip kind level listener name pattern permission action protocol read reason retryDelay retryDelayMax role routingKey
   source tags tenant to toVhost topic topics type until username users vhost write after
-  host operation patternType principal queue resourceType as at kafkaTopic point offset value`.split(/\s+/)
+  host operation patternType principal queue resourceType as at kafkaTopic point offset`
+    .split(/\s+/)
+    .concat(RESOURCES.flatMap(publicFieldsOf))
 
 /** Kafka's requests that only read, or that move messages and offsets as part of ordinary traffic. Delegation tokens are always refused. */
 const KAFKA_TRAFFIC =

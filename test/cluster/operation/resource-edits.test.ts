@@ -6,7 +6,7 @@ import { ADMIN_PASSWORD_SETTING, adminCall, adminFetch } from '../admin-call.ts'
 import { auditEntries } from '../audit-entries.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 
-const ruleOf = (order: number) => ({ order, permission: 'allow', action: 'all' })
+const ruleOf = (order: number) => ({ order, permission: 'deny', action: 'all', topics: ['commands/#'] })
 
 test('edits of a resource', async (context) => {
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine', ADMIN_PASSWORD_SETTING] })

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs `ctl` commands against scripted responses.
-import { parse } from 'smol-toml'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { parseConfigText } from '../../../roles/configuration/configuration.ts'
 import type { AdminRequest, HttpOutcome } from '#base/port/http'
 import { runAdminCommand, type Shell } from '#cli'
 import { WaitingClock } from './fake-cluster.ts'
@@ -47,7 +49,7 @@ export function shellOf(answers: readonly (object | number)[], parts: Partial<Sh
     writeStream: async (_file, chunks) => {
       for await (const chunk of chunks) output.out += chunk
     },
-    parseToml: (_file, text) => parse(text),
+    parseToml,
     logins: memoryFile(),
     contexts: memoryFile(),
     promptSecret: async () => 'secret-1',
@@ -58,3 +60,9 @@ export function shellOf(answers: readonly (object | number)[], parts: Partial<Sh
 }
 
 export const bodyOf = (request: AdminRequest | undefined): unknown => JSON.parse(String(request?.body ?? null))
+
+export const parseToml: Shell['parseToml'] = (name, text) => {
+  const file = parseConfigText(name, text)
+  if (typeof file === 'string') throw new PlatformError(ERROR_CODES.configInvalid, file)
+  return file.table
+}

@@ -2,7 +2,7 @@
 // Translates the client condition of an EMQX rule. What cannot be expressed matches nobody in an allow rule, and everybody in a deny rule.
 import { parseIpAddress, parseIpNetwork } from '#base/ip-network'
 import { LinearRegex, REGEX_RULE } from '#base/text/linear-regex'
-import type { Table } from '../toml.ts'
+import type { Table } from '../../text/toml.ts'
 import { userNameProblem } from '../user-name.ts'
 import { itemsOf, type Term, textOf } from './erlang-terms.ts'
 

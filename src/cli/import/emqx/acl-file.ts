@@ -2,8 +2,8 @@
 // Translates EMQX's acl.conf into ACL rules. Both take the first rule that matches, so the order is kept.
 import { filterLevels, overlaps } from '#base/filter-relation'
 import { hasWildcard } from '#base/topic-filter'
+import type { Table } from '../../text/toml.ts'
 import type { Report } from '../report.ts'
-import type { Table } from '../toml.ts'
 import { clientsOf, type RuleContext } from './acl-clients.ts'
 import { type Topics, topicsOf, VERSION_4_PLACEHOLDER, VERSION_5_PLACEHOLDER } from './acl-topics.ts'
 import { itemsOf, parseTerms, type Statement, type Term, textOf } from './erlang-terms.ts'

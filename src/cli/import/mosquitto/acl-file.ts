@@ -5,8 +5,8 @@
 // overrides a denying pattern. `topic` lines before the first `user` apply to anonymous clients only.
 import { hasSpecialPrefix } from '#base/bridge-topic'
 import { isValidFilter } from '#base/topic-filter'
+import type { Table } from '../../text/toml.ts'
 import type { Report } from '../report.ts'
-import type { Table } from '../toml.ts'
 import { userNameProblem } from '../user-name.ts'
 import type { Listener } from './listeners.ts'
 import { type Directive, directiveOf, type SourceFiles } from './source-files.ts'

@@ -4,8 +4,8 @@
 import { BRIDGE_TOPIC_SYNTAX, type BridgeTopic, bridgeTopicProblem, isBridgeable, parseBridgeTopic } from '#base/bridge-topic'
 import { hasMistypedReference, hasReference } from '#base/secret/reference'
 import { ANY_SERVER_NAME } from '#base/server-name'
+import type { Table } from '../../text/toml.ts'
 import type { Report } from '../report.ts'
-import type { Table } from '../toml.ts'
 import type { Scope } from './conf-file.ts'
 import { type Directive, type SourceFiles, wordsOf } from './source-files.ts'
 

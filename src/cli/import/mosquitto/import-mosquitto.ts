@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq import mosquitto`: translates mosquitto.conf and the files that it names into one configuration (D-1300).
+
+import { formatTable, formatTables } from '../../text/toml.ts'
+import type { Translation } from '../report.ts'
 import { plural } from '../report.ts'
-import { formatTable, formatTables, type Translation } from '../toml.ts'
 import { translateAcls } from './acl-file.ts'
 import { translateBridges } from './bridges.ts'
 import { parseConf } from './conf-file.ts'

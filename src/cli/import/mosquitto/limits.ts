@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Translates Mosquitto's limits and other broker-wide options.
 import { SCHEMA } from '#base/config/schema'
-import type { Table } from '../toml.ts'
+import type { Table } from '../../text/toml.ts'
 import type { Scope } from './conf-file.ts'
 import type { Listener } from './listeners.ts'
 import { wordsOf } from './source-files.ts'

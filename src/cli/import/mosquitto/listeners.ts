@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Translates Mosquitto's listeners, and determines which password and ACL file applies to each.
-import type { Table } from '../toml.ts'
+import type { Table } from '../../text/toml.ts'
 import { type MosquittoConf, Scope } from './conf-file.ts'
 import { type Directive, type SourceFiles, wordsOf } from './source-files.ts'
 

@@ -73,6 +73,6 @@ export interface ClusterTables {
   readEntry(table: string, name: string): Promise<unknown>
   /** As `table`. */
   serialTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): SerialTable<Entry>
-  /** As `table`. */
-  versionedTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): VersionedTable<Entry>
+  /** As `table`. Only `commitIf` advances `revision`. */
+  versionedTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): VersionedTable<Entry> & ClusterTable<Entry>
 }

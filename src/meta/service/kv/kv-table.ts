@@ -389,7 +389,7 @@ export class KvTables implements ClusterTables {
     return this.#make(name, read)
   }
 
-  versionedTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): VersionedTable<Entry> {
+  versionedTable<Entry>(name: string, read: (value: unknown) => Entry | undefined): VersionedTable<Entry> & ClusterTable<Entry> {
     return this.#make(name, read)
   }
 
