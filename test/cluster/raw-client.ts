@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A client that does what the test says and nothing by itself: no reconnecting, no resending, acknowledgements only on request.
 import { once } from 'node:events'
-import { connect, type Socket } from 'node:net'
+import { connect } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { generate, type IConnackPacket, type IConnectPacket, type Packet, parser } from 'mqtt-packet'
 import { until } from './eventually.ts'
 
@@ -11,7 +12,7 @@ const SERVER_UNAVAILABLE_V3 = 3
 const SERVER_UNAVAILABLE_V5 = 0x88
 
 export class RawClient {
-  readonly #socket: Socket
+  readonly #socket: Duplex
   readonly #version: 3 | 4 | 5
   readonly #received: Packet[] = []
   #wake: (() => void) | undefined
@@ -19,7 +20,7 @@ export class RawClient {
   /** Called for each packet before it is queued; true keeps it out of the queue. */
   onPacket: ((packet: Packet) => boolean) | undefined
 
-  private constructor(socket: Socket, version: 3 | 4 | 5) {
+  private constructor(socket: Duplex, version: 3 | 4 | 5) {
     this.#socket = socket
     this.#version = version
     const reader = parser({ protocolVersion: version })
@@ -40,6 +41,11 @@ export class RawClient {
   static async open(port: number, version: 3 | 4 | 5 = 4): Promise<RawClient> {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     await once(socket, 'connect')
+    return new RawClient(socket, version)
+  }
+
+  /** Uses a connection that is already open, such as a TLS socket. */
+  static over(socket: Duplex, version: 3 | 4 | 5): RawClient {
     return new RawClient(socket, version)
   }
 

@@ -9,7 +9,7 @@ import { residentKiB } from '../../../cluster/process-figures.ts'
 import type { TestScope } from '../../../cluster/server-process.ts'
 
 /** The flags of kafka-server-start.sh and kafka-run-class.sh. */
-const KAFKA_JVM_FLAGS = [
+export const KAFKA_JVM_FLAGS = [
   '-Xms1G',
   '-Xmx1G',
   '-server',
@@ -20,7 +20,7 @@ const KAFKA_JVM_FLAGS = [
   '-XX:MaxInlineLevel=15',
 ]
 /** The JVM compiles for minutes. Leaving that out gives the cost of a Kafka that has run for long. */
-const JVM_COMPILER_THREAD = /^C[12] Compiler/
+export const JVM_COMPILER_THREAD = /^C[12] Compiler/
 /** A node below this share of a core has finished the background work that a run has caused. */
 const IDLE = { share: 0.05, intervalMs: 100, attempts: 15 } as const
 
@@ -93,7 +93,7 @@ export class Brokers {
   }
 }
 
-function readUnlessExited(path: string): string {
+export function readUnlessExited(path: string): string {
   try {
     return readFileSync(path, 'latin1')
   } catch (error) {
