@@ -27,13 +27,10 @@ const REPAIRS: ReadonlySet<string> = new Set([
 const EVENTS: ReadonlySet<string> = new Set([
   'POST /publish',
   'POST /publish/bulk',
-  'POST /amqp/queues/{name}/messages',
-  'POST /amqp/exchanges/{name}/messages',
   'POST /kafka/topics/{name}/messages',
   'POST /schemas/{name}/check',
   'POST /connector-preview',
   'PUT /backups/rescues/{id}/file',
-  'GET /amqp/definitions',
   'GET /series',
 ])
 
@@ -74,8 +71,6 @@ const BEFORE: ReadonlyMap<string, Before> = new Map([
   itself('/connectors/{name}', 'settings'),
   itself('/kafka/topics/{name}', 'partitions', 'replicas', 'settings'),
   itself('/rocketmq/groups/{name}', 'settings'),
-  itself('/amqp/policies/{name}'),
-  itself('/amqp/vhosts/{name}', 'description', 'tags', 'defaultQueueType'),
   itself('/tenants/{name}', 'state', 'settings'),
   ['/tenants/{name}/suspend', itself('/tenants/{name}', 'state')[1]],
   listed('/operators/{username}'),

@@ -210,9 +210,9 @@ function convert(type: ValueType, text: string, previous: unknown): { readonly v
   }
 }
 
-/** Parses a value as in a configuration file, except that strings need no quotes. */
+/** Parses a value as in a configuration file, except that strings need no quotes. The only objects are AMQP's typed values. */
 function parseSetting(text: string): unknown {
-  const looksLikeJson = /^(true|false|-?\d{1,15}|\[.*\]|".*")$/su.test(text)
+  const looksLikeJson = /^(true|false|-?\d{1,15}|\[.*\]|".*"|\{"@type".*\})$/su.test(text)
   return looksLikeJson ? (parseJson(text) ?? text) : text
 }
 

@@ -135,4 +135,4 @@ export type ItemOf<R extends Resource> = Output<Member<R, 'scope'> & R['key'] & 
 export type OptionsOf<R extends Resource> = Partial<Output<Member<R, 'options'>>>
 export type FiltersOf<R extends Resource> = Output<Member<R, 'filters'>>
 export type ShownOf<R extends Resource> = Omit<ItemOf<R>, NonNullable<R['secrets']>[number] | keyof Member<R, 'state'>> &
-  z.input<z.ZodObject<Member<R, 'state'>>>
+  (keyof Member<R, 'state'> extends never ? unknown : z.input<z.ZodObject<Member<R, 'state'>>>)

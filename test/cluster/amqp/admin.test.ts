@@ -89,7 +89,10 @@ test('consumers of all brokers are listed with the id of their connection', asyn
 
 test('mistakes are refused with their cause', async () => {
   await assert.rejects(api.ask('POST', '/amqp/queues', { name: 'orders' }), /409.*inequivalent arg 'x-message-ttl'/)
-  await assert.rejects(api.ask('POST', '/amqp/queues', { name: 'q', arguments: { 'x-message-ttl': '1m' } }), /400.*x-message-ttl/)
+  await assert.rejects(
+    api.ask('POST', '/amqp/queues', { name: 'q', arguments: { 'x-message-ttl': '1m' } }),
+    /400.*'x-message-ttl' must be a whole number/,
+  )
   await assert.rejects(api.ask('POST', '/amqp/queues?vhost=prod', { name: 'q' }), /404.*no virtual host 'prod'/)
   await assert.rejects(api.ask('DELETE', '/amqp/queues/orders?vhost=staging'), /404.*no queue 'orders' in vhost 'staging'/)
   await assert.rejects(api.ask('DELETE', '/amqp/exchanges/amq.topic'), /409.*not allowed/)
@@ -97,7 +100,7 @@ test('mistakes are refused with their cause', async () => {
 })
 
 test('a binding is deleted as listed, whatever the wire types of its arguments', async () => {
-  await channel.bindQueue('orders', 'amq.headers', '', { small: 1, binary: Buffer.of(255) })
+  await channel.bindQueue('orders', 'amq.headers', '', { small: 1, binary: Buffer.of(255), none: null, at: { '!': 'timestamp', value: 7 } })
   const path = '/amqp/bindings?queue=orders&source=amq.headers'
   const listed = await listAll<object>(api, path)
   assert.equal(listed.length, 1)

@@ -41,6 +41,16 @@ test('notices for users of RabbitMQ', async (context) => {
     await logged(/misspelled argument.*transient.*x-message-ttl/)
   })
 
+  await context.test('a dead-letter or alternate exchange that does not exist', async () => {
+    const warningOf = async (line: string) => (await ctl(line)).stderr
+    assert.match(await warningOf('queues create typo x-dead-letter-exchange=daed'), /warning: .*exchange 'daed' .* not exist.*discarded/)
+    const exchange = { name: 'first', type: 'direct', arguments: { 'alternate-exchange': 'none' } }
+    assert.match(await answer('POST', '/amqp/exchanges', exchange), /alternate exchange 'none' .* not exist/)
+    const policy = { pattern: '^nothing', definition: { 'dead-letter-exchange': 'daed', 'alternate-exchange': 'first' } }
+    assert.deepEqual((await answer('PUT', '/amqp/policies/typo', policy)).match(/'\w+'(?= in vhost '\/' does not exist)/g), ["'daed'"])
+    assert.doesNotMatch(await answer('POST', '/amqp/queues', { name: 'retry', arguments: { 'x-dead-letter-exchange': '' } }), /effects/)
+  })
+
   await context.test('an import reads a priority in any notation', async () => {
     const policies = ['1.0', '2e1'].map((text) => `{"name":"${text}","pattern":"^p","priority":${text},"definition":{"max-length":5}}`)
     const response = await sendAs('admin', '/amqp/definitions', { method: 'POST', body: `{"policies":[${policies}]}` })

@@ -50,9 +50,9 @@ export interface AdminServices extends AdminDeps {
 }
 
 export function composeAdmin(
-  context: Omit<AdminDeps, 'share' | 'imports'>,
+  context: Omit<AdminDeps, 'share' | 'imports' | 'fileItems'>,
 ): Required<Pick<Protocol, 'components' | 'routes' | 'inspector'>> & { readonly services: AdminServices } {
-  const deps: AdminDeps = { ...context, share: new LoopShare(context.ports.clock), imports: new Semaphore(1) }
+  const deps: AdminDeps = { ...context, share: new LoopShare(context.ports.clock), imports: new Semaphore(1), fileItems: new Set() }
   const rates = new QueueRates(deps.ports.clock, deps.nodes)
   const builders = routeBuilders(deps)
   return {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that lists the consumers of all brokers.
 import * as z from 'zod'
-import { type ApiRoute, pageOf, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, PAGE_QUERY, pageOf, tenantRoute } from '#contract/http/route'
 import { AmqpConnection } from '../connection/connection.ts'
-import { type AdminDeps, COUNT, LIST_QUERY, READ } from './common-admin.ts'
+import { type AdminDeps, COUNT, READ, VHOST_FILTER } from './common-admin.ts'
 import { itemsOf, mergeNodePages, metaOf, scanPage, sortKey } from './page.ts'
 
 const PAGE_MS_MAX = 5_000
@@ -24,7 +24,7 @@ const CONSUMER = z
   })
   .meta({ id: 'AmqpConsumer' })
 
-const QUERY = LIST_QUERY.extend({ queue: z.string().optional().describe('Only consumers of this queue.') })
+const QUERY = VHOST_FILTER.extend({ ...PAGE_QUERY, queue: z.string().optional().describe('Only consumers of this queue.') })
 
 export function consumerRoute(deps: AdminDeps): () => ApiRoute {
   const brokers = deps.nodes.share('amqpConsumers', {

@@ -6,11 +6,12 @@ import { ERROR_CODES } from '#base/error-code'
 import type { MovePlan } from '#contract/client/move'
 import { MOVE, MOVE_COUNT, moveJson } from '#contract/http/move'
 import { type ApiRoute, RequestProblem, tenantRoute } from '#contract/http/route'
+import { NAME } from '#contract/resource/amqp-fields'
 import { describeResource } from '../codec/amqp-error.ts'
 import { beforeLastDeath } from '../routing/death-history.ts'
 import type { Queue } from '../topology/model.ts'
 import { type Addressing, backlogOf, QueueMover } from '../transfer/queue-mover.ts'
-import { type AdminDeps, CHANGE, NAME, NAME_PARAMS, VHOST_QUERY } from './common-admin.ts'
+import { type AdminDeps, CHANGE, NAME_PARAMS, VHOST_QUERY } from './common-admin.ts'
 
 const MOVE_REQUEST = z
   .strictObject({

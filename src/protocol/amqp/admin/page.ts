@@ -10,7 +10,8 @@ import { missingIn } from '#contract/http/route'
 const SLICE_ITEMS = 2048
 
 export interface PageRequest {
-  readonly limit: number
+  /** Undefined for all. */
+  readonly limit?: number | undefined
   readonly after?: string | undefined
 }
 
@@ -34,7 +35,7 @@ export const sortKey = (...parts: readonly (string | number)[]): string =>
 export async function scanPage<T>(
   share: LoopShare,
   items: Iterable<T>,
-  { limit, after = '' }: PageRequest,
+  { limit = Number.POSITIVE_INFINITY, after = '' }: PageRequest,
   keyOf: (item: T) => string | undefined,
 ): Promise<Page<T>> {
   const start = Buffer.from(after, 'base64url').toString()
@@ -55,7 +56,7 @@ export async function scanPage<T>(
   return { entries: kept.slice(0, limit), next: kept.length > limit ? kept[limit - 1]?.key : undefined, total }
 }
 
-export function mergeNodePages<T>({ answers, missing }: NodeResponses<Page<T>>, limit: number): Page<T> {
+export function mergeNodePages<T>({ answers, missing }: NodeResponses<Page<T>>, limit = Number.POSITIVE_INFINITY): Page<T> {
   const pages = answers.map(({ value }) => value)
   const merged = mergePages<Keyed<T>, string>(pages, limit, { cursorOf: ({ key }) => key, compare: compareKeys, newer: (entry) => entry })
   return { ...merged, total: pages.reduce((sum, { total }) => sum + total, 0), missing }

@@ -9,7 +9,8 @@ import { emptyRecord, type PermissionRecord, withPermission, withTopicPermission
 import type { Effect } from '#contract/change/effect'
 import { widening } from '#contract/http/preview'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contract/http/route'
-import { type AdminDeps, CHANGE, NAME, READ, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
+import { NAME } from '#contract/resource/amqp-fields'
+import { type AdminDeps, CHANGE, READ, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
 import { noticesOfGrant, noticesOfRevocation } from './restriction-notices.ts'
 
 const USER = z.object({ username: z.string().min(1).max(1024) })

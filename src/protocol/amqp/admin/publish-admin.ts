@@ -5,9 +5,10 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, tenantRoute } from '#contract/http/route'
+import { SHORT_STRING, TABLE } from '#contract/resource/amqp-fields'
 import { tableFromJson } from '../codec/field-json.ts'
 import type { AmqpMessage } from '../message.ts'
-import { type AdminDeps, CHANGE, checkField, NAME_PARAMS, SHORT_STRING, TABLE, VHOST_QUERY } from './common-admin.ts'
+import { type AdminDeps, CHANGE, checkField, NAME_PARAMS, VHOST_QUERY } from './common-admin.ts'
 import { createMessage, publish } from './publish.ts'
 
 const PERSISTENT = 2
@@ -39,6 +40,7 @@ export function publishRoutes(deps: AdminDeps): readonly ApiRoute[] {
     reply: RESULT,
     failures,
     risk: 'none',
+    audit: 'event',
   } as const
   const routable = CONTENT.extend({ routingKey: SHORT_STRING.default('') }).meta({
     examples: [{ routingKey: 'order.new', payload: 'hello' }],

@@ -1,181 +1,158 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes that list, declare and delete queues.
-
-import * as z from 'zod'
-import type { Effect } from '#contract/change/effect'
+// Serves queues.
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
-import type { PackedMessages, QueueStats } from '#contract/client/queue-client'
-import { bestEffort, EFFECTS, type PreviewContext } from '#contract/http/preview'
-import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
+import type { DeleteConditions, PackedMessages, QueueStats } from '#contract/client/queue-client'
+import { bestEffort } from '#contract/http/preview'
+import type { ApiRoute } from '#contract/http/route'
+import type { ListReply } from '#contract/resource/binding'
+import { areEqual } from '#contract/resource/item'
+import { QUEUES } from '#contract/resource/queues'
+import type { FiltersOf, ItemOf, ShownOf } from '#contract/resource/resource'
 import { AmqpError } from '../codec/amqp-error.ts'
-import { tableFromJson } from '../codec/field-json.ts'
+import { stringField } from '../codec/field-table.ts'
 import { PROTOCOL_NAME } from '../context.ts'
-import { QUEUE_STORAGES, QUEUE_TYPES, type Queue } from '../topology/model.ts'
+import { queueTypeOf, withDefaultType } from '../topology/arguments.ts'
+import { type ConnectionId, QUEUE_TYPES, type Queue, type QueueDeclaration, type QueueType } from '../topology/model.ts'
 import { archiveOf } from '../topology/queue-archive.ts'
-import { storageOf } from '../topology/queue-storage.ts'
-import { checkNotReserved } from '../topology/validation.ts'
-import {
-  type AdminDeps,
-  CHANGE,
-  COUNT,
-  checkField,
-  DECLARATION,
-  declarationEffects,
-  declarationJson,
-  NAME_PARAMS,
-  NAME_QUERY,
-  NEW_DECLARATION,
-  nameKey,
-  READ,
-  VHOST_QUERY,
-} from './common-admin.ts'
+import { isTemporary, storageOf } from '../topology/queue-storage.ts'
+import { isKeptThoughTransient, TRANSIENT_ADVICE } from '../topology/transient-queues.ts'
+import { checkNotReserved, RESERVED_PREFIX, validateQueue } from '../topology/validation.ts'
+import { type AdminDeps, checkField } from './common-admin.ts'
+import { declarationEffects, declarationJson, declarationOf, nameKey, policiesJson } from './declarations.ts'
 import { queueDeletionEffects, unroutedEffects } from './deletion-effects.ts'
-import { itemsOf, mergeNodePages, metaOf, scanPage, sortKey } from './page.ts'
+import { itemsOf, mergeNodePages, metaOf, type PageRequest, scanPage, sortKey } from './page.ts'
 import { depthOf, readStats, STATS_MS_MAX } from './queue-stats.ts'
+import { refuseChange, type TopologyPlan, topologyRoutes } from './topology-routes.ts'
 
-const STATS = z.object({
-  ready: COUNT.describe('Messages waiting for delivery. For a stream, the retained messages.'),
-  consumers: COUNT.optional(),
-  unacked: COUNT.optional(),
-  readyBytes: COUNT.optional(),
-  deadLetters: COUNT.optional().describe('Messages waiting to be forwarded to the dead letter exchange.'),
-  totals: z.object({ published: COUNT, delivered: COUNT, acked: COUNT }).optional().describe('Since the queue was declared.'),
+type Item = ItemOf<typeof QUEUES>
+type Shown = ShownOf<typeof QUEUES>
+type ListQuery = FiltersOf<typeof QUEUES> & PageRequest
+
+/** Whether the queue is part of the configuration, and not of one client's connection. */
+export const isLongLived = (queue: Queue): boolean => !isTemporary(queue) && !queue.name.startsWith(RESERVED_PREFIX)
+
+const toItem = (declaration: QueueDeclaration): Item => ({
+  ...declarationJson(declaration),
+  ...(declaration.isDeadLetterKeyDenied && { deadLetterKeyDenied: true }),
 })
 
-const QUEUE = DECLARATION.extend({
-  type: z.enum(QUEUE_TYPES),
-  exclusive: z.boolean(),
-  storage: z.enum(QUEUE_STORAGES).describe('A `memory` queue loses its messages when its home stops.'),
-  home: COUNT.optional().describe('The node that holds a memory queue.'),
-  log: COUNT.describe('The log that stores the messages.'),
-  group: COUNT.describe('The Raft group of the log, or 0 for a memory queue.'),
-  archive: z.string().optional().describe('The archive that takes the backlog when it is large.'),
-  archived: z
-    .object({ packs: COUNT, messages: COUNT, bytes: COUNT })
-    .optional()
-    .describe('What the queue has in archives, with the settled messages of partly consumed packs. Absent in a list, and without packs.'),
-  stats: STATS.optional().describe('Absent while the log does not respond. A stream has only `ready`.'),
-}).meta({ id: 'AmqpQueue' })
+const fromItem = (item: Item): QueueDeclaration => ({
+  ...declarationOf(item),
+  isExclusive: false,
+  isDeadLetterKeyDenied: item.deadLetterKeyDenied,
+})
 
-const DELETE_QUERY = VHOST_QUERY.extend({ ifEmpty: FLAG_PARAM.optional(), ifUnused: FLAG_PARAM.optional() })
+const withType = (declaration: QueueDeclaration, type: QueueType): QueueDeclaration => ({
+  ...declaration,
+  arguments: new Map(declaration.arguments).set('x-queue-type', stringField(type)),
+})
 
-type Stats = z.input<typeof STATS>
+/** A queue names its type if it would get another one today, because the default of its virtual host has changed. */
+function itemOf({ topology }: AdminDeps, queue: Queue): Item {
+  const { vhost, name, isDurable, isAutoDelete, isExclusive, arguments: table, type } = queue
+  const isDeadLetterKeyDenied = queue.deadLetter?.isKeyDenied === true && table.has('x-dead-letter-routing-key')
+  const declaration = { vhost, name, isDurable, isAutoDelete, isExclusive, arguments: table, isDeadLetterKeyDenied }
+  return toItem(queueTypeOf(topology.withDefaultType(declaration).arguments) === type ? declaration : withType(declaration, type))
+}
+
+function checkQueue(deps: AdminDeps, item: Item, current: Queue | undefined): Item {
+  const declaration = fromItem(item)
+  const typed = deps.topology.withDefaultType(declaration)
+  checkField('body.name', () => checkNotReserved('queue', item.name))
+  // A resource file may yet give the virtual host another default type. The plan decides that.
+  if (!QUEUE_TYPES.some((type) => isValid(withDefaultType(declaration, type)))) checkField('body.arguments', () => validateQueue(typed))
+  if (current === undefined) return toItem(declaration)
+  const stored = itemOf(deps, current)
+  const [wanted, actual] = [withType(declaration, queueTypeOf(typed.arguments)), withType(fromItem(stored), current.type)]
+  return areEqual(QUEUES, toItem(wanted), toItem(actual)) ? stored : toItem(declaration)
+}
+
+function isValid(declaration: QueueDeclaration): boolean {
+  try {
+    validateQueue(declaration)
+    return true
+  } catch (error) {
+    if (error instanceof AmqpError) return false
+    throw error
+  }
+}
+
+export const planQueue = (deps: AdminDeps, declaration: QueueDeclaration, connection?: ConnectionId): TopologyPlan => ({
+  effects: () => declarationEffects(deps, 'queue', declaration),
+  commit: async (precondition) => {
+    const { queue } = await deps.topology.declareQueue(declaration, connection, false, precondition)
+    const notices = isKeptThoughTransient(queue) ? [{ kind: 'notice', message: TRANSIENT_ADVICE }] : []
+    return [...declarationEffects(deps, 'queue', declaration), ...notices]
+  },
+})
+
+export const planQueueDeletion = (
+  deps: AdminDeps,
+  queue: Queue,
+  conditions: DeleteConditions,
+  connection?: ConnectionId,
+): TopologyPlan => ({
+  effects: async ({ estimate }) => {
+    const [described, effects] = await Promise.all([estimate(describe(deps, queue)), queueDeletionEffects(deps, [queue], estimate)])
+    const { ready = 0, consumers = 0 } = described?.stats ?? {}
+    if (conditions.ifUnused && consumers > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${queue.name}' is in use`)
+    if (conditions.ifEmpty && ready > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${queue.name}' is not empty`)
+    return [...effects, ...(await unroutedEffects(deps, queue.vhost, queue))]
+  },
+  commit: (precondition) => deps.topology.deleteQueue(queue.vhost, queue.name, conditions, connection, precondition),
+})
 
 export function queueRoutes(deps: AdminDeps): () => readonly ApiRoute[] {
-  const list = listRoute(deps)
-  return () => [list(), ...singleQueueRoutes(deps)]
-}
-
-function singleQueueRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { topology } = deps
-  const one = { path: '/amqp/queues/{name}', params: NAME_PARAMS }
-  return [
-    tenantRoute({ ...READ, ...one, summary: 'Show a queue', query: VHOST_QUERY, reply: QUEUE }, async ({ params, query }) => {
-      const queue = topology.queueFor(query.vhost, params.name, undefined)
-      const [described, archived] = await Promise.all([describe(deps, queue), archivedOf(deps, queue)])
-      return { ...described, archived }
-    }),
-    tenantRoute(
-      {
-        ...CHANGE,
-        method: 'post',
-        path: '/amqp/queues',
-        summary: 'Declare a queue; succeeds if an equivalent one exists',
-        query: VHOST_QUERY,
-        body: z.strictObject(NEW_DECLARATION).meta({ examples: [{ name: 'orders', arguments: { 'x-message-ttl': 60_000 } }] }),
-        reply: QUEUE.extend({ effects: EFFECTS.optional() }),
-        risk: 'none',
+  const list = queueLister(deps)
+  return () =>
+    topologyRoutes<typeof QUEUES, Queue>(deps, QUEUES, {
+      all: () => [...topology.catalog.allQueues()].filter(isLongLived),
+      read: ({ vhost, name }) => topology.findQueue(vhost, name, undefined),
+      itemOf: (queue) => itemOf(deps, queue),
+      show: async (queue) => {
+        const [described, archived] = await Promise.all([describe(deps, queue), archivedOf(deps, queue)])
+        return { ...described, archived }
       },
-      async ({ query: { vhost }, body }) => {
-        const table = checkField('body.arguments', () => tableFromJson(body.arguments))
-        const declaration = {
-          vhost,
-          name: body.name,
-          isDurable: body.durable,
-          isAutoDelete: body.autoDelete,
-          isExclusive: false,
-          arguments: table,
-        }
-        checkField('body.name', () => checkNotReserved('queue', body.name))
+      list,
+      check: (item, { current }) => checkQueue(deps, item, current),
+      plan: (item, current, { operation }) => {
+        if (current !== undefined && operation === undefined) refuseChange(QUEUES, item, itemOf(deps, current))
+        const declaration = fromItem(item)
         checkField('body.arguments', () => topology.validateQueue(topology.withDefaultType(declaration)))
-        const { queue } = await topology.declareQueue(declaration, undefined)
-        return { ...(await describe(deps, queue)), ...declarationEffects(queue, table) }
+        return planQueue(deps, declaration)
       },
-    ),
-    tenantRoute(
-      {
-        ...CHANGE,
-        ...one,
-        method: 'delete',
-        summary: 'Delete a queue with its messages and bindings',
-        query: DELETE_QUERY,
-        risk: 'data-loss',
-        preview: ({ params, query, estimate }) => previewDeletion(deps, params.name, query, estimate),
-      },
-      async ({ params, query: { vhost, ifEmpty = false, ifUnused = false } }) => {
-        const { name } = topology.queueFor(vhost, params.name, undefined)
-        await topology.deleteQueue(vhost, name, { ifEmpty, ifUnused }, undefined)
-      },
-    ),
-  ]
+      planDeletion: (queue, { options: { ifEmpty = false, ifUnused = false } }) => planQueueDeletion(deps, queue, { ifEmpty, ifUnused }),
+    })
 }
 
-async function previewDeletion(
-  deps: AdminDeps,
-  name: string,
-  { vhost, ifEmpty, ifUnused }: z.output<typeof DELETE_QUERY>,
-  estimate: PreviewContext['estimate'],
-): Promise<readonly Effect[]> {
-  const queue = deps.topology.queueFor(vhost, name, undefined)
-  const [described, effects] = await Promise.all([estimate(describe(deps, queue)), queueDeletionEffects(deps, [queue], estimate)])
-  const { ready = 0, consumers = 0 } = described?.stats ?? {}
-  if (ifUnused && consumers > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${name}' is in use`)
-  if (ifEmpty && ready > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${name}' is not empty`)
-  return [...effects, ...(await unroutedEffects(deps, vhost, queue))]
-}
-
-const SORT = z
-  .enum(['name', 'depth'])
-  .default('name')
-  .describe('"depth" lists the queues that hold messages, deepest first, without streams. A busy queue can move between pages.')
-
-function listRoute(deps: AdminDeps): () => ApiRoute {
+function queueLister(deps: AdminDeps): (query: ListQuery) => Promise<ListReply<Shown>> {
   const { share, engine } = deps
   const { catalog } = deps.topology
   // Only a log's leader knows the depths, so each node ranks the queues that it leads.
   const leaders = deps.nodes.share('amqpQueues', {
-    deepest: (query: z.output<typeof NAME_QUERY>) =>
+    deepest: (query: ListQuery) =>
       scanPage(share, engine.queues.led(PROTOCOL_NAME), query, (stats) => {
         const queue = depthOf(stats) === 0 ? undefined : catalog.queueById(stats.uid)
         const key = queue && nameKey(queue, query)
         return key && sortKey(Number.MAX_SAFE_INTEGER - depthOf(stats), key)
       }),
   })
-  return () =>
-    tenantRoute(
-      {
-        ...READ,
-        path: '/amqp/queues',
-        summary: 'List queues and their depth',
-        query: NAME_QUERY.extend({ sort: SORT }),
-        reply: pageOf(QUEUE),
-      },
-      async ({ query }) => {
-        if (query.sort === 'name') {
-          const page = await scanPage(share, catalog.allQueues(), query, (queue) => nameKey(queue, query))
-          return { data: await Promise.all(itemsOf(page).map((queue) => describe(deps, queue))), meta: metaOf(page) }
-        }
-        const page = mergeNodePages(await leaders.all('deepest', [query], { withinMs: STATS_MS_MAX }), query.limit)
-        const data = itemsOf(page).flatMap((stats) => {
-          const queue = catalog.queueById(stats.uid)
-          return queue === undefined ? [] : queueJson(deps, queue, statsJson(stats))
-        })
-        return { data, meta: metaOf(page) }
-      },
-    )
+  return async (query) => {
+    if (query.sort === 'name') {
+      const page = await scanPage(share, catalog.allQueues(), query, (queue) => nameKey(queue, query))
+      return { data: await Promise.all(itemsOf(page).map((queue) => describe(deps, queue))), meta: metaOf(page) }
+    }
+    const page = mergeNodePages(await leaders.all('deepest', [query], { withinMs: STATS_MS_MAX }), query.limit)
+    const data = itemsOf(page).flatMap((stats) => {
+      const queue = catalog.queueById(stats.uid)
+      return queue === undefined ? [] : queueJson(deps, queue, statsJson(stats))
+    })
+    return { data, meta: metaOf(page) }
+  }
 }
 
-export async function describe(deps: AdminDeps, queue: Queue): Promise<z.input<typeof QUEUE>> {
+export async function describe(deps: AdminDeps, queue: Queue): Promise<Shown> {
   const stats = await readStats(deps, queue)
   return queueJson(deps, queue, typeof stats === 'string' ? undefined : 'leased' in stats ? statsJson(stats) : stats)
 }
@@ -186,7 +163,7 @@ async function archivedOf({ engine, meta, ports }: AdminDeps, queue: Queue): Pro
   return packed?.packs === 0 ? undefined : packed
 }
 
-const statsJson = ({ ready, readyBytes, leased, deadLetters, consumers, enqueued, delivered, accepted }: QueueStats): Stats => ({
+const statsJson = ({ ready, readyBytes, leased, deadLetters, consumers, enqueued, delivered, accepted }: QueueStats): Shown['stats'] => ({
   ready,
   unacked: leased,
   readyBytes,
@@ -195,8 +172,9 @@ const statsJson = ({ ready, readyBytes, leased, deadLetters, consumers, enqueued
   totals: { published: enqueued, delivered, acked: accepted },
 })
 
-const queueJson = (deps: AdminDeps, queue: Queue, stats: Stats | undefined): z.input<typeof QUEUE> => ({
-  ...declarationJson(queue),
+const queueJson = (deps: AdminDeps, queue: Queue, stats: Shown['stats']): Shown => ({
+  ...itemOf(deps, queue),
+  ...policiesJson(queue),
   type: queue.type,
   exclusive: queue.isExclusive,
   storage: storageOf(queue),

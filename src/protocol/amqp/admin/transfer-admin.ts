@@ -19,6 +19,7 @@ import {
 import { IGNORED, IMPORT_ROUTE, importLines } from '#contract/http/message-import'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, RequestProblem, TIME, tenantRoute } from '#contract/http/route'
+import { SHORT_STRING, TABLE } from '#contract/resource/amqp-fields'
 import { FRAME_BYTES_MAX } from '../codec/frame.ts'
 import { decodeProperties } from '../codec/properties.ts'
 import { integerOf, tableFromTypedJson, tableToTypedJson } from '../codec/typed-json.ts'
@@ -26,7 +27,7 @@ import { type AmqpMessage, decodeMessage } from '../message.ts'
 import { browseStream } from '../stream/streams.ts'
 import type { Queue } from '../topology/model.ts'
 import { OrderedWriter, type Prefix } from '../transfer/ordered-writer.ts'
-import { type AdminDeps, CHANGE, checkField, NAME_PARAMS, READ, SHORT_STRING, TABLE, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
+import { type AdminDeps, CHANGE, checkField, NAME_PARAMS, READ, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
 import { createMessage, publish } from './publish.ts'
 
 const WHOLE = z.number().int().min(0)

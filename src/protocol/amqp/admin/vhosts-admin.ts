@@ -1,117 +1,86 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes that list, create and delete virtual hosts.
-
-import * as z from 'zod'
+// Serves virtual hosts.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contract/http/route'
-import { QUEUE_TYPES } from '../topology/model.ts'
-import { validateVhost } from '../topology/virtual-hosts.ts'
-import { type AdminDeps, CHANGE, COUNT, checkField, knownVhosts, NAME_PARAMS, READ, selectVhosts } from './common-admin.ts'
+import { type ApiRoute, firstOf, invalidField } from '#contract/http/route'
+import { areEqual } from '#contract/resource/item'
+import { VHOSTS } from '#contract/resource/vhosts'
+import type { Precondition } from '../topology/store.ts'
+import { type VirtualHost, type VirtualHostChange, validateVhost } from '../topology/virtual-hosts.ts'
+import { type AdminDeps, checkField, isKnownVhost, knownVhosts } from './common-admin.ts'
 import { delayedMessageEffects, queueDeletionEffects } from './deletion-effects.ts'
+import { type TopologyPlan, topologyRoutes } from './topology-routes.ts'
 
-const PROPERTIES = z.strictObject({
-  description: z.string(),
-  tags: z.array(z.string()),
-  defaultQueueType: z.enum(QUEUE_TYPES).describe('The type of durable queues that are declared without `x-queue-type`.'),
+type Stored = VirtualHost & { readonly isOpen: boolean }
+
+const DEFAULTS = { description: '', tags: [], defaultQueueType: 'classic' as const }
+
+const itemOf = ({ name, description, tags, defaultQueueType = 'classic', isOpen }: Stored) => ({
+  name,
+  description,
+  tags: [...tags],
+  defaultQueueType,
+  ...(!isOpen && { closed: true as const }),
 })
 
-const VHOST = z
-  .object({
-    name: z.string(),
-    queues: COUNT,
-    ...PROPERTIES.shape,
-    state: z
-      .enum(['open', 'closed', 'deleting'])
-      .describe('"closed": removed from `amqp.virtual_hosts`. Clients cannot connect, but its contents are kept.'),
-    configured: z.boolean().describe('It is "/" or listed in `amqp.virtual_hosts`, and so cannot be deleted.'),
-  })
-  .meta({ id: 'AmqpVhost' })
+/** `commit` resolves with whether the virtual host is new. */
+export const planVhost = ({ topology }: AdminDeps, change: VirtualHostChange) => ({
+  commit: (precondition?: Precondition) => topology.vhosts.put(change, precondition),
+})
 
-const NEW_VHOST = PROPERTIES.partial()
-  .extend(NAME_PARAMS.shape)
-  .meta({ examples: [{ name: 'staging' }] })
+/** `commit` resolves with whether the virtual host existed. */
+export function planVhostDeletion(deps: AdminDeps, name: string): TopologyPlan {
+  const { vhosts, catalog } = deps.topology
+  vhosts.checkDeletable(name)
+  return {
+    effects: async ({ estimate }) => [
+      ...(await queueDeletionEffects(deps, [...catalog.queues(name).values()], estimate)),
+      ...[...catalog.exchanges(name).values()].flatMap(delayedMessageEffects),
+    ],
+    commit: (precondition) => vhosts.delete(name, precondition),
+  }
+}
 
 export function vhostRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { vhosts, catalog } = deps.topology
-  const path = '/amqp/vhosts'
-  const one = { path: `${path}/{name}`, params: NAME_PARAMS }
-  return [
-    tenantRoute({ ...READ, path, summary: 'List virtual hosts', query: z.object(LIMIT_QUERY), reply: listOf(VHOST) }, async ({ query }) =>
-      firstOf(knownVhosts(deps), query.limit, (name) => vhostJson(deps, name)),
-    ),
-    tenantRoute({ ...READ, ...one, summary: 'Show a virtual host', reply: VHOST }, async ({ params: { name } }) => {
-      selectVhosts(deps, name)
-      return vhostJson(deps, name)
-    }),
-    tenantRoute(
-      {
-        ...CHANGE,
-        path,
-        role: 'admin',
-        method: 'post',
-        summary: 'Create a virtual host',
-        body: NEW_VHOST,
-        reply: VHOST,
-        risk: 'none',
-      },
-      async ({ body }) => {
-        checkField('body', () => validateVhost(body))
-        if (!(await vhosts.put(body, { keepsExisting: true })))
-          throw new PlatformError(ERROR_CODES.conflict, `the virtual host '${body.name}' exists already`)
-        return vhostJson(deps, body.name)
-      },
-    ),
-    tenantRoute(
-      {
-        ...CHANGE,
-        ...one,
-        role: 'admin',
-        method: 'put',
-        summary: 'Create a virtual host, or change the given properties',
-        body: PROPERTIES.partial().meta({ examples: [{ description: 'Pre-production', defaultQueueType: 'quorum' }] }),
-        reply: VHOST,
-        risk: 'none',
-      },
-      async ({ params: { name }, body }) => {
-        checkField('path.name', () => validateVhost({ name }))
-        checkField('body', () => validateVhost({ name, ...body }))
-        await vhosts.put({ name, ...body })
-        return vhostJson(deps, name)
-      },
-    ),
-    tenantRoute(
-      {
-        ...CHANGE,
-        ...one,
-        role: 'admin',
-        method: 'delete',
-        summary: 'Delete a virtual host with its queues, messages, exchanges, policies and permissions',
-        risk: 'data-loss',
-        preview: async ({ params: { name }, estimate }) => {
-          vhosts.checkDeletable(name)
-          selectVhosts(deps, name)
-          const queued = await queueDeletionEffects(deps, [...catalog.queues(name).values()], estimate)
-          return [...queued, ...[...catalog.exchanges(name).values()].flatMap(delayedMessageEffects)]
-        },
-      },
-      async ({ params: { name } }) => {
-        if (!(await vhosts.delete(name))) throw new PlatformError(ERROR_CODES.notFound, `there is no virtual host '${name}'`)
-      },
-    ),
-  ]
-}
-
-function vhostJson({ topology: { vhosts, catalog } }: AdminDeps, name: string): z.input<typeof VHOST> {
-  const { description, tags, defaultQueueType = 'classic' } = vhosts.describe(name)
-  const isDeleting = catalog.vhostRows.get(name)?.state === 'deleting'
-  return {
-    name,
-    queues: catalog.queues(name).size,
-    description,
-    tags: [...tags],
-    defaultQueueType,
-    state: isDeleting ? 'deleting' : vhosts.has(name) ? 'open' : 'closed',
-    configured: vhosts.isConfigured(name),
-  }
+  const storedOf = (name: string): Stored => ({ ...vhosts.describe(name), isOpen: vhosts.has(name) })
+  const isOnlyConfigured = (vhost: Stored): boolean =>
+    vhosts.isConfigured(vhost.name) && areEqual(VHOSTS, itemOf(vhost), { ...DEFAULTS, name: vhost.name })
+  const show = (vhost: Stored) => ({
+    ...itemOf(vhost),
+    queues: catalog.queues(vhost.name).size,
+    state: vhost.isOpen
+      ? ('open' as const)
+      : catalog.vhostRows.get(vhost.name)?.state === 'deleting'
+        ? ('deleting' as const)
+        : ('closed' as const),
+    configured: vhosts.isConfigured(vhost.name),
+  })
+  return topologyRoutes(deps, VHOSTS, {
+    all: () =>
+      knownVhosts(deps)
+        .map(storedOf)
+        .filter((vhost) => !isOnlyConfigured(vhost)),
+    read: ({ name }) => (isKnownVhost(deps, name) ? storedOf(name) : undefined),
+    itemOf,
+    show,
+    list: ({ limit }) => firstOf(knownVhosts(deps), limit, (name) => show(storedOf(name))),
+    merge: (update, current) => ({ ...(current ? itemOf({ ...current, isOpen: true }) : DEFAULTS), ...update }),
+    check: (item) => {
+      if (item.closed) throw invalidField('body.closed', 'only its removal from amqp.virtual_hosts closes a virtual host')
+      checkField('body.name', () => validateVhost({ name: item.name }))
+      checkField('body', () => validateVhost(item))
+      return item
+    },
+    plan: (item, current, { operation }) => {
+      if (operation === 'create' && current?.isOpen)
+        throw new PlatformError(ERROR_CODES.conflict, `the virtual host '${item.name}' exists already`)
+      // RabbitMQ's export tells a type that was chosen from none.
+      const isTypeKept = item.defaultQueueType === (current?.defaultQueueType ?? 'classic')
+      return planVhost(deps, isTypeKept ? { ...item, defaultQueueType: undefined } : item)
+    },
+    // A resource file has only added the properties to a configured virtual host.
+    planDeletion: ({ name }, { operation }) =>
+      operation === undefined && vhosts.isConfigured(name) ? planVhost(deps, { ...DEFAULTS, name }) : planVhostDeletion(deps, name),
+  })
 }

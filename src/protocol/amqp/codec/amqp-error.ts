@@ -27,11 +27,14 @@ export class AmqpError extends Error {
   readonly reply: ReplyName
   /** The reply text without the code's name. */
   readonly text: string
+  /** The admin API's wording, where `text` has to be RabbitMQ's. */
+  readonly plainText: string
 
-  constructor(reply: ReplyName, text: string) {
+  constructor(reply: ReplyName, text: string, plainText = text) {
     super(`${reply} - ${text}`)
     this.reply = reply
     this.text = text
+    this.plainText = plainText
   }
 
   get code(): number {

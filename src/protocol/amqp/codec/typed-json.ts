@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Field tables as JSON that keeps their wire types, for exported messages. A value is plain where `tableFromJson` would give it its type
+// Field tables as JSON that keeps their wire types, for exported messages and for arguments. A value is plain where `tableFromJson` would give it its type
 // anyway, and otherwise an object such as {"@type": "int32", "value": 7}.
 import { isJsonObject } from '#base/text/json'
 import { decodeUtf8 } from '#base/text/utf8'
+import { isExactNumber } from '#base/value/value'
 import { isBase64 } from '#contract/http/payload-input'
 import { AmqpError } from './amqp-error.ts'
 import { scalarFromJson } from './field-json.ts'
@@ -18,6 +19,35 @@ const typed = (type: string, value: unknown): object => ({ [TYPE]: type, value }
 
 export const tableToTypedJson = (table: FieldTable): Record<string, unknown> =>
   Object.fromEntries(Array.from(table, ([key, field]) => [key, fieldToJson(field)]))
+
+/**
+ * Keeps only what decides whether two declarations are equivalent: the order of keys and the width of numbers do not. Has no null, which
+ * TOML lacks.
+ */
+export const argumentsToJson = (table: FieldTable): Record<string, unknown> => normalTable(table, 'bytes')
+
+/** Bindings also match strings with byte arrays. */
+export const bindingArgumentsToJson = (table: FieldTable): Record<string, unknown> => normalTable(table, 'string')
+
+const normalTable = (table: FieldTable, bytesAs: 'bytes' | 'string'): Record<string, unknown> =>
+  Object.fromEntries([...table].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, field]) => [key, normalField(field, bytesAs)]))
+
+function normalField(field: FieldValue, bytesAs: 'bytes' | 'string'): unknown {
+  switch (field.type) {
+    case 'void':
+      return { [TYPE]: 'void' }
+    case 'bytes':
+      return fieldToJson({ ...field, type: bytesAs })
+    case 'float':
+      return fieldToJson({ ...field, type: 'double' })
+    case 'array':
+      return field.value.map((item) => normalField(item, bytesAs))
+    case 'table':
+      return field.value.has(TYPE) ? typed('table', normalTable(field.value, bytesAs)) : normalTable(field.value, bytesAs)
+    default:
+      return field.type !== 'int64' && field.type.includes('int') ? field.value : fieldToJson(field)
+  }
+}
 
 function fieldToJson(field: FieldValue): unknown {
   switch (field.type) {
@@ -60,7 +90,7 @@ function fieldFromJson(json: unknown, depth: number): FieldValue {
     requireDepth(depth + 1)
     return { type: 'array', value: json.map((item) => fieldFromJson(item, depth + 1)) }
   }
-  if (!isJsonObject(json)) return scalarFromJson(json)
+  if (!isJsonObject(json) || isExactNumber(json)) return scalarFromJson(json)
   if (!(TYPE in json)) return { type: 'table', value: tableFromTypedJson(json, depth + 1) }
   const field = typedField(json, depth)
   if (field === undefined) throw new AmqpError('PRECONDITION_FAILED', `expected a value of the type ${JSON.stringify(json[TYPE])}`)
@@ -69,6 +99,8 @@ function fieldFromJson(json: unknown, depth: number): FieldValue {
 
 function typedField({ [TYPE]: type, value, scale }: Readonly<Record<string, unknown>>, depth: number): FieldValue | undefined {
   switch (type) {
+    case 'void':
+      return { type, value: null }
     case 'table':
       return isJsonObject(value) ? { type, value: tableFromTypedJson(value, depth + 1) } : undefined
     case 'bytes':

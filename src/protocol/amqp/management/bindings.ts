@@ -3,7 +3,8 @@
 // and a hash of the arguments. Every queue also has an implicit binding from the default exchange.
 import * as z from 'zod'
 import { percentDecoded } from '#base/text/percent-decoded'
-import { SHORT_STRING } from '../admin/common-admin.ts'
+import { SHORT_STRING } from '#contract/resource/amqp-fields'
+import { bindingDeclarationOf, planBinding, planUnbinding } from '../admin/bindings-admin.ts'
 import { sortKey } from '../admin/page.ts'
 import { exactTable } from '../codec/field-json.ts'
 import { EMPTY_TABLE } from '../codec/field-table.ts'
@@ -49,9 +50,9 @@ export const bindingRoutes: readonly Route[] = [
     role: 'operator',
     path: `${BETWEEN}/:key`,
     handle: async (request) => {
-      const binding = declarationOf(await findBinding(request))
+      const binding = bindingDeclarationOf(await findBinding(request))
       request.caller.authorizer(binding.vhost)?.requireBinding(binding, request.deps.topology.catalog)
-      await request.deps.topology.unbind(binding, request.caller.connection)
+      await planUnbinding(request.deps, binding, request.caller.connection).commit()
       return noContent()
     },
   },
@@ -62,7 +63,7 @@ async function bind(request: ManagementRequest): Promise<Response> {
   const body = await request.body(NEW_BINDING)
   const binding = { ...ends, routingKey: body.routing_key ?? '', arguments: body.arguments }
   request.caller.authorizer(binding.vhost)?.requireBinding(binding, request.deps.topology.catalog)
-  await request.deps.topology.bind(binding, request.caller.connection)
+  await planBinding(request.deps, binding, request.caller.connection).commit()
   return created({ location: [binding.destination, propertiesKey(request, binding)].map(encodeURIComponent).join('/') })
 }
 
@@ -104,7 +105,7 @@ const implicitBinding = ({ deps }: ManagementRequest, queue: Queue): Listed => (
 })
 
 const isVisible = ({ caller }: ManagementRequest, binding: Listed): boolean =>
-  caller.sees(binding.destination) && caller.seesBinding(declarationOf(binding))
+  caller.sees(binding.destination) && caller.seesBinding(bindingDeclarationOf(binding))
 
 /** Decodes the key instead of comparing it, because users type routing keys such as 'a.*' unescaped. */
 async function findBinding(request: ManagementRequest): Promise<Listed> {
@@ -131,15 +132,6 @@ function propertiesKey(request: ManagementRequest, binding: Pick<Listed, 'routin
   const hash = argumentsHash(request, binding)
   return hash === '' ? key || '~' : `${key}~${hash}`
 }
-
-const declarationOf = ({ source, destination, routingKey, arguments: table }: Listed): BindingDeclaration => ({
-  vhost: source.vhost,
-  source: source.name,
-  destinationKind: destination.kind,
-  destination: destination.name,
-  routingKey,
-  arguments: table,
-})
 
 const bindingRow = (request: ManagementRequest, binding: Listed): Row => ({
   source: binding.source.name,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, declare and delete exchanges.
 import * as z from 'zod'
+import { planExchange, planExchangeDeletion } from '../admin/exchanges-admin.ts'
 import { sortKey } from '../admin/page.ts'
 import { exactTable } from '../codec/field-json.ts'
 import type { Exchange } from '../topology/model.ts'
@@ -27,9 +28,9 @@ export const exchangeRoutes: readonly Route[] = [
     ...ONE,
     method: 'DELETE',
     handle: async (request) => {
-      const { vhost, name } = request.exchange()
-      request.caller.authorizer(vhost)?.require('configure', 'exchange', name)
-      await request.deps.topology.deleteExchange(vhost, name, request.condition('unused'))
+      const exchange = request.exchange()
+      request.caller.authorizer(exchange.vhost)?.require('configure', 'exchange', exchange.name)
+      await planExchangeDeletion(request.deps, exchange, request.condition('unused')).commit()
       return noContent()
     },
   },
@@ -56,7 +57,7 @@ async function declareExchange(request: ManagementRequest): Promise<Response> {
   const { type, durable, auto_delete: isAutoDelete, internal, arguments: table } = await request.body(NEW_EXCHANGE)
   request.caller.authorizer(vhost)?.requireDeclaration('exchange', name, table)
   const isNew = topology.catalog.exchange(vhost, name) === undefined
-  await topology.declareExchange({ vhost, name, type, isDurable: durable, isAutoDelete, isInternal: internal, arguments: table })
+  await planExchange(request.deps, { vhost, name, type, isDurable: durable, isAutoDelete, isInternal: internal, arguments: table }).commit()
   return stored(isNew)
 }
 

@@ -4,7 +4,7 @@
 import { sectionListenersOf } from '#base/config/listener'
 import { VERSION } from '#base/version'
 import { roundRate } from '#contract/http/route'
-import { EXCHANGE_TYPES } from '../admin/exchanges-admin.ts'
+import { EXCHANGE_TYPES } from '#contract/resource/amqp-fields'
 import { PROTOCOL_NAME, RABBITMQ_VERSION } from '../context.ts'
 import { exchangesIn } from './exchanges.ts'
 import { eachRow, list, show } from './listing.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes that list, show, set and delete the permissions and topic permissions of users.
 import * as z from 'zod'
-import { SHORT_STRING } from '../admin/common-admin.ts'
+import { SHORT_STRING } from '#contract/resource/amqp-fields'
 import { sortKey } from '../admin/page.ts'
 import { noticesOfGrant } from '../admin/restriction-notices.ts'
 import { eachRow, list, show } from './listing.ts'

@@ -2,6 +2,7 @@
 // Routes that list, show, set and delete policies and operator policies.
 import * as z from 'zod'
 import { sortKey } from '../admin/page.ts'
+import { planPolicy, planPolicyDeletion } from '../admin/policies-admin.ts'
 import type { Authorizer } from '../channel/authorizer.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import type { Policies } from '../topology/policies.ts'
@@ -64,7 +65,9 @@ function routesOf(path: string, select: (topology: Topology) => Policies, requir
       ...one,
       method: 'DELETE',
       handle: async (request) => {
-        if (!(await select(request.deps.topology).delete(request.vhost(), request.param('name')))) throw missing(request)
+        const policies = select(request.deps.topology)
+        const policy = policies.get(request.vhost(), request.param('name'))
+        if (policy === undefined || !(await planPolicyDeletion(request.deps, policies, policy).commit())) throw missing(request)
         return noContent()
       },
     },
@@ -79,7 +82,7 @@ async function putPolicy(request: ManagementRequest, policies: Policies): Promis
   const authorizer = caller.meets({ role: 'operator', tag: 'administrator' }) ? undefined : caller.authorizer(vhost)
   const isDeadLetterKeyDenied = authorizer && authorizeTargets(authorizer, definition)
   const declaration = { vhost, name: request.param('name'), pattern, applyTo: applyTo || 'all', priority: priority ?? 0, definition }
-  return stored(await policies.put({ ...declaration, isDeadLetterKeyDenied }))
+  return stored(await planPolicy(request.deps, policies, { ...declaration, isDeadLetterKeyDenied }).commit())
 }
 
 /** A policy must not send messages where its author could not. Returns `isDeadLetterKeyDenied`. */

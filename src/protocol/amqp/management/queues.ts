@@ -5,6 +5,7 @@ import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { sortKey } from '../admin/page.ts'
+import { planQueue, planQueueDeletion } from '../admin/queues-admin.ts'
 import { exactTable } from '../codec/field-json.ts'
 import { queueSettingsOf } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
@@ -30,10 +31,10 @@ export const queueRoutes: readonly Route[] = [
     method: 'DELETE',
     handle: async (request) => {
       const { deps, caller } = request
-      const { vhost, name } = request.queue()
-      caller.authorizer(vhost)?.require('configure', 'queue', name)
+      const queue = request.queue()
+      caller.authorizer(queue.vhost)?.require('configure', 'queue', queue.name)
       const conditions = { ifEmpty: request.condition('empty'), ifUnused: request.condition('unused') }
-      await deps.topology.deleteQueue(vhost, name, conditions, caller.connection)
+      await planQueueDeletion(deps, queue, conditions, caller.connection).commit()
       return noContent()
     },
   },
@@ -99,7 +100,7 @@ async function declareQueue(request: ManagementRequest): Promise<Response> {
   const isNew = deps.topology.catalog.queue(vhost, name) === undefined
   const isDeadLetterKeyDenied = authorizer?.isDeadLetterKeyDenied(table, isNew)
   const declaration = { vhost, name, isDurable, isAutoDelete, isExclusive: false, isDeadLetterKeyDenied, arguments: table }
-  await deps.topology.declareQueue(declaration, caller.connection)
+  await planQueue(deps, declaration, caller.connection).commit()
   return stored(isNew)
 }
 

@@ -4,6 +4,7 @@
 import * as z from 'zod'
 import { unsupportedProtection } from '#contract/http/unsupported-protection'
 import { deletionProtectionOf } from '../admin/definitions/vhost-plan.ts'
+import { planVhost, planVhostDeletion } from '../admin/vhosts-admin.ts'
 import { QUEUE_TYPES } from '../topology/model.ts'
 import type { VirtualHost } from '../topology/virtual-hosts.ts'
 import { Columns, list, type Row, show, type Wanted } from './listing.ts'
@@ -54,20 +55,20 @@ export const vhostRoutes: readonly Route[] = [
     method: 'DELETE',
     handle: async (request) => {
       const name = request.param('vhost')
-      if (!(await request.deps.topology.vhosts.delete(name))) throw notFound(`there is no virtual host '${name}'`)
+      if (!(await planVhostDeletion(request.deps, name).commit())) throw notFound(`there is no virtual host '${name}'`)
       return noContent()
     },
   },
 ]
 
 async function putVhost(request: ManagementRequest): Promise<Response> {
-  const { topology, permissions } = request.deps
+  const { permissions } = request.deps
   const { caller } = request
   const name = request.param('vhost')
   const { description, tags, default_queue_type: type, protected_from_deletion: isProtected } = await request.body(VHOST)
   if (isProtected) throw unsupportedProtection(deletionProtectionOf(name))
   const defaultQueueType = QUEUE_TYPES.find((known) => known === type)
-  const isNew = await topology.vhosts.put({ name, description: description ?? '', tags: tags ?? [], defaultQueueType })
+  const isNew = await planVhost(request.deps, { name, description: description ?? '', tags: tags ?? [], defaultQueueType }).commit()
   // As in RabbitMQ, the creator may use its virtual host. A user without RabbitMQ permissions must not be restricted to this one.
   if (isNew && caller.kind === 'user' && permissions.recordOf(caller.name) !== undefined)
     await permissions.put(name, caller.name, { configure: '.*', write: '.*', read: '.*' })

@@ -108,6 +108,11 @@ export class Catalog {
     return kind === 'queue' ? this.queue(vhost, name) : this.exchange(vhost, name)
   }
 
+  binding(key: string): Binding | undefined {
+    const object = this.#objects.get(key)
+    return object?.kind === 'binding' ? object : undefined
+  }
+
   /** False once the object is deleted, even if its name is in use again. */
   has(object: Queue | Exchange): boolean {
     return this.find(object.kind, object.vhost, object.name) === object

@@ -2,6 +2,7 @@
 // Exchanges, queues and bindings. Each is one object for as long as it exists, so it can serve as a map key.
 import type { QueueId } from '#contract/client/queue-client'
 import type { BrokerIdentity } from '#contract/record/session'
+import { QUEUE_STORAGES, QUEUE_TYPES } from '#contract/resource/amqp-fields'
 import type { FieldTable } from '../codec/field-table.ts'
 import type { AppliedPolicies } from './policy-model.ts'
 
@@ -19,10 +20,8 @@ export const HASH_PROPERTIES: ReadonlyMap<string, 'correlationId' | 'messageId' 
   ['timestamp', 'timestamp'],
 ] as const)
 
-export const QUEUE_TYPES = ['classic', 'quorum', 'stream'] as const
+export { QUEUE_STORAGES, QUEUE_TYPES }
 export type QueueType = (typeof QUEUE_TYPES)[number]
-
-export const QUEUE_STORAGES = ['segment', 'memory'] as const
 export type QueueStorage = (typeof QUEUE_STORAGES)[number]
 
 /** Identifies a connection within this process. Callers without a connection, such as the admin API, may access exclusive queues. */

@@ -4,7 +4,7 @@
 import { slicesOf } from '#base/collection/slices'
 import { PATTERN_RULE } from '#base/text/name-pattern'
 import { AmqpError } from '../codec/amqp-error.ts'
-import { tableFromJson } from '../codec/field-json.ts'
+import { tableFromTypedJson } from '../codec/typed-json.ts'
 import type { AmqpContext } from '../context.ts'
 import { isSupportedPattern } from './policy-index.ts'
 import { validateDefinition } from './policy-keys.ts'
@@ -13,7 +13,7 @@ import { checkArchive } from './queue-archive.ts'
 import { checkStoragePolicy } from './queue-storage.ts'
 import { type PolicyRow, policyKeyOf, type Row, storeTable, vhostKeyOf } from './rows.ts'
 import type { SettingsSync } from './settings-sync.ts'
-import type { TopologyStore } from './store.ts'
+import type { Precondition, TopologyStore } from './store.ts'
 import { checkLabel, checkSize } from './validation.ts'
 
 /** Keeps a transaction with the largest policies within the limits of the key-value store. */
@@ -52,18 +52,19 @@ export class Policies {
   }
 
   /** Creates or replaces the policy. Resolves with whether it is new. */
-  async put(declaration: PolicyDeclaration): Promise<boolean> {
-    return (await this.putRows([this.rowOf(declaration, false)])) > 0
+  async put(declaration: PolicyDeclaration, isImported = false, precondition?: Precondition): Promise<boolean> {
+    return (await this.putRows([this.rowOf(declaration, isImported)], precondition)) > 0
   }
 
   /** Stores policies of either kind in order, ROWS_PER_COMMIT at a time. Resolves with the number of new ones. */
-  async putRows(rows: readonly PolicyRow[]): Promise<number> {
+  async putRows(rows: readonly PolicyRow[], precondition?: Precondition): Promise<number> {
     const store = this.#store
     let created = 0
     await store.upToDate()
     for (const slice of slicesOf(rows, ROWS_PER_COMMIT)) {
       let added = 0
       await store.update(() => {
+        precondition?.()
         for (const { vhost } of slice) store.checkVhost(vhost)
         const writes = slice.map((row) => [policyKeyOf(row), row] as const).filter(([key, row]) => !isSameRow(store.row(key), row))
         added = writes.filter(([key]) => store.row(key) === undefined).length
@@ -77,10 +78,13 @@ export class Policies {
   }
 
   /** Resolves with whether the policy existed. */
-  async delete(vhost: string, name: string): Promise<boolean> {
+  async delete(vhost: string, name: string, precondition?: Precondition): Promise<boolean> {
     const key = policyKeyOf({ kind: this.kind, vhost, name })
     await this.#store.upToDate()
-    const existed = await this.#store.update(() => this.get(vhost, name) && { reads: [key], writes: [[key, undefined]] })
+    const existed = await this.#store.update(() => {
+      precondition?.()
+      return this.get(vhost, name) && { reads: [key], writes: [[key, undefined]] }
+    })
     if (existed) await this.#sync.everywhere()
     return existed
   }
@@ -96,7 +100,7 @@ export function policyRowOf(kind: PolicyKind, declaration: PolicyDeclaration, is
   if (!APPLY_TO.includes(applyTo)) throw refuse(`a policy applies to one of ${APPLY_TO.join(', ')}`)
   if (!Number.isFinite(priority)) throw refuse('the priority must be a number')
   if (!isSupportedPattern(pattern)) throw refuse(`cannot use the pattern: ${PATTERN_RULE}`)
-  const table = tableFromJson(declaration.definition)
+  const table = tableFromTypedJson(declaration.definition)
   checkSize(table, `policy '${name}'`)
   validateDefinition(kind, table, isImported)
   const isDeadLetterKeyDenied = declaration.isDeadLetterKeyDenied || undefined

@@ -134,6 +134,8 @@ export function validateDefinition(kind: PolicyKind, definition: FieldTable, isI
 const valueText = (field: FieldValue): string =>
   field.type === 'double' && Number.isInteger(field.value) ? field.value.toFixed(1) : JSON.stringify(fieldToJson(field))
 
+export const isKnownKey = (key: string): boolean => VALUES.policy.has(key)
+
 export const hasEffect = (key: string): boolean => key === ARCHIVE_KEY || Object.values(PRECEDENCE).some((keys) => Object.hasOwn(keys, key))
 
 export const targetsOf = (applyTo: ApplyTo, definition: FieldTable): readonly PolicyTarget[] =>

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Policies: settings for all the queues and exchanges of a virtual host whose names match a pattern.
+import { APPLY_TO } from '#contract/resource/amqp-fields'
 import type { FieldTable } from '../codec/field-table.ts'
 
-export const APPLY_TO = ['all', 'exchanges', 'queues', 'classic_queues', 'quorum_queues', 'streams'] as const
+export { APPLY_TO }
 export type ApplyTo = (typeof APPLY_TO)[number]
 
 /** One of each kind can apply to a queue. An operator policy caps what the other one and the arguments ask for. */

@@ -36,6 +36,9 @@ const RECLAIM_MS = 10_000
 /** A row and its new value; undefined deletes it. */
 type Write = readonly [key: string, row: Row | undefined]
 
+/** Throws if the catalog is not what the caller's change was planned for. Runs whenever the change is decided, so the commit depends on it. */
+export type Precondition = () => void
+
 export interface Change {
   /** The keys of the rows, present or absent, on which the decision was based. */
   readonly reads: readonly string[]

@@ -13,13 +13,22 @@ import { type AmqpContext, warn } from '../context.ts'
 import { withDefaultType } from './arguments.ts'
 import type { Catalog } from './catalog.ts'
 import { ExclusiveQueues } from './exclusive-queues.ts'
-import type { BindingDeclaration, ConnectionId, Exchange, ExchangeDeclaration, ExclusiveOwner, Queue, QueueDeclaration } from './model.ts'
+import type {
+  Binding,
+  BindingDeclaration,
+  ConnectionId,
+  Exchange,
+  ExchangeDeclaration,
+  ExclusiveOwner,
+  Queue,
+  QueueDeclaration,
+} from './model.ts'
 import { Policies } from './policies.ts'
 import { type QueueCounts, QueueLifecycle, type StreamStorage } from './queue-lifecycle.ts'
 import { checkStorageAvailable, STORAGE_ARGUMENT } from './queue-storage.ts'
 import { bindingKeyOf, bindingRowOf, declaredRowOf, type ExchangeRow, keyOf, markerKeyOf, type NewBinding, vhostKeyOf } from './rows.ts'
 import { SettingsSync } from './settings-sync.ts'
-import { TopologyStore } from './store.ts'
+import { type Precondition, TopologyStore } from './store.ts'
 import { Sweeper } from './sweeper.ts'
 import { unknownArguments } from './unknown-arguments.ts'
 import {
@@ -119,13 +128,14 @@ export class Topology implements Component {
     return this.#store.upToDate()
   }
 
-  async declareExchange(declaration: ExchangeDeclaration): Promise<void> {
+  async declareExchange(declaration: ExchangeDeclaration, precondition?: Precondition): Promise<void> {
     const { vhost, name, type, isInternal } = declaration
     checkExchangeType(declaration)
     checkNotDefaultExchange(name)
     await this.upToDate()
     if (this.catalog.exchange(vhost, name) === undefined) await this.#hooks?.beforeNewExchange(declaration)
     await this.#store.update(() => {
+      precondition?.()
       this.#store.checkVhost(vhost)
       const existing = this.catalog.exchange(vhost, name)
       if (existing !== undefined) {
@@ -149,11 +159,12 @@ export class Topology implements Component {
   }
 
   /** Succeeds if the exchange does not exist. */
-  async deleteExchange(vhost: string, name: string, ifUnused: boolean): Promise<void> {
+  async deleteExchange(vhost: string, name: string, ifUnused: boolean, precondition?: Precondition): Promise<void> {
     const resource = describeResource('exchange', vhost, name)
     checkNotDefaultExchange(name)
     if (name.startsWith(RESERVED_PREFIX)) throw new AmqpError('ACCESS_REFUSED', `deletion of system ${resource} not allowed`)
     await this.upToDate()
+    precondition?.()
     const exchange = this.catalog.exchange(vhost, name)
     if (exchange !== undefined) {
       const isUnused = (): boolean => !this.catalog.hasBindingsFrom(exchange)
@@ -172,8 +183,16 @@ export class Topology implements Component {
 
   /** Throws NOT_FOUND, or RESOURCE_LOCKED if the queue is exclusive to another connection. */
   queueFor(vhost: string, name: string, connection: ConnectionId | undefined): Queue {
-    const queue = this.#accessibleQueue(vhost, name, connection)
+    const queue = this.findQueue(vhost, name, connection)
     if (queue === undefined) throw notFound('queue', vhost, name)
+    return queue
+  }
+
+  /** An exclusive queue whose owner has gone counts as deleted. Throws RESOURCE_LOCKED. */
+  findQueue(vhost: string, name: string, connection: ConnectionId | undefined): Queue | undefined {
+    const queue = this.catalog.queue(vhost, name)
+    if (queue === undefined || this.#exclusive.isAbandoned(queue)) return undefined
+    if (!this.#exclusive.mayAccess(queue, connection)) throw locked(queue)
     return queue
   }
 
@@ -192,7 +211,12 @@ export class Topology implements Component {
     checkStorageAvailable(declaration.arguments.get(STORAGE_ARGUMENT), this.#context.meta.compatibility)
   }
 
-  async declareQueue(declaration: QueueDeclaration, connection: ConnectionId | undefined, isServerNamed = false): Promise<DeclaredQueue> {
+  async declareQueue(
+    declaration: QueueDeclaration,
+    connection: ConnectionId | undefined,
+    isServerNamed = false,
+    precondition?: Precondition,
+  ): Promise<DeclaredQueue> {
     if (!isServerNamed) checkNotReserved('queue', declaration.name)
     const owner = declaration.isExclusive ? this.#exclusive.register(must(connection, 'an exclusive queue has a connection')) : undefined
     await this.upToDate()
@@ -203,9 +227,10 @@ export class Topology implements Component {
       await this.upToDate()
     }
     for (let attempt = 0; attempt < DECLARE_ATTEMPTS_MAX; attempt++) {
+      precondition?.()
       this.#store.checkVhost(declaration.vhost)
       const typed = this.withDefaultType(declaration)
-      const existing = this.#accessibleQueue(declaration.vhost, declaration.name, connection)
+      const existing = this.findQueue(declaration.vhost, declaration.name, connection)
       const declared = await (existing ? this.#redeclare(existing, typed) : this.#create(typed, owner, isServerNamed))
       if (declared === undefined) continue
       await this.#store.propagate()
@@ -224,9 +249,16 @@ export class Topology implements Component {
   }
 
   /** Resolves with the number of ready messages removed, which is 0 if the queue does not exist. */
-  async deleteQueue(vhost: string, name: string, conditions: DeleteConditions, connection: ConnectionId | undefined): Promise<number> {
+  async deleteQueue(
+    vhost: string,
+    name: string,
+    conditions: DeleteConditions,
+    connection: ConnectionId | undefined,
+    precondition?: Precondition,
+  ): Promise<number> {
     await this.upToDate()
-    const queue = this.#accessibleQueue(vhost, name, connection)
+    precondition?.()
+    const queue = this.findQueue(vhost, name, connection)
     const outcome = queue === undefined ? 0 : await this.#onRequest([queue], () => this.#lifecycle.delete(queue, conditions))
     if (typeof outcome !== 'number') {
       const reason = outcome === 'inUse' ? 'in use' : 'not empty'
@@ -255,12 +287,21 @@ export class Topology implements Component {
     return this.#lifecycle.repair(queue)
   }
 
-  async bind(declaration: BindingDeclaration, connection: ConnectionId | undefined): Promise<void> {
+  findBinding({ vhost, destinationKind, ...declaration }: BindingDeclaration): Binding | undefined {
+    const [source, destination] = [
+      this.catalog.exchange(vhost, declaration.source),
+      this.catalog.find(destinationKind, vhost, declaration.destination),
+    ]
+    return source && destination && this.catalog.binding(bindingKeyOf(this.#context.ports.hashing, { ...declaration, source, destination }))
+  }
+
+  async bind(declaration: BindingDeclaration, connection: ConnectionId | undefined, precondition?: Precondition): Promise<void> {
     validateBinding(declaration)
     await this.upToDate()
     const declared = this.#resolve(declaration, connection)
     await this.#hooks?.beforeBindingChange(declared, this.#store.row(bindingKeyOf(this.#context.ports.hashing, declared)) === undefined)
     await this.#store.update(() => {
+      precondition?.()
       this.#store.checkVhost(declaration.vhost)
       const binding = this.#resolve(declaration, connection)
       const { source, destination } = binding
@@ -278,10 +319,11 @@ export class Topology implements Component {
   }
 
   /** Succeeds if the binding or one of its ends does not exist. */
-  async unbind(declaration: BindingDeclaration, connection: ConnectionId | undefined): Promise<void> {
+  async unbind(declaration: BindingDeclaration, connection: ConnectionId | undefined, precondition?: Precondition): Promise<void> {
     const { vhost, source, destinationKind, destination } = declaration
     validateBinding(declaration)
     await this.upToDate()
+    precondition?.()
     if (this.catalog.exchange(vhost, source) !== undefined && this.catalog.find(destinationKind, vhost, destination) !== undefined) {
       const binding = this.#resolve(declaration, undefined)
       const key = bindingKeyOf(this.#context.ports.hashing, binding)
@@ -325,14 +367,6 @@ export class Topology implements Component {
     const result = await deletion()
     for (const source of sources) await this.#store.autoDelete(source, true)
     return result
-  }
-
-  /** An exclusive queue whose owner has gone counts as deleted. */
-  #accessibleQueue(vhost: string, name: string, connection: ConnectionId | undefined): Queue | undefined {
-    const queue = this.catalog.queue(vhost, name)
-    if (queue === undefined || this.#exclusive.isAbandoned(queue)) return undefined
-    if (!this.#exclusive.mayAccess(queue, connection)) throw locked(queue)
-    return queue
   }
 
   /** Resolves with undefined if another declaration took the name first. */

@@ -45,77 +45,85 @@ export const TYPE_NAMES: Readonly<Record<FieldValue['type'], string>> = {
   void: 'void',
 }
 
-/** Returns why the value is invalid. */
-type Check = (field: FieldValue, table: FieldTable) => string | undefined
+interface Rule {
+  /** Ends the sentence "It must be …". */
+  readonly expected: string
+  /** Why the value is invalid, in RabbitMQ's words. */
+  reasonOf(field: FieldValue, table: FieldTable): string | undefined
+}
 
 const wrongType = ({ type }: FieldValue): string => `{unacceptable_type,${TYPE_NAMES[type]}}`
 
-function integer(min: number, max = Number.POSITIVE_INFINITY, tooLarge = 'value_too_large'): Check {
-  return (field) => {
+const integer = (min: number, max = Number.POSITIVE_INFINITY, tooLarge = 'value_too_large'): Rule => ({
+  expected: `a whole number${Number.isFinite(max) ? ` from ${min} to ${max}` : Number.isFinite(min) ? ` of at least ${min}` : ''}`,
+  reasonOf: (field) => {
     const value = integerOf(field)
     if (value === undefined) return `"expected integer, got ${TYPE_NAMES[field.type]}"`
     if (value < min) return `{${value === 0 ? 'value_zero' : 'value_negative'},${field.value}}`
     return value > max ? `{${tooLarge},${field.value}}` : undefined
-  }
-}
+  },
+})
 
-function matching(pattern: RegExp, reason: string): Check {
-  return (field) => {
-    if (field.type !== 'string') return wrongType(field)
-    return pattern.test(field.value.toString()) ? undefined : reason
-  }
-}
+const textRule = (expected: string, reasonOf: (value: Buffer, table: FieldTable) => string | undefined): Rule => ({
+  expected,
+  reasonOf: (field, table) => (field.type === 'string' ? reasonOf(field.value, table) : wrongType(field)),
+})
 
-const shortString: Check = (field) => {
-  if (field.type !== 'string') return wrongType(field)
-  const isValid = field.value.length <= SHORT_STRING_BYTES_MAX && isUtf8(field.value)
-  return isValid ? undefined : `"expected at most ${SHORT_STRING_BYTES_MAX} bytes of UTF-8"`
-}
+const oneOf = (names: readonly string[], reasonOf: (name: string) => string): Rule =>
+  textRule(`one of ${names.join(', ')}`, (value) => (names.includes(String(value)) ? undefined : reasonOf(String(value))))
 
-function oneOf(names: readonly string[], what: string): Check {
-  return (field) => {
-    const name = stringOf(field)
-    if (name === undefined) return wrongType(field)
-    return names.includes(name) ? undefined : `"unsupported ${what} '${name}'"`
-  }
-}
+const unsupported = (what: string) => (name: string) => `"unsupported ${what} '${name}'"`
 
-const deadLetterKey: Check = (field, table) =>
-  shortString(field, table) ?? (table.has('x-dead-letter-exchange') ? undefined : 'routing_key_but_no_dlx_defined')
+const SHORT_TEXT = `at most ${SHORT_STRING_BYTES_MAX} bytes of UTF-8`
+const shortStringReason = (value: Buffer): string | undefined =>
+  value.length <= SHORT_STRING_BYTES_MAX && isUtf8(value) ? undefined : `"expected ${SHORT_TEXT}"`
+
+const DEAD_LETTER_KEY = textRule(
+  `a string of ${SHORT_TEXT} that comes with 'x-dead-letter-exchange'`,
+  (value, table) => shortStringReason(value) ?? (table.has('x-dead-letter-exchange') ? undefined : 'routing_key_but_no_dlx_defined'),
+)
+const MAX_AGE = textRule("an interval such as '7D'", (value) =>
+  /^0*[1-9]\d*[YMDhms]$/.test(String(value)) ? undefined : 'invalid_max_age',
+)
+const FLAG: Rule = { expected: 'true or false', reasonOf: (field) => (field.type === 'boolean' ? undefined : wrongType(field)) }
 
 const CLASSIC_AND_QUORUM = ['classic', 'quorum'] as const
 
 /** Each argument, with the queue types that accept it. Those that tune RabbitMQ's storage and placement have no effect. */
-const QUEUE_ARGUMENTS: readonly (readonly [name: string, types: readonly QueueType[], check: Check])[] = [
+const QUEUE_ARGUMENTS: readonly (readonly [name: string, types: readonly QueueType[], rule: Rule])[] = [
   ['x-expires', CLASSIC_AND_QUORUM, integer(1, TTL_MS_MAX)],
   ['x-message-ttl', CLASSIC_AND_QUORUM, integer(0, TTL_MS_MAX)],
-  ['x-dead-letter-exchange', CLASSIC_AND_QUORUM, shortString],
-  ['x-dead-letter-routing-key', CLASSIC_AND_QUORUM, deadLetterKey],
-  ['x-dead-letter-strategy', ['quorum'], matching(/^at-(most|least)-once$/, 'invalid_dlx_strategy')],
+  ['x-dead-letter-exchange', CLASSIC_AND_QUORUM, textRule(`a string of ${SHORT_TEXT}`, shortStringReason)],
+  ['x-dead-letter-routing-key', CLASSIC_AND_QUORUM, DEAD_LETTER_KEY],
+  ['x-dead-letter-strategy', ['quorum'], oneOf(['at-most-once', 'at-least-once'], () => 'invalid_dlx_strategy')],
   ['x-max-length', CLASSIC_AND_QUORUM, integer(0)],
   ['x-max-length-bytes', QUEUE_TYPES, integer(0)],
   ['x-max-in-memory-length', ['quorum'], integer(0)],
   ['x-max-in-memory-bytes', ['quorum'], integer(0)],
   ['x-max-priority', ['classic'], integer(0, 255, 'max_value_exceeded')],
-  ['x-overflow', CLASSIC_AND_QUORUM, matching(/^(drop-head|reject-publish(-dlx)?)$/, 'invalid_overflow')],
-  ['x-queue-mode', ['classic'], oneOf(['default', 'lazy'], 'queue mode')],
-  ['x-queue-storage', ['classic'], oneOf(QUEUE_STORAGES, 'queue storage')],
+  ['x-overflow', CLASSIC_AND_QUORUM, oneOf(['drop-head', 'reject-publish', 'reject-publish-dlx'], () => 'invalid_overflow')],
+  ['x-queue-mode', ['classic'], oneOf(['default', 'lazy'], unsupported('queue mode'))],
+  ['x-queue-storage', ['classic'], oneOf(QUEUE_STORAGES, unsupported('queue storage'))],
   ['x-queue-version', ['classic'], integer(1, 2)],
-  ['x-single-active-consumer', CLASSIC_AND_QUORUM, (field) => (field.type === 'boolean' ? undefined : wrongType(field))],
-  ['x-queue-type', QUEUE_TYPES, oneOf(QUEUE_TYPES, 'queue type')],
+  ['x-single-active-consumer', CLASSIC_AND_QUORUM, FLAG],
+  ['x-queue-type', QUEUE_TYPES, oneOf(QUEUE_TYPES, unsupported('queue type'))],
   ['x-quorum-initial-group-size', ['quorum'], integer(1)],
   ['x-delivery-limit', ['quorum'], integer(Number.NEGATIVE_INFINITY)],
-  ['x-max-age', ['stream'], matching(/^0*[1-9]\d*[YMDhms]$/, 'invalid_max_age')],
+  ['x-max-age', ['stream'], MAX_AGE],
   ['x-stream-max-segment-size-bytes', ['stream'], integer(0)],
   ['x-stream-filter-size-bytes', ['stream'], integer(0)],
   ['x-initial-cluster-size', ['stream'], integer(1)],
-  ['x-queue-master-locator', ['classic'], () => undefined],
-  ['x-queue-leader-locator', QUEUE_TYPES, matching(/^(client-local|balanced|random|least-leaders)$/, 'invalid_queue_locator_arg')],
+  ['x-queue-master-locator', ['classic'], { expected: 'any value', reasonOf: () => undefined }],
+  [
+    'x-queue-leader-locator',
+    QUEUE_TYPES,
+    oneOf(['client-local', 'balanced', 'random', 'least-leaders'], () => 'invalid_queue_locator_arg'),
+  ],
 ]
 
 export const QUEUE_ARGUMENT_NAMES = [...QUEUE_ARGUMENTS.map(([name]) => name), 'x-consumer-timeout']
 
-const failed = (text: string): AmqpError => new AmqpError('PRECONDITION_FAILED', text)
+const failed = (text: string, plainText?: string): AmqpError => new AmqpError('PRECONDITION_FAILED', text, plainText)
 
 export const notFound = (kind: 'queue' | 'exchange', vhost: string, name: string): AmqpError =>
   new AmqpError('NOT_FOUND', `no ${describeResource(kind, vhost, name)}`)
@@ -169,18 +177,22 @@ export function validateQueue(declaration: QueueDeclaration, isServerNamed = fal
   const resource = describeResource('queue', vhost, name)
   const table = effectiveArguments(declaration)
   const type = queueTypeOf(table)
-  for (const [argument, types, check] of QUEUE_ARGUMENTS) {
+  for (const [argument, types, rule] of QUEUE_ARGUMENTS) {
     const field = table.get(argument)
     if (field === undefined) continue
-    if (!types.includes(type)) throw failed(`invalid arg '${argument}' for ${resource} of queue type rabbit_${type}_queue`)
-    const reason = check(field, table)
-    if (reason !== undefined) throw failed(`invalid arg '${argument}' for ${resource}: ${reason}`)
+    if (!types.includes(type))
+      throw failed(
+        `invalid arg '${argument}' for ${resource} of queue type rabbit_${type}_queue`,
+        `'${argument}' needs x-queue-type=${types.join(' or ')}`,
+      )
+    const reason = rule.reasonOf(field, table)
+    if (reason !== undefined) throw failed(`invalid arg '${argument}' for ${resource}: ${reason}`, `'${argument}' must be ${rule.expected}`)
   }
   if (type === 'classic') return
   if (isServerNamed) throw failed(`Cannot declare a server-named queue for type rabbit_${type}_queue`)
-  if (isAutoDelete) throw failed(`invalid property 'auto-delete' for ${resource}`)
+  if (isAutoDelete) throw failed(`invalid property 'auto-delete' for ${resource}`, `x-queue-type=${type} rules out auto-delete`)
   if (isExclusive) throw failed(`invalid property 'exclusive-owner' for ${resource}`)
-  if (!isDurable) throw failed(`invalid property 'non-durable' for ${resource}`)
+  if (!isDurable) throw failed(`invalid property 'non-durable' for ${resource}`, `x-queue-type=${type} needs a durable queue`)
 }
 
 /** Without `source`, checks only what does not depend on the type of the exchange. */
@@ -207,7 +219,10 @@ function checkDeclaration(kind: 'queue' | 'exchange', declaration: Declaration, 
   checkSize(declaration.arguments, resource)
   const field = effectiveArguments(declaration).get(exchangeArgument)
   if (field !== undefined && field.type !== 'string')
-    throw failed(`invalid type '${TYPE_NAMES[field.type]}' for arg '${exchangeArgument}' in ${resource}`)
+    throw failed(
+      `invalid type '${TYPE_NAMES[field.type]}' for arg '${exchangeArgument}' in ${resource}`,
+      `'${exchangeArgument}' must be a string`,
+    )
 }
 
 function checkName(what: string, name: string): void {

@@ -8,7 +8,7 @@ import type { AmqpContext } from '../context.ts'
 import { DEFAULT_VHOST, QUEUE_TYPES, type QueueType } from './model.ts'
 import type { QueueLifecycle } from './queue-lifecycle.ts'
 import { policyKeyOf, type VhostRow, vhostKeyOf } from './rows.ts'
-import { DELETES_PER_COMMIT, type TopologyStore } from './store.ts'
+import { DELETES_PER_COMMIT, type Precondition, type TopologyStore } from './store.ts'
 import { checkLabel } from './validation.ts'
 
 const DESCRIPTION_BYTES_MAX = 4096
@@ -91,7 +91,7 @@ export class VirtualHosts {
   }
 
   /** Creates the virtual host or changes its properties. Resolves with whether it is new. */
-  async put(change: VirtualHostChange, { keepsExisting = false } = {}): Promise<boolean> {
+  async put(change: VirtualHostChange, precondition?: Precondition): Promise<boolean> {
     validateVhost(change)
     const { name } = change
     const store = this.#store
@@ -102,8 +102,8 @@ export class VirtualHosts {
     await store.update(() => {
       const row = store.catalog.vhostRows.get(name)
       if (row?.state === 'deleting') throw new AmqpError('PRECONDITION_FAILED', `vhost '${name}' is being deleted`)
+      precondition?.()
       isNew = !this.has(name)
-      if (!isNew && keepsExisting) return undefined
       const current = this.describe(name)
       const { description = current.description, tags = current.tags, defaultQueueType = current.defaultQueueType } = change
       if (!isNew && JSON.stringify(current) === JSON.stringify({ name, description, tags, defaultQueueType })) return undefined
@@ -120,13 +120,15 @@ export class VirtualHosts {
    * Deletes a virtual host with everything in it, or what is left of one that was removed from the configuration. Resolves with false if
    * there is neither.
    */
-  async delete(name: string): Promise<boolean> {
+  async delete(name: string, precondition?: Precondition): Promise<boolean> {
     const store = this.#store
     const key = vhostKeyOf(name)
     this.checkDeletable(name)
     await store.upToDate()
+    precondition?.()
     if (!store.catalog.vhostRows.has(name) && !store.catalog.isUsed(name)) return false
     await store.update(() => {
+      precondition?.()
       if (store.catalog.vhostRows.get(name)?.state === 'deleting') return undefined
       return { reads: [key], writes: [[key, { kind: 'vhost', ...this.describe(name), uid: store.newUid(), state: 'deleting' }]] }
     })

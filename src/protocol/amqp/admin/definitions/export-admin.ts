@@ -35,6 +35,7 @@ export const exportRoute = (deps: AdminDeps): ApiRoute =>
           'Include users with the password hashes that came from RabbitMQ. Needs the admin role.',
         ),
       }),
+      audit: 'event',
       reply: z.unknown().meta({ type: 'object' }),
     },
     async ({ query: { vhost, users, passwordHashes = false }, caller }) => {

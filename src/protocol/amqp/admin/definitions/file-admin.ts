@@ -6,10 +6,10 @@ import { outlineJson } from '#base/text/json-outline'
 import { parseValue } from '#base/value/json'
 import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { RequestProblem } from '#contract/http/route'
+import { DESTINATION_TYPE, NAME, SHORT_STRING, TABLE } from '#contract/resource/amqp-fields'
 import { QUEUE_TYPES } from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
-import { DESTINATION_TYPE } from '../bindings-admin.ts'
-import { anyNotation, NAME, SHORT_STRING, TABLE } from '../common-admin.ts'
+import { anyNotation } from '../common-admin.ts'
 import type { ImportReport } from './report.ts'
 
 const DEPTH_MAX = 64

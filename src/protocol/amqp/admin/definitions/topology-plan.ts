@@ -4,6 +4,7 @@
 import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { EXCHANGE_TYPES } from '#contract/resource/amqp-fields'
 import { AmqpError, describeResource } from '../../codec/amqp-error.ts'
 import { tableFromJson } from '../../codec/field-json.ts'
 import { withDefaultType } from '../../topology/arguments.ts'
@@ -26,7 +27,6 @@ import {
   validateExchange,
 } from '../../topology/validation.ts'
 import type { AdminDeps } from '../common-admin.ts'
-import { EXCHANGE_TYPES } from '../exchanges-admin.ts'
 import { sortKey } from '../page.ts'
 import type { Definitions, Entry } from './file-admin.ts'
 import type { ImportReport } from './report.ts'

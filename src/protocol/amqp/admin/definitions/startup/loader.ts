@@ -14,6 +14,7 @@ import type { Definitions } from '../file-admin.ts'
 import { planImport } from '../import-admin.ts'
 import type { ImportReport } from '../report.ts'
 import { inBatches } from '../topology-plan.ts'
+import { addFileItems } from './file-items.ts'
 import { Ledger } from './ledger.ts'
 import { fileError, locateIn, readDefinitionsFile } from './read-file.ts'
 import { Selection } from './selection.ts'
@@ -50,7 +51,8 @@ export class DefinitionsLoader implements Component {
   async start(): Promise<void> {
     const { ports, share, shared, managedSecurity } = this.#deps
     const { logger } = ports
-    const { file, text, warnings: ofFile } = await readDefinitionsFile(ports.files, this.#path, share)
+    const { listed, file, text, warnings: ofFile } = await readDefinitionsFile(ports.files, this.#path, share)
+    await addFileItems(this.#deps.fileItems, listed, share)
     await this.#ledger.open()
     const report = await this.#loadWithRetries(file, text)
     this.#obstacle = undefined

@@ -23,7 +23,7 @@ export async function readDefinitionsFile(files: FileReader, path: string, share
     const report = new ImportReport()
     const file = await parseDefinitions(Buffer.from(text), DEFAULT_VHOST, share, report)
     warnOfParameters(file, report)
-    return { file: withImpliedVhosts(file), text, warnings: report.warnings }
+    return { listed: file, file: withImpliedVhosts(file), text, warnings: report.warnings }
   } catch (error) {
     throw isPlatformError(error) ? fileError(path, text, error) : error
   }
