@@ -59,7 +59,10 @@ export interface Binding<R extends Resource, Stored> {
    * Validates what needs no state besides `current`, and returns the item as `itemOf` will give it, so that an unchanged one compares equal.
    * A resource file runs it before the item's references exist, and for a new tenant on the binding of `default`.
    */
-  check?(item: ItemOf<R>, context: { readonly current: Stored | undefined; readonly tenant: string | undefined }): Awaitable<ItemOf<R>>
+  check?(
+    item: ItemOf<R>,
+    context: { readonly current: Stored | undefined; readonly tenant: string | undefined; readonly operation?: OperationName },
+  ): Awaitable<ItemOf<R>>
   /** The item that an update gives. By default `mergeUpdate`. */
   merge?(update: KeyOf<R> & Partial<ItemOf<R>>, current: Stored | undefined): Awaitable<ItemOf<R>>
   /** Creates or replaces an item that passed `check`. Changes nothing before `commit`, and refuses a change of an immutable field. */

@@ -34,6 +34,7 @@ export const POLICIES = resource({
   },
   filters: VHOST_FILTERS,
   references: vhostReferences,
+  dependsOn: ['tenants'],
   operations: {
     list: { summary: 'List policies and operator policies', isPaged: true },
     show: { summary: 'Show a policy' },

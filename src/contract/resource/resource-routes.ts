@@ -85,7 +85,7 @@ async function planAttempt(bound: BoundResource, { operation, fields, caller, is
   const request = { caller, operation, given, options: pick(fields, Object.keys(resource.options ?? {})) }
   const checkedItem = async (): Promise<Fields> => {
     const item = operation === 'update' ? await (binding.merge?.(given, current) ?? mergeUpdate(resource, given, before)) : given
-    return (await binding.check?.(item, { current, tenant: undefined })) ?? item
+    return (await binding.check?.(item, { current, tenant: undefined, operation })) ?? item
   }
   const plan = await (operation === 'delete' ? binding.planDeletion(current, request) : binding.plan(await checkedItem(), current, request))
   return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit(guardOf(bound, key, current)) }
@@ -138,7 +138,7 @@ function routeOf(bound: BoundResource, name: OperationName, operation: Operation
   const read = { ...common, method: 'get', role: operation.role ?? 'viewer' } as const
   if (name === 'show') return route({ ...read, reply: shown, failures: [ERROR_CODES.notFound] }, show)
   if (name === 'list') {
-    const entry = operation.omit ? z.object(select(shown.shape, (field) => !operation.omit?.includes(field))) : shown
+    const entry = operation.omit ? summarySchemaOf(resource, operation.omit) : shown
     const reply: z.ZodType = operation.isPaged ? pageOf(entry) : listOf(entry)
     return route({ ...read, reply }, async ({ query, caller }) => await binding.list(query, caller))
   }
@@ -174,6 +174,15 @@ export function shownSchemaOf(resource: Resource): z.ZodObject {
   const visible = select({ ...scope, ...key, ...settings }, (name) => !secrets.includes(name))
   const schema = shownSchemas.get(resource) ?? z.object({ ...mapShape(visible, withoutDefault), ...state }).meta({ id })
   shownSchemas.set(resource, schema)
+  return schema
+}
+
+const summarySchemas = new WeakMap<Resource, z.ZodObject>()
+
+function summarySchemaOf(resource: Resource, omitted: readonly string[]): z.ZodObject {
+  const members = select(shownSchemaOf(resource).shape, (name) => !omitted.includes(name))
+  const schema = summarySchemas.get(resource) ?? z.object(members).meta({ id: `${resource.id}Summary` })
+  summarySchemas.set(resource, schema)
   return schema
 }
 

@@ -4,10 +4,15 @@ import { ACL_RULES } from './acl-rules.ts'
 import { BINDINGS } from './amqp-bindings.ts'
 import { BANS } from './bans.ts'
 import { EXCHANGES } from './exchanges.ts'
+import { KAFKA_GROUP_SETTINGS } from './kafka-group-settings.ts'
+import { KAFKA_QUOTAS } from './kafka-quotas.ts'
+import { KAFKA_TOPICS } from './kafka-topics.ts'
 import { POLICIES } from './policies.ts'
 import { QUEUES } from './queues.ts'
 import type { Resource } from './resource.ts'
+import { ROCKETMQ_GROUPS } from './rocketmq-groups.ts'
 import { VHOSTS } from './vhosts.ts'
+import { KAFKA_VIEWS, ROCKETMQ_TOPICS } from './views.ts'
 
 export const RESOURCES: readonly Resource[] = [
   // The cluster
@@ -15,6 +20,12 @@ export const RESOURCES: readonly Resource[] = [
   // Schemas and topics
 
   // Kafka and RocketMQ
+  KAFKA_TOPICS,
+  KAFKA_VIEWS,
+  KAFKA_GROUP_SETTINGS,
+  KAFKA_QUOTAS,
+  ROCKETMQ_TOPICS,
+  ROCKETMQ_GROUPS,
 
   // AMQP
   VHOSTS,

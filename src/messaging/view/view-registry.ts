@@ -2,6 +2,7 @@
 // A tenant's views: the names under which Kafka and RocketMQ clients read an MQTT filter. They come from this node's file and from the
 // metadata, and their messages are stored at every QoS (D-2823).
 import { CoalescedCall } from '#base/async/coalesced-call'
+import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'
 import { retainsViewName } from '#base/config/check/view-check'
 import type { Config } from '#base/config/schema'
@@ -12,12 +13,13 @@ import type { Random } from '#base/port/random'
 import { isString, objectOf, optional } from '#base/text/json-shape'
 import type { SerialTable } from '#contract/client/cluster/cluster-table'
 import type { TenantMeta } from '#contract/client/tenant-meta'
+import type { Guard } from '#contract/resource/binding'
 import type { ShardRouter } from '../directory/shard-router.ts'
 
 const PROTOCOLS = ['kafka', 'rocketmq'] as const
 export type ViewProtocol = (typeof PROTOCOLS)[number]
 
-export const VIEW_NOUNS: Readonly<Record<ViewProtocol, string>> = { kafka: 'Kafka view', rocketmq: 'RocketMQ topic' }
+const VIEW_NOUNS: Readonly<Record<ViewProtocol, string>> = { kafka: 'Kafka view', rocketmq: 'RocketMQ topic' }
 
 export interface ViewName {
   readonly protocol: ViewProtocol
@@ -56,6 +58,8 @@ export class ViewRegistry implements Component {
   readonly #random: Random
   readonly #table: SerialTable<View>
   readonly #refresh = new CoalescedCall(() => this.#table.upToDate(READ_DEADLINE_MS))
+  /** Concurrent commits would only conflict. */
+  readonly #writes = new Semaphore(1)
   readonly #listeners: (() => void)[] = []
   #inFile: ReadonlyMap<string, View> = new Map()
   #all: readonly View[] = []
@@ -145,11 +149,12 @@ export class ViewRegistry implements Component {
   }
 
   /** Idempotent. An equal view of the file is taken over with its identity. */
-  async create(view: View): Promise<void> {
-    await this.upToDate()
+  create(view: View, guard?: Guard<View>): Promise<void> {
     const uid = this.inFile(view) === undefined ? this.#random.bytes(8).toString('hex') : undefined
-    do this.checkCreation(view)
-    while (!this.isStored(view) && !(await this.#table.commit(new Map([[keyOf(view), { ...view, uid }]]))))
+    return this.#write(view, guard, () => {
+      this.checkCreation(view)
+      return this.#table.entries.get(keyOf(view)) ?? { ...view, uid }
+    })
   }
 
   /** Throws what `remove` would, by this node's cache. */
@@ -163,10 +168,20 @@ export class ViewRegistry implements Component {
     )
   }
 
-  async remove(view: ViewName): Promise<void> {
+  remove(view: ViewName, guard?: Guard<View>): Promise<void> {
+    return this.#write(view, guard, () => void this.requireStored(view))
+  }
+
+  /** `decide` returns the new entry, and runs again after a conflict. */
+  async #write(view: ViewName, guard: Guard<View> | undefined, decide: () => View | undefined): Promise<void> {
     await this.upToDate()
-    do this.requireStored(view)
-    while (!(await this.#table.commit(new Map([[keyOf(view), undefined]]))))
+    await this.#writes.run(async () => {
+      for (;;) {
+        guard?.(this.find(view.protocol, view.name))
+        const entry = decide()
+        if (entry === this.#table.entries.get(keyOf(view)) || (await this.#table.commit(new Map([[keyOf(view), entry]])))) return
+      }
+    })
   }
 
   /** A stored view hides that of a file, because files can differ between brokers. */

@@ -9,11 +9,13 @@ import { clusterReaders } from '#contract/client/message-readers'
 import { kafkaAclRoutes } from './admin/kafka-acls-admin.ts'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
 import { kafkaExportRoute } from './admin/kafka-export-admin.ts'
+import { kafkaGroupSettingsRoutes } from './admin/kafka-group-settings-admin.ts'
 import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
 import { kafkaImportRoute } from './admin/kafka-import-admin.ts'
 import { KafkaInspector } from './admin/kafka-inspector.ts'
 import { kafkaLocator } from './admin/kafka-locator.ts'
 import { kafkaProduceRoute } from './admin/kafka-messages-admin.ts'
+import { kafkaQuotaRoutes } from './admin/kafka-quotas-admin.ts'
 import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { kafkaTransactionRoutes } from './admin/kafka-transactions-admin.ts'
 import { kafkaViewRoutes } from './admin/kafka-views-admin.ts'
@@ -135,7 +137,9 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     ),
     routes: [
       ...kafkaTopicRoutes(topicDeps),
-      ...kafkaViewRoutes(topicDeps),
+      () => kafkaViewRoutes(topicDeps),
+      () => kafkaQuotaRoutes(quotas),
+      () => kafkaGroupSettingsRoutes(topicDeps.groupSettings),
       () => kafkaAclRoutes(broker),
       () => kafkaProduceRoute(context, topics, operatorProducer),
       () => kafkaExportRoute(context, topics, records),

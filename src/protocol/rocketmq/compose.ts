@@ -23,7 +23,7 @@ export function rocketmqProtocol(services: BrokerServices): Protocol {
   return {
     name: PROTOCOL_NAME,
     components: [groups.store, ...components],
-    routes: [...rocketmqTopicRoutes(context), ...rocketmqGroupRoutes(context, groups)],
+    routes: [() => rocketmqTopicRoutes(context), ...rocketmqGroupRoutes(context, groups)],
     accessChecker: rocketmqAccess(context),
     inspector: new RocketmqInspector(context, groups),
     locate: rocketmqLocator(context),

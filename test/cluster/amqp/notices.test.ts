@@ -35,7 +35,7 @@ test('notices for users of RabbitMQ', async (context) => {
     )
     assert.doesNotMatch(await answer('POST', '/amqp/queues', { name: 'right', arguments: { 'x-max-length': 5 } }), /effects/)
     const exchange = { name: 'e', type: 'topic', arguments: { 'x-alternate-exchange': 'a', owner: 'me' } }
-    assert.match(await answer('POST', '/amqp/exchanges', exchange), /mean 'alternate-exchange'.*'owner' has no effect"/)
+    assert.match(await answer('POST', '/amqp/exchanges', exchange), /'owner' has no effect".*mean 'alternate-exchange'/)
     assert.match(await answer('POST', '/amqp/definitions', { queues: [{ name: 'i', arguments: { 'x-expire': 1 } }] }), /mean 'x-expires'/)
     await channel.assertQueue('transient', { durable: false, arguments: { messageTtl: 5 } })
     await logged(/misspelled argument.*transient.*x-message-ttl/)

@@ -40,7 +40,13 @@ const samplesOf = (hookPort: number): Readonly<Record<string, Sample>> => ({
   bans: { create: `create address 10.1.0.0/16 --reason noisy --until ${TIME}`, remove: 'delete address 10.1.0.0/16' },
   'topic-settings': { create: 'put it filter=a/# max_age=1h max_bytes=1.5GB --order 3', change: 'update it max_age=2h --order 4' },
   'kafka-topics': { create: 'create it retention.ms=60000 --partitions 2', change: 'update it retention.ms=90000' },
-  'kafka-views': { create: 'create view a/#', remove: 'delete view' },
+  'kafka-views': { create: 'create view a/#', remove: 'delete view', show: 'show view' },
+  'kafka-quotas': {
+    create: 'put client-id=a%2Cb,user=<default> --producer-byte-rate 1MiB',
+    change: 'put user=<default>,client-id=a%2Cb --request-percentage 5',
+    show: 'list',
+  },
+  'kafka-group-settings': { create: 'put it share.delivery.count.limit=3', change: 'put it share.auto.offset.reset=earliest' },
   'kafka-acls': { create: 'create deny it group g describe --pattern-type prefixed --host 10.0.0.1', remove: 'delete --all' },
   policies: {
     create: 'put it ^i max-length=9 --vhost it --apply-to queues --priority 2 --operator',

@@ -225,7 +225,7 @@ export class GroupWorkload implements OperatedWorkload {
     for (; ; await pause(this.#context, RESTART_MS)) {
       const components = this.#context.cluster.servers().flatMap(({ program }) => program?.components ?? [])
       const store = only(components.filter((component) => component instanceof GroupStore))
-      if (await store.configure(name, () => settings).then(() => true, ignoreFailure)) return
+      if (await store.configure(name, settings).then(() => true, ignoreFailure)) return
     }
   }
 

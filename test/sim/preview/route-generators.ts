@@ -121,6 +121,10 @@ export const TENANT_ROUTES: Readonly<Record<string, Draw>> = {
   'DELETE /kafka/topics/{name}': named(KAFKA_TOPICS),
   'POST /kafka/views': withBody((random) => ({ name: random.pick(['telemetry', 'offices']), filter: random.pick(FILTERS) })),
   'DELETE /kafka/views/{name}': named(['telemetry']),
+  'PUT /kafka/quotas/{entity}': () => ({ params: { entity: 'client-id=idle' }, body: { producerByteRate: 1000 } }),
+  'DELETE /kafka/quotas/{entity}': () => ({ params: { entity: 'client-id=idle' } }),
+  'PUT /kafka/group-settings/{group}': () => ({ params: { group: 'audit' }, body: { settings: { 'share.delivery.count.limit': 3 } } }),
+  'DELETE /kafka/group-settings/{group}': () => ({ params: { group: 'audit' } }),
   'POST /kafka/acls': withBody((random) => ({
     resourceType: 'topic',
     name: 'probe',

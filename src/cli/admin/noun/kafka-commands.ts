@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for Kafka topics, views, ACLs, consumer groups, transactions and connections.
+import { KAFKA_TOPICS } from '#contract/resource/kafka-topics'
+import { KAFKA_VIEWS } from '#contract/resource/views'
 import { type Command, columns, command, itemForm, operand, option, riskyCommand } from '../command.ts'
+import { resourceCommand } from '../resource-commands.ts'
 import { ENCODING, MESSAGE } from './client-commands.ts'
-import { viewCommands } from './view-commands.ts'
 
 const TOPIC = operand('TOPIC', 'path.name', 'Name of the Kafka topic')
 const GROUP = operand('GROUP', 'path.name', 'Id of the consumer group')
@@ -37,23 +39,8 @@ const ACL_FILTERS = [
   option('permission PERMISSION', 'query.permission', 'allow or deny'),
   option('host HOST', 'query.host', 'Only ACLs for this host'),
 ]
-const TOPIC_STATE = 'id model messages bytes'
 
 export const KAFKA_COMMANDS: readonly Command[] = [
-  command('kafka-topics list', 'GET /kafka/topics', 'List Kafka topics and views', {
-    shows: 'pages',
-    options: [option('contains TEXT', 'query.contains', 'Only topics whose name contains TEXT')],
-    columns: columns(
-      'TOPIC name',
-      'PARTITIONS partitions number',
-      'REPLICAS replicas number',
-      'MESSAGES messages number',
-      'SIZE bytes bytes',
-      'VIEW_OF filter',
-      'SETTINGS settings',
-    ),
-  }),
-  command('kafka-topics show', 'GET /kafka/topics/{name}', 'Show a Kafka topic', { operands: [TOPIC] }),
   command('kafka-topics partitions', 'GET /kafka/topics/{name}/partitions', 'List the partitions of a topic, with leaders and offsets', {
     operands: [TOPIC],
     columns: columns(
@@ -78,32 +65,8 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     operands: [TOPIC],
     columns: columns('SETTING name', 'VALUE value', 'SET isSet flag', 'EFFECT effect'),
   }),
-  riskyCommand(
-    'kafka-topics create',
-    'POST /kafka/topics',
-    'Create a topic: kafka-topics create orders retention.ms=86400000 --partitions 3',
-    {
-      item: itemForm(TOPIC_STATE),
-      operands: [
-        { ...TOPIC, key: 'body.name' },
-        { ...operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table'), isOptional: true },
-      ],
-      options: [
-        option('partitions NUMBER', 'body.partitions', 'Partitions (default kafka.default_partitions)', 'number'),
-        option('replicas NUMBER', 'body.replicas', '1, 3 or 5 (default engine.default_replicas)', 'number'),
-      ],
-    },
-  ),
-  riskyCommand(
-    'kafka-topics update',
-    'PATCH /kafka/topics/{name}',
-    'Change settings of a topic: kafka-topics update orders cleanup.policy=compact',
-    {
-      item: itemForm(TOPIC_STATE, { otherKeys: ['body.partitions'] }),
-      operands: [TOPIC, { ...operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table'), isOptional: true }],
-      options: [option('replicas NUMBER', 'body.replicas', 'New replication factor: 1, 3 or 5', 'number')],
-    },
-  ),
+  // It has the route of the next two, which would otherwise take its place.
+  resourceCommand(KAFKA_TOPICS, 'update'),
   riskyCommand('kafka-topics unset', 'PATCH /kafka/topics/{name}', 'Reset topic settings to their defaults', {
     operands: [TOPIC, operand('KEY...', 'body.settings', SETTINGS_TEXT, 'absent')],
   }),
@@ -115,11 +78,8 @@ export const KAFKA_COMMANDS: readonly Command[] = [
       operands: [TOPIC, operand('PARTITIONS', 'body.partitions', 'New partition count', 'number')],
     },
   ),
-  riskyCommand('kafka-topics delete', 'DELETE /kafka/topics/{name}', 'Delete a topic with all its messages', {
-    operands: [TOPIC],
-    done: 'the topic {name} is deleted',
-  }),
-  ...viewCommands('kafka-views', '/kafka/views', 'Kafka view'),
+  resourceCommand(KAFKA_VIEWS, 'create', { preview: 'asks' }),
+  resourceCommand(KAFKA_VIEWS, 'delete', { preview: 'asks' }),
   command('kafka-acls list', 'GET /kafka/acls', 'List Kafka ACLs', { shows: 'pages', options: ACL_FILTERS, columns: ACL_COLUMNS }),
   riskyCommand(
     'kafka-acls create',

@@ -52,16 +52,14 @@ export const exchangeRoutes = (deps: AdminDeps): readonly ApiRoute[] =>
       const page = await scanPage(deps.share, namedExchanges(deps, query.vhost), query, (exchange) => nameKey(exchange, query))
       return { data: itemsOf(page).map(show), meta: metaOf(page) }
     },
-    check: (item) => {
+    check: (item, { current, operation }) => {
       const declaration = exchangeOf(item)
       checkField('body.name', () => checkNotReserved('exchange', item.name))
       checkField('body.arguments', () => validateExchange(declaration))
+      if (current !== undefined && operation === undefined) refuseChange(EXCHANGES, itemOf(declaration), itemOf(current))
       return itemOf(declaration)
     },
-    plan: (item, current, { operation }) => {
-      if (current !== undefined && operation === undefined) refuseChange(EXCHANGES, item, itemOf(current))
-      return planExchange(deps, exchangeOf(item))
-    },
+    plan: (item) => planExchange(deps, exchangeOf(item)),
     planDeletion: (exchange, { options }) => planExchangeDeletion(deps, exchange, options.ifUnused),
   })
 

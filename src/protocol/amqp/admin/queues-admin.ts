@@ -5,7 +5,6 @@ import type { DeleteConditions, PackedMessages, QueueStats } from '#contract/cli
 import { bestEffort } from '#contract/http/preview'
 import type { ApiRoute } from '#contract/http/route'
 import type { ListReply } from '#contract/resource/binding'
-import { areEqual } from '#contract/resource/item'
 import { QUEUES } from '#contract/resource/queues'
 import type { FiltersOf, ItemOf, ShownOf } from '#contract/resource/resource'
 import { AmqpError } from '../codec/amqp-error.ts'
@@ -55,6 +54,7 @@ function itemOf({ topology }: AdminDeps, queue: Queue): Item {
   return toItem(queueTypeOf(topology.withDefaultType(declaration).arguments) === type ? declaration : withType(declaration, type))
 }
 
+/** `current` is the queue that a resource file's item must equal. */
 function checkQueue(deps: AdminDeps, item: Item, current: Queue | undefined): Item {
   const declaration = fromItem(item)
   const typed = deps.topology.withDefaultType(declaration)
@@ -63,8 +63,8 @@ function checkQueue(deps: AdminDeps, item: Item, current: Queue | undefined): It
   if (!QUEUE_TYPES.some((type) => isValid(withDefaultType(declaration, type)))) checkField('body.arguments', () => validateQueue(typed))
   if (current === undefined) return toItem(declaration)
   const stored = itemOf(deps, current)
-  const [wanted, actual] = [withType(declaration, queueTypeOf(typed.arguments)), withType(fromItem(stored), current.type)]
-  return areEqual(QUEUES, toItem(wanted), toItem(actual)) ? stored : toItem(declaration)
+  refuseChange(QUEUES, toItem(withType(declaration, queueTypeOf(typed.arguments))), toItem(withType(fromItem(stored), current.type)))
+  return stored
 }
 
 function isValid(declaration: QueueDeclaration): boolean {
@@ -115,9 +115,8 @@ export function queueRoutes(deps: AdminDeps): () => readonly ApiRoute[] {
         return { ...described, archived }
       },
       list,
-      check: (item, { current }) => checkQueue(deps, item, current),
-      plan: (item, current, { operation }) => {
-        if (current !== undefined && operation === undefined) refuseChange(QUEUES, item, itemOf(deps, current))
+      check: (item, { current, operation }) => checkQueue(deps, item, operation === undefined ? current : undefined),
+      plan: (item) => {
         const declaration = fromItem(item)
         checkField('body.arguments', () => topology.validateQueue(topology.withDefaultType(declaration)))
         return planQueue(deps, declaration)

@@ -51,6 +51,7 @@ export function kafkaProduceRoute({ ports: { clock } }: KafkaContext, topics: Ka
       }),
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded],
       risk: 'none',
+      audit: 'event',
     },
     async ({ params: { name }, body }) => {
       const value = await decodePayload(body, share)

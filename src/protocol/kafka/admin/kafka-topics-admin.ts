@@ -4,54 +4,34 @@
 import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { REPLICAS_MAX } from '#contract/client/cluster/placement-admin'
+import { roundedFactor } from '#contract/client/cluster/placement-admin'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import { lossOf } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
-import {
-  type ApiRoute,
-  MISSING_NODES,
-  missingIn,
-  PAGE_QUERY,
-  pageOf,
-  RequestProblem,
-  type RouteSource,
-  tenantRoute,
-} from '#contract/http/route'
-import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
-import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
+import { type ApiRoute, invalidField, MISSING_NODES, missingIn, type RouteSource, tenantRoute } from '#contract/http/route'
+import type { ChangeRequest, ItemPlan } from '#contract/resource/binding'
+import { KAFKA_TOPICS } from '#contract/resource/kafka-topics'
+import type { ItemOf, ShownOf } from '#contract/resource/resource'
+import { mergeUpdate, resourceRoutes } from '#contract/resource/resource-routes'
+import { orTimeout, unknownTopic } from '../topic/refusal.ts'
 import { SOURCE } from '../topic/setting/setting-describer.ts'
-import { type SettingChange, TOPIC_SETTINGS } from '../topic/setting/topic-settings.ts'
+import { changeSettings, isInMemory, MODEL, STORAGE, TOPIC_SETTINGS } from '../topic/setting/topic-settings.ts'
 import { OFFSETS_TOPIC_USE } from '../topic/topic.ts'
+import { type ChangeOptions, checkName } from '../topic/topic-changes.ts'
 import type { TopicDeps } from '../topic/topic-deps.ts'
 import { modelOf } from '../topic/topic-index.ts'
-import type { KnownTopic } from '../topic/topics.ts'
+import { type KnownTopic, knownTopicOf } from '../topic/topics.ts'
 import { estimateLoss } from './loss-estimate.ts'
 import { type ClusterPartitionStats, PartitionStatsCollector } from './partition-stats.ts'
+import { changesOf, guardedCommit, sortedByName, throwIfRefused } from './refusals.ts'
 
 export const KAFKA_TAG = 'Kafka'
 
-const NAME = z.object({ name: z.string() })
-const COUNT = z.number().int()
-const PARTITIONS = COUNT.min(1).max(2 ** 31 - 1)
-const REPLICAS = COUNT.min(1).max(REPLICAS_MAX)
-const VALUE = z.union([z.string(), z.number(), z.boolean()])
+type Item = ItemOf<typeof KAFKA_TOPICS>
 
-const TOPIC = z
-  .object({
-    name: z.string(),
-    id: z.string().describe('In base64url, as the tools of Kafka write it.'),
-    filter: z.string().optional().describe('Views only: the MQTT topic filter.'),
-    model: z.enum(['independent', 'shared']).optional().describe('Whether the partitions share their logs. Missing for a view.'),
-    partitions: COUNT,
-    replicas: COUNT.describe('Replication factor, limited by the size of the cluster.'),
-    messages: COUNT.optional().describe(
-      'End offset minus start offset, summed over all partitions; includes compacted messages. Missing for a view.',
-    ),
-    bytes: COUNT.optional().describe('On the disk of one replica, or in memory. Missing for a view, which takes none.'),
-    settings: z.record(z.string(), z.string()).describe('Topic-level overrides.'),
-  })
-  .meta({ id: 'KafkaTopic' })
+const KEEPS_NOTHING = { unit: 'bytes', amount: 0 } as const
+const NAME = z.object(KAFKA_TOPICS.key)
+const COUNT = z.number().int()
 
 const PARTITION = z
   .object({
@@ -74,171 +54,141 @@ const SETTING = z
   })
   .meta({ id: 'KafkaTopicSetting' })
 
-/** The request field that each error refers to. */
-const FIELDS: ReadonlyMap<KafkaError, string> = new Map([
-  [KAFKA_ERROR.invalidTopic, 'body.name'],
-  [KAFKA_ERROR.invalidPartitions, 'body.partitions'],
-  [KAFKA_ERROR.invalidConfig, 'body.settings'],
-])
-
 export function kafkaTopicRoutes(deps: TopicDeps): readonly RouteSource[] {
   const stats = new PartitionStatsCollector(deps.context, deps.topics)
-  return [() => routesOf(deps, stats)]
+  return [() => [...topicRoutes(deps, stats), partitionsRoute(deps, stats), settingsRoute(deps)]]
 }
 
-function routesOf(deps: TopicDeps, stats: PartitionStatsCollector): readonly ApiRoute[] {
-  const show = async (name: string): Promise<z.input<typeof TOPIC>> => {
-    const topic = await requireTopic(deps, name)
-    return topicReply(deps, topic, await stats.of([topic]))
-  }
-  const one = { path: '/kafka/topics/{name}', tag: KAFKA_TAG, params: NAME }
-  return [
-    listRoute(deps, stats),
-    createRoute(deps, show),
-    tenantRoute(
-      { ...one, method: 'get', summary: 'Show a Kafka topic', role: 'viewer', reply: TOPIC, failures: [ERROR_CODES.notFound] },
-      ({ params: { name } }) => show(name),
-    ),
-    changeRoute(deps, stats, show),
-    tenantRoute(
-      {
-        ...one,
-        method: 'delete',
-        summary: 'Delete a Kafka topic with all its messages',
-        role: 'operator',
-        failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
-        risk: 'data-loss',
-        preview: async ({ params: { name }, estimate }) => {
-          const topic = deps.topics.stored(name) ?? (await requireTopic(deps, name))
-          throwIfRefused(deps.topics.changes.checkRemoval(name))
-          const all = await estimate(estimateLoss(deps, stats, topic, { unit: 'bytes', amount: 0 }))
-          return lossOf('data-loss', `the messages of Kafka topic '${name}' are deleted`, all)
-        },
-      },
-      async ({ params: { name } }) => void throwIfRefused(await deps.topics.changes.remove(name)),
-    ),
-    partitionsRoute(deps, stats),
-    settingsRoute(deps),
-  ]
-}
-
-const listRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRoute =>
-  tenantRoute(
-    {
-      method: 'get',
-      path: '/kafka/topics',
-      tag: KAFKA_TAG,
-      summary: 'List Kafka topics and views',
-      role: 'viewer',
-      query: z.object({ ...PAGE_QUERY, contains: z.string().max(249).default('').describe('Only topics with this in their name.') }),
-      reply: pageOf(TOPIC),
+function topicRoutes(deps: TopicDeps, stats: PartitionStatsCollector): readonly ApiRoute[] {
+  const { topics } = deps
+  return resourceRoutes<typeof KAFKA_TOPICS, KnownTopic>(KAFKA_TOPICS, {
+    all: async () => {
+      await topics.upToDate()
+      return topics.all().filter(({ filter, unfinished }) => filter === undefined && unfinished === undefined)
     },
-    async ({ query: { after, limit, contains } }) => {
-      await orTimeout(deps.topics.upToDate())
-      const all = deps.topics.all().filter(({ name }) => name.includes(contains))
-      const rest = all.filter(({ name }) => after === undefined || name > after)
+    find: ({ name }) => findTopic(deps, name),
+    itemOf: (topic) => itemOf(deps, topic),
+    show: async (topic) => topicReply(deps, requireVisible(topic.name, topic), await stats.of([topic])),
+    list: async ({ after = '', limit = Number.POSITIVE_INFINITY, contains }) => {
+      await orTimeout(topics.upToDate())
+      const all = topics.all().filter(({ name }) => name.includes(contains))
+      const rest = all.filter(({ name }) => name > after)
       const page = rest.slice(0, limit)
       const found = await stats.of(page)
       const next = rest.length > limit ? page.at(-1)?.name : undefined
       return { data: page.map((topic) => topicReply(deps, topic, found)), meta: { next, total: all.length, ...missingIn(found.missing) } }
     },
-  )
-
-type Show = (name: string) => Promise<z.input<typeof TOPIC>>
-
-const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
-  tenantRoute(
-    {
-      method: 'post',
-      path: '/kafka/topics',
-      tag: KAFKA_TAG,
-      summary: 'Create a Kafka topic',
-      role: 'operator',
-      body: z
-        .strictObject({
-          name: z.string(),
-          partitions: PARTITIONS.optional().describe('By default kafka.default_partitions.'),
-          replicas: REPLICAS.optional().describe('An even number is rounded up. By default engine.default_replicas.'),
-          settings: z.record(z.string(), VALUE).default({}).describe('Kafka topic configs.'),
-        })
-        .meta({ examples: [{ name: 'orders', partitions: 3, settings: { 'retention.ms': 86_400_000 } }] }),
-      reply: TOPIC,
-      failures: [ERROR_CODES.conflict],
-      risk: 'data-loss',
-      preview: async ({ body: { name, partitions, replicas, settings } }) => {
-        const topic = { name, partitionCount: partitions, replicationFactor: replicas, settings: changesOf(settings) }
-        const entry = throwIfRefused(await topics.changes.create(topic, { validateOnly: true }))
-        return topics.effectsOf(name, undefined, entry)
-      },
+    merge: (update, current) => mergeUpdate(KAFKA_TOPICS, update, itemOf(deps, requireVisible(update.name, current))) as Item,
+    check: (item, { current, operation }) => {
+      const checked = checkTopic(deps, item, current)
+      if (current !== undefined && operation === undefined) refuseFixedChanges(checked, current)
+      return checked
     },
-    async ({ body: { name, partitions, replicas, settings } }) => {
-      throwIfRefused(
-        await topics.changes.create({ name, partitionCount: partitions, replicationFactor: replicas, settings: changesOf(settings) }),
-      )
-      return await show(name)
-    },
-  )
-
-const changeRoute = (deps: TopicDeps, stats: PartitionStatsCollector, show: Show): ApiRoute =>
-  tenantRoute(
-    {
-      method: 'patch',
-      path: '/kafka/topics/{name}',
-      tag: KAFKA_TAG,
-      summary: 'Change the settings or replication factor of a Kafka topic, or add partitions',
-      role: 'operator',
-      params: NAME,
-      body: z
-        .strictObject({
-          partitions: PARTITIONS.optional().describe(
-            'New partition count, which must be an increase unless it comes with `settings`. Changes the mapping of keys to partitions.',
+    plan: (item, current, request) =>
+      current === undefined || request.operation === 'create'
+        ? planCreation(deps, item)
+        : planAlteration(deps, stats, item, current, request),
+    planDeletion: (topic) => {
+      const { name } = topic
+      if (topic.isInternal) requireVisible(name, topic)
+      throwIfRefused(topics.changes.checkRemoval(name))
+      return {
+        effects: async ({ estimate }) =>
+          lossOf(
+            'data-loss',
+            `the messages of Kafka topic '${name}' are deleted`,
+            await estimate(estimateLoss(deps, stats, topic, KEEPS_NOTHING)),
           ),
-          replicas: REPLICAS.optional().describe('New replication factor. An even number is rounded up.'),
-          settings: z
-            .record(z.string(), VALUE.nullable())
-            .optional()
-            .describe('Null: restore the default. Omitted settings are unchanged.'),
-        })
-        .meta({ examples: [{ settings: { 'cleanup.policy': 'compact', 'retention.ms': null } }] }),
-      reply: TOPIC,
-      failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
-      risk: 'data-loss',
-      preview: async ({ params: { name }, body, estimate }) => {
-        const { partitions, replicas, settings = {} } = await withoutRepeats(name, body, show)
-        const { topics } = deps
-        const topic = await requireTopic(deps, name)
-        if (partitions !== undefined) throwIfRefused(await topics.changes.grow(name, partitions, { validateOnly: true }))
-        const entry = throwIfRefused(await topics.changes.alter(name, changesOf(settings), { validateOnly: true, factor: replicas }))
-        const effects = topics.effectsOf(name, topic, entry).map(async ({ keeps, ...effect }) => {
-          const loss = keeps && (await estimate(estimateLoss(deps, stats, topic, keeps)))
-          return loss?.messages ? { ...effect, estimate: loss } : effect
-        })
-        return await Promise.all(effects)
-      },
+        commit: commitOf(deps, name, ({ precondition }) => topics.changes.remove(name, undefined, precondition)),
+      }
     },
-    async ({ params: { name }, body }) => {
-      const { partitions, replicas, settings } = await withoutRepeats(name, body, show)
-      const { changes } = deps.topics
-      // Validate first, so that an error in either part changes nothing.
-      if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions, { validateOnly: true }))
-      if ((settings ?? replicas) !== undefined) throwIfRefused(await changes.alter(name, changesOf(settings ?? {}), { factor: replicas }))
-      if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions))
-      return await show(name)
-    },
-  )
-
-/**
- * A topic that is sent back as it was shown repeats its counts, and asks for no change of them. The shown replicas may be fewer than the
- * topic's factor, which must not drop to the size of today's cluster.
- */
-async function withoutRepeats<
-  Change extends Partial<Record<'partitions' | 'replicas', number | undefined>> & { readonly settings?: unknown },
->(name: string, change: Change, show: Show): Promise<Change> {
-  if (change.partitions === undefined || change.settings === undefined) return change
-  const current = await show(name)
-  const changed = (key: 'partitions' | 'replicas') => (change[key] === current[key] ? undefined : change[key])
-  return { ...change, partitions: changed('partitions'), replicas: changed('replicas') }
+  })
 }
+
+/** Names the model of an independent topic if a new one would be shared. */
+function itemOf({ context }: TopicDeps, topic: KnownTopic): Item {
+  const { name, partitionCount, replicas, settings } = topic
+  const namesModel = context.config().kafka.defaultModel === 'shared' && !topic.isInMemory
+  return {
+    name,
+    partitions: partitionCount,
+    replicas,
+    settings: sortedByName(namesModel ? { [MODEL]: modelOf(topic), ...settings } : settings),
+  }
+}
+
+/** A count or a model that the item leaves to the defaults stays as it is in an existing topic. */
+function checkTopic(deps: TopicDeps, { name, partitions, replicas, settings: given }: Item, current: KnownTopic | undefined): Item {
+  const config = deps.context.config()
+  throwIfRefused(checkName(name))
+  const settings = throwIfRefused(changeSettings({}, changesOf(given), config))
+  const model = current && config.kafka.defaultModel === 'shared' ? itemOf(deps, current).settings[MODEL] : undefined
+  return {
+    name,
+    partitions: partitions ?? current?.partitionCount ?? config.kafka.defaultPartitions,
+    replicas: replicas === undefined ? (current?.replicas ?? (isInMemory(settings) ? 1 : undefined)) : roundedFactor(replicas),
+    settings: sortedByName(model === undefined ? settings : { [MODEL]: model, ...settings }),
+  }
+}
+
+/** A resource file that omits a fixed config asks for its default, whereas Kafka's requests keep the topic's. */
+function refuseFixedChanges({ partitions = 0, settings }: Item, topic: KnownTopic): void {
+  const refuse = (field: string, problem: string) => invalidField(`body.${field}`, `the Kafka topic '${topic.name}' ${problem}`)
+  if (topic.filter !== undefined) throw refuse('name', 'is a view')
+  if (partitions < topic.partitionCount) throw refuse('partitions', `has ${topic.partitionCount} partitions, which cannot be removed`)
+  for (const [key, actual, fallback] of [
+    [MODEL, modelOf(topic), 'independent'],
+    [STORAGE, topic.isInMemory ? 'memory' : 'disk', 'disk'],
+  ] as const)
+    if ((settings[key] ?? fallback) !== actual) throw refuse('settings', `has ${key}=${actual}, which is fixed at creation`)
+}
+
+async function planCreation(deps: TopicDeps, { name, partitions, replicas, settings }: Item): Promise<ItemPlan<KnownTopic>> {
+  const create = (options: ChangeOptions) =>
+    deps.topics.changes.create({ name, partitionCount: partitions, replicationFactor: replicas, settings: changesOf(settings) }, options)
+  const entry = throwIfRefused(await create({ validateOnly: true }))
+  return { effects: () => deps.topics.effectsOf(name, undefined, entry), commit: commitOf(deps, name, create) }
+}
+
+async function planAlteration(
+  deps: TopicDeps,
+  stats: PartitionStatsCollector,
+  item: Item,
+  current: KnownTopic,
+  { given }: ChangeRequest<typeof KAFKA_TOPICS>,
+): Promise<ItemPlan<KnownTopic>> {
+  const { name } = item
+  const before = itemOf(deps, current)
+  // A count in a request acts even if it is the topic's, unless the whole topic is sent back as it was shown. The shown replicas may be
+  // fewer than the topic's factor, which must not drop to the size of today's cluster.
+  const isSentBack = given?.partitions !== undefined && given.settings !== undefined
+  const repeated = given === undefined ? before : isSentBack ? { ...before, replicas: shownReplicasOf(deps, current) } : undefined
+  const countOf = (key: 'partitions' | 'replicas') => ((given ?? item)[key] === repeated?.[key] ? undefined : (given ?? item)[key])
+  const changes = [
+    ...changesOf(item.settings).filter((change) => change.value !== before.settings[change.name]),
+    ...Object.keys(current.settings).flatMap((key) =>
+      key in item.settings ? [] : { name: key, operation: 'delete' as const, value: null },
+    ),
+  ]
+  const alter = (options: ChangeOptions) =>
+    deps.topics.changes.alter(name, changes, { ...options, partitionCount: countOf('partitions'), factor: countOf('replicas') })
+  const entry = throwIfRefused(await alter({ validateOnly: true }))
+  return {
+    effects: ({ estimate }) =>
+      Promise.all(
+        deps.topics.effectsOf(name, current, entry).map(async ({ keeps, ...effect }) => {
+          const loss = keeps && (await estimate(estimateLoss(deps, stats, current, keeps)))
+          return loss?.messages ? { ...effect, estimate: loss } : effect
+        }),
+      ),
+    commit: commitOf(deps, name, alter),
+  }
+}
+
+const commitOf = ({ context }: TopicDeps, name: string, write: (options: ChangeOptions) => Promise<unknown>) =>
+  guardedCommit<KnownTopic>((refusalOf) =>
+    write({ precondition: (entry) => refusalOf(entry && knownTopicOf(name, entry, context.config())) }),
+  )
 
 const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRoute =>
   tenantRoute(
@@ -295,20 +245,27 @@ const settingsRoute = (deps: TopicDeps): ApiRoute =>
     },
   )
 
-/** Falls back to this node's cached topic when the meta service is unreachable. */
-async function requireTopic({ topics }: TopicDeps, name: string): Promise<KnownTopic> {
+/** Also finds views, and hidden and internal topics. Falls back to this node's cached topic when the meta service is unreachable. */
+async function findTopic({ topics }: TopicDeps, name: string): Promise<KnownTopic | undefined> {
   await topics.upToDate().catch((error: unknown) => {
     if (topics.byName(name) === undefined) throw error
   })
-  const topic = topics.byName(name)
-  if (topic === undefined) throw failureOf(unknownTopic(name))
-  if (topic.isInternal) throw new PlatformError(ERROR_CODES.notFound, OFFSETS_TOPIC_USE)
-  return topic
+  return topics.stored(name) ?? topics.byName(name)
 }
 
-function topicReply({ context }: TopicDeps, topic: KnownTopic, found: ClusterPartitionStats): z.input<typeof TOPIC> {
+function requireVisible(name: string, topic: KnownTopic | undefined): KnownTopic {
+  if (topic?.isInternal) throw new PlatformError(ERROR_CODES.notFound, OFFSETS_TOPIC_USE)
+  return throwIfRefused(topic === undefined || topic.unfinished === 'hidden' ? unknownTopic(name) : topic)
+}
+
+const requireTopic = async (deps: TopicDeps, name: string): Promise<KnownTopic> => requireVisible(name, await findTopic(deps, name))
+
+const shownReplicasOf = ({ context }: TopicDeps, { replicas }: KnownTopic): number =>
+  context.liveness === undefined ? 1 : (replicas ?? context.config().engine.defaultReplicas)
+
+function topicReply(deps: TopicDeps, topic: KnownTopic, found: ClusterPartitionStats): ShownOf<typeof KAFKA_TOPICS> {
   const { name, filter, partitionCount, settings } = topic
-  const replicas = context.liveness === undefined ? 1 : (topic.replicas ?? context.config().engine.defaultReplicas)
+  const replicas = shownReplicasOf(deps, topic)
   const shown = { name, id: Buffer.from(topic.id, 'hex').toString('base64url'), partitions: partitionCount, replicas }
   if (filter !== undefined) return { ...shown, filter, settings: {} }
   let [messages, bytes] = [0, 0]
@@ -318,20 +275,4 @@ function topicReply({ context }: TopicDeps, topic: KnownTopic, found: ClusterPar
     bytes += stats.bytes
   }
   return { ...shown, model: modelOf(topic), messages, bytes, settings }
-}
-
-const changesOf = (settings: Readonly<Record<string, z.output<typeof VALUE> | null>>): readonly SettingChange[] =>
-  Object.entries(settings).map(([name, value]) =>
-    value === null ? { name, operation: 'delete', value } : { name, operation: 'set', value: String(value) },
-  )
-
-function throwIfRefused<Outcome>(outcome: Outcome | Refusal): Outcome {
-  if (outcome instanceof Refusal) throw failureOf(outcome)
-  return outcome
-}
-
-function failureOf({ error, message }: Refusal): PlatformError {
-  const field = FIELDS.get(error)
-  if (field !== undefined) return new RequestProblem([{ field, message }])
-  return new PlatformError(error === KAFKA_ERROR.unknownTopicOrPartition ? ERROR_CODES.notFound : ERROR_CODES.conflict, message)
 }

@@ -75,6 +75,7 @@ export const kafkaTransactionRoutes = (transactions: ClusterTransactions): reado
       role: 'operator',
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       risk: 'data-loss',
+      audit: 'repair',
       preview: async ({ params: { id } }) => {
         const summary = await transactions.describe(id)
         if (typeof summary === 'number') throw failureOf(id, summary)

@@ -1,29 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for Kafka views.
-import * as z from 'zod'
-import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { quoted } from '#broker'
 import type { Effect } from '#contract/change/effect'
 import { bestEffort, widening } from '#contract/http/preview'
-import type { RouteSource } from '#contract/http/route'
+import type { ApiRoute } from '#contract/http/route'
 import { type View, viewRoutes } from '#messaging'
 import type { KafkaContext } from '../context.ts'
 import type { TopicDeps } from '../topic/topic-deps.ts'
-import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
 /** How long a creation waits for the search of earlier messages, which then continues in the background. */
 const SEARCH_MS_MAX = 2000
 
-export const kafkaViewRoutes = ({ context, topics }: TopicDeps): readonly RouteSource[] =>
+export const kafkaViewRoutes = ({ context, topics }: TopicDeps): readonly ApiRoute[] =>
   viewRoutes(context.shared.messaging.views, {
     protocol: 'kafka',
-    path: '/kafka/views',
-    tag: KAFKA_TAG,
-    name: z
-      .string()
-      .refine((name) => KAFKA_TOPIC_NAME.test(name), 'expected 1 to 249 letters, digits, ".", "_" or "-", and neither "." nor ".."'),
     async requireFreeName({ name }) {
       await topics.upToDate()
       const topic = topics.stored(name)
@@ -37,7 +29,7 @@ export const kafkaViewRoutes = ({ context, topics }: TopicDeps): readonly RouteS
       ...accessEffects(context, view),
       ...topics.views.noticesOf(view).map((message): Effect => ({ kind: 'notice', message })),
     ],
-    created: () => bestEffort(context.ports.clock, SEARCH_MS_MAX, topics.views.complete()),
+    afterWrite: () => bestEffort(context.ports.clock, SEARCH_MS_MAX, topics.views.complete()),
     progressAfterDeletion: () => 'its groups lose their offsets',
   })
 

@@ -52,7 +52,7 @@ export const quotaServices = (context: KafkaContext, { table }: ClientQuotas): r
   }),
   serve(ALTER_CLIENT_QUOTAS, async ({ entries, validateOnly }, { caller }) => {
     const refusal = authorizeCluster(caller, 'alterConfigs')
-    const changes = refuseRepeats(entries.map((entry) => refusal ?? changeOf(entry)))
+    const changes = refuseRepeats(entries.map((entry) => refusal ?? planQuota(entry)))
     const outcomes = validateOnly ? changes : await updateTable(table, changes)
     const count = outcomes.filter((outcome) => outcome === undefined).length
     if (count > 0) context.ports.logger.log('info', 'client quotas changed', { count, by: caller.userName, address: caller.address })
@@ -92,7 +92,8 @@ const matches = (entity: Alteration['entity'], { components, isStrict }: Filter)
     return entity.some(({ type, name }) => type === entityType && (matchType === MATCH_TYPE.any || name === wanted))
   })
 
-function changeOf({ entity: parts, changes }: Alteration): TableChange<Quota> | Refusal {
+/** The admin API plans its changes here too. */
+export function planQuota({ entity: parts, changes }: Alteration): TableChange<Quota> | Refusal {
   const types = parts.map(({ type }) => type)
   if (types.length === 0 || hasDuplicates(types) || types.some((type) => type !== 'user' && type !== 'client-id'))
     return invalid("A quota's entity must be a user, a client-id, or one of each.")

@@ -16,6 +16,9 @@ export class Refusal {
   }
 }
 
+/** Judges the entry that a change would replace, whenever the change is decided. */
+export type Precondition<Entry> = (stored: Entry | undefined) => Refusal | undefined
+
 export const unknownTopic = (name: string): Refusal =>
   new Refusal(KAFKA_ERROR.unknownTopicOrPartition, `There is no topic '${excerpt(name)}'.`)
 

@@ -15,7 +15,7 @@ import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { SharedLayout } from '#contract/client/shared-partition-client'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { RequestQuota } from '../service.ts'
-import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
+import { excerpt, type Precondition, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
 import { withSettings } from './setting/config-hold.ts'
 import { GUARANTEES } from './setting/ignored-configs.ts'
 import {
@@ -57,6 +57,21 @@ export interface ChangeOptions {
   readonly rate?: RequestQuota | undefined
   /** Set by a `TopicWriter`: the id of its unfinished topic. Nobody else may change the partitions or configs of one. */
   readonly copyId?: string
+  readonly precondition?: Precondition<TopicEntry>
+}
+
+interface GrowOptions extends ChangeOptions {
+  /** Validates the rest of the request, given the number of added partitions. */
+  readonly flawOf?: (added: number) => Refusal | undefined
+}
+
+export interface AlterOptions extends ChangeOptions {
+  /** Resets unlisted settings to their defaults. */
+  readonly replacesAll?: boolean
+  /** A new replication factor. */
+  readonly factor?: number | undefined
+  /** Adds partitions in the same commit. */
+  readonly partitionCount?: number | undefined
 }
 
 export interface ChangesHost {
@@ -132,36 +147,15 @@ export class TopicChanges {
     })
   }
 
-  /** `flawOf` validates the rest of the request, given the number of added partitions. */
-  grow(
-    name: string,
-    partitionCount: number,
-    options: ChangeOptions & { readonly flawOf?: (added: number) => Refusal | undefined } = {},
-  ): Promise<TopicEntry | Refusal> {
-    return this.#change(name, 'partitions added', options, (entries) => {
-      const entry = entries.get(name)
-      if (entry === undefined || entry.unfinished === 'hidden') return this.#missing(name)
-      const closed = checkCopy(name, entry, options)
-      if (closed !== undefined) return closed
-      const added = partitionCount - entry.partitionCount
-      if (added > 0)
-        return (
-          options.flawOf?.(added) ??
-          this.#checkPartitionLimit(modelOf(entry), added, partitionCount, entries, options) ?? { ...entry, partitionCount }
-        )
-      const message = `Topic already has ${entry.partitionCount} partition(s); ${partitionCount} would not be an increase.`
-      return new Refusal(KAFKA_ERROR.invalidPartitions, message)
-    })
+  grow(name: string, partitionCount: number, options: GrowOptions = {}): Promise<TopicEntry | Refusal> {
+    return this.#change(name, 'partitions added', options, (entries) => this.#grown(name, partitionCount, entries, options))
   }
 
-  /** `replacesAll` resets unlisted settings to their defaults. `factor` is a new replication factor. */
-  alter(
-    name: string,
-    changes: readonly SettingChange[],
-    options: ChangeOptions & { readonly replacesAll?: boolean; readonly factor?: number | undefined } = {},
-  ): Promise<TopicEntry | Refusal> {
-    return this.#change(name, 'settings of a topic changed', options, (entries) => {
-      const before = entries.get(name)
+  alter(name: string, changes: readonly SettingChange[], options: AlterOptions = {}): Promise<TopicEntry | Refusal> {
+    const { partitionCount } = options
+    return this.#change(name, partitionCount === undefined ? 'settings of a topic changed' : 'partitions added', options, (entries) => {
+      const before = partitionCount === undefined ? entries.get(name) : this.#grown(name, partitionCount, entries, options)
+      if (before instanceof Refusal) return before
       if (before === undefined || before.unfinished === 'hidden') return this.#missing(name)
       const closed = changes.length > 0 || options.replacesAll === true ? checkCopy(name, before, options) : undefined
       if (closed !== undefined) return closed
@@ -205,10 +199,11 @@ export class TopicChanges {
   }
 
   /** `id`: only the topic with this id, not a later one of its name. Its logs go in the background. */
-  async remove(name: string, id?: string): Promise<Refusal | undefined> {
+  async remove(name: string, id?: string, precondition?: Precondition<TopicEntry>): Promise<Refusal | undefined> {
     const outcome = await this.#table.change(name, (entries) => {
       const entry = entries.get(name)
-      if (entry === undefined) return this.#missing(name)
+      const refusal = precondition?.(entry)
+      if (refusal !== undefined || entry === undefined) return refusal ?? this.#missing(name)
       return id === undefined || id === entry.id ? undefined : unknownTopicId()
     })
     if (outcome instanceof Refusal) return outcome
@@ -225,14 +220,14 @@ export class TopicChanges {
   async #change(
     name: string,
     done: string,
-    { validateOnly = false, rate }: ChangeOptions,
+    { validateOnly = false, rate, precondition }: ChangeOptions,
     decide: (entries: TopicEntries) => TopicEntry | Refusal,
   ): Promise<TopicEntry | Refusal> {
     let outcome: TopicEntry | Refusal = unknownTopic(name)
     let before: TopicEntry | undefined
     const decision: Decision = (entries) => {
       before = entries.get(name)
-      const decided = decide(entries)
+      const decided = precondition?.(before) ?? decide(entries)
       outcome = decided instanceof Refusal ? decided : (this.#checkHonoured(name, before, decided) ?? decided)
       return validateOnly ? entries.get(name) : outcome
     }
@@ -246,6 +241,21 @@ export class TopicChanges {
         else if (kind !== 'data-loss') this.#logger.log(kind === 'notice' ? 'info' : 'warn', message)
     }
     return outcome
+  }
+
+  #grown(name: string, partitionCount: number, entries: TopicEntries, options: GrowOptions): TopicEntry | Refusal {
+    const entry = entries.get(name)
+    if (entry === undefined || entry.unfinished === 'hidden') return this.#missing(name)
+    const closed = checkCopy(name, entry, options)
+    if (closed !== undefined) return closed
+    const added = partitionCount - entry.partitionCount
+    if (added > 0)
+      return (
+        options.flawOf?.(added) ??
+        this.#checkPartitionLimit(modelOf(entry), added, partitionCount, entries, options) ?? { ...entry, partitionCount }
+      )
+    const message = `Topic already has ${entry.partitionCount} partition(s); ${partitionCount} would not be an increase.`
+    return new Refusal(KAFKA_ERROR.invalidPartitions, message)
   }
 
   /** Also overrides the factors that reassignments gave single partitions. */

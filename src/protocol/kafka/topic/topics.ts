@@ -383,7 +383,7 @@ export class Topics implements KafkaTopics, Component {
   }
 }
 
-function knownTopicOf(name: string, entry: TopicEntry, config: Config): KnownTopic {
+export function knownTopicOf(name: string, entry: TopicEntry, config: Config): KnownTopic {
   const { id, partitionCount, shared, replicas, factorRevision, settings, held, unfinished, mirror } = entry
   const rules = produceRulesOf(settings, config)
   const topic = { name, id, partitionCount, filter: undefined, shared, replicas, factorRevision, settings, held, unfinished, mirror, rules }

@@ -13,61 +13,29 @@ import { lossOf } from '#contract/http/preview'
 import {
   type ApiRoute,
   missingIn,
-  PAGE_QUERY,
-  pageOf,
-  RequestProblem,
+  invalidField,
+  plannedRoute,
   type RouteSource,
   TYPED_TIME_FORMS,
   tenantRoute,
   typedTime,
 } from '#contract/http/route'
+import type { Row } from '#contract/resource/binding'
+import type { ItemOf, ShownOf } from '#contract/resource/resource'
+import { notFound, resourceRoutes } from '#contract/resource/resource-routes'
+import { ROCKETMQ_GROUPS } from '#contract/resource/rocketmq-groups'
 import { ScanBudget } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
-import { GROUP_NAME, type Group, type GroupSettings, INVISIBLE_MS_MAX } from '../group/group.ts'
+import { type Group, type GroupSettings, INVISIBLE_MS_MAX, NEW_GROUP } from '../group/group.ts'
 import type { Members } from '../group/members.ts'
 import { isRetryTopic, redriveSubscriptionOf } from '../group/retry-topic.ts'
 import { resolveTopic, type Topic } from '../topic.ts'
 import { TopicWriter } from '../topic-writer.ts'
 import { Redrive } from './redrive.ts'
 
-const COUNT = z.number().int()
-const LAG = {
-  lag: COUNT.describe('Unacknowledged messages, before tag filtering.'),
-  isLagEstimated: z.literal(true).optional().describe('Present if the lag was extrapolated, because the backlog is too long to count.'),
-  inFlight: COUNT.describe('The part of the lag that is with consumers, awaits a retry, or waits for its message group.'),
-}
-
-const SUMMARY = z
-  .object({ name: z.string(), consumerCount: COUNT, topics: z.array(z.string()), ...LAG })
-  .meta({ id: 'RocketmqGroupSummary' })
-
-const GROUP = SUMMARY.extend({
-  settings: z.object({ attemptsMax: COUNT, retryDelay: z.string(), retryDelayMax: z.string(), consumeTimeout: z.string() }),
-  subscriptions: z.array(z.object({ topic: z.string(), filter: z.string().describe('The stored topics behind the name.'), ...LAG })),
-  deadLetters: COUNT.describe('Stored dead letters that were not sent back yet.'),
-  consumers: z.array(z.object({ clientId: z.string(), type: z.enum(['push', 'simple']), node: COUNT })),
-}).meta({ id: 'RocketmqGroup' })
-
-const DURATION = z
-  .string()
-  .max(64)
-  .transform((text, check) => {
-    const ms = parseDuration(text) ?? 0
-    if (ms < 1 || ms > INVISIBLE_MS_MAX)
-      check.addIssue(`expected a duration from 1ms to ${formatDuration(INVISIBLE_MS_MAX)}, such as "30s"`)
-    return ms
-  })
-  .optional()
-
-const SETTINGS = z
-  .strictObject({
-    attemptsMax: COUNT.min(1).max(1000).optional().describe('Deliveries of a message before it becomes a dead letter.'),
-    retryDelay: DURATION.describe("The delay after a push consumer's first failure. It doubles with each attempt."),
-    retryDelayMax: DURATION.describe('The longest retry delay.'),
-    consumeTimeout: DURATION.describe('How long a connected push consumer may hold a message.'),
-  })
-  .meta({ examples: [{ attemptsMax: 5, retryDelay: '10s' }] })
+type Item = ItemOf<typeof ROCKETMQ_GROUPS>
+type Shown = ShownOf<typeof ROCKETMQ_GROUPS>
 
 const RESET_TARGET = z.string().transform((text, check) => {
   const target = text === 'earliest' || text === 'latest' ? text : typedTime(text)
@@ -88,115 +56,90 @@ const RESET = z
 
 const REDRIVE = z.strictObject({ count: MOVE_COUNT }).meta({ examples: [{ count: 100 }] })
 
-const ALL = { path: '/rocketmq/groups', tag: 'RocketMQ' }
-const ONE = {
-  ...ALL,
-  path: '/rocketmq/groups/{name}',
-  params: z.object({ name: z.string().regex(GROUP_NAME.pattern, `expected ${GROUP_NAME.expected}`) }),
-  failures: [ERROR_CODES.notFound],
-}
-const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded] } as const
+const ACTION = {
+  method: 'post',
+  tag: ROCKETMQ_GROUPS.tag,
+  role: 'operator',
+  tenancy: 'per-tenant',
+  params: z.object(ROCKETMQ_GROUPS.key),
+  failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded],
+} as const
 
 export function rocketmqGroupRoutes(context: RocketmqContext, groups: Groups): readonly RouteSource[] {
   const writer = new TopicWriter(context)
-  return [
-    () => [
-      ...groupRoutes(context, groups),
-      resetRoute(context, groups),
-      deleteRoute(context, groups),
-      redriveRoute(context, groups, writer),
-    ],
-  ]
+  return [() => [...groupRoutes(context, groups), resetRoute(context, groups), redriveRoute(context, groups, writer)]]
 }
 
-const groupRoutes = ({ ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
-  tenantRoute(
-    {
-      ...ALL,
-      method: 'get',
-      summary: 'List RocketMQ groups, with their lag',
-      role: 'viewer',
-      query: z.object(PAGE_QUERY),
-      reply: pageOf(SUMMARY),
+function groupRoutes({ config, ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] {
+  const { store } = groups
+  return resourceRoutes<typeof ROCKETMQ_GROUPS, Row<Group>>(ROCKETMQ_GROUPS, {
+    all: () => store.current(),
+    find: async ({ name }) => {
+      const group = (await store.current()).get(name)
+      return group && [name, group]
     },
-    async ({ query: { after = '', limit } }) => {
-      const all = await groups.store.current()
+    itemOf: ([name, group]) => ({ name, settings: settingsJson(group) }),
+    show: async ([name, group]) => {
+      const budget = new ScanBudget(ports.clock)
+      const progress = await describe(groups, name, await groups.members.inCluster([name]), budget)
+      return {
+        ...progress,
+        settings: settingsJson(group),
+        deadLetters: (await groups.progress.lagOf(redriveSubscriptionOf(name), budget)).lag,
+      }
+    },
+    list: async ({ after = '', limit = Number.POSITIVE_INFINITY }) => {
+      const all = await store.current()
       const rest = [...all.keys()].filter((name) => name > after).sort()
       const names = rest.slice(0, limit)
       const members = await groups.members.inCluster(names)
       const budget = new ScanBudget(ports.clock)
-      const data = (await Promise.all(names.map((name) => describe(groups, name, members, budget)))).map((group) => SUMMARY.parse(group))
+      const described = await Promise.all(names.map((name) => describe(groups, name, members, budget)))
+      const data = described.map(({ subscriptions: _, consumers: __, ...summary }) => summary as Shown)
       return { data, meta: { next: rest.length > limit ? names.at(-1) : undefined, total: all.size, ...missingIn(members.missing) } }
     },
-  ),
-  tenantRoute({ ...ONE, method: 'get', summary: 'Show a RocketMQ group', role: 'viewer', reply: GROUP }, async ({ params: { name } }) => {
-    await requireGroup(groups, name)
-    const budget = new ScanBudget(ports.clock)
-    const group = await describe(groups, name, await groups.members.inCluster([name]), budget)
-    return { ...group, deadLetters: (await groups.progress.lagOf(redriveSubscriptionOf(name), budget)).lag }
-  }),
-  tenantRoute(
-    { ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS, risk: 'none' },
-    async ({ params, body }) => groups.store.configure(params.name, (settings) => applySettings(settings, body)),
-  ),
-]
-
-function resetRoute({ shared, ports }: RocketmqContext, groups: Groups): ApiRoute {
-  const subscribedTopics = async (name: string, body: z.output<typeof RESET>): Promise<Topic[]> => {
-    const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
-    // Replaying a retry topic would deliver its messages twice, because their originals are replayed too.
-    const isReset = ({ filter }: Topic): boolean => body.to === 'latest' || !isRetryTopic(filter)
-    return group?.topics.filter((topic) => topic.name === (body.topic ?? topic.name) && isReset(topic)) ?? []
-  }
-  return tenantRoute(
-    {
-      ...CHANGE,
-      method: 'post',
-      path: '/rocketmq/groups/{name}/reset',
-      summary: 'Set the position of a RocketMQ group',
-      body: RESET,
-      risk: 'data-loss',
-      preview: async ({ params: { name }, body, estimate }) => {
-        const topics = await subscribedTopics(name, body)
-        if (body.to === 'earliest') return []
-        const backlog = await estimate(backlogOf(groups, ports.clock, name, topics))
-        if (body.to === 'latest') return lossOf('backlog-loss', `group '${name}' skips messages that it has not consumed`, backlog)
-        return backlog?.messages === 0
-          ? []
-          : lossOf(
-              'backlog-loss',
-              `group '${name}' skips any unconsumed messages from before ${formatRfc3339(body.to(ports.clock.realtime()))}`,
-            )
-      },
+    check: ({ name, settings }) => ({ name, settings: settingsJson(settingsOf(settings, 'body.settings')) }),
+    plan: ({ name, settings }, _, { options }) => {
+      const changed = settingsOf({ ...settings, ...options }, 'body')
+      return { commit: (guard) => store.configure(name, changed, (group) => guard(group && [name, group])) }
     },
-    async ({ params: { name }, body }) => {
-      const topics = await subscribedTopics(name, body)
-      if (body.topic !== undefined && topics.length === 0) topics.push(resolveTopic({ shared }, body.topic))
-      const to = typeof body.to === 'string' ? body.to : body.to(ports.clock.realtime())
-      for (const topic of topics) await groups.store.reset({ group: name, topic }, to)
-    },
-  )
-}
-
-const deleteRoute = ({ config, ports }: RocketmqContext, groups: Groups): ApiRoute =>
-  tenantRoute(
-    {
-      ...CHANGE,
-      method: 'delete',
-      summary: 'Delete a RocketMQ group without consumers',
-      risk: 'data-loss',
-      preview: async ({ params: { name }, estimate }) => {
-        const { topics } = await requireGroup(groups, name)
-        if (config().rocketmq.groupStart === 'earliest') return []
-        const message = `returning consumers of group '${name}' skip its backlog, because rocketmq.group_start is "latest"`
-        return lossOf('backlog-loss', message, await estimate(backlogOf(groups, ports.clock, name, topics)))
-      },
-    },
-    async ({ params: { name } }) => {
-      await requireGroup(groups, name)
+    planDeletion: async ([name, { topics }]) => {
       if ((await groups.members.inCluster([name])).answers.some(({ value }) => value.length > 0))
         throw new PlatformError(ERROR_CODES.conflict, `the group '${name}' has consumers; stop them first`)
-      await groups.store.delete(name)
+      const message = `returning consumers of group '${name}' skip its backlog, because rocketmq.group_start is "latest"`
+      return {
+        effects: async ({ estimate }) =>
+          config().rocketmq.groupStart === 'earliest'
+            ? []
+            : lossOf('backlog-loss', message, await estimate(backlogOf(groups, ports.clock, name, topics))),
+        commit: (guard) => store.delete(name, (group) => guard(group && [name, group])),
+      }
+    },
+  })
+}
+
+const resetRoute = ({ shared, ports: { clock } }: RocketmqContext, groups: Groups): ApiRoute =>
+  plannedRoute(
+    { ...ACTION, path: '/rocketmq/groups/{name}/reset', summary: 'Set the position of a RocketMQ group', body: RESET, risk: 'data-loss' },
+    async ({ params: { name }, body }) => {
+      const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
+      const to = typeof body.to === 'string' ? body.to : body.to(clock.realtime())
+      // Replaying a retry topic would deliver its messages twice, because their originals are replayed too.
+      const isReset = ({ filter }: Topic): boolean => to === 'latest' || !isRetryTopic(filter)
+      const topics = group?.topics.filter((topic) => topic.name === (body.topic ?? topic.name) && isReset(topic)) ?? []
+      return {
+        effects: async ({ estimate }) => {
+          if (to === 'earliest') return []
+          const backlog = await estimate(backlogOf(groups, clock, name, topics))
+          if (to === 'latest') return lossOf('backlog-loss', `group '${name}' skips messages that it has not consumed`, backlog)
+          if (backlog?.messages === 0) return []
+          return lossOf('backlog-loss', `group '${name}' skips any unconsumed messages from before ${formatRfc3339(to)}`)
+        },
+        commit: async () => {
+          const added = body.topic !== undefined && topics.length === 0 ? [resolveTopic({ shared }, body.topic)] : []
+          for (const topic of [...topics, ...added]) await groups.store.reset({ group: name, topic }, to)
+        },
+      }
     },
   )
 
@@ -210,7 +153,7 @@ async function backlogOf({ progress }: Groups, clock: Clock, group: string, topi
 function redriveRoute(context: RocketmqContext, groups: Groups, writer: TopicWriter): ApiRoute {
   const summary = 'Send the dead letters of a RocketMQ group back to that group'
   return tenantRoute(
-    { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/redrive', summary, body: REDRIVE, reply: MOVE, risk: 'none' },
+    { ...ACTION, path: '/rocketmq/groups/{name}/redrive', summary, body: REDRIVE, reply: MOVE, risk: 'none' },
     async ({ params: { name }, body: { count }, caller }) => {
       await requireGroup(groups, name)
       const redrive = new Redrive(context, groups, writer, name)
@@ -228,20 +171,30 @@ function redriveRoute(context: RocketmqContext, groups: Groups, writer: TopicWri
 
 async function requireGroup({ store }: Groups, name: string): Promise<Group> {
   const group = (await store.current()).get(name)
-  if (group === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no RocketMQ group '${name}'`)
+  if (group === undefined) throw notFound(ROCKETMQ_GROUPS, { name })
   return group
 }
 
-function applySettings(settings: GroupSettings, changes: z.output<typeof SETTINGS>): GroupSettings {
-  const {
-    attemptsMax = settings.attemptsMax,
-    retryDelay: retryDelayMs = settings.retryDelayMs,
-    retryDelayMax: retryDelayMsMax = settings.retryDelayMsMax,
-    consumeTimeout: consumeTimeoutMs = settings.consumeTimeoutMs,
-  } = changes
-  if (retryDelayMs <= retryDelayMsMax) return { attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs }
-  const message = `retryDelay (${formatDuration(retryDelayMs)}) exceeds retryDelayMax (${formatDuration(retryDelayMsMax)})`
-  throw new RequestProblem([{ field: 'body', message }])
+const settingsJson = ({ attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs }: GroupSettings): Shown['settings'] => ({
+  attemptsMax,
+  retryDelay: formatDuration(retryDelayMs),
+  retryDelayMax: formatDuration(retryDelayMsMax),
+  consumeTimeout: formatDuration(consumeTimeoutMs),
+})
+
+/** `field` is the place of the settings in the request. */
+function settingsOf(json: Item['settings'], field: string): GroupSettings {
+  const durationOf = (name: Exclude<keyof typeof json, 'attemptsMax'>, defaultMs: number): number => {
+    const ms = json[name] === undefined ? defaultMs : (parseDuration(json[name]) ?? 0)
+    if (ms >= 1 && ms <= INVISIBLE_MS_MAX) return ms
+    throw invalidField(`${field}.${name}`, `expected a duration from 1ms to ${formatDuration(INVISIBLE_MS_MAX)}, such as "30s"`)
+  }
+  const retryDelayMs = durationOf('retryDelay', NEW_GROUP.retryDelayMs)
+  const retryDelayMsMax = durationOf('retryDelayMax', NEW_GROUP.retryDelayMsMax)
+  const consumeTimeoutMs = durationOf('consumeTimeout', NEW_GROUP.consumeTimeoutMs)
+  if (retryDelayMs > retryDelayMsMax)
+    throw invalidField(field, `retryDelay (${formatDuration(retryDelayMs)}) exceeds retryDelayMax (${formatDuration(retryDelayMsMax)})`)
+  return { attemptsMax: json.attemptsMax ?? NEW_GROUP.attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs }
 }
 
 async function describe(
@@ -249,9 +202,9 @@ async function describe(
   name: string,
   members: Awaited<ReturnType<Members['inCluster']>>,
   budget: ScanBudget,
-): Promise<Omit<z.input<typeof GROUP>, 'deadLetters'>> {
-  const { topics, attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs } = store.get(name)
-  const subscriptions: z.input<typeof GROUP>['subscriptions'] = []
+): Promise<Omit<Shown, 'settings' | 'deadLetters'>> {
+  const { topics } = store.get(name)
+  const subscriptions: Shown['subscriptions'] = []
   for (const topic of topics) {
     const { isLagEstimated, ...lag } = await progress.lagOf({ group: name, topic }, budget)
     const row = isRetryTopic(topic.filter) ? subscriptions.findLast((one) => one.topic === topic.name) : undefined
@@ -273,12 +226,6 @@ async function describe(
     lag: subscriptions.reduce((sum, { lag }) => sum + lag, 0),
     ...(subscriptions.some(({ isLagEstimated }) => isLagEstimated) && { isLagEstimated: true }),
     inFlight: subscriptions.reduce((sum, { inFlight }) => sum + inFlight, 0),
-    settings: {
-      attemptsMax,
-      retryDelay: formatDuration(retryDelayMs),
-      retryDelayMax: formatDuration(retryDelayMsMax),
-      consumeTimeout: formatDuration(consumeTimeoutMs),
-    },
     subscriptions,
     consumers,
   }

@@ -1,29 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for the RocketMQ names of MQTT filters. Any other RocketMQ topic exists without being created.
-import * as z from 'zod'
-import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasWildcard } from '#base/topic-filter'
 import { requireKnown } from '#contract/client/confirmation'
-import type { RouteSource } from '#contract/http/route'
-import { ROCKETMQ_DLQ_PREFIX } from '#contract/record/copy-origin'
+import type { ApiRoute } from '#contract/http/route'
 import { type View, viewRoutes } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import { resolveTopic } from '../topic.ts'
 
-const NAME = z
-  .string()
-  .regex(ROCKETMQ_TOPIC_NAME.pattern, `expected ${ROCKETMQ_TOPIC_NAME.expected}`)
-  .refine((name) => name !== '.' && name !== '..', 'a URL cannot address "." or ".."')
-  .refine((name) => !name.startsWith(ROCKETMQ_DLQ_PREFIX), `names that begin with ${ROCKETMQ_DLQ_PREFIX} are those of dead-letter topics`)
-
-export const rocketmqTopicRoutes = (context: RocketmqContext): readonly RouteSource[] =>
+export const rocketmqTopicRoutes = (context: RocketmqContext): readonly ApiRoute[] =>
   viewRoutes(context.shared.messaging.views, {
     protocol: 'rocketmq',
-    path: '/rocketmq/topics',
-    tag: 'RocketMQ',
-    name: NAME,
     requireFreeName: (view) => requireNoMessages(context, view),
     creationEffects: ({ name, filter }) =>
       hasWildcard(filter) ? [{ kind: 'notice', message: `producers cannot send to '${name}', because its filter has wildcards` }] : [],

@@ -2,7 +2,8 @@
 // Validates and authorizes the fields that the requests of consumers share.
 import { formatDuration } from '#base/config/text/duration'
 import type { FilterExpression, Resource, Time } from '#contract/proto/generated/rocketmq'
-import { GROUP_NAME, groupAclName, INVISIBLE_MS_MAX, type Subscription } from '../group/group.ts'
+import { GROUP_NAME } from '#contract/resource/rocketmq-groups'
+import { groupAclName, INVISIBLE_MS_MAX, type Subscription } from '../group/group.ts'
 import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
 import { readableTopic, requirePermission, type TopicContext } from '../topic.ts'

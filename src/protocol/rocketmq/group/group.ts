@@ -4,12 +4,6 @@ import type { LogId } from '#contract/client/engine-client'
 import type { RangeQueueId } from '#contract/client/range-queue-client'
 import type { Topic } from '../topic.ts'
 
-/** '.' and '..' could not be addressed in the admin API. */
-export const GROUP_NAME = Object.freeze({
-  pattern: /^(?!\.+$)[\w%|.-]{1,255}$/,
-  expected: '1 to 255 letters, digits, "%", "|", ".", "_" or "-", and not only dots',
-})
-
 export const groupAclName = (group: string): string => `$rocketmq/group/${group}`
 
 export const INVISIBLE_MS_MAX = 12 * 3_600_000

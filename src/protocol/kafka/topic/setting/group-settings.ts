@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The configs of consumer and share groups. As in Kafka, they are set by group id, whether or not the group exists, and outlive the group.
 import { CoalescedCall } from '#base/async/coalesced-call'
-import { Semaphore } from '#base/async/semaphore'
+import { BatchedCall } from '#base/async/batched-call'
+import { slicesOf } from '#base/collection/slices'
 import type { Component } from '#base/component'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
 import { RateLimitedLog } from '#base/rate-limited-log'
@@ -9,7 +10,7 @@ import type { SerialTable } from '#contract/client/cluster/cluster-table'
 import type { LeasePolicy } from '#contract/client/range-queue-client'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import type { KafkaContext } from '../../context.ts'
-import { excerpt, Refusal } from '../refusal.ts'
+import { excerpt, type Precondition, Refusal } from '../refusal.ts'
 import { type DescribedSetting, SOURCE } from './setting-describer.ts'
 import { flag, int, oneOf, SETTING_TYPE, type SettingType } from './setting-type.ts'
 import { type SettingChange, valueAfter } from './topic-settings.ts'
@@ -35,15 +36,23 @@ type Context = Pick<KafkaContext, 'config' | 'tables'> & {
 interface AlterOptions {
   readonly validateOnly: boolean
   readonly replacesAll: boolean
+  readonly precondition?: Precondition<GroupOverrides>
 }
 
-type Overrides = Readonly<Record<string, string>>
+interface Alteration extends AlterOptions {
+  readonly groupId: string
+  readonly changes: readonly SettingChange[]
+}
+
+export type GroupOverrides = Readonly<Record<string, string>>
 
 export const GROUP_ID_BYTES_MAX = 2048
 const READ_DEADLINE_MS = 3_000
 const LOG_INTERVAL_MS = 10_000
 /** Each failed attempt means that another node has succeeded. */
 const ATTEMPTS_MAX = 100
+/** Keeps a commit within the limits of a metadata transaction. */
+const CHANGES_PER_COMMIT = 100
 const BY_DURATION = /^by_duration:P(?=.)(?:(\d{1,6})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,12}(?:\.\d{1,9})?)S)?)?$/i
 const UNIT_MS = [86_400_000, 3_600_000, 60_000, 1000]
 
@@ -85,10 +94,9 @@ const TYPES: ReadonlyMap<string, SettingType> = new Map([
 export class GroupSettings implements Component {
   readonly name = 'kafka group settings'
   readonly #context: Context
-  readonly #table: SerialTable<Overrides>
+  readonly #table: SerialTable<GroupOverrides>
   readonly #refresh = new CoalescedCall(() => this.#table.upToDate(READ_DEADLINE_MS))
-  /** Concurrent commits would only conflict. */
-  readonly #writes = new Semaphore(1)
+  readonly #writes = new BatchedCall((alterations: readonly Alteration[]) => this.#storeAll(alterations))
   readonly #limitLog: RateLimitedLog
 
   constructor(context: Context) {
@@ -136,6 +144,10 @@ export class GroupSettings implements Component {
     }
   }
 
+  get overrides(): ReadonlyMap<string, GroupOverrides> {
+    return this.#table.entries
+  }
+
   /** The groups that have a config of their own. */
   groupIds(): readonly string[] {
     return [...this.#table.entries.keys()]
@@ -152,18 +164,24 @@ export class GroupSettings implements Component {
     })
   }
 
-  /** Rejects if the write fails. */
-  async alter(groupId: string, changes: readonly SettingChange[], options: AlterOptions): Promise<Refusal | undefined> {
+  /** Concurrent changes share a commit. Rejects if the write fails. */
+  alter(groupId: string, changes: readonly SettingChange[], options: AlterOptions): Promise<Refusal | undefined> {
+    return this.#writes.add({ groupId, changes, ...options })
+  }
+
+  /** Validates the changes, and stores nothing. */
+  overridesAfter(groupId: string, before: GroupOverrides, changes: readonly SettingChange[]): GroupOverrides | Refusal {
     if (groupId === '' || Buffer.byteLength(groupId) > GROUP_ID_BYTES_MAX)
       return new Refusal(KAFKA_ERROR.invalidRequest, `The name of a group must have 1 to ${GROUP_ID_BYTES_MAX} bytes.`)
     const values = valuesOf(changes)
     if (values instanceof Refusal) return values
-    await this.upToDate()
-    return await this.#writes.run(() => this.#store(groupId, values, options))
+    const merged = [...new Map([...Object.entries(before), ...values])]
+    const after = Object.fromEntries(merged.filter((pair): pair is [string, string] => pair[1] !== undefined))
+    return this.#checkTimeouts(after, values) ?? after
   }
 
   /** Checks only the pairs that a request changes, so that other configs can still be set after a node's default has changed. */
-  #checkTimeouts(own: Overrides, changed: ReadonlyMap<string, unknown>): Refusal | undefined {
+  #checkTimeouts(own: GroupOverrides, changed: ReadonlyMap<string, unknown>): Refusal | undefined {
     const defaults = { consumer: this.#context.config().kafka.consumerSessionTimeout, share: SETTINGS['share.session.timeout.ms'][1] }
     for (const [type, defaultMs] of Object.entries(defaults)) {
       const [interval, timeout] = [`${type}.heartbeat.interval.ms`, `${type}.session.timeout.ms`]
@@ -174,24 +192,34 @@ export class GroupSettings implements Component {
     return undefined
   }
 
-  async #store(
-    groupId: string,
-    values: ReadonlyMap<string, string | undefined>,
-    { validateOnly, replacesAll }: AlterOptions,
-  ): Promise<Refusal | undefined> {
+  async #storeAll(alterations: readonly Alteration[]): Promise<readonly (Refusal | undefined)[]> {
+    const outcomes: (Refusal | undefined)[] = []
+    for (const slice of slicesOf(alterations, CHANGES_PER_COMMIT)) outcomes.push(...(await this.#store(slice)))
+    return outcomes
+  }
+
+  async #store(alterations: readonly Alteration[]): Promise<readonly (Refusal | undefined)[]> {
+    await this.upToDate()
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const { entries } = this.#table
-      const before = Object.entries(replacesAll ? {} : (entries.get(groupId) ?? {}))
-      const after = [...new Map([...before, ...values])].filter((pair): pair is [string, string] => pair[1] !== undefined)
-      const refusal = this.#checkTimeouts(Object.fromEntries(after), values)
-      if (refusal !== undefined || validateOnly) return refusal
-      if (after.length > 0 && !entries.has(groupId) && entries.size >= this.#context.config().kafka.groupsMax) {
-        this.#limitLog.log({ group: excerpt(groupId) })
-        return new Refusal(KAFKA_ERROR.policyViolation, `${entries.size} groups have configs, which is the limit of kafka.groups_max.`)
-      }
-      if (await this.#table.commit(new Map([[groupId, after.length > 0 ? Object.fromEntries(after) : undefined]]))) return undefined
+      const writes = new Map<string, GroupOverrides | undefined>()
+      let { size } = this.#table.entries
+      const outcomes = alterations.map(({ groupId, changes, validateOnly, replacesAll, precondition }) => {
+        const before = (writes.has(groupId) ? writes : this.#table.entries).get(groupId)
+        const after = precondition?.(before) ?? this.overridesAfter(groupId, replacesAll ? {} : (before ?? {}), changes)
+        if (after instanceof Refusal) return after
+        if (validateOnly) return undefined
+        const entry = Object.keys(after).length > 0 ? after : undefined
+        if (entry !== undefined && before === undefined && size >= this.#context.config().kafka.groupsMax) {
+          this.#limitLog.log({ group: excerpt(groupId) })
+          return new Refusal(KAFKA_ERROR.policyViolation, `${size} groups have configs, which is the limit of kafka.groups_max.`)
+        }
+        size += Number(entry !== undefined) - Number(before !== undefined)
+        writes.set(groupId, entry)
+        return undefined
+      })
+      if (writes.size === 0 || (await this.#table.commit(writes))) return outcomes
     }
-    return new Refusal(KAFKA_ERROR.requestTimedOut, 'Other nodes keep changing group configs; try again later.')
+    return alterations.map(() => new Refusal(KAFKA_ERROR.requestTimedOut, 'Other nodes keep changing group configs; try again later.'))
   }
 }
 
@@ -211,7 +239,7 @@ function valuesOf(changes: readonly SettingChange[]): ReadonlyMap<string, string
   return values
 }
 
-const readOverrides = (value: unknown): Overrides | undefined =>
+const readOverrides = (value: unknown): GroupOverrides | undefined =>
   typeof value === 'object' && value !== null && Object.values(value).every((one) => typeof one === 'string')
-    ? (value as Overrides)
+    ? (value as GroupOverrides)
     : undefined
